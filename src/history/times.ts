@@ -25,6 +25,13 @@ const UNITS: readonly (readonly [RegExp, number])[] = [
 
 const WEEKDAYS = ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"];
 
+const MONTHS = "january february march april may june july august september october november december".split(" ");
+
+/** The groups are the weekday, the month and day in either order, a year, the time, and the year as `date` prints it. */
+const MONTH_DAY =
+  /^(?:((?:sun|mon|tue|wed|thu|fri|sat)[a-z]*),? )?(?:([a-z]+) (\d\d?)|(\d\d?) ([a-z]+)),?(?: (\d{4}),?)?(?: (?:at )?(.+?))?(?: (\d{4}))?$/;
+/** A zone abbreviation such as CST or IST, after the time and before any year. */
+const ABBREVIATION = /(?<=\d |[ap]m )[a-z]{2,4}t(?=(?: \d{4})?$)/;
 const DAY = /^(?:(\d{4}-\d\d-\d\d)t?|(?:last )?([a-z]+))? ?(?:at )?(.*)$/;
 const CLOCK =
   /^(\d\d?)(?::([0-5]\d)(?::([0-5]\d)(?:[.,](\d+))?)?|(?= ?[ap]m)) ?([ap]m)? ?(?:(z|utc|gmt)|([+-])([01]\d):?([0-5]\d)?)?$/;
@@ -81,7 +88,7 @@ function offsetOf(sign: string, hours: string, minutes: string): number {
 export interface TimeContext {
   readonly zone: TimeZone;
   readonly nowMs: WallMillis;
-  /** A time without a day is its first occurrence after this. By default, it is its latest occurrence until now. */
+  /** A time without a day or a year is its first occurrence after this. By default, it is its latest occurrence until now. */
   readonly afterMs?: WallMillis | undefined;
 }
 
@@ -90,6 +97,11 @@ export function parseTime(typed: string, context: TimeContext): WallMillis {
   const text = typed.trim().toLowerCase().replace(/\s+/g, " ");
   const timeMs = parseUnixTime(text) ?? parseAgo(text, context) ?? parseCalendar(text, context);
   if (timeMs !== null && timeMs >= 0 && timeMs <= HISTORY_TIME_MAX) return timeMs;
+  if (ABBREVIATION.test(text) && timeMs === null && parseCalendar(text.replace(ABBREVIATION, "utc"), context) !== null) {
+    throw new QueryError(
+      `${JSON.stringify(typed)} is not a time, because zone abbreviations are ambiguous; write UTC or an offset such as +01:00 instead`,
+    );
+  }
   throw new QueryError(
     `${JSON.stringify(typed)} is not a time; examples are "2026-03-03 03:12", "2026-03-03T03:12:00+01:00", "03:12", "last tuesday 03:12" and "2h ago"`,
   );
@@ -104,7 +116,8 @@ function parseAgo(text: string, { nowMs }: TimeContext): WallMillis | null {
   if (text === "now") return nowMs;
   if (!text.endsWith(" ago")) return null;
   let agoMs = 0;
-  const rest = text.slice(0, -4).replace(/(\d{1,9}(?:\.\d{1,9})?) ?([a-z]+) ?/gy, (_, n, unit) => {
+  const amounts = text.slice(0, -4).replace(/^an? /, "1 ");
+  const rest = amounts.replace(/(\d{1,9}(?:\.\d{1,9})?) ?([a-z]+) ?/gy, (_, n, unit) => {
     agoMs += Number(n) * (UNITS.find(([name]) => name.test(String(unit)))?.[1] ?? Number.NaN);
     return "";
   });
@@ -112,14 +125,17 @@ function parseAgo(text: string, { nowMs }: TimeContext): WallMillis | null {
 }
 
 function parseCalendar(text: string, { zone, nowMs, afterMs }: TimeContext): WallMillis | null {
-  const [, date, word, rest = ""] = DAY.exec(text) ?? [];
-  const hasDay = date !== undefined || word !== undefined;
+  const named = parseMonthDay(text);
+  const [, date, word, rest = ""] = DAY.exec(named?.time ?? text) ?? [];
+  if (named !== null && (date ?? word) !== undefined) return null;
+  const hasDay = named !== null || date !== undefined || word !== undefined;
   const clock = parseClock(hasDay && rest === "" ? "0:00" : rest);
   if (clock === null) return null;
   const localOf = (timeMs: WallMillis): number =>
     timeMs + (clock.offsetMs ?? zone.offsetMs(timeMs));
   let dayMs: number | null;
-  if (date !== undefined) dayMs = parseDate(date);
+  if (named !== null) dayMs = dayOf(named, startOfDay(localOf(afterMs ?? nowMs)), afterMs !== undefined);
+  else if (date !== undefined) dayMs = parseDate(date);
   else if (word !== undefined) dayMs = parseDayName(word, startOfDay(localOf(nowMs)));
   else if (afterMs === undefined) dayMs = startOfDay(localOf(nowMs) - clock.ms);
   else dayMs = startOfDay(localOf(afterMs) - clock.ms - 1) + DAY_MS;
@@ -161,6 +177,40 @@ function parseClock(
   };
 }
 
+interface MonthDay {
+  /** Such as `12-26`. */
+  readonly date: string;
+  readonly year: string | undefined;
+  readonly weekday: string | undefined;
+  readonly time: string;
+}
+
+/** Splits a text that names a month, such as `26 dec 2026 03:12` or `sat dec 26 03:12:00 utc 2026`. */
+function parseMonthDay(text: string): MonthDay | null {
+  const [, weekday, name1, day1, day2, name2, year1, time = "", year2] = MONTH_DAY.exec(text) ?? [];
+  const month = indexOfName(MONTHS, name1 ?? name2 ?? "") + 1;
+  if (month === 0 || (year1 !== undefined && year2 !== undefined)) return null;
+  const date = [month, day1 ?? day2].map((part) => String(part).padStart(2, "0")).join("-");
+  return { date, year: year1 ?? year2, weekday, time };
+}
+
+/** Without a year, returns the latest such day up to `baseMs`, or with `isAfter` the first one from then on. */
+function dayOf({ date, year, weekday }: MonthDay, baseMs: number, isAfter: boolean): number | null {
+  const step = isAfter ? 1 : -1;
+  const baseYear = new Date(baseMs).getUTCFullYear();
+  let dayMs = parseDate(`${year ?? baseYear}-${date}`);
+  if (year === undefined && (dayMs === null || step * (dayMs - baseMs) < 0)) {
+    dayMs = parseDate(`${baseYear + step}-${date}`);
+  }
+  if (dayMs === null || weekday === undefined) return dayMs;
+  return indexOfName(WEEKDAYS, weekday) === new Date(dayMs).getUTCDay() ? dayMs : null;
+}
+
+/** A name may be shortened to three letters. */
+function indexOfName(names: readonly string[], word: string): number {
+  return names.findIndex((name) => word.length >= 3 && name.startsWith(word));
+}
+
 /** `Date.parse` alone would accept the 30th of February. */
 function parseDate(date: string): number | null {
   const dayMs = Date.parse(date);
@@ -171,7 +221,7 @@ function parseDate(date: string): number | null {
 function parseDayName(word: string, todayMs: number): number | null {
   if (word === "today") return todayMs;
   if (word === "yesterday") return todayMs - DAY_MS;
-  const weekday = WEEKDAYS.findIndex((name) => word.length >= 3 && name.startsWith(word));
+  const weekday = indexOfName(WEEKDAYS, word);
   if (weekday < 0) return null;
   return todayMs - (((new Date(todayMs).getUTCDay() - weekday + 6) % 7) + 1) * DAY_MS;
 }

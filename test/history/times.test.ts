@@ -29,6 +29,18 @@ suite("history/times", (test) => {
       yesterday: "2026-03-04T00:00+01:00",
       "Last Tuesday 03:12": "2026-03-03T03:12+01:00",
       "thu at 3:12 pm": "2026-02-26T15:12+01:00",
+      "Mar 5 03:12": "2026-03-05T03:12+01:00",
+      "Dec 26 03:12": "2025-12-26T03:12+01:00",
+      "3 March": "2026-03-03T00:00+01:00",
+      "July 3, 2025 at 3pm": "2025-07-03T15:00+02:00",
+      "26 Dec 2026 03:12": "2026-12-26T03:12+01:00",
+      "Tue Mar  3 03:12:05 UTC 2026": "2026-03-03T03:12:05Z",
+      "Tue Mar  3 03:12:05 PM -03 2026": "2026-03-03T15:12:05-03:00",
+      "Tue 03 Mar 2026 03:12:05 AM UTC": "2026-03-03T03:12:05Z",
+      "Tue  3 Mar 03:12:05 GMT 2026": "2026-03-03T03:12:05Z",
+      "Tue, 03 Mar 2026 03:12:05 +0530": "2026-03-03T03:12:05+05:30",
+      "tue 3 pm": "2026-03-03T15:00+01:00",
+      "an hour ago": "2026-03-05T09:00+01:00",
       now: "2026-03-05T10:00+01:00",
       "2h ago": "2026-03-05T08:00+01:00",
       "1 day 30min ago": "2026-03-04T09:30+01:00",
@@ -48,6 +60,12 @@ suite("history/times", (test) => {
       "13:00pm",
       "13pm",
       "yesterday 3",
+      "Feb 30 03:12",
+      "Mon Mar 3 03:12 2026",
+      "3 Mar 2026 03:12 2025",
+      "3 Mar 26 03:12",
+      "Mar 3 yesterday",
+      "half an hour ago",
       "2h",
       "ago",
       "2 months ago",
@@ -57,6 +75,17 @@ suite("history/times", (test) => {
       assert.throws(() => parseTime(typed, context), /is not a time/, typed);
     }
     assert.throws(() => new TimeZone("Mars/Olympus"), /is not a time zone/);
+  });
+
+  test("a zone abbreviation is rejected as ambiguous", () => {
+    for (const typed of ["03:12 IST", "3pm PDT", "Tue Mar  3 03:12:05 CST 2026"]) {
+      assert.throws(() => parseTime(typed, context), /abbreviations are ambiguous/, typed);
+    }
+  });
+
+  test("the end of a period without a year follows its start", () => {
+    const [, , from, , to] = historyCommand({ from: "31 Dec 2024", to: "Jan 2" }, context);
+    assert.is(Number(to) - Number(from), 48 * 3_600_000);
   });
 
   test("a time that daylight saving skips or repeats is rejected", () => {
