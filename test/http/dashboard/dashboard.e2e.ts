@@ -443,6 +443,8 @@ suite(
             await button(page, "Cancel").click();
             await link(page, "Cluster").click();
             await card(page, "Nodes").getByText("Not permitted").waitFor();
+            await link(page, "Overview").click();
+            await card(page, "Problems").getByText("Unknown", { exact: true }).waitFor();
 
             await page.clock.install();
             await page.goto(`${stage.origin}/?reloaded#/lock?key=guarded`);

@@ -190,6 +190,11 @@ suite("http/dashboard model", (test) => {
     );
   });
 
+  test("a gap with an unknown start is not dated to 1970", () => {
+    const [problem] = gapProblems(answer({ warnings: [GAP, { ...GAP, fromMs: null }] }));
+    assert.match(problem?.text ?? "", "events before ");
+  });
+
   test("problems are ranked, and usage without a limit is none", () => {
     const usage = { name: "t", rate: 1e6, locks: 85, waiters: 10, bytes: 80 };
     const limits = { name: "t", rate: 0, locks: 100, waiters: 10, bytes: 100, lease: 0 };

@@ -115,14 +115,15 @@ export function gapProblems({ warnings }: HistoryAnswer): Problem[] {
   const gaps = warnings.filter(({ code }) => code === "gap");
   if (gaps.length === 0) return [];
   const time = (ms: number): string => `${day(ms)} ${clock(ms)}`;
-  const from = time(Math.min(...gaps.map(({ fromMs }) => fromMs ?? 0)));
+  const fromMs = Math.min(...gaps.map((gap) => gap.fromMs ?? 0));
   const to = time(Math.max(...gaps.map(({ toMs }) => toMs ?? 0)));
+  const period = fromMs === 0 ? `before ${to}` : `between ${time(fromMs)} and ${to}`;
   const advice =
     "Timelines of that period are incomplete. If the database was down, raise --history-buffer.";
   return [
     {
       severity: "warning",
-      text: `The history has a gap: events between ${from} and ${to} were lost`,
+      text: `The history has a gap: events ${period} were lost`,
       advice,
     },
   ];
