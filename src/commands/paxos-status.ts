@@ -102,7 +102,7 @@ export interface GroupStatus {
   readonly hosted?: boolean;
   /** Set by a leader that keeps the group only because of PAXOS.HANDOVER. */
   readonly handedOver?: boolean;
-  /** Set by a leader that a majority has recently confirmed, once history has been switched on. Absent in 0.5.0. */
+  /** Set by a leader that a majority has recently confirmed, once history has been switched on. Older releases omit it. */
   readonly historyMarks?: readonly StreamMark[];
 }
 
