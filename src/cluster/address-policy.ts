@@ -16,6 +16,9 @@ import type { NodeContext } from "../router/node-context.ts";
 /** The wait before a failed attempt is repeated. */
 const RETRY_MS: Millis = 1_000;
 
+/** The reply if another node's request came first. Only that node reports the move, so the history has it once. */
+export const ALREADY_RECORDED = 0;
+
 type Request = (args: readonly string[], sink: ReplySink) => void;
 
 interface Attempt {
@@ -72,7 +75,7 @@ export class AddressPolicy {
           if (isError(reply)) postpone(RETRY_MS, `the address is not recorded yet: ${reply.text}`);
           else {
             attempt.dueMs = clock.monotonicMs() + RETRY_MS;
-            onEvent({ kind: "address", node, address, problem: "" });
+            if (reply !== ALREADY_RECORDED) onEvent({ kind: "address", node, address, problem: "" });
           }
         },
       });

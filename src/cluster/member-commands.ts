@@ -14,6 +14,7 @@ import { partOfNode } from "../machine/split/sides.ts";
 import type { MemberChange } from "../paxos/members.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import { additionError, AddressProbe, updateError } from "./address-checks.ts";
+import { ALREADY_RECORDED } from "./address-policy.ts";
 import type { Step, Task } from "./admin-task.ts";
 import {
   forwardToLeader,
@@ -109,9 +110,11 @@ export class MemberCommands {
     }
     if (!canChangeMembers(hosted)) return WAIT;
     if (current === undefined) return this.#notAMember(task, node);
-    if (current === address) return markStarted(this.#context, task, group);
-    if (routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
     const [, , , replaced] = task.args;
+    if (current === address) {
+      return replaced === undefined ? markStarted(this.#context, task, group) : ALREADY_RECORDED;
+    }
+    if (routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
     if (replaced === undefined) {
       task.probe ??= new AddressProbe(this.#context, node, address);
       if (task.probe.isRunning) return WAIT;

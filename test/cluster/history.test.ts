@@ -98,6 +98,24 @@ suite("cluster/history", (test) => {
     );
   });
 
+  test("an address is recorded once, although all followers adopt that of their leader", () => {
+    const sinks = new Sinks(() => ["db"]);
+    const world = started({ history: sinks.history });
+    const leader = world.leader(0);
+    for (const { core } of world.up.filter((node) => node !== leader)) {
+      core.outbound.announcedAddressOf = (id) => (id === leader.id ? "new:1" : null);
+      core.outbound.probe = (_, address, done) => {
+        done(address === "new:1" ? { kind: "reached" } : { kind: "unreachable", reason: "" });
+      };
+    }
+    world.pass(5_000);
+
+    assert.equal(
+      sinks.stored.map(({ detail }) => detail).filter((detail) => detail.includes("moved")),
+      [`node ${leader.id} has moved to new:1`],
+    );
+  });
+
   test("history waits for a node of an older release, and writes nothing meanwhile", () => {
     const sinks = new Sinks((node) => (node === 3 ? [] : ["db"]));
     const world = started({ history: sinks.history, featureLevels: { 3: FEATURES.history - 1 } });
