@@ -75,7 +75,8 @@ export class AddressPolicy {
           if (isError(reply)) postpone(RETRY_MS, `the address is not recorded yet: ${reply.text}`);
           else {
             attempt.dueMs = clock.monotonicMs() + RETRY_MS;
-            if (reply !== ALREADY_RECORDED) onEvent({ kind: "address", node, address, problem: "" });
+            if (reply !== ALREADY_RECORDED)
+              onEvent({ kind: "address", node, address, problem: "" });
           }
         },
       });

@@ -79,7 +79,8 @@ export async function answerQuestion(
   const { startMs } = coverage;
   if ((fromMs ?? period.toMs) < startMs) warnings.push(warning("before-start", null, startMs));
   const exportedMs = exportedUntil(coverage, progress);
-  if ((toMs ?? progress.nowMs) > exportedMs) warnings.push(warning("not-exported", exportedMs, null));
+  if ((toMs ?? progress.nowMs) > exportedMs)
+    warnings.push(warning("not-exported", exportedMs, null));
   for (const found of [page, held, queue].flatMap((part) => part?.warnings ?? [])) {
     if (!warnings.some(({ code }) => code === found.code)) warnings.push(found);
   }
@@ -108,7 +109,8 @@ function exportedUntil(
       name === undefined ? id.split("-")[1] === String(group) : id === name,
     );
     // More events may have the time of the last stored one.
-    const storedMs = own.length === 0 ? startMs : Math.min(...own.map(({ lastMs }) => lastMs ?? startMs));
+    const storedMs =
+      own.length === 0 ? startMs : Math.min(...own.map(({ lastMs }) => lastMs ?? startMs));
     const reached = marks.filter(({ sequence }) => sequence <= (own[0]?.sequence ?? 0));
     return Math.max(storedMs - 1, ...reached.map(({ untilMs }) => untilMs ?? Infinity));
   });

@@ -61,7 +61,9 @@ export class HistoryQueries implements HistoryQueryPort {
       if (ids.length > 1) return { kind: "ambiguous-cluster", ids: ids.map(toBytes) };
       const scope = { cluster, tenantId, keys: cluster === own ? settings.keys : [] };
       const progress =
-        cluster === own ? await this.#options.progress() : { nowMs: Date.now(), isRecording: false, groups: new Map() };
+        cluster === own
+          ? await this.#options.progress()
+          : { nowMs: Date.now(), isRecording: false, groups: new Map() };
       const owner = question.owner === undefined ? undefined : shortened(question.owner);
       const answer = await answerQuestion(this.#reader, scope, { ...question, owner }, progress);
       if (answer === null) return { kind: "unknown-cluster" };

@@ -25,7 +25,10 @@ const UNITS: readonly (readonly [RegExp, number])[] = [
 
 const WEEKDAYS = ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"];
 
-const MONTHS = "january february march april may june july august september october november december".split(" ");
+const MONTHS =
+  "january february march april may june july august september october november december".split(
+    " ",
+  );
 
 /** The groups are the weekday, the month and day in either order, a year, the time, and the year as `date` prints it. */
 const MONTH_DAY =
@@ -97,7 +100,11 @@ export function parseTime(typed: string, context: TimeContext): WallMillis {
   const text = typed.trim().toLowerCase().replace(/\s+/g, " ");
   const timeMs = parseUnixTime(text) ?? parseAgo(text, context) ?? parseCalendar(text, context);
   if (timeMs !== null && timeMs >= 0 && timeMs <= HISTORY_TIME_MAX) return timeMs;
-  if (ABBREVIATION.test(text) && timeMs === null && parseCalendar(text.replace(ABBREVIATION, "utc"), context) !== null) {
+  if (
+    ABBREVIATION.test(text) &&
+    timeMs === null &&
+    parseCalendar(text.replace(ABBREVIATION, "utc"), context) !== null
+  ) {
     throw new QueryError(
       `${JSON.stringify(typed)} is not a time, because zone abbreviations are ambiguous; write UTC or an offset such as +01:00 instead`,
     );
@@ -134,7 +141,8 @@ function parseCalendar(text: string, { zone, nowMs, afterMs }: TimeContext): Wal
   const localOf = (timeMs: WallMillis): number =>
     timeMs + (clock.offsetMs ?? zone.offsetMs(timeMs));
   let dayMs: number | null;
-  if (named !== null) dayMs = dayOf(named, startOfDay(localOf(afterMs ?? nowMs)), afterMs !== undefined);
+  if (named !== null)
+    dayMs = dayOf(named, startOfDay(localOf(afterMs ?? nowMs)), afterMs !== undefined);
   else if (date !== undefined) dayMs = parseDate(date);
   else if (word !== undefined) dayMs = parseDayName(word, startOfDay(localOf(nowMs)));
   else if (afterMs === undefined) dayMs = startOfDay(localOf(nowMs) - clock.ms);

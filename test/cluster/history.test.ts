@@ -141,7 +141,11 @@ suite("cluster/history", (test) => {
     const { core } = world.node(1);
     const marksOfGroup = (): unknown => {
       const results: GroupMarks[] = [];
-      collectMarks(core, (args, sink) => core.admin.request(args, sink), (marks) => results.push(marks));
+      collectMarks(
+        core,
+        (args, sink) => core.admin.request(args, sink),
+        (marks) => results.push(marks),
+      );
       world.pass(1_000);
       assert.is(results.length, 1);
       return results[0]?.get(1)?.map(({ sequence, untilMs }) => [sequence, untilMs]);
@@ -153,7 +157,10 @@ suite("cluster/history", (test) => {
     assert.is(world.answered(world.node(1).write(1, setNx("lock", "owner", 3_600_000))), OK);
     world.pass(2_000);
     const grantMs = sinks.stored.find(({ kind }) => kind === "granted")?.wallMs ?? 0;
-    assert.equal(marksOfGroup(), [[1, undefined], [0, grantMs - 1]]);
+    assert.equal(marksOfGroup(), [
+      [1, undefined],
+      [0, grantMs - 1],
+    ]);
 
     const leader = world.leader(1);
     for (const id of replicasOf(world, 1)) if (id !== leader.id) world.node(id).kill();

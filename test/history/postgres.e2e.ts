@@ -50,7 +50,11 @@ async function ask(
   return run(queriesOf(url, settings), question);
 }
 
-function queriesOf(url: string, settings: Settings, groups: GroupMarks = new Map()): HistoryQueries {
+function queriesOf(
+  url: string,
+  settings: Settings,
+  groups: GroupMarks = new Map(),
+): HistoryQueries {
   return new HistoryQueries({
     target: { kind: "postgres", name: "test", location: url },
     isOn: true,
@@ -341,7 +345,10 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     await append(world.sink, "id-10-a", [{ key: "other", token: "2", atMs: 9 * DAY_MS }]);
     /** Returns the days on which an answer warns. Group 10 is fully exported. */
     const doubted = async (marks: readonly StreamMark[], group = 1): Promise<number[]> => {
-      const groups = new Map([[10, [{ stream: "id-10-a", sequence: 1 }]], [group, marks]]);
+      const groups = new Map([
+        [10, [{ stream: "id-10-a", sequence: 1 }]],
+        [group, marks],
+      ]);
       const queries = queriesOf(world.url, OWN, groups);
       const days = [];
       for (const day of [0.5, 2, 4, 10]) {
@@ -355,8 +362,22 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     const untilMs = START_MS + 3 * DAY_MS;
     assert.equal(await doubted([]), [2, 4, 10], "down");
     assert.equal(await doubted([{ stream, sequence: 1 }]), [], "idle");
-    assert.equal(await doubted([{ stream, sequence: 5 }, { stream, sequence: 1, untilMs }]), [4, 10], "cannot export");
-    assert.equal(await doubted([{ stream, sequence: 5 }, { stream, sequence: 4, untilMs }]), [2, 4, 10], "lagging replica");
+    assert.equal(
+      await doubted([
+        { stream, sequence: 5 },
+        { stream, sequence: 1, untilMs },
+      ]),
+      [4, 10],
+      "cannot export",
+    );
+    assert.equal(
+      await doubted([
+        { stream, sequence: 5 },
+        { stream, sequence: 4, untilMs },
+      ]),
+      [2, 4, 10],
+      "lagging replica",
+    );
     assert.equal(await doubted([{ stream: "id-2-a", sequence: 0 }], 2), [], "never used");
     assert.equal(await doubted([], 2), [0.5, 2, 4, 10], "down, and never exported");
   },

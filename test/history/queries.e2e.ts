@@ -126,6 +126,10 @@ async function checkRecordedLocks(client: RespClient): Promise<void> {
     const answer = await ask(client, "KEY", "job:rw", "AT", now);
     return events.length > 0 && answer.waiters.length > 0 ? answer : null;
   });
+  await eventually("idle groups cause no warning", async () => {
+    const answer = await ask(client, "KEY", "job:rw", "AT", Date.now());
+    return codesOf(answer).includes("not-exported") ? null : answer;
+  });
   const long = await ask(client, "KEY", "job:long", "OWNER", writer, "HOLDS");
   const { waiters } = await ask(client, "KEY", "job:rw", "OWNER", waiter, "AT", now);
   assert.equal(

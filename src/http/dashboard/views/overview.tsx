@@ -74,7 +74,11 @@ function Problems({ context: { problems, checks, cluster, isConfined } }: Props)
       <ul class="problems">
         {isWell && (
           <li>
-            {nodes === undefined ? <span class="badge">Unknown</span> : <span class="badge good">None</span>}
+            {nodes === undefined ? (
+              <span class="badge">Unknown</span>
+            ) : (
+              <span class="badge good">None</span>
+            )}
             <div>
               {nodes && groups
                 ? `Nodes up: ${nodes.length} of ${nodes.length}. Groups with a leader: ${groups.filter(({ leader }) => leader !== 0).length} of ${groups.length}.`
