@@ -28,6 +28,17 @@ async function withServer(
   }
 }
 
+/** Hides the test runner's `PAXLOCK_` variables, which the configuration would reject. */
+function withoutEnvironment<T>(body: () => T): T {
+  const { env } = process;
+  process.env = {};
+  try {
+    return body();
+  } finally {
+    process.env = env;
+  }
+}
+
 async function refused(asking: Promise<unknown>): Promise<string> {
   try {
     await asking;
@@ -69,7 +80,8 @@ suite("cli/node-client", (test) => {
     const replying = (text: string) => (_: string, socket: Socket) => void socket.write(text);
     await withServer(replying("-CLUSTERDOWN not a member\r\n"), (own) =>
       withServer(replying(":4\r\n"), async (member) => {
-        const connect = clusterConnector(`127.0.0.1:${own},127.0.0.1:${member}`, []);
+        const addresses = `127.0.0.1:${own},127.0.0.1:${member}`;
+        const connect = withoutEnvironment(() => clusterConnector(addresses, []));
         const results: unknown[] = [];
         for (const client of [connect(), connect(), connect()]) {
           results.push(await client.call("PAXOS.NEWID", "request").finally(() => client.close()));
