@@ -11,18 +11,18 @@ export interface QuotedFigure {
 const LIMITS = "src/base/limits.ts";
 const BENCHMARKS = "docs/benchmarks.md";
 
-const THROUGHPUT = "pairs per second | 7,731 | 19,005 | 2,359 | 690 | 962 |";
-const FAILOVER = "97 ms | not measured | none needed | 2,302 ms | 1,551 ms |";
+const THROUGHPUT = "pairs per second | 4,790 | 17,038 | 2,671 | 654 | 752 |";
+const FAILOVER = "119 ms | not measured | none needed | 2,079 ms | 1,855 ms |";
 
 export const QUOTED_FIGURES: readonly QuotedFigure[] = [
   ...[
-    "| Paxlock, `SET NX PX` | 344 | 1,457 | 7,731 |",
-    "| One Redis server | 1,212 | 6,816 | 19,005 |",
-    "| Redlock, five Redis servers | 559 | 1,864 | 2,359 |",
-    "| etcd, Lock RPC | 167 | 326 | 690 |",
-    "| ZooKeeper, lock recipe | 111 | 285 | 962 |",
+    "| Paxlock, `SET NX PX` | 183 | 670 | 4,790 |",
+    "| One Redis server | 731 | 5,674 | 17,038 |",
+    "| Redlock, five Redis servers | 314 | 1,482 | 2,671 |",
+    "| etcd, Lock RPC | 129 | 254 | 654 |",
+    "| ZooKeeper, lock recipe | 147 | 273 | 752 |",
   ].map((source) => ({ quoted: THROUGHPUT, file: BENCHMARKS, source })),
-  ...["| Paxlock | 97 |", "| etcd | 2,302 |", "| ZooKeeper | 1,551 |"].map((source) => ({
+  ...["| Paxlock | 119 |", "| etcd | 2,079 |", "| ZooKeeper | 1,855 |"].map((source) => ({
     quoted: FAILOVER,
     file: BENCHMARKS,
     source,
