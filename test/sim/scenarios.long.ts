@@ -248,6 +248,10 @@ suite(
       );
     });
 
+    test("a cluster whose nodes have all restarted is restored from a survivor", () => {
+      assert.ok(replayRecovery("v051r-130", "restore").of("restores from a survivor") > 0);
+    });
+
     test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {
       const total = new Tally();
       const missing = (): string => OF_SPLITS.filter((kind) => total.of(kind) === 0).join();

@@ -177,7 +177,9 @@ export class SimNode {
     this.life += 1;
     this.#process = process;
     this.#clock = this.#newClock();
-    if (this.life > 1 && this.#random.split(`release of life ${this.life}`).chance(1, 2)) {
+    // A restore runs this release, which rejects the data of a newer one.
+    const mayUpgrade = this.life > 1 && cluster.swarm.recovery !== "restore";
+    if (mayUpgrade && this.#random.split(`release of life ${this.life}`).chance(1, 2)) {
       this.#featureLevel = NEWER_LEVEL;
     }
     const clock = this.#clock;

@@ -13,7 +13,6 @@ import { survivorSnapshots } from "../../../src/backup/survivor.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
-import { FEATURE_LEVEL } from "../../../src/machine/feature-level.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
 import { newMachine } from "../../../src/node/recovery.ts";
 import type { RecoveredLocks } from "../checkers/recovered-locks.ts";
@@ -110,10 +109,7 @@ export class Restoration implements Disaster {
     const process = new SimProcess(events, { turnUs: 0 }, () => undefined);
     const { recovery } = disk.open(process, () => events.nowUs);
     const parts = { groups: swarm.groups, scripts: nativeScripts, commands: machineCommands };
-    const featureLevel = FEATURE_LEVEL + 1;
-    return this.#copyOf(
-      survivorSnapshots(recovery, (id) => newMachine({ ...parts, featureLevel }, id)),
-    );
+    return this.#copyOf(survivorSnapshots(recovery, (id) => newMachine(parts, id)));
   }
 
   #copyOf(snapshots: readonly GroupSnapshot[]): ClusterCopy | null {
