@@ -201,6 +201,27 @@ const clientCall = fc.record({
   ),
 });
 
+/** A lease of at most this many milliseconds could end in Redis between two calls. */
+const SHORT_LEASE_MS = 10_000;
+
+/** Waits until every short lease has ended on both sides. The clock of `node` moves only when it is set. */
+async function outlastShortLeases(node: ScriptNode): Promise<void> {
+  const longestMs = node.eval({
+    body: `local longest = 0
+      for _, key in ipairs(redis.call('keys', '*')) do
+        local left = redis.call('pttl', key)
+        if left <= ${SHORT_LEASE_MS} then longest = math.max(longest, left) end
+      end
+      return longest`,
+  });
+  assert.type(longestMs, "number");
+  if (longestMs === 0) return;
+  // Redis keeps a key during its last millisecond, and a timer may fire a millisecond early.
+  const waitMs = Number(longestMs) + 3;
+  node.nowMs += waitMs;
+  await sleep(waitMs);
+}
+
 /** Sequences of calls on one state; the values of all keys are compared at the end, too. */
 async function compareRandom(calls: fc.Arbitrary<Call>, numRuns: number): Promise<void> {
   const engine = await newEngine();
@@ -224,6 +245,7 @@ async function compareRandom(calls: fc.Arbitrary<Call>, numRuns: number): Promis
           const [ours, theirs] = await answers(client, node, 2, each);
           if (known.some((pattern) => pattern.test(theirs))) return;
           assert.is(ours, theirs, each.body);
+          await outlastShortLeases(node);
         }
       },
     );
