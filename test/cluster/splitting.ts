@@ -4,6 +4,7 @@
  */
 import { mkdir } from "node:fs/promises";
 import * as assert from "uvu/assert";
+import { Client } from "../../src/client/client.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { eventually, taken } from "../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -78,6 +79,38 @@ async function withClients(
   await untilReleased(checker, bound);
 }
 
+/**
+ * Runs `body`, which splits the cluster, while one `paxlock/client` holds a lock and another waits for it. Both list
+ * the nodes of both sides, starting with the wrong one.
+ */
+async function withMisdirectedClients(
+  cluster: PaxlockCluster,
+  { nodes, login }: Side,
+  body: () => Promise<void>,
+): Promise<void> {
+  const others = [...FIRST_NODES, ...NEW_NODES].filter((id) => !nodes.includes(id));
+  const addresses = [...others, ...nodes].map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
+  const open = (): Client => new Client({ addresses, ...login, requestTimeoutMs: 60_000 });
+  const [holder, waiter, latecomer] = [open(), open(), open()];
+  try {
+    const lock = await holder.acquire("misdirected", { ttlMs: 2 * LONG_MS });
+    const waiting = waiter.acquire("misdirected", { ttlMs: LONG_MS, waitMs: Infinity });
+    waiting.catch(() => undefined);
+    await eventually("the request is queued", async () =>
+      (await holder.queue("misdirected")).length === 1 ? true : null,
+    );
+
+    await body();
+
+    assert.ok(await latecomer.check("misdirected", lock.token));
+    lock.throwIfLost();
+    await lock.release();
+    assert.ok((await waiting).token > lock.token);
+  } finally {
+    await Promise.all([holder, waiter, latecomer].map(async (client) => client.close()));
+  }
+}
+
 async function restart(cluster: PaxlockCluster, id: number): Promise<void> {
   await cluster.node(id).kill();
   await cluster.node(id).restart();
@@ -113,10 +146,11 @@ async function split(cluster: PaxlockCluster, stray: RespClient): Promise<void> 
   await restart(cluster, 4);
   await first.until(() => (listed.test(first.stdout) ? true : null), 120_000);
   assert.is((await first.end("SIGINT")).code, 130);
-  assert.match(
-    (await runPaxlock(["status", ...at(2)])).stdout,
-    "~ under way: split of nodes 4-6 with tenant orders: ",
-  );
+  // The status omits the split while group 0 has no leader.
+  await eventually("the status shows the split", async () => {
+    const { stdout } = await runPaxlock(["status", ...at(2)]);
+    return stdout.includes("~ under way: split of nodes 4-6 with tenant orders: ") ? true : null;
+  });
 
   await cluster.node(5).kill();
   const second = await runPaxlock([...SPLIT, "--force", ...at(STABLE_NODE)], { limitMs: 120_000 });
@@ -195,8 +229,12 @@ export async function scaleOutAndSplit(startLoads: StartLoads): Promise<void> {
         async (verifyLeaving) => {
           const strayBound = await hold(stray, "stray", BOUND_LOCKS, 0, "BIND");
           await Promise.all([verifyStaying(), verifyLeaving()]);
-          await split(cluster, stray);
-          await assertApart(cluster);
+          await withMisdirectedClients(cluster, staying, async () =>
+            withMisdirectedClients(cluster, leaving, async () => {
+              await split(cluster, stray);
+              await assertApart(cluster);
+            }),
+          );
           await restart(cluster, 4);
           await Promise.all([verifyStaying(), verifyLeaving()]);
           await untilReleased(await connect(cluster, 5, LOGIN), strayBound);
