@@ -55,7 +55,7 @@ export function abandonReply(
       ["survivor", survivor === 0 ? null : survivor],
       ["hold-ms", holdLeftMs],
       ["tokens-above", tokensAbove],
-      ["lost", lossText(record)],
+      ["lost", `${lossText(record)}. ${holdWarning(record)}`],
       ["detail", detail],
     ],
   };
@@ -67,6 +67,11 @@ function lossText({ survivor, survivorIndex, knownIndex }: AbandonedGroup): stri
   const behind = knownIndex - survivorIndex;
   const entries = behind > 0 ? ` (at least ${behind} log entries)` : "";
   return `writes that node ${survivor} had not received${entries}, so counters may go back; also ${always}`;
+}
+
+/** Names the hold with its unit, because `HOLD 60` may have been meant as seconds. */
+function holdWarning({ holdMs }: AbandonedGroup): string {
+  return `A lost lock can be granted twice if its lease is longer than the hold of ${holdMs} milliseconds: stop the owners of such locks`;
 }
 
 export const abandonSpec: CommandSpec = {

@@ -175,6 +175,7 @@ suite("cluster/abandon", (test) => {
 
     assert.is(reply["survivor"], 4);
     assert.match(textOf(reply["lost"] ?? null), /writes that node 4 had not received/);
+    assert.match(textOf(reply["lost"] ?? null), /granted twice .* the hold of 1000 milliseconds/);
     world.pass(800);
     assert.match(textOf(scene.run(put(LOCK))), /^TRYAGAIN /);
     assert.is(scene.run(get(LIVE)), "kept");
