@@ -24,12 +24,18 @@ const LINKS_CHECK_MS: Millis = 50;
 
 type NodesListener = (nodes: readonly ClientNode[]) => void;
 
+function addressOf({ host, ports }: ClientNode): string {
+  return `${host} ${ports.get("plain") ?? 0}`;
+}
+
 export class ClientNodes {
   readonly #node: NodeCore;
   #cached: { readonly atMs: Millis; readonly statuses: readonly NodeStatus[] } | null = null;
   /** The callbacks that wait for the refresh in progress, or null if there is none. */
   #waiting: (() => void)[] | null = null;
   #onRefresh: NodesListener | null = null;
+  /** The addresses that clients may take for the master: the leader at the last poll, and those reported since. */
+  #masters: Set<string> | null = null;
 
   constructor(node: NodeCore) {
     this.#node = node;
@@ -37,6 +43,14 @@ export class ClientNodes {
 
   /** Passes the reachable nodes, sorted by id, to `done`. `own` is the address that the client connected to. */
   ask(own: string, done: NodesListener): void {
+    this.#list(own, (nodes) => {
+      const master = masterOf(nodes);
+      if (master !== null) this.#masters?.add(addressOf(master));
+      done(nodes);
+    });
+  }
+
+  #list(own: string, done: NodesListener): void {
     const cached = this.#cached;
     if (cached !== null && this.#node.clock.monotonicMs() - cached.atMs < CACHE_MS) {
       done(this.#nodes(cached.statuses, own));
@@ -52,16 +66,23 @@ export class ClientNodes {
     }
   }
 
-  /** Calls `switched` with `old-host old-port new-host new-port` whenever another node becomes the master. */
+  /**
+   * Calls `switched` with `old-host old-port new-host new-port` whenever clients may take a node other than the leader
+   * for the master. That includes a node that was reported during an election or only between two polls, because its
+   * clients would not hear of its failure.
+   */
   watchMaster(switched: (addresses: string) => void): void {
-    let before: string | null = null;
+    const masters = new Set<string>();
+    this.#masters = masters;
     const poll = (): void => {
-      this.ask("", (nodes) => {
+      this.#list("", (nodes) => {
         const master = masterOf(nodes);
         if (master?.leads === true && master.host !== "") {
-          const address = `${master.host} ${master.ports.get("plain") ?? 0}`;
-          if (before !== null && before !== address) switched(`${before} ${address}`);
-          before = address;
+          const address = addressOf(master);
+          const before = [...masters].find((other) => other !== address);
+          masters.clear();
+          masters.add(address);
+          if (before !== undefined) switched(`${before} ${address}`);
         }
         this.#node.scheduler.after(WATCH_MS, poll);
       });

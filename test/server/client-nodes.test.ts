@@ -1,0 +1,73 @@
+/** The announcements that keep Sentinel clients at a live node. Clients such as Jedis never ask again by themselves. */
+import * as assert from "uvu/assert";
+import type { NodeId } from "../../src/base/ids.ts";
+import { masterOf } from "../../src/commands/sentinel.ts";
+import { ClientNodes } from "../../src/server/client-nodes.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
+import { suite } from "../support/suite.ts";
+
+/** Watches the master from one node. `lookUp` returns the node that a client is told to use. */
+function watch(world: ClusterWorld, id: NodeId): { switches: string[]; lookUp: () => NodeId } {
+  const nodes = new ClientNodes(world.node(id).core);
+  const switches: string[] = [];
+  nodes.watchMaster((addresses) => switches.push(addresses));
+  const lookUp = (): NodeId => {
+    let master = 0;
+    nodes.ask("", (all) => (master = masterOf(all)?.node ?? 0));
+    world.until("the lookup has a reply", () => master !== 0);
+    return master;
+  };
+  return { switches, lookUp };
+}
+
+function ledBy(id: NodeId): ClusterWorld {
+  const world = ClusterWorld.ready({ groups: 1 });
+  handOver(world, id);
+  return world;
+}
+
+function handOver(world: ClusterWorld, to: NodeId): void {
+  world.answered(world.leader(0).admin("PAXOS.HANDOVER", "0", String(to)));
+  world.until(`node ${to} leads`, () => world.node(to).leads(0));
+  world.pass(20);
+}
+
+suite("server/client-nodes", (test) => {
+  test("nothing is announced while the leader stays", () => {
+    const world = ledBy(1);
+    const { switches, lookUp } = watch(world, 3);
+
+    assert.is(lookUp(), 1);
+    world.pass(3_000);
+
+    assert.equal(switches, []);
+  });
+
+  test("a node that stood in for a missing leader is announced as replaced", () => {
+    const world = ledBy(2);
+    const { switches, lookUp } = watch(world, 3);
+    world.pass(1_500);
+    world.cut(3, 2);
+    world.until("node 3 has no leader", () => world.node(3).core.status().groups[0]?.leader === 0);
+    world.pass(300);
+
+    assert.is(lookUp(), 1);
+    world.heal();
+    world.pass(3_000);
+
+    assert.equal(switches, ["host 7001 host 7002"]);
+  });
+
+  test("a leader that was reported between two polls is announced as replaced", () => {
+    const world = ledBy(1);
+    const { switches, lookUp } = watch(world, 3);
+    world.pass(300);
+    handOver(world, 2);
+
+    assert.is(lookUp(), 2);
+    handOver(world, 1);
+    world.pass(3_000);
+
+    assert.equal(switches, ["host 7002 host 7001"]);
+  });
+});
