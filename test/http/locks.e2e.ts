@@ -1,7 +1,7 @@
 /** Locks over HTTP, beside clients of Redis. */
 import { once } from "node:events";
 import { connect } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { KEY_BYTES_MAX } from "../../src/base/limits.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -327,9 +327,12 @@ suite(
           let sent = 0;
           while (answer === "" && !socket.closed && sent < GIGABYTE) {
             sent += chunk.length;
-            if (socket.write(chunk)) continue;
-            const ready = [once(socket, "drain"), once(socket, "close")];
-            await Promise.race(ready).catch(() => undefined);
+            if (!socket.write(chunk)) {
+              const ready = [once(socket, "drain"), once(socket, "close")];
+              await Promise.race(ready).catch(() => undefined);
+            }
+            // While the node keeps up, writes complete synchronously, and the response would never be read.
+            await nextTurn();
           }
           assert.match(answer, /^HTTP\/1\.1 413 /);
           assert.ok(sent < GIGABYTE / 10, `${sent} bytes were taken in`);
