@@ -255,6 +255,10 @@ suite(
     test("the idle timeout frees the place of a client that neither reads nor closes", async () => {
       await withPaxlock({ args: ["--timeout", "1"] }, async (paxlock) => {
         const watcher = await paxlock.client();
+        // A subscriber is exempt from the timeout, and in RESP3 it may still run any command.
+        watcher.readResp3();
+        await watcher.send(encodeCommand(["HELLO", "3"]) + encodeCommand(["SUBSCRIBE", "none"]));
+        await watcher.reply();
         await watcher.call("SET", "k", "x".repeat(MB));
         const socket = await stubborn(paxlock.port);
         socket.pause();
