@@ -3,6 +3,7 @@
  * subscriber is at one node of three, the others do the work.
  */
 import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Redis } from "ioredis";
 import { Cluster, Redis as Ioredis6 } from "ioredis";
 import { Redis as Ioredis5 } from "ioredis5";
@@ -13,6 +14,7 @@ import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-clus
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
+import { undisturbed } from "../support/undisturbed.ts";
 import type { RedisClass } from "./ioredis-rules.ts";
 import { RECONNECT_MS, until } from "./support.ts";
 
@@ -279,15 +281,27 @@ suite(
           port: cluster.doorPort(id, "cluster"),
         }));
         const heard: (readonly [string, string, string])[] = [];
-        const ioredisCluster = new Cluster(places, { shardedSubscribers: true });
+        // Both clients need the same slot map, but a node omits peers that are slow to report their status.
+        const ioredisCluster = await undisturbed(async () => {
+          const client = new Cluster(places, { shardedSubscribers: true });
+          await once(client, "ready");
+          if (client.nodes("master").length === places.length) return client;
+          client.disconnect();
+          return sleep(100, null);
+        });
         ioredisCluster.on("smessage", (channel: string, message: string) => {
           heard.push(["ioredis", channel, message]);
         });
-        const nodeCluster = createCluster({
-          rootNodes: places.map(({ host, port }) => ({ url: `redis://${host}:${port}` })),
+        const nodeCluster = await undisturbed(async () => {
+          const client = createCluster({
+            rootNodes: places.map(({ host, port }) => ({ url: `redis://${host}:${port}` })),
+          });
+          client.on("error", () => undefined);
+          await client.connect();
+          if (client.masters.length === places.length) return client;
+          client.destroy();
+          return sleep(100, null);
         });
-        nodeCluster.on("error", () => undefined);
-        await nodeCluster.connect();
         try {
           const channels = Array.from({ length: 6 }, (_, index) => `unlocked:{k${index}}`);
           for (const channel of channels) {
