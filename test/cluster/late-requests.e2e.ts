@@ -128,7 +128,12 @@ suite(
     });
 
     for (const [title, args, isReplaced] of [
-      ["what was given up while nobody led changes nothing when somebody does", [], true],
+      [
+        "what was given up while nobody led changes nothing when somebody does",
+        // The clients must give up before the election ends, or else the new leader rightly runs their requests.
+        ["--election-timeout", "2s", "--request-timeout", "15s"],
+        true,
+      ],
       [
         "what was given up on a frozen leader changes nothing when that one leads on",
         ["--election-timeout", "5s"],
@@ -141,21 +146,26 @@ suite(
           const [one = 0, other = 0] = cluster.ids.filter((id) => id !== leader);
           const minds = [...CHANGED_MINDS, ...CHANGED_MINDS];
           // Whichever of the two is heard first, or leads next, some go on there and some at the other.
-          const changeMind = async (at: number): Promise<void> => {
-            const [late, live] = minds[at] ?? [[], []];
-            const [left, taken] = at < CHANGED_MINDS.length ? [one, other] : [other, one];
-            const gone = await client(cluster, left);
-            await gone.send(encodeCommand(of(`k${at}`, late)));
-            await sleep(PATIENCE_MS);
-            gone.close();
-            const goesOn = await client(cluster, taken);
-            assert.ok(await goesOn.call(...of(`k${at}`, live)), live.join(" "));
-          };
+          const nodesOf = (at: number): { left: number; taken: number } =>
+            at < CHANGED_MINDS.length ? { left: one, taken: other } : { left: other, taken: one };
           let all: Promise<unknown> = Promise.resolve();
 
           await frozen(cluster, leader, async () => {
-            all = Promise.all(minds.map(async (_, at) => changeMind(at)));
-            await (isReplaced ? all : sleep(3 * PATIENCE_MS));
+            await Promise.all(
+              minds.map(async ([late], at) => {
+                const gone = await client(cluster, nodesOf(at).left);
+                await gone.send(encodeCommand(of(`k${at}`, late)));
+                await sleep(PATIENCE_MS);
+                gone.close();
+              }),
+            );
+            all = Promise.all(
+              minds.map(async ([, live], at) => {
+                const goesOn = await client(cluster, nodesOf(at).taken);
+                assert.ok(await goesOn.call(...of(`k${at}`, live)), live.join(" "));
+              }),
+            );
+            await (isReplaced ? all : sleep(2 * PATIENCE_MS));
           });
           await all;
 
