@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
 import { Client } from "../../src/client/client.ts";
+import { eventually } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { RespClient } from "../support/resp-client.ts";
@@ -12,6 +13,9 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { runProgram } from "../clients/support.ts";
 
 const NOT_THIS_KEY = /^NOPERM this user has no permissions to access one of the keys/;
+
+/** A restarted node delays its clients for this long. If it is still catching up then, it rejects every login. */
+const USERS_WAIT_MS = 3_000;
 
 suite(
   "cluster/users",
@@ -96,9 +100,15 @@ suite(
         }
         assert.is(await admin.call("ACL", "DELUSER", "ann"), 1);
 
+        const beganMs = performance.now();
         const restarted = cluster.node(3).restart();
         const client = await firstClient(cluster.clientPort(3));
-        assert.match(JSON.stringify(await client.call("AUTH", "ann", "x")), "WRONGPASS");
+        const reply = await eventually("the node has confirmed its users", async () => {
+          const text = JSON.stringify(await client.call("AUTH", "ann", "x"));
+          const isCatchingUp = text.includes("has not yet confirmed its users");
+          return isCatchingUp && performance.now() - beganMs > USERS_WAIT_MS ? null : text;
+        });
+        assert.match(reply, "WRONGPASS");
         assert.is(await client.call("AUTH", "bob", "x"), "OK");
         client.close();
         await restarted;
