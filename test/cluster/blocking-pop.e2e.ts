@@ -1,6 +1,7 @@
 /** Clients that wait for elements at three real nodes: order, a leader that dies, waits that are ended. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { eventually } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
@@ -35,6 +36,22 @@ async function queueUp(cluster: PaxlockCluster, count: number): Promise<Waiting[
   return waiting;
 }
 
+/** Disconnects all clients that wait at `node`, and returns once the log has recorded the end of their waits. */
+async function disconnectAt(
+  cluster: PaxlockCluster,
+  waiting: readonly Waiting[],
+  node: number,
+): Promise<void> {
+  for (const each of waiting) if (each.node === node) each.client.close();
+  const observer = await client(cluster, node);
+  await eventually(`no client waits at node ${node}`, async () =>
+    String(await observer.call("INFO", "clients")).includes("blocked_clients:0\r") ? true : null,
+  );
+  // This write follows the node's cancellations in the log.
+  assert.is(await observer.call("DEL", "nothing"), 0);
+  observer.close();
+}
+
 async function leader(cluster: PaxlockCluster): Promise<number> {
   for (;;) {
     const any = await client(cluster, 1);
@@ -55,9 +72,8 @@ suite(
         const led = await leader(cluster);
         const left = waiting.filter(({ node }) => node !== led);
         // Elements for clients of a dead node would be lost with them.
-        for (const { client: own } of waiting.filter(({ node }) => node === led)) own.close();
+        await disconnectAt(cluster, waiting, led);
         const feeder = await client(cluster, 1 + (led % 3));
-        await sleep(500);
         await cluster.node(led).kill();
 
         const elements = left.map((_, index) => `e${index}`);
@@ -86,8 +102,7 @@ suite(
         const id = /^id=(\d+) .*cmd=blpop/m.exec(clients)?.[1] ?? "";
         assert.is(await helper.call("CLIENT", "UNBLOCK", id), 1);
         assert.is(await first.answer, null);
-        second.client.close();
-        await sleep(1_000);
+        await disconnectAt(cluster, [second], second.node);
         await helper.call("RPUSH", "k", "1", "2");
         assert.equal(await third.answer, ["k", "1"]);
         assert.equal(await fourth.answer, ["k", "2"]);
