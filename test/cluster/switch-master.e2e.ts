@@ -10,7 +10,9 @@ suite(
   "cluster/switch-master",
   (test) => {
     test("both remaining nodes announce the new leader under the configured and the requested name", async () => {
-      await withPaxlockCluster({ doors: ["sentinel"] }, async (cluster) => {
+      // A pause of the leader on a busy machine must not start an election.
+      const args = ["--election-timeout", "2s"];
+      await withPaxlockCluster({ doors: ["sentinel"], args }, async (cluster) => {
         const host = "127.0.0.1";
         const listenerOf = async (id: number): Promise<RespClient> =>
           RespClient.connect({ port: cluster.doorPort(id, "sentinel"), timeoutMs: 40_000 });
