@@ -486,19 +486,27 @@ export class Server {
   /** Once per second, closes clients that have exceeded an output limit or the idle `timeout`. */
   #scheduleSweep(): void {
     this.#stopSweep = this.#scheduler.after(IDLE_SWEEP_MS, () => {
-      const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;
-      const now = this.#clock.monotonicMs();
-      for (const connection of this.#connections.values()) {
-        if (connection.closeIfOverLimit() || connection.closeIfOverdue()) continue;
-        if (this.pause.has(connection)) continue;
-        const idleMs = now - connection.session.lastCommandAtMs;
-        // As in Redis, subscribers are exempt from the idle timeout.
-        if (limitMs > 0 && idleMs > limitMs && connection.isIdle && !connection.isSubscribed) {
-          connection.kill();
-        }
-      }
-      if (!this.#stopping) this.#scheduleSweep();
+      // After a pause, timers fire before the node reads the requests that arrived in the meantime.
+      this.#scheduler.defer(() => {
+        if (this.#stopping) return;
+        this.#sweep();
+        this.#scheduleSweep();
+      });
     });
+  }
+
+  #sweep(): void {
+    const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;
+    const now = this.#clock.monotonicMs();
+    for (const connection of this.#connections.values()) {
+      if (connection.closeIfOverLimit() || connection.closeIfOverdue()) continue;
+      if (this.pause.has(connection)) continue;
+      const idleMs = now - connection.session.lastCommandAtMs;
+      // As in Redis, subscribers are exempt from the idle timeout.
+      if (limitMs > 0 && idleMs > limitMs && connection.isIdle && !connection.isSubscribed) {
+        connection.kill();
+      }
+    }
   }
 
   #settingsChanged(): void {

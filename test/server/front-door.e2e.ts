@@ -166,6 +166,21 @@ suite(
       });
     });
 
+    test("a client whose request arrives while the node is paused is not idle", async () => {
+      await withPaxlock({ args: ["--timeout", "2"] }, async (paxlock) => {
+        const client = await paxlock.client();
+        await client.call("PING");
+        await sleep(100);
+        paxlock.signal("SIGSTOP");
+        await sleep(2_200);
+        const reply = client.call("PING");
+        await sleep(100);
+        paxlock.signal("SIGCONT");
+
+        assert.is(await reply, "PONG");
+      });
+    });
+
     test("an idle client is closed after the timeout, one that talks is not", async () => {
       await withPaxlock({ args: ["--timeout", "1"] }, async (paxlock) => {
         const closed = await undisturbed(async () => {
