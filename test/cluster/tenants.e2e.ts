@@ -8,9 +8,11 @@ import { runPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { regularly, undisturbed } from "../support/undisturbed.ts";
 
 const RATE = 200;
 const MEASURED_MS = 10_000;
+const PAUSE_MS_MAX = 600;
 
 /** Takes a user of a new tenant to each node. */
 async function tenant(
@@ -86,10 +88,19 @@ suite(
         assert.is(await loud[0]?.call("SET", "lock", "loud", "NX"), "OK");
 
         const calm = await takeTurns(quiet, performance.now() + MEASURED_MS / 4);
-        const endsMs = performance.now() + MEASURED_MS;
-        const floods = loud.map((client) => flood(client, (10 * RATE) / 3, endsMs));
-        const { pairs, p99Ms } = await takeTurns(quiet, endsMs);
-        const taken = (await Promise.all(floods)).reduce((sum, one) => sum + one, 0);
+        const { pairs, p99Ms, taken } = await undisturbed(async () => {
+          const endsMs = performance.now() + MEASURED_MS;
+          const floods = loud.map((client) => flood(client, (10 * RATE) / 3, endsMs));
+          const pause = regularly(
+            20,
+            () => performance.now() < endsMs,
+            async () => undefined,
+          );
+          const turns = await takeTurns(quiet, endsMs);
+          const sum = (await Promise.all(floods)).reduce((total, one) => total + one, 0);
+          // While this process is paused, the tenant sends less than its rate.
+          return (await pause) < PAUSE_MS_MAX ? { ...turns, taken: sum } : null;
+        });
 
         const allowed = (RATE * MEASURED_MS) / 1000;
         assert.ok(Math.abs(taken - allowed) <= 0.05 * allowed, `${taken} of ${allowed} were taken`);
