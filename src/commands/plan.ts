@@ -69,8 +69,17 @@ export type Plan =
       readonly question: readonly string[];
       readonly merge: (answers: readonly Reply[]) => Reply;
     }
-  /** Builds the reply from the list of reachable nodes, which is sorted by node id. */
-  | { readonly kind: "nodes"; readonly merge: (nodes: readonly ClientNode[]) => Reply }
+  /**
+   * Builds the reply from the list of reachable nodes, which is sorted by node id. `reportMaster` returns the Sentinel
+   * master, and records that a client has received its address.
+   */
+  | {
+      readonly kind: "nodes";
+      readonly merge: (
+        nodes: readonly ClientNode[],
+        reportMaster: () => ClientNode | null,
+      ) => Reply;
+    }
   /** Passes a PAXOS.* command to the cluster layer, which may contact other nodes. `args[0]` is the command name. */
   | {
       readonly kind: "paxos";

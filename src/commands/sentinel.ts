@@ -15,13 +15,6 @@ import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
 import { isCutOff } from "./server-state.ts";
 
-/**
- * Picks the node that Sentinel reports as the master: the leader if there is one, or else the first node.
- */
-export function masterOf(nodes: readonly ClientNode[]): ClientNode | null {
-  return nodes.find(({ leads }) => leads) ?? nodes[0] ?? null;
-}
-
 function described(
   { host, ports, node }: ClientNode,
   what: { readonly name: string; readonly port: "plain" | "sentinel"; readonly flags: string },
@@ -48,10 +41,15 @@ function described(
   return { kind: "map", entries };
 }
 
-type Tell = (nodes: readonly ClientNode[], name: string, self: number) => Reply;
+type Tell = (lookup: {
+  readonly nodes: readonly ClientNode[];
+  readonly reportMaster: () => ClientNode | null;
+  readonly name: string;
+  readonly self: number;
+}) => Reply;
 
-const master: Tell = (nodes, name) => {
-  const found = masterOf(nodes);
+const master: Tell = ({ nodes, reportMaster, name }) => {
+  const found = reportMaster();
   if (found === null) return errors.NO_SUCH_MASTER;
   return described(found, { name, port: "plain", flags: "master" }, nodes.length - 1);
 };
@@ -59,19 +57,19 @@ const master: Tell = (nodes, name) => {
 const TOLD: Readonly<Record<string, { readonly needsName: boolean; readonly tell: Tell }>> = {
   "get-master-addr-by-name": {
     needsName: true,
-    tell: (nodes) => {
-      const found = masterOf(nodes);
+    tell: ({ reportMaster }) => {
+      const found = reportMaster();
       return found === null ? NIL_ARRAY : [found.host, String(found.ports.get("plain") ?? 0)];
     },
   },
   master: { needsName: true, tell: master },
-  masters: { needsName: false, tell: (...about) => [master(...about)] },
+  masters: { needsName: false, tell: (lookup) => [master(lookup)] },
   // No replicas are reported, because every node serves both reads and writes.
   replicas: { needsName: true, tell: () => [] },
   slaves: { needsName: true, tell: () => [] },
   sentinels: {
     needsName: true,
-    tell: (nodes, _, self) =>
+    tell: ({ nodes, self }) =>
       nodes
         .filter(({ node, ports }) => node !== self && ports.has("sentinel"))
         .map((node) => {
@@ -81,7 +79,7 @@ const TOLD: Readonly<Record<string, { readonly needsName: boolean; readonly tell
   },
   ckquorum: {
     needsName: true,
-    tell: (nodes) =>
+    tell: ({ nodes }) =>
       `OK ${nodes.length} usable Sentinels. Quorum and failover authorization can be reached`,
   },
 };
@@ -119,9 +117,11 @@ function planSentinel(
   return {
     kind: "nodes",
     // A node that cannot reach a leader returns an error instead of its own address, so that clients ask another node.
-    merge: (nodes) => {
-      const known = isCutOff(server) ? [] : nodes;
-      return told.tell(known, name ?? server.sentinelMaster, server.nodeId);
+    merge: (nodes, reportMaster) => {
+      const known = isCutOff(server)
+        ? { nodes: [], reportMaster: () => null }
+        : { nodes, reportMaster };
+      return told.tell({ ...known, name: name ?? server.sentinelMaster, self: server.nodeId });
     },
   };
 }

@@ -9,7 +9,6 @@ import type { Millis, NodeId } from "../base/ids.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
 import { readStatus } from "../commands/paxos-status.ts";
 import type { ClientNode } from "../commands/plan.ts";
-import { masterOf } from "../commands/sentinel.ts";
 import type { NodeCore } from "../core/node-core.ts";
 
 /** How long to wait for other nodes. A healthy node replies much sooner. */
@@ -34,8 +33,10 @@ export class ClientNodes {
   /** The callbacks that wait for the refresh in progress, or null if there is none. */
   #waiting: (() => void)[] | null = null;
   #onRefresh: NodesListener | null = null;
-  /** The addresses that clients may take for the master: the leader at the last poll, and those reported since. */
-  #masters: Set<string> | null = null;
+  /** The leader at the last poll that found one. */
+  #leader: ClientNode | null = null;
+  /** The addresses that clients may take for the master: that leader's, and those reported since. */
+  readonly #masters = new Set<string>();
 
   constructor(node: NodeCore) {
     this.#node = node;
@@ -43,14 +44,6 @@ export class ClientNodes {
 
   /** Passes the reachable nodes, sorted by id, to `done`. `own` is the address that the client connected to. */
   ask(own: string, done: NodesListener): void {
-    this.#list(own, (nodes) => {
-      const master = masterOf(nodes);
-      if (master !== null) this.#masters?.add(addressOf(master));
-      done(nodes);
-    });
-  }
-
-  #list(own: string, done: NodesListener): void {
     const cached = this.#cached;
     if (cached !== null && this.#node.clock.monotonicMs() - cached.atMs < CACHE_MS) {
       done(this.#nodes(cached.statuses, own));
@@ -67,21 +60,34 @@ export class ClientNodes {
   }
 
   /**
+   * Returns the node to report as the master: the leader, the last leader while it is connected, or else the first node.
+   * Call it only for a reply that contains the result. Reporting any node but the leader causes an announcement, and
+   * some clients then reconnect and lose their bound locks.
+   */
+  reportMaster(nodes: readonly ClientNode[]): ClientNode | null {
+    const { outbound, self } = this.#node;
+    const last = this.#leader;
+    const isConnected = last !== null && (last.node === self || outbound.isConnected(last.node));
+    const master = nodes.find(({ leads }) => leads) ?? (isConnected ? last : nodes[0]) ?? null;
+    if (master !== null) this.#masters.add(addressOf(master));
+    return master;
+  }
+
+  /**
    * Calls `switched` with `old-host old-port new-host new-port` whenever clients may take a node other than the leader
    * for the master. That includes a node that was reported during an election or only between two polls, because its
    * clients would not hear of its failure.
    */
   watchMaster(switched: (addresses: string) => void): void {
-    const masters = new Set<string>();
-    this.#masters = masters;
     const poll = (): void => {
-      this.#list("", (nodes) => {
-        const master = masterOf(nodes);
-        if (master?.leads === true && master.host !== "") {
-          const address = addressOf(master);
-          const before = [...masters].find((other) => other !== address);
-          masters.clear();
-          masters.add(address);
+      this.ask("", (nodes) => {
+        const leader = nodes.find(({ leads }) => leads);
+        if (leader !== undefined && leader.host !== "") {
+          const address = addressOf(leader);
+          const before = [...this.#masters].find((other) => other !== address);
+          this.#leader = leader;
+          this.#masters.clear();
+          this.#masters.add(address);
           if (before !== undefined) switched(`${before} ${address}`);
         }
         this.#node.scheduler.after(WATCH_MS, poll);

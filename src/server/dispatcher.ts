@@ -72,7 +72,7 @@ export class Dispatcher {
   readonly #nxWaits: NxWaits;
   readonly #counters: Counters;
   readonly #shutdown: (caller: Connection) => void;
-  readonly #nodes: Pick<ClientNodes, "ask">;
+  readonly #nodes: Pick<ClientNodes, "ask" | "reportMaster">;
   readonly #warn: (text: string, address: string) => void;
   readonly #lockLog: LockLog | null;
   readonly #catchUp: CatchUp;
@@ -86,7 +86,7 @@ export class Dispatcher {
     readonly locks: LockPlans;
     readonly nxWaits: NxWaits;
     readonly counters: Counters;
-    readonly nodes: Pick<ClientNodes, "ask">;
+    readonly nodes: Pick<ClientNodes, "ask" | "reportMaster">;
     readonly shutdown: (caller: Connection) => void;
     /** Logs a warning about the client at `address`. */
     readonly warn: (text: string, address: string) => void;
@@ -275,7 +275,7 @@ export class Dispatcher {
       case "nodes": {
         const pending = connection.defer(args, undefined, true);
         this.#nodes.ask(hostOf(connection.session.localAddress), (nodes) => {
-          pending.resolve(plan.merge(nodes));
+          pending.resolve(plan.merge(nodes, () => this.#nodes.reportMaster(nodes)));
         });
         return;
       }

@@ -45,7 +45,7 @@ function carryOut(plan: Plan, rig: Rig): Reply {
     isWrite(operation) ? rig.apply(operation) : rig.read(operation);
   if (plan.kind === "reply") return plan.reply;
   if (plan.kind === "alone") return carryOut(plan.plan(), rig);
-  if (plan.kind === "nodes") return plan.merge([NODE]);
+  if (plan.kind === "nodes") return plan.merge([NODE], () => NODE);
   if (plan.kind === "steps") return carryOut(plan.next(carryOut(plan.first, rig)), rig);
   if (plan.kind === "script") return execute(evalOperation({ ...plan, db: 0 }));
   if (plan.kind === "every-group") return plan.merge([execute(plan.operation)]);

@@ -6,12 +6,16 @@ import { fakeServer, fakeSession, plan } from "./fakes.ts";
 
 const LEADER: ClientNode = { node: 2, host: "b", ports: new Map([["plain", 7]]), leads: true };
 
+function reportsNoMaster(): never {
+  throw new Error("a reply without the master's address must not count as a report");
+}
+
 /** The name that the master has in the answer. */
 function nameOfMaster(line: string): unknown {
   const server = fakeServer({ sentinelMaster: "locks" });
   const planned = plan(line, fakeSession({ listener: "sentinel" }), server);
   if (planned.kind !== "nodes") throw new Error(`planned as ${planned.kind}`);
-  const reply = planned.merge([LEADER]);
+  const reply = planned.merge([LEADER], () => LEADER);
   const master: unknown = Array.isArray(reply) ? reply[0] : reply;
   return (master as { readonly entries: readonly (readonly [string, string])[] }).entries[0]?.[1];
 }
@@ -25,6 +29,14 @@ suite("commands/sentinel", (test) => {
     assert.is(nameOfMaster("sentinel master orders"), "orders");
   });
 
+  test("only a reply with the master's address reports the master", () => {
+    for (const word of ["sentinels", "replicas", "ckquorum"]) {
+      const planned = plan(`sentinel ${word} locks`, fakeSession({ listener: "sentinel" }));
+      if (planned.kind !== "nodes") throw new Error(`planned as ${planned.kind}`);
+      assert.not.throws(() => planned.merge([LEADER], reportsNoMaster));
+    }
+  });
+
   test("a node that hears no leader sends no client to itself", () => {
     const [group] = fakeServer().groupStatistics();
     if (group === undefined) throw new Error("there is a group");
@@ -33,7 +45,7 @@ suite("commands/sentinel", (test) => {
     const ask = (listener: "sentinel" | "cluster", line: string): unknown => {
       const planned = plan(line, fakeSession({ listener }), fakeServer(lost));
       if (planned.kind !== "nodes") throw new Error(`planned as ${planned.kind}`);
-      return planned.merge([self]);
+      return planned.merge([self], reportsNoMaster);
     };
     assert.equal(ask("sentinel", "sentinel get-master-addr-by-name locks"), { kind: "nil-array" });
     assert.match(JSON.stringify(ask("cluster", "cluster slots")), "CLUSTERDOWN");

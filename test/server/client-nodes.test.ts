@@ -1,7 +1,6 @@
 /** The announcements that keep Sentinel clients at a live node. Clients such as Jedis never ask again by themselves. */
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
-import { masterOf } from "../../src/commands/sentinel.ts";
 import { ClientNodes } from "../../src/server/client-nodes.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";
@@ -13,7 +12,7 @@ function watch(world: ClusterWorld, id: NodeId): { switches: string[]; lookUp: (
   nodes.watchMaster((addresses) => switches.push(addresses));
   const lookUp = (): NodeId => {
     let master = 0;
-    nodes.ask("", (all) => (master = masterOf(all)?.node ?? 0));
+    nodes.ask("", (all) => (master = nodes.reportMaster(all)?.node ?? 0));
     world.until("the lookup has a reply", () => master !== 0);
     return master;
   };
@@ -38,6 +37,19 @@ suite("server/client-nodes", (test) => {
     const { switches, lookUp } = watch(world, 3);
 
     assert.is(lookUp(), 1);
+    world.pass(3_000);
+
+    assert.equal(switches, []);
+  });
+
+  test("a leader that is slow to report its status remains the master", () => {
+    const world = ledBy(2);
+    const { switches, lookUp } = watch(world, 3);
+    world.pass(1_500);
+    world.node(2).freeze();
+
+    assert.is(lookUp(), 2);
+    world.node(2).thaw();
     world.pass(3_000);
 
     assert.equal(switches, []);
