@@ -1,7 +1,7 @@
 /**
  * The client against a cluster that does what real nodes cannot be made to do at will: lose answers,
- * keep silent, answer late. What is asked is always the same: is a lock that is counted on held? Times are
- * real and short, so no other test may run beside these.
+ * keep silent, answer late. What is asked is always the same: is a lock that is counted on held? Leases and
+ * timeouts are short, so the tests use a clock that leaves out stalls of the process.
  */
 import { execFile } from "node:child_process";
 import { getEventListeners } from "node:events";
@@ -25,6 +25,9 @@ import type { Lock } from "../../src/client/lock.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
 import { suite } from "../support/suite.ts";
 import { withFakeCluster, type Fate, type FakeCluster, type Seen } from "./fake-cluster.ts";
+import { hideStalls } from "./stall-free-time.ts";
+
+hideStalls();
 
 /** Short, so that a test of patience is over soon. */
 const PATIENCE = { requestTimeoutMs: 600, attemptTimeoutMs: 100, connectTimeoutMs: 100 };
@@ -40,7 +43,8 @@ async function withClient(
   body: (world: World) => Promise<void>,
 ): Promise<void> {
   await withFakeCluster(nodes, async (cluster) => {
-    const client = new Client({ addresses: cluster.addresses, ...PATIENCE, ...options });
+    const clock = { nowMs: () => performance.now() };
+    const client = new Client({ addresses: cluster.addresses, ...PATIENCE, ...options }, clock);
     try {
       await body({ cluster, client });
     } finally {
