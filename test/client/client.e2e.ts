@@ -2,7 +2,7 @@
  * The client with real nodes: every mode, waits in order, and the kill of the node that it is
  * connected to, which costs it neither a lock nor its place in a queue.
  */
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import {
   createClient,
@@ -92,6 +92,26 @@ async function until(what: string, isSo: () => boolean | Promise<boolean>): Prom
 
 async function untilQueued(client: Client, key: string, count: number): Promise<void> {
   await until(`${count} wait for ${key}`, async () => (await client.queue(key)).length === count);
+}
+
+/** Waits until `count` clients are subscribed to a lock's events, and `client` has read the lock's state after that. */
+async function untilSubscribed(
+  client: Client,
+  key: string,
+  { port, db, count = 1 }: { readonly port: number; readonly db: number; readonly count?: number },
+): Promise<void> {
+  const redis = await RespClient.connect({ port });
+  try {
+    await until(`${count} are subscribed to ${key}`, async () => {
+      const reply = await redis.call("PUBSUB", "NUMSUB", `__lock@${db}__:${key}`);
+      return (reply as readonly unknown[])[1] === count;
+    });
+  } finally {
+    redis.close();
+  }
+  // The client's own read goes first, on the same connection.
+  await nextTurn();
+  await client.info(key);
 }
 
 suite(
@@ -351,7 +371,7 @@ suite(
     });
 
     test("a holder is told at once that its lock is asked for back, and that it is broken", async () => {
-      await withOneNode(async (client, other) => {
+      await withOneNode(async (client, other, at) => {
         // A renewal would find it out after twenty minutes.
         const lock = await client.acquire("a", { ttlMs: HOUR_MS });
         const election = client.elect("b", { candidate: "one", ttlMs: HOUR_MS });
@@ -370,7 +390,7 @@ suite(
         };
         // Just after the grant, and so perhaps before anybody listens.
         await hears("b", leader);
-        await sleep(300);
+        for (const key of ["a", "c", "e"]) await untilSubscribed(client, key, at);
         await hears("a", lock);
         await hears("c", shared);
         await hears("e", set);
@@ -399,16 +419,17 @@ suite(
         try {
           await redis.call("SELECT", db);
           for (const [command, reason] of [
-            [["DEL", "a"], "not-holder"],
-            [["SET", "a", "thief"], "broken"],
-            [["PEXPIRE", "a", "1"], "lease-over"],
+            [["DEL", "deleted"], "not-holder"],
+            [["SET", "overwritten", "thief"], "broken"],
+            [["PEXPIRE", "expired", "1"], "lease-over"],
           ] as const) {
-            const lock = await client.acquire("a", { ttlMs: HOUR_MS });
-            await sleep(200);
+            const [, key] = command;
+            const lock = await client.acquire(key, { ttlMs: HOUR_MS });
+            await untilSubscribed(client, key, { port, db });
             await redis.call(...command);
             await until(`it is lost by ${command[0]}`, () => lock.signal.aborted);
             assert.is(lock.signal.reason?.reason, reason, command[0]);
-            await redis.call("DEL", "a");
+            await redis.call("DEL", key);
           }
         } finally {
           redis.close();
@@ -536,12 +557,12 @@ suite(
     });
 
     test("a lock that is broken while it waits to be upgraded is lost, and nothing stays behind", async () => {
-      await withOneNode(async (client, other) => {
+      await withOneNode(async (client, other, at) => {
         const lock = await client.shared("a", { ttlMs: HOUR_MS });
         await other.shared("a", { ttlMs: HOUR_MS });
         const upgrade = rejection(lock.upgrade({ waitMs: 60_000 }));
         await untilQueued(other, "a", 1);
-        await sleep(200);
+        await untilSubscribed(client, "a", { ...at, count: 2 });
         const next = other.acquire("a", { owner: "next", waitMs: 60_000 });
         await untilQueued(other, "a", 2);
         // Both that share it lose it; who waited to have it alone may get it, but has lost what it had.
