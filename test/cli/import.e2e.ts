@@ -1,6 +1,9 @@
 /** `paxlock import` from a real Redis. */
+import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
+import { createConnection, createServer, type AddressInfo } from "node:net";
 import { join } from "node:path";
+import { pipeline } from "node:stream";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { eventually, taken, textOf } from "../support/moves.ts";
@@ -54,6 +57,30 @@ function expectExit(result: PaxlockResult, code: number, ...texts: readonly stri
 
 async function isBlocked(redis: RespClient): Promise<boolean> {
   return textOf(await redis.call("DEL", "none")).startsWith("NOREPLICAS");
+}
+
+/** Runs `body` with the address of a proxy to Paxlock, which changes a key in Redis before it forwards any request. */
+async function withWritingProxy(
+  { redis, port }: Pick<Setup, "redis" | "port">,
+  body: (address: string) => Promise<void>,
+): Promise<void> {
+  async function* afterWrite(requests: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+    for await (const request of requests) {
+      await redis.call("INCR", "busy");
+      yield request;
+    }
+  }
+  const proxy = createServer((socket) => {
+    const node = createConnection(port, "127.0.0.1");
+    pipeline(socket, afterWrite, node, () => node.destroy());
+    pipeline(node, socket, () => socket.destroy());
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  try {
+    await body(`127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+  } finally {
+    proxy.close();
+  }
 }
 
 const READ_ALL = [
@@ -308,7 +335,7 @@ suite(
         const { cert, key, ca } = await (await Authority.create(folder, "old")).sign("redis");
         const tlsPort = String(await freePort());
         const files = ["--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", ca];
-        await withBoth(["--tls-port", tlsPort, ...files], async ({ redis, paxlock, run }) => {
+        await withBoth(["--tls-port", tlsPort, ...files], async ({ redis, paxlock, run, port }) => {
           const rules = "on >s3cret ~* +@read +@connection +info +time +del +eval +multi +exec";
           await redis.call("ACL", "SETUSER", "mover", ...rules.split(" "));
           await redis.call("SET", "lock", "me", "PX", TTL);
@@ -329,14 +356,10 @@ suite(
           expectExit(await run(...args, "--already-blocked"), 0, "Copied: 1 key\n");
           assert.equal([await paxlock.call("GET", "lock"), await isBlocked(redis)], ["me", false]);
 
-          const stop = new AbortController();
-          const writer = (async () => {
-            while (!stop.signal.aborted) await redis.call("INCR", "busy");
-          })();
-          const busy = await run(...args, "--already-blocked");
-          stop.abort();
-          await writer;
-          expectExit(busy, 1, "1 key changed in Redis during the copy");
+          await withWritingProxy({ redis, port }, async (address) => {
+            const busy = await run(...args, "--already-blocked", "--address", address);
+            expectExit(busy, 1, "1 key changed in Redis during the copy");
+          });
 
           await redis.pipeline([
             ["DEL", "busy"],
