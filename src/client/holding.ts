@@ -3,6 +3,7 @@
  * changes the lock mode, reports a loss and releases the locks.
  */
 import { setMaxListeners } from "node:events";
+import { errorMessage } from "../base/error-message.ts";
 import { acquire, type Granted } from "./acquisition.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import type { Tools } from "./tools.ts";
@@ -190,17 +191,34 @@ export class Holding implements Kept {
     this.#isChanging = true;
     try {
       const granted = await acquire(this.#tools, request);
+      this.#lease.replace(granted);
+      if (!signal.aborted) await this.#confirmSharedHold();
       if (signal.aborted) await settle();
       signal.throwIfAborted();
       this.#mode = "exclusive";
       this.#tokens = granted.tokens;
-      this.#lease.replace(granted);
     } finally {
       await settled;
       this.#isChanging = false;
     }
     // Events of the new token may have come before the token was known, and were ignored then.
     this.#watch.look();
+  }
+
+  /**
+   * Reports a loss unless the shared hold lasted until the exclusive grant. The server treats an upgrade whose shared
+   * hold has ended as a new request, so a writer may have come first. Only a true upgrade keeps the old token valid.
+   */
+  async #confirmSharedHold(): Promise<void> {
+    const { keys, owner } = this;
+    const renewal = { keys, owner, tokens: this.#tokens, ttlMs: this.#lease.ttlMs };
+    const withinMs = Math.min(this.#lease.remainingMs(), this.#tools.settings.requestTimeoutMs);
+    try {
+      const span = await renewAll(this.#tools, renewal, withinMs);
+      if (span === null) this.#lease.lose("not-holder");
+    } catch (thrown) {
+      this.#lease.lose("lease-over", errorMessage(thrown as Error));
+    }
   }
 
   /**
@@ -212,6 +230,7 @@ export class Holding implements Kept {
     try {
       const grant = readGrant("LOCK.ACQUIRE", (await this.#ask(request, 1)).reply);
       if (grant === null) return;
+      if (!this.#abort.signal.aborted) await this.#confirmSharedHold();
       const lost: unknown = this.#abort.signal.reason;
       if (lost === undefined) {
         this.#tokens = grant.tokens;

@@ -565,16 +565,47 @@ suite(
         await untilSubscribed(client, "a", { ...at, count: 2 });
         const next = other.acquire("a", { owner: "next", waitMs: 60_000 });
         await untilQueued(other, "a", 2);
-        // Both that share it lose it; who waited to have it alone may get it, but has lost what it had.
         await other.break("a");
-        const thrown = await Promise.race([upgrade, sleep(10_000)]);
-        if (thrown instanceof LockLostError) {
-          assert.is(lock.signal.reason?.reason, "broken");
-        } else {
-          assert.is(await other.check("a", lock.token), true);
-          await lock.release();
-        }
+        assert.instance(await upgrade, LockLostError);
+        assert.is(lock.signal.reason?.reason, "broken");
         await (await next).release();
+      });
+    });
+
+    test("an upgrade fails if a writer held the lock in between, even if no event reports the break", async () => {
+      await withOneNode(async (_, other, { port, db }) => {
+        const login = { username: "no-events", password: "secret" };
+        const admin = await RespClient.connect({ port });
+        await admin.call(
+          "ACL",
+          "SETUSER",
+          "no-events",
+          "on",
+          ">secret",
+          "~*",
+          "+@all",
+          "-subscribe",
+        );
+        admin.close();
+        await using client = createClient({ addresses: [`127.0.0.1:${port}`], db, ...login });
+        for (const key of ["broken before", "broken while waiting"]) {
+          const lock = await client.shared(key, { ttlMs: HOUR_MS });
+          await other.shared(key, { ttlMs: HOUR_MS });
+          const writer = other.acquire(key, { waitMs: 60_000 });
+          await untilQueued(other, key, 1);
+          const upgrade = async (): Promise<unknown> => rejection(lock.upgrade({ waitMs: 60_000 }));
+          const waiting = key === "broken before" ? null : upgrade();
+          if (waiting !== null) await untilQueued(other, key, 2);
+          await other.break(key);
+          await (await writer).release();
+
+          assert.instance(await (waiting ?? upgrade()), LockLostError, key);
+          assert.is(lock.signal.reason?.reason, "not-holder");
+          await until(
+            "the new grant is released",
+            async () => !(await other.info(key))?.holders[0],
+          );
+        }
       });
     });
 

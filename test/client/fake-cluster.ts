@@ -38,6 +38,8 @@ type Reply = null | number | string | readonly Reply[];
 interface Grant {
   readonly owner: string;
   token: number;
+  /** The token of the shared hold that an upgrade has suspended. */
+  sharedToken?: string | undefined;
   isShared: boolean;
   holds: number;
   endsMs: number;
@@ -343,7 +345,9 @@ export class FakeCluster {
       }
       const isShared = args.includes("SHARED");
       if (grant.isShared !== isShared) grant.endsMs = performance.now() + ttlMs;
+      if (isShared) grant.sharedToken = undefined;
       if (grant.isShared && !isShared) {
+        grant.sharedToken = String(grant.token);
         this.#tokens += 1;
         grant.token = this.#tokens;
       }
@@ -421,6 +425,7 @@ export class FakeCluster {
     { owner, ttlMs, token }: { readonly owner: string; readonly ttlMs: number; token: string },
   ): Reply {
     const grant = this.#grant(key);
+    if (grant?.owner === owner && grant.sharedToken === token) return [token, ttlMs];
     if (grant?.owner !== owner || (token !== "" && String(grant.token) !== token)) return null;
     grant.endsMs = performance.now() + ttlMs;
     return [String(grant.token), ttlMs];

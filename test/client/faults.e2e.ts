@@ -1278,6 +1278,33 @@ suite("client/lock: another mode", (test) => {
     }
   });
 
+  test("an upgrade that is given up does not adopt a grant that came after a loss", async () => {
+    await withClient({}, async ({ cluster, client }) => {
+      const lock = await client.shared("a", { ttlMs: 60_000 });
+      cluster.free("a");
+      const stop = new AbortController();
+      cluster.fate = ({ args }) => {
+        if (args[0] === "LOCK.ACQUIRE") stop.abort();
+        return "answered";
+      };
+      await rejection(lock.upgrade({ signal: stop.signal }));
+
+      await until("the loss is reported", () => lock.signal.aborted);
+      await until("the grant is released", () => cluster.owner("a") === null);
+    });
+  });
+
+  test("an upgrade that cannot be confirmed is a loss, and the grant is left to expire", async () => {
+    await withClient({}, async ({ cluster, client }) => {
+      const lock = await client.shared("a", { owner: "me", ttlMs: 60_000 });
+      cluster.fate = ({ args }) => (args[0] === "LOCK.RENEW" ? { error: "NOPERM no" } : "answered");
+      const thrown = await rejection(lock.upgrade());
+
+      assert.is((thrown as LockLostError).reason, "lease-over");
+      assert.is(cluster.owner("a"), "me");
+    });
+  });
+
   test("a lease that ends during the wait ends the wait, and tells of the loss", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.shared("a", { ttlMs: 300 });
