@@ -487,17 +487,17 @@ export class Server {
   #scheduleSweep(): void {
     this.#stopSweep = this.#scheduler.after(IDLE_SWEEP_MS, () => {
       // After a pause, timers fire before the node reads the requests that arrived in the meantime.
+      const now = this.#clock.monotonicMs();
       this.#scheduler.defer(() => {
         if (this.#stopping) return;
-        this.#sweep();
+        this.#sweep(now);
         this.#scheduleSweep();
       });
     });
   }
 
-  #sweep(): void {
+  #sweep(now: number): void {
     const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;
-    const now = this.#clock.monotonicMs();
     for (const connection of this.#connections.values()) {
       if (connection.closeIfOverLimit() || connection.closeIfOverdue()) continue;
       if (this.pause.has(connection)) continue;
