@@ -60,15 +60,20 @@ export class ClientNodes {
   }
 
   /**
-   * Returns the node to report as the master: the leader, the last leader while it is connected, or else the first node.
+   * Returns the node to report as the master: the leader, or else the last leader. The first node stands in if this node
+   * reaches a majority but not that leader, which has then probably failed.
    * Call it only for a reply that contains the result. Reporting any node but the leader causes an announcement, and
    * some clients then reconnect and lose their bound locks.
    */
   reportMaster(nodes: readonly ClientNode[]): ClientNode | null {
-    const { outbound, self } = this.#node;
+    const { members, outbound, self } = this.#node;
     const last = this.#leader;
-    const isConnected = last !== null && (last.node === self || outbound.isConnected(last.node));
-    const master = nodes.find(({ leads }) => leads) ?? (isConnected ? last : nodes[0]) ?? null;
+    const reached = members
+      .map(({ id }) => id)
+      .filter((id) => id === self || outbound.isConnected(id));
+    const isGone =
+      last === null || (!reached.includes(last.node) && 2 * reached.length > members.length);
+    const master = nodes.find(({ leads }) => leads) ?? (isGone ? nodes[0] : last) ?? null;
     if (master !== null) this.#masters.add(addressOf(master));
     return master;
   }

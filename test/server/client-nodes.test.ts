@@ -55,6 +55,19 @@ suite("server/client-nodes", (test) => {
     assert.equal(switches, []);
   });
 
+  test("a node that has lost all its links names no stand-in", () => {
+    const world = ledBy(2);
+    const { switches, lookUp } = watch(world, 3);
+    world.pass(1_500);
+    world.cut(3);
+
+    assert.is(lookUp(), 2);
+    world.heal();
+    world.pass(3_000);
+
+    assert.equal(switches, []);
+  });
+
   test("a node that stood in for a missing leader is announced as replaced", () => {
     const world = ledBy(2);
     const { switches, lookUp } = watch(world, 3);
