@@ -3,7 +3,6 @@
  * changes the lock mode, reports a loss and releases the locks.
  */
 import { setMaxListeners } from "node:events";
-import { errorMessage } from "../base/error-message.ts";
 import { acquire, type Granted } from "./acquisition.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import type { Tools } from "./tools.ts";
@@ -21,7 +20,7 @@ import type { Hold } from "./hold-ledger.ts";
 import { HoldWatch } from "./hold-watch.ts";
 import { Lease, type LeaseSpan } from "./lease.ts";
 import { checkLease, whole, type LockMode } from "./options.ts";
-import { readGrant } from "./replies.ts";
+import { readGrant, readNumber } from "./replies.ts";
 import type { Answer } from "./requester.ts";
 import type { Kept } from "./run-while-held.ts";
 import { SessionKeeper } from "./session-keeper.ts";
@@ -60,6 +59,10 @@ export class Holding implements Kept {
   readonly #inTurn = oneAtATime();
   /** True when the owner may have another token than is known here. */
   #isChanging = false;
+  /** The tokens of an exclusive grant that has been neither adopted nor released. */
+  #unadopted: readonly bigint[] | null = null;
+  /** The token of the shared hold that the last upgrade suspended. */
+  #suspendedToken: bigint | null = null;
   #release: Promise<boolean> | null = null;
   #isKept = true;
 
@@ -171,7 +174,11 @@ export class Holding implements Kept {
   async downgrade(): Promise<void> {
     await this.#inTurn(async () => {
       this.#checkMayChange();
-      if (this.#mode !== "shared") await this.#share();
+      if (this.#mode === "shared") return;
+      // If this hold has ended, the request would downgrade the owner's newer one.
+      if (this.#hasSiblings()) await this.#checkToken();
+      this.#checkMayChange();
+      await this.#share();
     });
   }
 
@@ -179,10 +186,15 @@ export class Holding implements Kept {
     signal.throwIfAborted();
     this.#checkMayChange();
     if (this.#mode === "exclusive") return;
+    // If this hold has ended, the request could upgrade a newer one of the same owner.
+    await this.#checkToken(signal);
+    signal.throwIfAborted();
+    this.#checkMayChange();
     const settings = { ...this.#settingsOf("exclusive"), waitMs, signal };
     let settled = Promise.resolve();
     const settle = async (): Promise<void> => {
       settled = this.#settle(request);
+      this.#tools.background(settled);
       return settled;
     };
     const request = { keys: this.keys, together: false, settings, settle };
@@ -191,12 +203,18 @@ export class Holding implements Kept {
     this.#isChanging = true;
     try {
       const granted = await acquire(this.#tools, request);
-      this.#lease.replace(granted);
-      if (!signal.aborted) await this.#confirmSharedHold();
-      if (signal.aborted) await settle();
-      signal.throwIfAborted();
+      this.#unadopted = granted.tokens;
+      try {
+        signal.throwIfAborted();
+        this.#lease.replace(granted);
+        await this.#checkToken(signal);
+        signal.throwIfAborted();
+      } catch (thrown) {
+        await settle();
+        throw thrown;
+      }
       this.#mode = "exclusive";
-      this.#tokens = granted.tokens;
+      this.#adopt(granted.tokens);
     } finally {
       await settled;
       this.#isChanging = false;
@@ -206,19 +224,15 @@ export class Holding implements Kept {
   }
 
   /**
-   * Reports a loss unless the shared hold lasted until the exclusive grant. The server treats an upgrade whose shared
-   * hold has ended as a new request, so a writer may have come first. Only a true upgrade keeps the old token valid.
+   * Throws, and reports the loss, unless the known token is still valid. After an upgrade, that proves continuity: the
+   * server treats an upgrade whose shared hold has ended as a new request, so a writer may have come first.
    */
-  async #confirmSharedHold(): Promise<void> {
-    const { keys, owner } = this;
-    const renewal = { keys, owner, tokens: this.#tokens, ttlMs: this.#lease.ttlMs };
-    const withinMs = Math.min(this.#lease.remainingMs(), this.#tools.settings.requestTimeoutMs);
-    try {
-      const span = await renewAll(this.#tools, renewal, withinMs);
-      if (span === null) this.#lease.lose("not-holder");
-    } catch (thrown) {
-      this.#lease.lose("lease-over", errorMessage(thrown as Error));
-    }
+  async #checkToken(signal?: AbortSignal): Promise<void> {
+    const [key = ""] = this.keys;
+    const args = ["LOCK.CHECK", key, String(this.#token(key))];
+    const { reply } = await this.#tools.requester.send("inspecting", args, { signal });
+    if (readNumber("LOCK.CHECK", reply) === 0) this.#lease.lose("not-holder");
+    this.throwIfLost();
   }
 
   /**
@@ -230,18 +244,46 @@ export class Holding implements Kept {
     try {
       const grant = readGrant("LOCK.ACQUIRE", (await this.#ask(request, 1)).reply);
       if (grant === null) return;
-      if (!this.#abort.signal.aborted) await this.#confirmSharedHold();
-      const lost: unknown = this.#abort.signal.reason;
-      if (lost === undefined) {
-        this.#tokens = grant.tokens;
-        await this.#share();
-      } else if ((lost as LockLostError).reason !== "lease-over") {
-        // By the clock alone the work may still be stopping; what is held then ends by itself.
-        await this.#giveBack(grant.tokens);
-      }
+      this.#unadopted = grant.tokens;
+      this.throwIfLost();
+      await this.#checkToken();
+      this.#adopt(grant.tokens);
+      await this.#share();
     } catch {
-      // Renewals find out whether it is held with the token that is known, and it is lost if not.
+      // If the outcome is unknown, renewals with the known token decide. If only the local lease has ended, the work
+      // may still be stopping, so the grant is left to expire.
+      const lost = this.#abort.signal.reason as LockLostError | undefined;
+      if (lost !== undefined && lost.reason !== "lease-over") await this.#dropUnadopted();
     }
+  }
+
+  #adopt(tokens: readonly bigint[]): void {
+    // After a downgrade that never arrived, the server still has the exclusive hold, with the same token.
+    if (tokens[0] !== this.#tokens[0]) this.#suspendedToken = this.#tokens[0] ?? null;
+    this.#tokens = tokens;
+    this.#unadopted = null;
+  }
+
+  /** If the release fails, the grant expires. */
+  async #dropUnadopted(): Promise<void> {
+    const tokens = this.#unadopted;
+    this.#unadopted = null;
+    if (tokens !== null) await this.#giveBack(tokens).catch(() => undefined);
+  }
+
+  /** The server ignores a downgrade on another connection while the suspended shared hold exists. */
+  async #releaseSuspended(): Promise<void> {
+    if (this.#suspendedToken === null) return;
+    const [key = ""] = this.keys;
+    const args = ["LOCK.RELEASE", key, this.owner, "TOKEN", String(this.#suspendedToken)];
+    await this.#tools.requester.send("releasing", args);
+    this.#suspendedToken = null;
+  }
+
+  /** True if the owner has another hold of the key that is not known to be lost. */
+  #hasSiblings(): boolean {
+    const own = this.#abort.signal.aborted || this.#release !== null ? 0 : 1;
+    return this.#tools.ledger.count(this.owner, this.keys[0] ?? "") > own;
   }
 
   /** Asks for what the owner has, to be shared. */
@@ -252,6 +294,7 @@ export class Holding implements Kept {
     const settings = this.#settingsOf("shared");
     const request = { keys: this.keys, together: false, settings };
     try {
+      await this.#releaseSuspended();
       const { reply, sentMs } = await this.#ask(request, 0);
       const grant = readGrant("LOCK.ACQUIRE", reply);
       if (grant?.tokens[0] === this.#tokens[0] && grant !== null) {
@@ -259,8 +302,8 @@ export class Holding implements Kept {
         return;
       }
       // It was held no more, and what was granted is another lock than the one there was.
-      if (grant !== null) this.#tools.background(this.#giveBack(grant.tokens));
       this.#lease.lose("not-holder");
+      if (grant !== null) this.#tools.background(this.#giveBack(grant.tokens));
     } catch (thrown) {
       if (thrown instanceof RefusedError) this.#mode = before;
       throw thrown;
@@ -290,7 +333,9 @@ export class Holding implements Kept {
     return this.#tools.requester.send("acquiring", acquireCommand(request, waitMs));
   }
 
+  /** Releases a grant that is not this hold's, unless that would free the lock under another hold of the owner. */
   async #giveBack([token = 0n]: readonly bigint[]): Promise<void> {
+    if (this.#hasSiblings()) return;
     const [key = ""] = this.keys;
     await releaseHold(this.#tools, { owner: this.owner, key, token, reentrant: false }, {});
   }
@@ -336,6 +381,7 @@ export class Holding implements Kept {
       const answers = await Promise.all(
         this.keys.map(async (key) => this.#releaseKey(key, Math.min(leftMs, RELEASE_MS_MAX))),
       );
+      await this.#dropUnadopted();
       return answers.every(Boolean);
     } catch (thrown) {
       if (!(thrown instanceof UnavailableError)) throw thrown;

@@ -80,7 +80,7 @@ export interface Lock extends Held {
    *
    * @throws NotAcquiredError when others still share it after `waitMs`; DeadlockError at once when
    * another that shares it waits for the same, for then one of the two has to release it;
-   * LockLostError when it was lost, or its continuity cannot be confirmed; UnavailableError, RefusedError. TypeError for permits, for
+   * LockLostError when it was lost before the grant; UnavailableError, RefusedError. TypeError for permits, for
    * a bound lock, and once it is released.
    */
   upgrade(options?: UpgradeOptions): Promise<void>;

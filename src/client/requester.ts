@@ -102,8 +102,8 @@ export class Requester {
   }
 
   /** Asks one node, for the time of one attempt; for those who wait there. */
-  async probe(endpoint: Endpoint, args: readonly string[]): Promise<unknown> {
-    return this.#ask(endpoint, args, this.#dialer.settings.attemptTimeoutMs);
+  async probe(endpoint: Endpoint, args: readonly string[]): Promise<RawReply> {
+    return (await this.#ask(endpoint, args, this.#dialer.settings.attemptTimeoutMs)).reply;
   }
 
   async #ask(

@@ -118,7 +118,7 @@ export class SessionKeeper {
     }
   }
 
-  /** Asks the node for what it cannot know alone, on another connection: the answer may take long. */
+  /** Checks the tokens, which also shows that the node reaches a majority. Uses another connection, as it may be slow. */
   async #reach(): Promise<void> {
     const { clock, requester } = this.#tools;
     const { line, held } = this.#kept;
@@ -127,7 +127,11 @@ export class SessionKeeper {
     this.#asked = endpoint;
     const sentMs = clock.nowMs();
     try {
-      await Promise.all(held.map(({ key }) => requester.probe(endpoint, ["LOCK.TOKEN", key])));
+      const replies = await Promise.all(
+        held.map(({ key, token }) => requester.probe(endpoint, ["LOCK.CHECK", key, String(token)])),
+      );
+      // A lock without a lease has no renewal that would reveal a missed break.
+      if (replies.includes(0)) this.#lose("not-holder");
       if (endpoint === line.endpoint) this.#reachedMs = Math.max(this.#reachedMs, sentMs);
     } catch {
       // The time since it last did decides.

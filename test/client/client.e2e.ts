@@ -71,6 +71,15 @@ async function withClients(
   }
 }
 
+/** A client that may not subscribe, and so misses every event. */
+async function clientWithoutEvents({ port, db }: { port: number; db: number }): Promise<Client> {
+  const admin = await RespClient.connect({ port });
+  await admin.call("ACL", "SETUSER", "no-events", "on", ">secret", "~*", "+@all", "-subscribe");
+  admin.close();
+  const addresses = [`127.0.0.1:${port}`];
+  return createClient({ addresses, db, username: "no-events", password: "secret" });
+}
+
 function addressesOf(cluster: PaxlockCluster): string[] {
   return cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
 }
@@ -573,21 +582,8 @@ suite(
     });
 
     test("an upgrade fails if a writer held the lock in between, even if no event reports the break", async () => {
-      await withOneNode(async (_, other, { port, db }) => {
-        const login = { username: "no-events", password: "secret" };
-        const admin = await RespClient.connect({ port });
-        await admin.call(
-          "ACL",
-          "SETUSER",
-          "no-events",
-          "on",
-          ">secret",
-          "~*",
-          "+@all",
-          "-subscribe",
-        );
-        admin.close();
-        await using client = createClient({ addresses: [`127.0.0.1:${port}`], db, ...login });
+      await withOneNode(async (_, other, at) => {
+        await using client = await clientWithoutEvents(at);
         for (const key of ["broken before", "broken while waiting"]) {
           const lock = await client.shared(key, { ttlMs: HOUR_MS });
           await other.shared(key, { ttlMs: HOUR_MS });
@@ -606,6 +602,54 @@ suite(
             async () => !(await other.info(key))?.holders[0],
           );
         }
+      });
+    });
+
+    test("changing the mode of a broken hold leaves the owner's newer hold alone", async () => {
+      await withOneNode(async (_, other, at) => {
+        await using client = await clientWithoutEvents(at);
+        for (const [change, mode] of [
+          ["upgrade", "shared"],
+          ["downgrade", "exclusive"],
+        ] as const) {
+          const options = { owner: "me", ttlMs: HOUR_MS, reentrant: true, mode };
+          const stale = await client.acquire(change, options);
+          await other.break(change);
+          const newer = await client.acquire(change, options);
+
+          assert.instance(await rejection(stale[change]()), LockLostError);
+          const info = await other.info(change);
+          assert.equal([info?.mode, info?.holders[0]?.token], [mode, newer.token]);
+        }
+      });
+    });
+
+    test("a bound lock without a lease notices a break that no event reports", async () => {
+      await withOneNode(async (_, other, at) => {
+        await using client = await clientWithoutEvents(at);
+        const lock = await client.acquire("a", { bind: true, ttlMs: 0 });
+        await other.break("a");
+
+        await until("the loss is reported", () => lock.signal.aborted);
+        assert.is(lock.signal.reason?.reason, "not-holder");
+      });
+    });
+
+    test("a downgrade admits readers after both earlier grants came from the queue", async () => {
+      await withOneNode(async (client, other) => {
+        const lock = await client.shared("a", { ttlMs: HOUR_MS, waitMs: 60_000 });
+        const reader = await other.shared("a", { ttlMs: HOUR_MS });
+        const upgrade = lock.upgrade({ waitMs: 60_000 });
+        await untilQueued(other, "a", 1);
+        // The upgrade must also survive a limit that rejects its original lease.
+        await other.setOptions("a", { maxTtlMs: HOUR_MS / 2 });
+        await reader.release();
+        await upgrade;
+        await other.setOptions("a", { maxTtlMs: 0 });
+        await lock.downgrade();
+
+        await other.shared("a");
+        assert.equal([await other.check("a", lock.token), lock.signal.aborted], [true, false]);
       });
     });
 

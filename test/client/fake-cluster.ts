@@ -282,7 +282,9 @@ export class FakeCluster {
         answer(this.#release(key, { owner, token: args[4] ?? null }));
         return;
       case "LOCK.CHECK":
-        answer(String(this.#grant(key)?.token) === owner ? 1 : 0);
+        answer(
+          [String(this.#grant(key)?.token), this.#grant(key)?.sharedToken].includes(owner) ? 1 : 0,
+        );
         return;
       case "LOCK.TOKEN":
         answer(this.#grant(key) === null ? null : String(this.#grant(key)?.token));
@@ -425,7 +427,6 @@ export class FakeCluster {
     { owner, ttlMs, token }: { readonly owner: string; readonly ttlMs: number; token: string },
   ): Reply {
     const grant = this.#grant(key);
-    if (grant?.owner === owner && grant.sharedToken === token) return [token, ttlMs];
     if (grant?.owner !== owner || (token !== "" && String(grant.token) !== token)) return null;
     grant.endsMs = performance.now() + ttlMs;
     return [String(grant.token), ttlMs];
@@ -436,6 +437,10 @@ export class FakeCluster {
     { owner, token }: { readonly owner: string; readonly token: string | null },
   ): Reply {
     const grant = this.#grant(key);
+    if (grant?.owner === owner && grant.sharedToken === token) {
+      grant.sharedToken = undefined;
+      return 1;
+    }
     if (grant?.owner !== owner || (token !== null && String(grant.token) !== token)) return 0;
     grant.holds -= 1;
     if (grant.holds === 0) this.free(key);

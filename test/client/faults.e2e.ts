@@ -1278,30 +1278,65 @@ suite("client/lock: another mode", (test) => {
     }
   });
 
-  test("an upgrade that is given up does not adopt a grant that came after a loss", async () => {
+  test("an upgrade does not adopt a grant that follows a loss, and close() releases it", async () => {
+    for (const isGivenUp of [false, true]) {
+      await withClient({}, async ({ cluster, client }) => {
+        const lock = await client.shared("a", { ttlMs: 60_000 });
+        const stop = new AbortController();
+        cluster.fate = ({ args }) => {
+          if (args[0] === "LOCK.ACQUIRE" && cluster.sent("LOCK.ACQUIRE").length === 2) {
+            cluster.free("a");
+            if (isGivenUp) stop.abort();
+          }
+          return "answered";
+        };
+        await rejection(lock.upgrade({ signal: stop.signal }));
+        await until("the loss is reported", () => lock.signal.aborted);
+        await client.close();
+
+        assert.equal([lock.signal.reason?.reason, cluster.owner("a")], ["not-holder", null]);
+      });
+    }
+  });
+
+  test("a lock that is released as its upgrade begins is not acquired again", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.shared("a", { ttlMs: 60_000 });
-      cluster.free("a");
-      const stop = new AbortController();
-      cluster.fate = ({ args }) => {
-        if (args[0] === "LOCK.ACQUIRE") stop.abort();
-        return "answered";
-      };
-      await rejection(lock.upgrade({ signal: stop.signal }));
+      cluster.fate = first(1, "LOCK.CHECK", { answeredAfterMs: 100 });
+      const upgrade = rejection(lock.upgrade());
+      await until("the token is checked", () => cluster.sent("LOCK.CHECK").length > 0);
+      assert.is(await lock.release(), true);
 
-      await until("the loss is reported", () => lock.signal.aborted);
-      await until("the grant is released", () => cluster.owner("a") === null);
+      assert.instance(await upgrade, TypeError);
+      assert.is(cluster.owner("a"), null);
     });
   });
 
-  test("an upgrade that cannot be confirmed is a loss, and the grant is left to expire", async () => {
-    await withClient({}, async ({ cluster, client }) => {
-      const lock = await client.shared("a", { owner: "me", ttlMs: 60_000 });
-      cluster.fate = ({ args }) => (args[0] === "LOCK.RENEW" ? { error: "NOPERM no" } : "answered");
-      const thrown = await rejection(lock.upgrade());
+  test("an upgrade after a downgrade that never arrived keeps the token, and can be downgraded", async () => {
+    await withClient({ requestTimeoutMs: 200 }, async ({ cluster, client }) => {
+      const lock = await client.acquire("a", { ttlMs: 60_000 });
+      cluster.fate = ({ args }) => (args[0] === "LOCK.ACQUIRE" ? "request-lost" : "answered");
+      assert.instance(await rejection(lock.downgrade()), UnavailableError);
+      cluster.fate = () => "answered";
+      await lock.upgrade();
+      await lock.downgrade();
 
-      assert.is((thrown as LockLostError).reason, "lease-over");
-      assert.is(cluster.owner("a"), "me");
+      assert.equal([lock.mode, lock.token, lock.signal.aborted], ["shared", 1n, false]);
+    });
+  });
+
+  test("an upgrade that cannot be confirmed fails, and release() frees its grant", async () => {
+    await withClient({}, async ({ cluster, client }) => {
+      const lock = await client.shared("a", { ttlMs: 60_000 });
+      cluster.fate = ({ args }) =>
+        args[0] === "LOCK.CHECK" && cluster.sent("LOCK.ACQUIRE").length > 1
+          ? { error: "NOPERM no" }
+          : "answered";
+      assert.instance(await rejection(lock.upgrade()), RefusedError);
+      assert.equal([lock.mode, lock.signal.aborted], ["shared", false]);
+
+      assert.is(await lock.release(), true);
+      assert.is(cluster.owner("a"), null);
     });
   });
 
