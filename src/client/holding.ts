@@ -57,9 +57,10 @@ export class Holding implements Kept {
   #mode: LockMode;
   /** Changes of the mode one after the other, with all that they leave to be done. */
   readonly #inTurn = oneAtATime();
+  #pendingChanges = 0;
   /** True when the owner may have another token than is known here. */
   #isChanging = false;
-  /** The tokens of an exclusive grant that has been neither adopted nor released. */
+  /** The tokens of a grant that has been neither adopted nor released. */
   #unadopted: readonly bigint[] | null = null;
   /** The token of the shared hold that the last upgrade suspended. */
   #suspendedToken: bigint | null = null;
@@ -163,7 +164,7 @@ export class Holding implements Kept {
     if (waitMs !== Infinity) whole("waitMs", waitMs, { min: 0 });
     const stop = new LinkedAbort(manyMayListen(signal), this.#abort.signal, this.#leaving.signal);
     try {
-      const turn = this.#inTurn(async () => this.#upgradeNow(waitMs, stop.signal));
+      const turn = this.#change(async () => this.#upgradeNow(waitMs, stop.signal));
       await unlessAborted(turn, stop.signal);
     } finally {
       stop.unlink();
@@ -172,14 +173,28 @@ export class Holding implements Kept {
 
   /** From having it alone to sharing it. */
   async downgrade(): Promise<void> {
-    await this.#inTurn(async () => {
+    await this.#change(async () => {
       this.#checkMayChange();
       if (this.#mode === "shared") return;
       // If this hold has ended, the request would downgrade the owner's newer one.
       if (this.#hasSiblings()) await this.#checkToken();
-      this.#checkMayChange();
       await this.#share();
     });
+  }
+
+  async #change(work: () => Promise<void>): Promise<void> {
+    this.#pendingChanges += 1;
+    try {
+      await this.#inTurn(work);
+    } finally {
+      this.#pendingChanges -= 1;
+    }
+  }
+
+  /** Delays the owner's new requests. They could otherwise receive a grant that a pending change is about to release. */
+  async #finishChangesAlone(): Promise<void> {
+    const done = await this.#tools.ledger.alone(this.owner, this.keys);
+    await this.#inTurn(async () => done());
   }
 
   async #upgradeNow(waitMs: number, signal: AbortSignal): Promise<void> {
@@ -189,12 +204,10 @@ export class Holding implements Kept {
     // If this hold has ended, the request could upgrade a newer one of the same owner.
     await this.#checkToken(signal);
     signal.throwIfAborted();
-    this.#checkMayChange();
     const settings = { ...this.#settingsOf("exclusive"), waitMs, signal };
     let settled = Promise.resolve();
     const settle = async (): Promise<void> => {
       settled = this.#settle(request);
-      this.#tools.background(settled);
       return settled;
     };
     const request = { keys: this.keys, together: false, settings, settle };
@@ -303,7 +316,8 @@ export class Holding implements Kept {
       }
       // It was held no more, and what was granted is another lock than the one there was.
       this.#lease.lose("not-holder");
-      if (grant !== null) this.#tools.background(this.#giveBack(grant.tokens));
+      this.#unadopted = grant?.tokens ?? null;
+      await this.#dropUnadopted();
     } catch (thrown) {
       if (thrown instanceof RefusedError) this.#mode = before;
       throw thrown;
@@ -367,7 +381,7 @@ export class Holding implements Kept {
   }
 
   async #releaseOnce(): Promise<boolean> {
-    if (this.#isChanging) {
+    if (this.#pendingChanges > 0) {
       this.#leaving.abort(new TypeError("the lock was released while its mode was being changed"));
       await this.#inTurn(async () => undefined);
     }
@@ -416,6 +430,7 @@ export class Holding implements Kept {
       if (reentrant) hold.lostToken = this.#token(hold.key);
       else this.#tools.ledger.remove(hold);
     }
+    if (this.#pendingChanges > 0) this.#tools.background(this.#finishChangesAlone());
     this.#abort.abort(error);
     this.#keepNoMore();
     // Of several keys all but one may still be held.

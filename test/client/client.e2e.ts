@@ -624,6 +624,37 @@ suite(
       });
     });
 
+    test("the cleanup after a lost upgrade does not release the owner's next hold", async () => {
+      await withOneNode(async (_, other, at) => {
+        await using client = await clientWithoutEvents(at);
+        const options = { owner: "me", ttlMs: HOUR_MS };
+        const lock = await client.shared("a", options);
+        await other.shared("a", { ttlMs: HOUR_MS });
+        const next = rejection(lock.upgrade({ waitMs: 60_000 })).then(async () =>
+          client.acquire("a", options),
+        );
+        await untilQueued(other, "a", 1);
+        await other.break("a");
+        const { token } = await next;
+        await sleep(100);
+
+        assert.is(await other.check("a", token), true);
+      });
+    });
+
+    test("a release during a downgrade leaves nothing behind", async () => {
+      await withOneNode(async (client, other) => {
+        const lock = await client.shared("a", { ttlMs: HOUR_MS });
+        await lock.upgrade();
+        const downgrade = lock.downgrade().catch(() => undefined);
+        await nextTurn();
+        await client.close();
+        await downgrade;
+
+        assert.is(await other.info("a"), null);
+      });
+    });
+
     test("a bound lock without a lease notices a break that no event reports", async () => {
       await withOneNode(async (_, other, at) => {
         await using client = await clientWithoutEvents(at);
