@@ -207,6 +207,10 @@ suite(
       assert.ok(replayPlaced("scale-321").of("nodes drained") > 0, "no node was drained");
     });
 
+    test("a node that restarts with an erased disk may end its earlier sessions in a run without other faults", () => {
+      assert.ok(replayPlaced("scale-8037", "mixed").of("disks emptied") > 0, "no disk was erased");
+    });
+
     test("the simulated operator corrects a delayed list of hosts that names a removed node", () => {
       assert.ok(replayPlaced("final-9033", "mixed").of("disks wiped") > 0, "no node was replaced");
     });

@@ -114,13 +114,13 @@ export class PlacementRun {
     };
   }
 
-  /** Without faults, only a node that is being removed may be declared lost. */
+  /** Without faults, only a node that is being removed may be declared lost. An erased disk is a fault too. */
   #observeLostNodes({ self, locks: { cleanups } }: NodeCore): void {
     const { swarm, nodes, tally } = this.#world;
     const send = cleanups.send.bind(cleanups);
     cleanups.send = (group, operation, options) => {
       if (operation.kind === "lock-node-lost" && !this.#injector.isLeaving(operation.node)) {
-        if (swarm.faults.length === 0) {
+        if (swarm.faults.length === 0 && tally.of("disks emptied") === 0) {
           const what = `node ${self} declares node ${operation.node} lost in group ${group}`;
           throw new Violation(QUIET_NODES, what);
         }
