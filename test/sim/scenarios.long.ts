@@ -211,6 +211,10 @@ suite(
       assert.ok(replayPlaced("scale-8037", "mixed").of("disks emptied") > 0, "no disk was erased");
     });
 
+    test("a DBSIZE that is in progress when its database goes to the other cluster gets no reply", () => {
+      replayPlaced("scale-4470", "quorum");
+    });
+
     test("the simulated operator corrects a delayed list of hosts that names a removed node", () => {
       assert.ok(replayPlaced("final-9033", "mixed").of("disks wiped") > 0, "no node was replaced");
     });

@@ -227,8 +227,14 @@ export class SoleClient {
       end();
     });
     const lane = new Lane();
+    const node = this.#random.pick(up);
+    const { core } = node;
+    const db = this.#db;
     const pipeline = asks.map((ask, index) => {
       const resolve = (reply: Reply): void => {
+        // After a split, the server closes connections to the other cluster's databases and rejects new commands.
+        // This client bypasses the server, and the router checks only commands with keys.
+        if (ask.kind !== "operation" && (core?.routes.databaseError(db) ?? null) !== null) return;
         if (answers[index] !== undefined) this.#fail("a command is answered twice");
         answers[index] = reply;
         if (isOver || answers.includes(undefined)) return;
@@ -237,7 +243,6 @@ export class SoleClient {
       };
       return { ask, sink: { context: { lane }, resolve } };
     });
-    const node = this.#random.pick(up);
     this.#node = node.id;
     this.pending = true;
     tally.add("operations", asks.length);
