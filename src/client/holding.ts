@@ -57,10 +57,11 @@ export class Holding implements Kept {
   #mode: LockMode;
   /** Changes of the mode one after the other, with all that they leave to be done. */
   readonly #inTurn = oneAtATime();
+  /** The number of upgrades and downgrades that are running or queued. */
   #pendingChanges = 0;
   /** True when the owner may have another token than is known here. */
   #isChanging = false;
-  /** The tokens of a grant that has been neither adopted nor released. */
+  /** The tokens of a grant that a mode change has received, until this hold uses them or releases the grant. */
   #unadopted: readonly bigint[] | null = null;
   /** The token of the shared hold that the last upgrade suspended. */
   #suspendedToken: bigint | null = null;
@@ -177,7 +178,7 @@ export class Holding implements Kept {
       this.#checkMayChange();
       if (this.#mode === "shared") return;
       // If this hold has ended, the request would downgrade the owner's newer one.
-      if (this.#hasSiblings()) await this.#checkToken();
+      if (this.#ownerHasOtherHolds()) await this.#checkToken();
       await this.#share();
     });
   }
@@ -192,7 +193,7 @@ export class Holding implements Kept {
   }
 
   /** Delays the owner's new requests. They could otherwise receive a grant that a pending change is about to release. */
-  async #finishChangesAlone(): Promise<void> {
+  async #blockOwnerUntilSettled(): Promise<void> {
     const done = await this.#tools.ledger.alone(this.owner, this.keys);
     await this.#inTurn(async () => done());
   }
@@ -286,7 +287,8 @@ export class Holding implements Kept {
 
   /** The server ignores a downgrade on another connection while the suspended shared hold exists. */
   async #releaseSuspended(): Promise<void> {
-    if (this.#suspendedToken === null) return;
+    // A re-entered lock cannot be downgraded, and still needs that protection against delayed shared requests.
+    if (this.#suspendedToken === null || this.#ownerHasOtherHolds()) return;
     const [key = ""] = this.keys;
     const args = ["LOCK.RELEASE", key, this.owner, "TOKEN", String(this.#suspendedToken)];
     await this.#tools.requester.send("releasing", args);
@@ -294,7 +296,7 @@ export class Holding implements Kept {
   }
 
   /** True if the owner has another hold of the key that is not known to be lost. */
-  #hasSiblings(): boolean {
+  #ownerHasOtherHolds(): boolean {
     const own = this.#abort.signal.aborted || this.#release !== null ? 0 : 1;
     return this.#tools.ledger.count(this.owner, this.keys[0] ?? "") > own;
   }
@@ -349,7 +351,7 @@ export class Holding implements Kept {
 
   /** Releases a grant that is not this hold's, unless that would free the lock under another hold of the owner. */
   async #giveBack([token = 0n]: readonly bigint[]): Promise<void> {
-    if (this.#hasSiblings()) return;
+    if (this.#ownerHasOtherHolds()) return;
     const [key = ""] = this.keys;
     await releaseHold(this.#tools, { owner: this.owner, key, token, reentrant: false }, {});
   }
@@ -430,7 +432,7 @@ export class Holding implements Kept {
       if (reentrant) hold.lostToken = this.#token(hold.key);
       else this.#tools.ledger.remove(hold);
     }
-    if (this.#pendingChanges > 0) this.#tools.background(this.#finishChangesAlone());
+    if (this.#pendingChanges > 0) this.#tools.background(this.#blockOwnerUntilSettled());
     this.#abort.abort(error);
     this.#keepNoMore();
     // Of several keys all but one may still be held.

@@ -35,7 +35,7 @@ export class ClientNodes {
   #onRefresh: NodesListener | null = null;
   /** The leader at the last poll that found one. */
   #leader: ClientNode | null = null;
-  /** The addresses that clients may take for the master: that leader's, and those reported since. */
+  /** The addresses that clients may be using as the master: `#leader`, and any node reported since that poll. */
   readonly #masters = new Set<string>();
 
   constructor(node: NodeCore) {
@@ -60,8 +60,9 @@ export class ClientNodes {
   }
 
   /**
-   * Returns the node to report as the master: the leader, or else the last leader. The first node stands in if this node
-   * reaches a majority but not that leader, which has then probably failed.
+   * Returns the node to report as the master: the current leader, or the previous one during an election. Falls back to
+   * the first reachable node if there was no previous leader, or if this node reaches a majority but not that leader.
+   *
    * Call it only for a reply that contains the result. Reporting any node but the leader causes an announcement, and
    * some clients then reconnect and lose their bound locks.
    */
@@ -79,9 +80,9 @@ export class ClientNodes {
   }
 
   /**
-   * Calls `switched` with `old-host old-port new-host new-port` whenever clients may take a node other than the leader
-   * for the master. That includes a node that was reported during an election or only between two polls, because its
-   * clients would not hear of its failure.
+   * Calls `switched` with `old-host old-port new-host new-port` whenever clients may be using a master other than
+   * the leader. That includes a node that was reported during an election or only between two polls, because its
+   * clients would not be notified if it failed.
    */
   watchMaster(switched: (addresses: string) => void): void {
     const poll = (): void => {

@@ -642,6 +642,19 @@ suite(
       });
     });
 
+    test("a rejected downgrade keeps the suspended shared hold", async () => {
+      await withOneNode(async (client, other) => {
+        const options = { owner: "me", ttlMs: HOUR_MS, reentrant: true };
+        const lock = await client.shared("a", options);
+        const sharedToken = lock.token;
+        await lock.upgrade();
+        await client.acquire("a", options);
+
+        assert.instance(await rejection(lock.downgrade()), RefusedError);
+        assert.equal([lock.mode, await other.check("a", sharedToken)], ["exclusive", true]);
+      });
+    });
+
     test("a release during a downgrade leaves nothing behind", async () => {
       await withOneNode(async (client, other) => {
         const lock = await client.shared("a", { ttlMs: HOUR_MS });
@@ -745,12 +758,13 @@ suite(
     test("work that throws releases its lock, its locks or its permits", async () => {
       await withOneNode(async (client, other) => {
         const fail = async (): Promise<never> => Promise.reject(new Error("the work fails"));
-        const all = ["a", "b", "c"];
+        // Databases are reused, and an earlier test leaves records of broken locks in this one.
+        const all = ["work:a", "work:b", "work:c"];
         for (const work of [
-          async () => client.withLock("a", { ttlMs: HOUR_MS }, fail),
+          async () => client.withLock("work:a", { ttlMs: HOUR_MS }, fail),
           async () => client.withLocks(all, { ttlMs: HOUR_MS }, fail),
-          async () => client.semaphore("c", 2).withPermits({ ttlMs: HOUR_MS }, fail),
-          async () => client.elect("a", { candidate: "x", ttlMs: HOUR_MS }).lead(fail),
+          async () => client.semaphore("work:c", 2).withPermits({ ttlMs: HOUR_MS }, fail),
+          async () => client.elect("work:a", { candidate: "x", ttlMs: HOUR_MS }).lead(fail),
         ]) {
           assert.is(((await rejection(work())) as Error).message, "the work fails");
           for (const key of all) assert.is(await other.info(key), null);

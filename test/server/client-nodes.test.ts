@@ -5,7 +5,7 @@ import { ClientNodes } from "../../src/server/client-nodes.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";
 
-/** Watches the master from one node. `lookUp` returns the node that a client is told to use. */
+/** Watches the master from one node. `lookUp` returns the master that a client receives. */
 function watch(world: ClusterWorld, id: NodeId): { switches: string[]; lookUp: () => NodeId } {
   const nodes = new ClientNodes(world.node(id).core);
   const switches: string[] = [];
@@ -55,7 +55,7 @@ suite("server/client-nodes", (test) => {
     assert.equal(switches, []);
   });
 
-  test("a node that has lost all its links names no stand-in", () => {
+  test("a node that has lost all its links still reports the previous leader", () => {
     const world = ledBy(2);
     const { switches, lookUp } = watch(world, 3);
     world.pass(1_500);
@@ -68,7 +68,7 @@ suite("server/client-nodes", (test) => {
     assert.equal(switches, []);
   });
 
-  test("a node that stood in for a missing leader is announced as replaced", () => {
+  test("a node that was reported in place of a missing leader is announced as replaced", () => {
     const world = ledBy(2);
     const { switches, lookUp } = watch(world, 3);
     world.pass(1_500);
