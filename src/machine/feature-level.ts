@@ -156,6 +156,10 @@ export const FEATURES = {
   abandon: 8,
   /** PAXOS.UPDATENODE exists, and a new node may have the address of a lost member. Older nodes can apply both. */
   addressChanges: 8,
+
+  // Level 9.
+  /** Group 0 records the identity of each member's data directory. */
+  memberDirectories: 9,
 } as const;
 
 /** The highest feature level that this build supports. */
