@@ -6,7 +6,7 @@ import { OK } from "../../src/base/reply.ts";
 import { statusText } from "../../src/cli/status-text.ts";
 import { viewCluster } from "../../src/commands/cluster-view.ts";
 import { readStatus, statusReply } from "../../src/commands/paxos-status.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { isWrite, levelOf } from "../../src/machine/operations/table.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { get, setNx } from "../replica/world.ts";
@@ -14,7 +14,8 @@ import { suite } from "../support/suite.ts";
 import { kinds, operationOf } from "../wire/samples.ts";
 import { placedWorld, restart } from "./placed-world.ts";
 
-const OLD = FEATURE_LEVEL - 1;
+/** A level below that of PAXOS.PREFER, which the tests use as a held feature. */
+const OLD = FEATURES.leaderPreference - 1;
 const ALL_HELD = { 1: OLD, 2: OLD, 3: OLD };
 
 /** The distinct levels that the running nodes see in their groups. */

@@ -12,7 +12,7 @@
  * `expected.json.gz` is what `replay` gave with the builds of those commits; that of 2004d19 was given today's digest,
  * which tells types of values apart.
  *
- * The directories of levels 2 to 5 come from `record-directories.ts`, each with the results of its own build.
+ * The other directories come from `record-directories.ts`, each with the results of its own build.
  */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";

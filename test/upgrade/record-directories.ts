@@ -1,16 +1,19 @@
 /**
  * Records two data directories of a released commit: of a single node, and of one member of three.
  *
- *     node --import tsx test/upgrade/record-directories.ts COMMIT FEATURE-LEVEL
+ *     node --import tsx test/upgrade/record-directories.ts COMMIT FEATURE-LEVEL [NAME]
  *
  * The load runs twice with a pause, so that each feature is both in a checkpoint and in the log after it. The nodes
- * are then killed with SIGKILL while clients take and release locks.
+ * are then killed with SIGKILL while clients take and release locks. From level 8, the release also takes a backup of
+ * the single node. NAME replaces `level-N` in the file names, for a second release of one level.
  */
 import { execFileSync } from "node:child_process";
 import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import { beginMove } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { Paxlock } from "../support/paxlock-process.ts";
@@ -29,10 +32,10 @@ import type { replay } from "./replay.ts";
 const PAUSE_MS = 7_000;
 const ARGS = ["--groups", "2"];
 
-const [commit = "", levelText = ""] = process.argv.slice(2);
+const [commit = "", levelText = "", prefix = `level-${levelText}`] = process.argv.slice(2);
 const level = Number(levelText);
 if (commit === "" || !(level >= 2))
-  throw new Error("usage: record-directories.ts COMMIT FEATURE-LEVEL");
+  throw new Error("usage: record-directories.ts COMMIT FEATURE-LEVEL [NAME]");
 const root = await releasedBuild(commit);
 
 /** Takes and releases locks until the connection breaks. */
@@ -67,6 +70,12 @@ async function replayOfCommit(directory: string): ReturnType<typeof replay> {
   return ((await import(file.href)) as { replay: typeof replay }).replay(directory);
 }
 
+function saveBackup(name: string, port: number): void {
+  const main = fileURLToPath(new URL("dist/cli/main.js", root));
+  const file = join(FOLDERS, `${name}.backup`);
+  execFileSync(process.execPath, [main, "backup", file, "--port", String(port)]);
+}
+
 async function save(name: string, directory: string, queries: readonly Query[]): Promise<void> {
   await withTemporaryDirectory(async (scratch) => {
     const [killed, copy] = [join(scratch, name), join(scratch, "copy")];
@@ -90,9 +99,10 @@ async function save(name: string, directory: string, queries: readonly Query[]):
     const replies =
       queries.length === 0
         ? []
-        : await withPaxlock(restart, async ({ port }) =>
-            answers({ client: port, redlock }, queries),
-          );
+        : await withPaxlock(restart, async ({ port }) => {
+            if (level >= FEATURES.backup) saveBackup(name, port);
+            return answers({ client: port, redlock }, queries);
+          });
     const recording: Recording = { name, commit, groups, queries, replies };
     writeFileSync(join(FOLDERS, `${name}.found.json.gz`), gzipSync(JSON.stringify(recording)));
     console.log(
@@ -109,7 +119,7 @@ await withTemporaryDirectory(async (scratch) => {
   const queries = await withPaxlock({ root, directory, args }, async (node) =>
     loadAndKill({ client: node.port, redlock }, [node]),
   );
-  await save(`level-${level}-alone`, directory, queries);
+  await save(`${prefix}-alone`, directory, queries);
 });
 
 await withPaxlockCluster({ root, args: ARGS, doors: ["redlock"] }, async (cluster) => {
@@ -118,5 +128,5 @@ await withPaxlockCluster({ root, args: ARGS, doors: ["redlock"] }, async (cluste
     ports,
     cluster.ids.map((id) => cluster.node(id)),
   );
-  await save(`level-${level}-member`, cluster.directory(1), []);
+  await save(`${prefix}-member`, cluster.directory(1), []);
 });

@@ -17,12 +17,12 @@ export interface ReleasedCommit {
 }
 
 export const LAST_RELEASE: ReleasedCommit = {
-  commit: "e2eeaca96aca446375952b21dc6e58a977ae4665",
-  version: "0.5.0",
+  commit: "b19e4db9e9e18ef66e4b336f331b5c3e8c8683f4",
+  version: "0.5.1",
   featureLevel: 8,
 };
 
-/** The releases that rolling upgrades start from. An upgrade from an older one skips feature levels. */
+/** Rolling upgrades start from the last release of each feature level. An upgrade from an older one skips levels. */
 export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "2a02a51201435c94a10eb27e55de747d94602e9a", version: "0.1.0", featureLevel: 4 },
   { commit: "b6e5281f4d2d74e8a37bdee35a193302d92d891a", version: "0.2.0", featureLevel: 5 },

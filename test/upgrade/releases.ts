@@ -15,4 +15,5 @@ export const RELEASES: readonly Release[] = [
   { version: "0.4.0", featureLevel: 7, directoryFormat: 5 },
   { version: "0.5.0", featureLevel: 8, directoryFormat: 5 },
   { version: "0.5.1", featureLevel: 8, directoryFormat: 5 },
+  { version: "0.6.0", featureLevel: 9, directoryFormat: 5 },
 ];

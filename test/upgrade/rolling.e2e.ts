@@ -1,10 +1,9 @@
 /** Rolling upgrades from real builds of earlier releases: what survives them, and when the feature level rises. */
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { present } from "../../src/base/assert.ts";
 import type { ClusterView } from "../../src/commands/cluster-view.ts";
 import { VERSION } from "../../src/config/version.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { beginMove, eventually, followMove, taken, textOf } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -19,9 +18,9 @@ const CHECKOUT = new URL("../../", import.meta.url);
 const NODES = [1, 2, 3];
 const LEASE_MS = 3_600_000;
 const NEW = [VERSION, FEATURE_LEVEL] as const;
-const PREVIOUS_LEVEL = present(
-  UPGRADED_RELEASES.findLast(({ featureLevel }) => featureLevel < FEATURE_LEVEL),
-  "a release has a lower feature level",
+/** Version 0.4.0 is the oldest release to which an upgrade can be rolled back. */
+const ROLLBACK_RELEASES = UPGRADED_RELEASES.filter(
+  ({ featureLevel }) => featureLevel >= 7 && featureLevel < FEATURE_LEVEL,
 );
 
 /** The load's vote is at the Redlock port of node 1. */
@@ -194,9 +193,11 @@ async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promi
       await load.run("held", held);
       await useInternalOperations(cluster, "held");
       token = await passLockAround(cluster, token);
-      assert.match(await command(2, "PAXOS.PREFER", "NODE", "1"), "awaits confirmation");
-      assert.match(await command(2, "PAXOS.RESTORE"), "without --hold-feature-level");
-      assert.match(await command(2, "PAXOS.NEWID", "request"), "confirm the upgrade");
+      if (held < FEATURES.leaderPreference) {
+        assert.match(await command(2, "PAXOS.PREFER", "NODE", "1"), "awaits confirmation");
+        assert.match(await command(2, "PAXOS.RESTORE"), "without --hold-feature-level");
+        assert.match(await command(2, "PAXOS.NEWID", "request"), "confirm the upgrade");
+      } else assert.is(await command(2, "PAXOS.PREFER", "NODE", "1"), "OK");
       const backup = [
         "backup",
         join(scratch, "held.backup"),
@@ -239,21 +240,27 @@ async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promi
   });
 }
 
+/** The upgrades mostly wait, so they run side by side. */
+async function forEachRelease(
+  releases: readonly ReleasedCommit[],
+  upgrade: (release: ReleasedCommit) => Promise<void>,
+): Promise<void> {
+  const results = await Promise.allSettled(releases.map(upgrade));
+  for (const [index, result] of results.entries()) {
+    if (result.status === "fulfilled") continue;
+    const from = releases[index]?.version;
+    throw new Error(`upgrade from ${from}: ${String(result.reason)}`, { cause: result.reason });
+  }
+}
+
 suite(
   "upgrade/rolling",
   (test) => {
-    // The upgrades mostly wait, so they run side by side.
-    test("locks, tokens, users and tenants survive; a mixed cluster serves; the level rises at the end", async () => {
-      const results = await Promise.allSettled(UPGRADED_RELEASES.map(upgradeFrom));
-      for (const [index, result] of results.entries()) {
-        if (result.status === "fulfilled") continue;
-        const from = UPGRADED_RELEASES[index]?.version;
-        throw new Error(`upgrade from ${from}: ${String(result.reason)}`, { cause: result.reason });
-      }
-    });
+    test("locks, tokens, users and tenants survive; a mixed cluster serves; the level rises at the end", () =>
+      forEachRelease(UPGRADED_RELEASES, upgradeFrom));
 
     test("a held upgrade can be rolled back with all locks intact, until it is confirmed", () =>
-      rollBackTo(PREVIOUS_LEVEL));
+      forEachRelease(ROLLBACK_RELEASES, rollBackTo));
   },
   {
     timeoutMs: 240_000,

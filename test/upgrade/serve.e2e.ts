@@ -3,7 +3,7 @@
  * go on, and a cluster does what is new once all of its nodes know it.
  */
 import { execFileSync } from "node:child_process";
-import { readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -18,7 +18,7 @@ import {
   encodePeer,
 } from "../../src/storage/format.ts";
 import { readLmdb } from "../../src/storage/lmdb-reader.ts";
-import { Paxlock, withPaxlock } from "../support/paxlock-process.ts";
+import { Paxlock, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
@@ -162,6 +162,20 @@ suite(
           await withPaxlock({ directory, args }, async ({ port }) => {
             assert.equal(await answers({ client: port, redlock }, queries), replies);
           });
+        });
+      });
+
+      const backup = join(FOLDERS, `${name}.backup`);
+      if (!existsSync(backup)) continue;
+      test(`a restore of the backup of ${name} gives the same replies`, async () => {
+        const redlock = await freePort();
+        const restoring = ["--bootstrap", "restore", "--cluster-id", "restored"];
+        const args = [...restoring, "--redlock-port", String(redlock)];
+        await withPaxlock({ args }, async ({ port }) => {
+          const options = ["--hold", "1s", "--force", "--port", String(port)];
+          const { code, stderr } = await runPaxlock(["restore", backup, ...options]);
+          assert.is(code, 0, stderr);
+          assert.equal(await answers({ client: port, redlock }, queries), replies);
         });
       });
     }
