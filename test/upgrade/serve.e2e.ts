@@ -124,6 +124,10 @@ async function until(client: RespClient, ask: readonly string[], wanted: RegExp)
   }
 }
 
+function tokenIn(reply: string): bigint {
+  return BigInt(reply.slice(reply.lastIndexOf(" ") + 1));
+}
+
 /** A command of level 2. */
 const DRAW = ["EVAL", "return redis.call('SPOP', KEYS[1])", "1", "none"] as const;
 
@@ -167,15 +171,19 @@ suite(
 
       const backup = join(FOLDERS, `${name}.backup`);
       if (!existsSync(backup)) continue;
-      test(`a restore of the backup of ${name} gives the same replies`, async () => {
-        const redlock = await freePort();
-        const restoring = ["--bootstrap", "restore", "--cluster-id", "restored"];
-        const args = [...restoring, "--redlock-port", String(redlock)];
+      test(`a restore of the backup of ${name} has its data, and higher tokens`, async () => {
+        const args = ["--bootstrap", "restore", "--cluster-id", "restored"];
         await withPaxlock({ args }, async ({ port }) => {
           const options = ["--hold", "1s", "--force", "--port", String(port)];
           const { code, stderr } = await runPaxlock(["restore", backup, ...options]);
           assert.is(code, 0, stderr);
-          assert.equal(await answers({ client: port, redlock }, queries), replies);
+          for (const [index, query] of queries.entries()) {
+            // A restore drops Redlock locks.
+            if (query.port === "redlock") continue;
+            const [found = ""] = await answers({ client: port, redlock: 0 }, [query]);
+            if (query.words[0] !== "LOCK.TOKEN") assert.is(found, replies[index]);
+            else assert.ok(tokenIn(found) > tokenIn(replies[index] ?? ""), found);
+          }
         });
       });
     }
