@@ -1,65 +1,102 @@
 /**
  * [R2] After a recovery, every fencing token is larger than any that the lost cluster can have issued.
  *
- * The epoch becomes the highest one, and the counter advances with the age of the copy, faster than any cluster grants
- * locks. No constant margin is added. No cluster that descends from a copy can therefore overtake that copy's floor as
- * it grows with time, and a later restore of the same copy starts above all of their tokens.
+ * The epoch becomes the highest one, and the counter starts at the *clock floor*: a function of the date alone, which
+ * rises faster than a group issues tokens. No cluster overtakes the clock floor, so a recovery starts above every
+ * earlier one, whichever copies they used.
  */
-import type { Millis } from "../base/ids.ts";
+import type { Millis, WallMillis } from "../base/ids.ts";
 import { TOKEN_EPOCH_MAX } from "../base/limits.ts";
+import { highestCounters } from "../machine/abandon/counter-mark.ts";
 import { formatToken } from "../machine/locks/format-token.ts";
 import type { CounterFloor } from "../machine/recovery/fields.ts";
 import { FLOOR_MAX } from "../machine/recovery/fields.ts";
 
-const TOKENS_PER_SECOND = 2 ** 23;
+/**
+ * About four times the highest measured write rate. It must exceed only a group's average since the last recovery. A
+ * higher rate would use up the range sooner: at this one, the clock floor reaches `FLOOR_MAX` in 2045.
+ */
+const TOKENS_PER_MS = 200;
 
-/** Half of the counter's 48 bits. The age of a copy reaches it after 194 days. */
-const AUTOMATIC_COUNTER_MAX = 2 ** 47;
+/** Release 0.5 computed floors up to this counter, so the clock floor starts here, before that release existed. */
+const ORIGIN_COUNTER = 2 ** 47;
+const ORIGIN_MS = 1_767_225_600_000; // 2026-01-01
+
+/** Clocks that differ by more than this are not trusted with a floor. */
+export const CLOCK_TOLERANCE_MS = 60_000;
 
 /** Row ids have 42 bits, so they advance more slowly. They only need to miss the tickets that clients still poll. */
 const TOKENS_PER_ROW = 2 ** 7;
 const ROWS_SKIPPED_MIN = 2 ** 24;
 
-const GIVE_TOKEN =
+const YEAR_MS = 365.25 * 86_400_000;
+
+export const GIVE_TOKEN =
   "Pass --tokens-above with a number that is at least the highest token that any client has received";
 
-/**
- * Returns the floor, or an error message. `ageMs` is null if the time of the copy is unknown, and negative if the clock
- * is behind it. `tokensAbove` is a whole token as clients see it.
- */
+export interface FloorTimes {
+  readonly nowMs: WallMillis;
+  /** The time at which the known counters were current, or 0 if it is unknown. */
+  readonly copiedMs: WallMillis;
+}
+
+/** Returns the floor, or an error message. `tokensAbove` is a whole token as clients see it. */
 export function floorFor(
   groups: readonly CounterFloor[],
-  ageMs: Millis | null,
+  times: FloorTimes,
   tokensAbove: bigint | null,
 ): CounterFloor | string {
-  const highest = (name: keyof CounterFloor): number =>
-    Math.max(0, ...groups.map((group) => group[name]));
-  const known = highest("tokenCounter");
-  const elapsed = Math.ceil((Math.max(0, ageMs ?? 0) * TOKENS_PER_SECOND) / 1000);
-  const isInRange = known + elapsed <= AUTOMATIC_COUNTER_MAX;
-  if (tokensAbove === null) {
-    if (ageMs === null) return `the time of the copy is unknown. ${GIVE_TOKEN}`;
-    if (ageMs < 0) {
-      const seconds = Math.ceil(-ageMs / 1000);
-      return `the clock is ${seconds} s behind the time of the copy, so no safe token can be computed. Correct this clock if it is wrong, but do not wait for it to catch up. Otherwise: ${GIVE_TOKEN}`;
-    }
-    if (!isInRange) {
-      return `the copy is too old, or its tokens are too high, to compute a safe token within half of the range. ${GIVE_TOKEN}`;
-    }
-  }
-  const given = counterOf(tokensAbove ?? 0n);
-  const tokenCounter = Math.max(isInRange ? known + elapsed : known, given);
+  const known = highestCounters(groups);
+  const computed = computedCounter(known.tokenCounter, times);
+  if (typeof computed === "string" && tokensAbove === null) return `${computed}. ${GIVE_TOKEN}`;
+  const byClock = clockFloor(times.nowMs);
+  const tokenCounter = Math.max(
+    typeof computed === "string" ? known.tokenCounter : computed,
+    byClock <= FLOOR_MAX.tokenCounter ? byClock : 0,
+    counterOf(tokensAbove ?? 0n),
+  );
   if (tokenCounter > FLOOR_MAX.tokenCounter) {
-    const max = formatToken(TOKEN_EPOCH_MAX, FLOOR_MAX.tokenCounter);
-    return `tokens cannot start above ${max}, because they must stay below 2^53`;
+    return `tokens cannot start above ${floorToken(FLOOR_MAX)}, because they must stay below 2^53`;
   }
-  const jump = tokenCounter - known;
+  const jump = tokenCounter - known.tokenCounter;
   const rows = Math.max(ROWS_SKIPPED_MIN, Math.ceil(jump / TOKENS_PER_ROW));
   return {
     tokenCounter,
-    nextRow: Math.min(highest("nextRow") + rows, FLOOR_MAX.nextRow),
-    lockVersion: Math.min(highest("lockVersion") + Math.max(jump, rows), FLOOR_MAX.lockVersion),
+    nextRow: Math.min(known.nextRow + rows, FLOOR_MAX.nextRow),
+    lockVersion: Math.min(known.lockVersion + Math.max(jump, rows), FLOOR_MAX.lockVersion),
   };
+}
+
+/** Returns a counter that the lost cluster cannot have reached, or the reason why none can be computed. */
+function computedCounter(known: number, { nowMs, copiedMs }: FloorTimes): number | string {
+  const ageMs = copiedMs === 0 ? Infinity : nowMs - copiedMs;
+  if (ageMs < 0) {
+    const seconds = Math.ceil(-ageMs / 1000);
+    return `the clock is ${seconds} s behind the time of the copy, so no safe token can be computed. Correct the clock if it is wrong, but do not wait for it to catch up`;
+  }
+  // An earlier recovery may have had a slightly faster clock. Counters that are still ahead keep all of their lead.
+  const isAhead = known > clockFloor(nowMs);
+  const marginMs = isAhead ? ageMs : Math.min(ageMs, CLOCK_TOLERANCE_MS);
+  if (marginMs === Infinity) {
+    return "the time of the copy is unknown, and its tokens are ahead of the clock";
+  }
+  const counter = Math.max(clockFloor(nowMs), known + Math.ceil(marginMs * TOKENS_PER_MS));
+  if (counter <= FLOOR_MAX.tokenCounter) return counter;
+  return "the date is too late, or the tokens of the copy are too high, to compute a safe token below 2^53";
+}
+
+function clockFloor(nowMs: WallMillis): number {
+  return ORIGIN_COUNTER + Math.ceil((nowMs - ORIGIN_MS) * TOKENS_PER_MS);
+}
+
+/** Returns how long the clock floor takes to reach `floor`. Until then, a recovery from another copy may start lower. */
+export function leadMs({ tokenCounter }: CounterFloor, nowMs: WallMillis): Millis {
+  return Math.max(0, Math.ceil((tokenCounter - clockFloor(nowMs)) / TOKENS_PER_MS));
+}
+
+/** Returns the whole years for which later recoveries can compute a floor below 2^53. */
+export function headroomYears({ tokenCounter }: CounterFloor): number {
+  return Math.floor((FLOOR_MAX.tokenCounter - tokenCounter) / TOKENS_PER_MS / YEAR_MS);
 }
 
 /** Every token that is issued after the recovery is larger than this one. */
@@ -71,5 +108,5 @@ export function floorToken({ tokenCounter }: CounterFloor): string {
 function counterOf(token: bigint): number {
   const aboveEpoch = token - (BigInt(TOKEN_EPOCH_MAX) << 48n);
   if (aboveEpoch >= 0n) return Number(aboveEpoch);
-  return Math.min(Number(BigInt.asUintN(48, token)), AUTOMATIC_COUNTER_MAX);
+  return Math.min(Number(BigInt.asUintN(48, token)), ORIGIN_COUNTER);
 }

@@ -138,7 +138,7 @@ async function restoreAllButLastStep(port: number, file: string): Promise<void> 
     }
   })({ host: "127.0.0.1", port, password: "" });
   const copy = await readCopy([file]);
-  const floor = floorFor(copy.groups, Date.now() - copy.wallMs, null);
+  const floor = floorFor(copy.groups, { nowMs: Date.now(), copiedMs: copy.wallMs }, null);
   if (typeof floor === "string") throw new Error(floor);
   const outcome = await new Promise((done) =>
     runRestore(cluster, copy, { holdMs: LEASE_MS, floor }, done),

@@ -77,7 +77,9 @@ async function load(copy: ClusterCopy, order: Order, port: ClusterPort): Promise
   const target = await checkTarget(copy, order, port);
   // The age is measured last, so that it covers all the time in which the old cluster may have run.
   const ageMs = copy.wallMs === 0 ? null : Date.now() - copy.wallMs;
-  const floor = unlessRefused(floorFor(copy.counters, ageMs, order.tokensAbove));
+  const floor = unlessRefused(
+    floorFor(copy.counters, { nowMs: Date.now(), copiedMs: copy.wallMs }, order.tokensAbove),
+  );
   const knownMs = longestKnownLease(copy);
   if (holdMs < knownMs) {
     warn(

@@ -189,7 +189,7 @@ export class AbandonCommand {
     const markedMs = markedTimeOf(mark, group);
     const survivors = findings.reports.flatMap(({ counters }) => counters ?? []);
     const known = [mark.counters, ...findings.counters, ...survivors];
-    const floor = floorFor(known, markedMs === 0 ? null : clock.wallMs() - markedMs, tokensAbove);
+    const floor = floorFor(known, { nowMs: clock.wallMs(), copiedMs: markedMs }, tokensAbove);
     if (typeof floor !== "string") return floor;
     return floor
       .replace("--tokens-above", "TOKENSABOVE")

@@ -166,10 +166,10 @@ export class Restoration implements Disaster {
   #termsOf(copy: ClusterCopy): RestoreTerms {
     const { counters, wallMs, missingGroups } = copy;
     const nowMs = OPERATOR_WALL_MS + this.cluster.events.nowMs;
-    const ageMs = wallMs === 0 || missingGroups.length > 0 ? null : nowMs - wallMs;
-    const computed = this.#usable.has(copy) ? floorFor(counters, ageMs, null) : "";
+    const times = { nowMs, copiedMs: missingGroups.length > 0 ? 0 : wallMs };
+    const computed = this.#usable.has(copy) ? floorFor(counters, times, null) : "";
     const floor =
-      typeof computed === "string" ? floorFor(counters, ageMs, this.#locks.highestToken) : computed;
+      typeof computed === "string" ? floorFor(counters, times, this.#locks.highestToken) : computed;
     if (floor !== computed) {
       this.cluster.tally.add("token floors given");
       this.#usable.delete(copy);
