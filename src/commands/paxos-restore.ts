@@ -6,7 +6,7 @@ import { isError } from "../base/reply.ts";
 import { overLimit } from "../machine/error-replies.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { OperationOf } from "../machine/operation.ts";
-import { readOperation } from "../machine/operations/table.ts";
+import { levelOf, readOperation } from "../machine/operations/table.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
@@ -18,12 +18,11 @@ import type { CommandSpec } from "./spec.ts";
 const STEP_BYTES_MAX = 2 * OPERATION_BYTES_MAX;
 
 function planRestore([, groupText, step, ...rest]: readonly string[], server: ServerPort): Plan {
-  const level = FEATURES.recovery;
   // The level in use rises only with a write, which a new cluster may not have had since its last node connected.
-  const isSupported =
+  const supports = (level: number): boolean =>
     server.featureLevel() >= level ||
     server.status().nodes.every(({ featureLevel, heldLevel = featureLevel }) => heldLevel >= level);
-  if (!isSupported) return answer(errors.NO_RESTORE_YET);
+  if (!supports(FEATURES.recovery)) return answer(errors.NO_RESTORE_YET);
   if (groupText === undefined) {
     const merge = (replies: readonly Reply[]): Reply => replies.find(isError) ?? replies;
     return { kind: "every-group", operation: { kind: "recovery-read" }, merge };
@@ -35,8 +34,10 @@ function planRestore([, groupText, step, ...rest]: readonly string[], server: Se
   if (step.length > STEP_BYTES_MAX) return answer(overLimit("a step", step.length, STEP_BYTES_MAX));
   const operation = decodeStep(step);
   if (operation === null) return answer(errors.NOT_A_RESTORE_STEP);
-  const isLast = group === 0 && operation.step.name === "finish";
-  return { kind: "group", group, operation, ...(isLast ? { changesAccess: true } : {}) };
+  if (!supports(levelOf(operation))) return answer(errors.NO_RESTORE_YET);
+  const changesAccess =
+    group === 0 && ["finish", "complete", "cancel"].includes(operation.step.name);
+  return { kind: "group", group, operation, ...(changesAccess ? { changesAccess } : {}) };
 }
 
 function decodeStep(text: string): OperationOf<"recovery-step"> | null {

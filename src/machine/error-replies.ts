@@ -398,6 +398,18 @@ export const GROUP_NOT_EMPTY = errorReply(
   "ERR the cluster has data, and a restore never overwrites data; restore into a new cluster",
 );
 
+export const GROUP_IN_USE = errorReply(
+  "ERR the cluster has data or has served writes, so it accepts no restore; check the address, or start a new cluster with --bootstrap restore",
+);
+
+export const RESTORE_CANCELLED = errorReply(
+  "ERR this restore was cancelled; to start it again, run paxlock restore 0.6.0 or later",
+);
+
+export const RESTORE_NOT_CANCELLABLE = errorReply(
+  "ERR the restore can no longer be cancelled; complete it, or start a new cluster",
+);
+
 export const OTHER_RESTORE = errorReply(
   "ERR the cluster contains part of a different backup; complete that restore, or start a new cluster",
 );

@@ -65,7 +65,7 @@ export function adoptTenant(keyspace: Keyspace, name: string, record: TenantReco
   for (const [other, known] of recordsOf(keyspace)) {
     if (other !== name && databaseOf(known) === db) removeTenant(keyspace, other);
   }
-  if (findTenant(keyspace, name)?.get("emptied") !== id) clear(keyspace, db);
+  if (findTenant(keyspace, name)?.get("emptied") !== id) clearDatabase(keyspace, db);
   writeTenant(keyspace, name, new Map([...record, ["emptied", id]]));
 }
 
@@ -73,12 +73,12 @@ export function adoptTenant(keyspace: Keyspace, name: string, record: TenantReco
 export function forgetTenant(keyspace: Keyspace, name: string): void {
   const record = findTenant(keyspace, name);
   if (record === null) return;
-  clear(keyspace, databaseOf(record));
+  clearDatabase(keyspace, databaseOf(record));
   removeTenant(keyspace, name);
 }
 
 /** Leaves nothing in a database: not even who waits, and what FLUSHDB leaves of locks, their options among it. */
-function clear(keyspace: Keyspace, db: number): void {
+export function clearDatabase(keyspace: Keyspace, db: number): void {
   const { locks } = keyspace;
   keyspace.flush(db);
   for (const { rows } of [locks.waiters, locks.elements.waiters]) {

@@ -266,6 +266,12 @@ const fields: {
         floor: recordOf({ tokenCounter: fc.nat(), nextRow: fc.nat(), lockVersion: fc.nat() }),
       }),
       recordOf({ name: tag("await") }),
+      recordOf({ name: tag("cancel") }),
+      recordOf({ name: tag("hold"), slots: text, holdMs: fc.nat() }),
+      recordOf({
+        ...{ name: tag("complete"), holdMs: fc.nat() },
+        ...{ records: fc.constant([]), replaces: fc.array(text) },
+      }),
       recordOf({ name: tag("finish"), holdMs: fc.nat(), records: fc.constant([]) }),
       recordOf({
         name: tag("load"),

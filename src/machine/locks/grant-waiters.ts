@@ -12,7 +12,10 @@
  * does not depend on the order in which the operation touched the locks.
  */
 import { assert } from "../../base/assert.ts";
+import { keySlot } from "../../base/key-slots.ts";
+import type { ErrorReply } from "../../base/reply.ts";
 import { PERMITS_ABOVE_LIMIT } from "../error-replies.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { reentryError } from "./reentry.ts";
 import {
@@ -141,14 +144,20 @@ function isFree(keyspace: Keyspace, lock: Lock, waiter: Waiter): boolean {
   return fits(item, lock, { owner, mode, permits, limit: limitOf(lock) });
 }
 
+/** [R1] A waiter may have been queued in recovered slots before their hold, which had ended, was lengthened. */
+function heldError({ recovery, level }: Keyspace, locks: readonly Lock[]): ErrorReply | null {
+  if (!recovery.isActive || level < FEATURES.guardedRestore) return null;
+  return recovery.slotsError(locks.map(({ db, key }) => keySlot(db, key)));
+}
+
 function grant(keyspace: Keyspace, waiter: Waiter): void {
   const { locks } = keyspace;
   const { owner, async, claimMs } = waiter;
   const keys = locksOf(waiter);
   // The tenant's limits are checked now, because a free lock counts against them only once it is granted.
-  const aboveQuota = checkTenantGrant(keyspace, keys, waiter);
-  if (aboveQuota !== null) {
-    endWaitUngranted(keyspace, waiter, aboveQuota, "lost");
+  const refusal = heldError(keyspace, keys) ?? checkTenantGrant(keyspace, keys, waiter);
+  if (refusal !== null) {
+    endWaitUngranted(keyspace, waiter, refusal, "lost");
     return;
   }
   for (const lock of keys) {

@@ -8,6 +8,8 @@ import { unionOf } from "./record.ts";
 
 const level = FEATURES.recovery;
 
+const GUARDED_STEPS = ["hold", "complete", "cancel"];
+
 const records = listOf(loadedRecord);
 
 /** One step of a restore in one group. `id` identifies the copy. Returns OK or an error. */
@@ -21,15 +23,20 @@ export const RECOVERY_STEP = defineOperation({
       load: { records },
       finish: { holdMs: varint, records },
       await: {},
+      /** Closes `slots` (see `KeySlots.text`) for at least `holdMs` from now, also if they arrive later. It ignores `id`. */
+      hold: { slots: text, holdMs: varint },
+      /** The `finish` of group 0, which also records the ids of the clusters that are replaced. */
+      complete: { holdMs: varint, records, replaces: listOf(text) },
+      cancel: {},
     }),
   },
 }).implement({
-  level,
+  level: ({ step }) => (GUARDED_STEPS.includes(step.name) ? FEATURES.guardedRestore : level),
   isWrite: true,
   isValid: ({ step }) =>
     step.name === "begin"
       ? isValidFloor(step.floor)
-      : step.name !== "finish" || step.holdMs <= TTL_MS_MAX,
+      : !("holdMs" in step) || step.holdMs <= TTL_MS_MAX,
   apply: (keyspace, operation, host) => executeRecoveryStep(keyspace, operation, host),
 });
 

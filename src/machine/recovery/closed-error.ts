@@ -5,8 +5,7 @@ import type { Operation } from "../operation.ts";
 import { slotsOf } from "../operations/table.ts";
 
 /**
- * Returns an error if the operation names a key in a loading or held slot, or lists the holders of such keys. No
- * request is queued in those slots, so no operation without a key can be granted a lock there.
+ * Returns an error if the operation names a key in a loading or held slot, or lists the holders of such keys.
  */
 export function closedError(keyspace: Keyspace, operation: Operation): ErrorReply | null {
   const { recovery } = keyspace;

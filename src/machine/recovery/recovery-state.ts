@@ -11,12 +11,17 @@ import { KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import type { Documents } from "../documents.ts";
 import { SLOTS_LOADING, slotsHeld } from "../error-replies.ts";
+import type { CounterFloor } from "./fields.ts";
 import { MERGED_HOLD_MS } from "./fields.ts";
 
 interface Load<Slots = KeySlots> {
   /** Identifies the copy that is being loaded. */
   readonly id: string;
   readonly slots: Slots;
+  /** The counters are raised only with the first records, so that a refused restore leaves them alone. Absent below level 9. */
+  readonly floor?: CounterFloor;
+  /** The users that the load has created. Absent until the first records have arrived. */
+  readonly users?: readonly string[];
 }
 
 interface Hold<Slots = KeySlots> {
@@ -31,6 +36,16 @@ export type MovedHold = Hold<string>;
 interface FinishedLoad {
   readonly id: string;
   readonly holdMs: Millis;
+  /** The group time and the token counter when the load finished. Absent below level 9. */
+  readonly atMs?: Millis;
+  readonly tokenCounter?: number;
+}
+
+interface Cancellations {
+  /** The loads whose steps are rejected from now on. */
+  readonly ids: readonly string[];
+  /** The part of the token counter that these loads have used. */
+  readonly tokens: number;
 }
 
 /** The document `recovery`, which every later release must be able to read. */
@@ -40,11 +55,15 @@ interface StoredRecovery {
   readonly loading: Load<string> | null;
   readonly finished: FinishedLoad | null;
   readonly holds: readonly MovedHold[];
+  readonly cancelled?: Cancellations | undefined;
+  /** In group 0, the ids of the clusters that this one has replaced through restores. Their nodes must never serve again. */
+  readonly replaces?: readonly string[] | undefined;
 }
 
-export function decodeRecovery(text: string): StoredRecovery {
-  if (text === "") return { loading: null, finished: null, holds: [] };
-  return JSON.parse(text) as StoredRecovery;
+export function decodeRecovery(text: string): StoredRecovery & { replaces: readonly string[] } {
+  if (text === "") return { loading: null, finished: null, holds: [], replaces: [] };
+  const stored = JSON.parse(text) as StoredRecovery;
+  return { ...stored, replaces: stored.replaces ?? [] };
 }
 
 type RestoreStage = "none" | "awaiting" | "loading" | "finished";
@@ -57,6 +76,8 @@ export class RecoveryState {
   #loading: Load | null = null;
   #finished: FinishedLoad | null = null;
   #holds: readonly Hold[] = [];
+  #cancelled: Cancellations | undefined;
+  #replaces: readonly string[] = [];
 
   constructor(host: { readonly nowMs: Millis; readonly documents: Documents }) {
     this.#host = host;
@@ -69,6 +90,15 @@ export class RecoveryState {
   /** The most recent load that has finished. */
   get finished(): FinishedLoad | null {
     return this.#finished;
+  }
+
+  get cancelled(): Cancellations {
+    return this.#cancelled ?? { ids: [], tokens: 0 };
+  }
+
+  /** See {@link StoredRecovery.replaces}. */
+  get replaces(): readonly string[] {
+    return this.#replaces;
   }
 
   /** A restore closes all slots. A load of only some slots leaves the rest of the cluster serving. */
@@ -109,18 +139,26 @@ export class RecoveryState {
     this.#store();
   }
 
-  beginLoad(id: string, slots: KeySlots): void {
-    this.#loading = { id, slots };
+  /** Begins a load, or updates its record. */
+  setLoad(load: Load): void {
+    this.#loading = load;
     this.#store();
   }
 
   /** Turns the loading slots into held slots. */
-  finishLoad(holdMs: Millis): void {
-    if (this.#loading === null) return;
-    const { id, slots } = this.#loading;
+  finishLoad(finished: FinishedLoad, replaces = this.#replaces): void {
     this.#loading = null;
-    this.#finished = { id, holdMs };
-    this.hold(slots, holdMs);
+    this.#finished = finished;
+    this.#replaces = replaces;
+    this.hold(KeySlots.ALL, finished.holdMs);
+  }
+
+  /** Rejects all later steps of a load, and forgets the load if it has begun. The caller removes its keys. */
+  cancelLoad(id: string, tokens: number): void {
+    if (this.#loading?.id === id) this.#loading = null;
+    if (this.#finished?.id === id) this.#finished = null;
+    this.#cancelled = { ids: [...this.cancelled.ids, id], tokens };
+    this.#store();
   }
 
   /** Closes slots for `durationMs`. It never shortens an earlier hold. */
@@ -158,9 +196,11 @@ export class RecoveryState {
   /** Call this when all rows of a checkpoint have been restored. */
   restored(): void {
     const text = this.#host.documents.get("recovery");
-    const { isAwaited, loading, finished, holds } = decodeRecovery(text);
+    const { isAwaited, loading, finished, holds, cancelled, replaces } = decodeRecovery(text);
     this.#isAwaited = isAwaited === true;
-    this.#loading = loading && { id: loading.id, slots: new KeySlots(loading.slots) };
+    this.#loading = loading && { ...loading, slots: new KeySlots(loading.slots) };
+    this.#cancelled = cancelled;
+    this.#replaces = replaces;
     this.#finished = finished;
     this.#holds = holds.map(({ slots, untilMs }) => ({ slots: new KeySlots(slots), untilMs }));
     this.#updateActive();
@@ -179,9 +219,11 @@ export class RecoveryState {
     const loading = this.#loading;
     const stored: StoredRecovery = {
       isAwaited: this.#isAwaited || undefined,
-      loading: loading && { id: loading.id, slots: loading.slots.text },
+      loading: loading && { ...loading, slots: loading.slots.text },
       finished: this.#finished,
       holds: this.#holds.map(({ slots, untilMs }) => ({ slots: slots.text, untilMs })),
+      cancelled: this.#cancelled,
+      replaces: this.#replaces.length === 0 ? undefined : this.#replaces,
     };
     this.#updateActive();
     this.#host.documents.set("recovery", JSON.stringify(stored));

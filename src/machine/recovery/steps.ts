@@ -4,19 +4,26 @@
  *     await ──▶ begin ──▶ load … load ──▶ finish ──▶ (the hold ends)
  *               └─────── loading ────────┘└── held ──┘
  *
- * `await` is optional. It records `--bootstrap restore`, and closes the slots too.
+ * `await` is optional. It records `--bootstrap restore`, and closes the slots too. `cancel` returns to the state before
+ * `begin`. `hold` is independent of the other steps, and also serves abandoned groups.
+ *
+ * [R3] A restore begins only in a group that awaits one, or that has never served a write.
  */
 import type { GroupId, Millis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import { STATE_DATABASES } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
-import { GROUP_NOT_EMPTY, OTHER_RESTORE, RESTORE_NOT_BEGUN } from "../error-replies.ts";
+import { highestCounters } from "../abandon/counter-mark.ts";
+import * as errors from "../error-replies.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { isRecordDatabase } from "../namespace.ts";
 import type { OperationOf } from "../operation.ts";
 import type { OperationHost } from "../operations/definition.ts";
-import { tenantNames } from "../tenants.ts";
+import { clearDatabase, removeTenant, tenantNames } from "../tenants.ts";
+import { findUser, removeUser, userNames } from "../users.ts";
+import type { CounterFloor, LoadedRecord } from "./fields.ts";
 import { loadRecords } from "./load.ts";
 
 export type RecoveryStep = OperationOf<"recovery-step">["step"];
@@ -32,21 +39,30 @@ export interface RecoveryReport {
   readonly finished: string;
   /** The remaining time of the hold. */
   readonly holdMs: Millis;
-  /** True if the group has no keys, lock records or tenants. It may have users and scripts. */
+  /** True if a restore may begin [R3]. Releases before 0.6.0 report only whether the group has no data at the moment. */
   readonly isEmpty: boolean;
+  /** At least this much time has passed since the last load finished. Absent below level 9. */
+  readonly elapsedMs?: Millis | undefined;
+  /** The ids of the cancelled loads, if there are any. */
+  readonly cancelled?: readonly string[] | undefined;
 }
 
 export function reportRecovery(keyspace: Keyspace): string {
   const { ownership, recovery, nowMs } = keyspace;
+  const { loading, finished, cancelled } = recovery;
+  const holdMs = recovery.remainingMs(nowMs);
   const report: RecoveryReport = {
     group: ownership.group,
     slots: ownership.slots.text,
-    loading: recovery.loading?.id ?? "",
-    finished: recovery.finished?.id ?? "",
-    holdMs: recovery.remainingMs(nowMs),
-    isEmpty: isEmpty(keyspace),
+    loading: loading?.id ?? "",
+    finished: finished?.id ?? "",
+    holdMs,
+    isEmpty: isUnused(keyspace),
+    cancelled: cancelled.ids.length === 0 ? undefined : cancelled.ids,
   };
-  return JSON.stringify(report);
+  if (finished === null || !isGuarded(keyspace)) return JSON.stringify(report);
+  const elapsedMs = finished.atMs === undefined ? finished.holdMs - holdMs : nowMs - finished.atMs;
+  return JSON.stringify({ ...report, elapsedMs: Math.max(0, Math.floor(elapsedMs)) });
 }
 
 export function executeRecoveryStep(
@@ -57,35 +73,117 @@ export function executeRecoveryStep(
   const { recovery } = keyspace;
   const { loading, finished } = recovery;
   if (step.name === "await") {
-    if (recovery.restoreStage === "none" && isEmpty(keyspace)) recovery.awaitRestore();
+    if (recovery.restoreStage === "none" && mayBegin(keyspace)) recovery.awaitRestore();
     return OK;
   }
-  if (loading !== null && loading.id !== id) return OTHER_RESTORE;
+  if (step.name === "hold") {
+    recovery.hold(new KeySlots(step.slots), step.holdMs);
+    return OK;
+  }
+  if (recovery.cancelled.ids.includes(id)) {
+    return step.name === "cancel" ? OK : errors.RESTORE_CANCELLED;
+  }
+  if (step.name === "cancel") return cancel(keyspace, id);
+  if (loading !== null && loading.id !== id) return errors.OTHER_RESTORE;
   const isFinished = loading === null && finished?.id === id;
   if (step.name === "begin") {
-    if (loading === null && !isFinished) {
-      if (!isEmpty(keyspace)) return GROUP_NOT_EMPTY;
-      // This includes slots that arrive later, in a packet that is already in transit.
-      recovery.beginLoad(id, KeySlots.ALL);
-    }
+    if (!isFinished) return begin(keyspace, id, step.floor);
     keyspace.raiseCounters(step.floor);
     return OK;
   }
   if (isFinished) {
     // An interrupted restore may be repeated with a longer hold, which must then apply to every group.
-    if (step.name === "finish" && step.holdMs > finished.holdMs) {
-      recovery.beginLoad(id, KeySlots.ALL);
-      recovery.finishLoad(step.holdMs);
+    if (step.name !== "load" && step.holdMs > finished.holdMs) {
+      // Below level 9, the document is written twice, and its version is part of the state.
+      if (!isGuarded(keyspace)) recovery.setLoad({ id, slots: KeySlots.ALL });
+      recovery.finishLoad({ ...finished, holdMs: step.holdMs });
     }
     return OK;
   }
-  if (loading === null) return RESTORE_NOT_BEGUN;
-  const reply = loadRecords(keyspace, step.records, host);
-  if (step.name === "finish" && !isError(reply)) {
-    recovery.finishLoad(step.holdMs);
-    if (keyspace.ownership.group === 0) keyspace.history.recordAction(`RESTORE ${id}`);
-  }
+  const reply = load(keyspace, step.records, host);
+  if (step.name === "load" || isError(reply)) return reply;
+  const { nowMs: atMs, tokenCounter } = keyspace;
+  recovery.finishLoad(
+    { id, holdMs: step.holdMs, ...(isGuarded(keyspace) ? { atMs, tokenCounter } : {}) },
+    step.name === "complete" ? step.replaces : [],
+  );
+  if (keyspace.ownership.group === 0) keyspace.history.recordAction(`RESTORE ${id}`);
   return reply;
+}
+
+function begin(keyspace: Keyspace, id: string, floor: CounterFloor): Reply {
+  const { recovery } = keyspace;
+  const { loading } = recovery;
+  if (loading === null) {
+    if (!mayBegin(keyspace)) {
+      return isGuarded(keyspace) ? errors.GROUP_IN_USE : errors.GROUP_NOT_EMPTY;
+    }
+    // This includes slots that arrive later, in a packet that is already in transit.
+    recovery.setLoad({ id, slots: KeySlots.ALL, ...(isGuarded(keyspace) ? { floor } : {}) });
+  } else if (loading.floor !== undefined) {
+    recovery.setLoad({ ...loading, floor: highestCounters([loading.floor, floor]) });
+  }
+  if (recovery.loading?.floor === undefined) keyspace.raiseCounters(floor);
+  return OK;
+}
+
+function load(keyspace: Keyspace, records: readonly LoadedRecord[], host: OperationHost): Reply {
+  const { recovery } = keyspace;
+  const { loading } = recovery;
+  if (loading === null) return errors.RESTORE_NOT_BEGUN;
+  if (loading.floor !== undefined) {
+    keyspace.raiseCounters(loading.floor);
+    const created = records.flatMap((record) =>
+      record.type === "user" && findUser(keyspace, record.name) === null ? [record.name] : [],
+    );
+    recovery.setLoad({ ...loading, users: [...(loading.users ?? []), ...created] });
+  }
+  return loadRecords(keyspace, records, host);
+}
+
+/** Removes what a load has written, except for cached scripts. A group that the load has not reached only rejects it. */
+function cancel(keyspace: Keyspace, id: string): Reply {
+  const { recovery, ownership, tokenCounter } = keyspace;
+  const loading = recovery.loading?.id === id ? recovery.loading : null;
+  const finished = recovery.finished?.id === id ? recovery.finished : null;
+  // The entry of group 0 completes a restore, and another group must not lose a lock that it has granted since its own.
+  if (finished !== null && (ownership.group === 0 || finished.tokenCounter !== tokenCounter)) {
+    return errors.RESTORE_NOT_CANCELLABLE;
+  }
+  // A load that began below level 9 has no record of what it wrote.
+  if (loading !== null && loading.floor === undefined && !isEmpty(keyspace)) {
+    return errors.RESTORE_NOT_CANCELLABLE;
+  }
+  if (finished === null && loading?.users === undefined) {
+    recovery.cancelLoad(id, recovery.cancelled.tokens);
+    return OK;
+  }
+  for (let db = 0; db < STATE_DATABASES; db += 1) {
+    if (!isRecordDatabase(db)) clearDatabase(keyspace, db);
+  }
+  for (const name of tenantNames(keyspace)) removeTenant(keyspace, name);
+  for (const name of loading?.users ?? []) removeUser(keyspace, name);
+  recovery.cancelLoad(id, tokenCounter - userNames(keyspace).length);
+  return OK;
+}
+
+function isGuarded({ level }: Keyspace): boolean {
+  return level >= FEATURES.guardedRestore;
+}
+
+function mayBegin(keyspace: Keyspace): boolean {
+  return isGuarded(keyspace) ? isUnused(keyspace) : isEmpty(keyspace);
+}
+
+/**
+ * Every write of a key takes a token, at every feature level. So does every write of a user, and one write for each
+ * user is allowed, so that the operator can set a password first.
+ */
+function isUnused(keyspace: Keyspace): boolean {
+  const { recovery, tokenCounter } = keyspace;
+  if (recovery.finished !== null || !isEmpty(keyspace)) return false;
+  if (recovery.restoreStage === "awaiting") return true;
+  return tokenCounter <= recovery.cancelled.tokens + userNames(keyspace).length;
 }
 
 function isEmpty(keyspace: Keyspace): boolean {
