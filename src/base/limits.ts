@@ -1158,3 +1158,9 @@ export const HISTORY_BATCH_EVENTS = 2_000;
 
 /** Encoded size at which a batch for a history sink is closed, which matters only for very long keys. */
 export const HISTORY_BATCH_BYTES = 1024 * 1024;
+
+/**
+ * How long other nodes treat a node as stopped after `paxlock status --before-stop` has permitted it to stop. This covers
+ * a graceful stop, and limits the wait for a stop that was called off.
+ */
+export const STOP_PERMIT_MS = 120_000;

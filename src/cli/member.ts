@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseEndpoint } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { ClusterView, ViewNode } from "../commands/cluster-view.ts";
-import { isBehind } from "../commands/cluster-view.ts";
+import { isBehind } from "../commands/tolerance.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
 import { complain, EXIT, warn } from "./complain.ts";
 import { MemberClient, StatusDenied } from "./member-client.ts";

@@ -102,7 +102,7 @@ export const STATUS_COMMAND = {
     {
       name: "before-stop",
       meaning:
-        "Waits until this node can stop without costing a group its majority, and then exits with 0.",
+        "Waits until this node can stop without costing a group its majority, and then exits with 0. For the next two minutes, or until it restarts, the same check on other nodes counts this node as stopped.",
     },
     {
       name: "wait",

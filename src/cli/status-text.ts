@@ -45,18 +45,25 @@ export function statusJson(view: ClusterView, layout: Layout | null = null): str
   return `${JSON.stringify(layout === null ? view : { ...view, layout })}\n`;
 }
 
-function settingLines({ featureLevel, upgrade, preferredLeaders, groups }: ClusterView): string[] {
+function settingLines(view: ClusterView): string[] {
+  const { featureLevel, upgrade, preferredLeaders, groups } = view;
   const supported =
     upgrade === undefined ? "" : `, supported by all nodes: ${upgrade.supportedLevel}`;
   const kept = groups.filter(({ handedOver }) => handedOver).map(({ group }) => group);
   const lines = [
+    toleranceText(view),
     ...(featureLevel === null ? [] : [`feature level in use: ${featureLevel}${supported}`]),
     ...(preferredLeaders === undefined
       ? []
       : [`preferred leaders: ${preferenceText(preferredLeaders)}`]),
     ...(kept.length === 0 ? [] : [`leader chosen by PAXOS.HANDOVER: ${named("group", kept)}`]),
   ];
-  return lines.length === 0 ? [] : [...lines.map((line) => `  ${line}`), ""];
+  return [...lines.map((line) => `  ${line}`), ""];
+}
+
+function toleranceText({ tolerance }: ClusterView): string {
+  const { failures, weakestGroup, workingVoters, voters } = tolerance;
+  return `further node failures tolerated: ${failures} (weakest: group ${weakestGroup}, with ${workingVoters} of ${voters} voters working)`;
 }
 
 /** `nodes 1, 2` or `zone east (node 3)`. */

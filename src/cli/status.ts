@@ -12,7 +12,7 @@ import { isErrorReply } from "../resp/reply-parser.ts";
 import type { ClusterView } from "../commands/cluster-view.ts";
 import { viewCluster } from "../commands/cluster-view.ts";
 import { stopObstacle } from "../commands/stop-check.ts";
-import { complain, EXIT } from "./complain.ts";
+import { complain, EXIT, warn } from "./complain.ts";
 import type { Layout } from "./layout.ts";
 import { askLayout } from "./layout.ts";
 import type { NodeAddress } from "./node-client.ts";
@@ -96,12 +96,32 @@ export function cannotServe({ node, diskFailure, groups }: NodeStatus): string |
 }
 
 async function beforeStop({ address, timeoutMs }: Asked): Promise<void> {
-  for (let shown = ""; ; await sleep(WATCH_INTERVAL_MS)) {
-    const obstacle = stopObstacle((await askCluster(address, timeoutMs)).view);
+  // Two nodes that check at the same instant both have to retry. The random pause separates them.
+  for (let shown = ""; ; await sleep(WATCH_INTERVAL_MS * (0.5 + Math.random()))) {
+    const client = await NodeClient.open(address, timeoutMs);
+    const obstacle = await askToStop(client).finally(() => {
+      client.close();
+    });
     if (obstacle === null) return;
     if (obstacle !== shown) process.stdout.write(`waiting: ${obstacle}\n`);
     shown = obstacle;
   }
+}
+
+/** Returns the reason why the node must keep running, or null. */
+async function askToStop(client: NodeClient): Promise<string | null> {
+  const reply = await client.call("PAXOS.STATUS", "BEFORE-STOP");
+  if (!isErrorReply(reply)) return null;
+  // Releases before 0.6.0 take the word for a node id.
+  if (reply.text.includes("a node id is a whole number")) {
+    const obstacle = stopObstacle(await settledView(() => askView(client)));
+    if (obstacle === null) {
+      warn("warning: a node before version 0.6.0 cannot keep other nodes from stopping with it");
+    }
+    return obstacle;
+  }
+  if (reply.text.startsWith("TRYAGAIN ")) return reply.text.slice("TRYAGAIN ".length);
+  throw new NodeUnreachable(`${formatEndpoint(client.endpoint)}: ${reply.text}`);
 }
 
 async function once(asked: Asked): Promise<void> {

@@ -15,6 +15,7 @@ import { balanceReply } from "../commands/paxos-balance.ts";
 import { parsePrefer } from "../commands/paxos-prefer.ts";
 import { parseSplit } from "../commands/paxos-split.ts";
 import { statusReply } from "../commands/paxos-status.ts";
+import { BEFORE_STOP } from "../commands/stop-check.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { placementOperation } from "../machine/moves/map-operations.ts";
 import { hostsOf } from "../machine/placement.ts";
@@ -50,6 +51,7 @@ import type { PreferencePolicy } from "./preference-policy.ts";
 import { SplitCommand } from "./split/split-command.ts";
 import type { AskNode } from "./split/survey.ts";
 import { SURVEY, surveyReply } from "./split/survey.ts";
+import { StopPermit } from "./stop-permit.ts";
 
 interface AdminParts {
   readonly leadership: LeadershipPolicy;
@@ -73,6 +75,7 @@ export class Admin {
   readonly #preference: PreferencePolicy;
   readonly #members: MemberCommands;
   readonly #backups: Backups;
+  readonly #stopPermit: StopPermit;
   readonly #tasks = new Map<number, Task>();
   #nextId = 1;
 
@@ -88,6 +91,7 @@ export class Admin {
     this.#balancer = balancer;
     this.#abandon = parts.abandon;
     this.#survivors = parts.survivors;
+    this.#stopPermit = new StopPermit(context, (args, sink) => this.request(args, sink));
     this.#members = new MemberCommands(context, leadership, drains);
     this.#backups = new Backups(context, parts.levels, (args, sink) => this.request(args, sink));
   }
@@ -187,6 +191,8 @@ export class Admin {
     switch (task.name) {
       case "paxos.status":
         return this.#statusOf(first === "" ? this.#context.self : Number(first), task);
+      case BEFORE_STOP:
+        return this.#beforeStop(task);
       case "paxos.handover":
         return this.#handOver(task, Number(first), Number(second));
       case KEEP_GROUP:
@@ -222,10 +228,19 @@ export class Admin {
   }
 
   #statusOf(node: NodeId, task: Task): Step {
-    if (node === this.#context.self || task.isFromPeer) return statusReply(this.#context.status());
+    if (node === this.#context.self || task.isFromPeer) {
+      return statusReply({ ...this.#context.status(), isStopping: this.#stopPermit.isMarked });
+    }
     if (!isMember(this.#context, node)) return errors.notAMember(node);
     if (this.#context.outbound.isConnected(node)) return forward(this.#context, task, node);
     return reject(`node ${node} cannot be reached from node ${this.#context.self}`);
+  }
+
+  #beforeStop(task: Task): Step {
+    if (task.isStarted) return WAIT;
+    task.isStarted = true;
+    this.#stopPermit.request((reply) => this.#finishIfPending(task, reply));
+    return WAIT;
   }
 
   #handOver(task: Task, groupId: number, node: NodeId): Step {

@@ -6,8 +6,10 @@
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { CERTIFICATE_OPTIONS, type CertificateStatus } from "../base/tls-settings.ts";
+import { ROLLBACK_LEVEL_MIN } from "../machine/feature-level.ts";
 import type { GroupStatus, NodeStatus, SinkError } from "./paxos-status.ts";
 import { recoveryWarnings, type RecoveryStatus } from "./recovery-status.ts";
+import { isBehind, lostGroupProblems, toleranceOf, type Tolerance } from "./tolerance.ts";
 
 export interface ViewNode {
   readonly node: NodeId;
@@ -34,6 +36,8 @@ export interface ViewNode {
   readonly sinkErrors?: readonly SinkError[];
   /** Absent unless a recovery keeps the node from serving some keys. */
   readonly recovery?: RecoveryStatus;
+  /** Set if the node is stopping, or if `paxlock status --before-stop` has permitted it to stop. */
+  readonly stopping?: boolean;
 }
 
 export interface ViewMember {
@@ -63,15 +67,13 @@ export interface ViewGroup {
   readonly handedOver?: boolean;
 }
 
-/** Under load a group decides some hundred slots between two reports of a node that is well. */
-const BEHIND_SLOTS = 256;
-
 export interface ClusterView {
   readonly cluster: string;
   /** The node that was asked first. */
   readonly asked: NodeId;
   readonly nodes: readonly ViewNode[];
   readonly groups: readonly ViewGroup[];
+  readonly tolerance: Tolerance;
   /** The feature level that all groups use; null if only nodes of version 0.1.0 answered. */
   readonly featureLevel: number | null;
   /** Present while `--hold-feature-level` holds back an upgrade. `supportedLevel` is the level that all nodes support. */
@@ -121,6 +123,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...(status?.certificates === undefined ? {} : { certificates: status.certificates }),
       ...(status?.sinkErrors === undefined ? {} : { sinkErrors: status.sinkErrors }),
       ...(status?.recovery === undefined ? {} : { recovery: status.recovery }),
+      ...(status?.isStopping === true ? { stopping: true } : {}),
     };
   });
   const upgrade = heldUpgrade(statuses, nodes);
@@ -130,6 +133,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
     asked: asked.node,
     nodes,
     groups,
+    tolerance: toleranceOf(nodes, groups),
     featureLevel: levelInUse(statuses, groups),
     ...(upgrade === null ? {} : { upgrade }),
     ...preferredLeaders(statuses),
@@ -146,13 +150,17 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
         ),
       ...certificateWarnings(nodes),
       ...recoveryWarnings(statuses),
-      ...(upgrade === null ? [] : [upgradeWarning(upgrade, nodes)]),
+      ...(upgrade === null ? [] : [upgradeWarning(upgrade, nodes, statuses)]),
+      ...nodes
+        .filter(({ stopping }) => stopping)
+        .map(({ node }) => `node ${node} is about to stop`),
     ],
     problems: [
       ...nodeProblems(nodes),
       ...diskProblems(nodes, groups),
       ...groupProblems(groups, nodes),
       ...behindProblems(nodes, groups),
+      ...lostGroupProblems(nodes, groups),
     ],
   };
 }
@@ -176,11 +184,20 @@ function heldUpgrade(
 function upgradeWarning(
   { heldBy, supportedLevel }: HeldUpgrade,
   nodes: readonly ViewNode[],
+  statuses: readonly NodeStatus[],
 ): string {
   const isReady = nodes.every(({ featureLevel }) => featureLevel === supportedLevel);
   const held = `held by ${heldBy.length === 1 ? "node" : "nodes"} ${heldBy.join(", ")}`;
   const when = isReady ? "" : " once all nodes run the new release";
-  return `an upgrade awaits confirmation (${held}); run PAXOS.UPGRADE CONFIRM${when}, or roll back`;
+  // One group at a higher level is enough for an older release to refuse the data directory.
+  const levels = statuses.flatMap(({ groups }) => groups.map(({ featureLevel }) => featureLevel));
+  const level = Math.max(...levels);
+  const newest = Math.max(...nodes.map(({ featureLevel }) => featureLevel ?? 0));
+  const rollback =
+    level >= ROLLBACK_LEVEL_MIN && level < newest
+      ? `, or roll back to a release with feature level ${level}`
+      : "; a rollback is not possible";
+  return `an upgrade awaits confirmation (${held}); run PAXOS.UPGRADE CONFIRM${when}${rollback}`;
 }
 
 /** A follower may not have applied the latest change yet. */
@@ -353,10 +370,6 @@ function behindProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]
           `${behind.length === 1 ? "group" : "groups"}, by up to ${most} log entries`,
       ];
     });
-}
-
-export function isBehind({ behind }: ViewMember): boolean {
-  return behind !== null && behind > BEHIND_SLOTS;
 }
 
 /** Group 0 is ahead: the others follow it, one step at a time. */

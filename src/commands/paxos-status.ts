@@ -44,6 +44,8 @@ export interface NodeStatus {
   readonly certificates?: readonly CertificateStatus[];
   /** The history sinks whose last use by this node failed. Absent if there are none. */
   readonly sinkErrors?: readonly SinkError[];
+  /** Set while other nodes must not count on this node's votes, see `cluster/stop-permit.ts`. */
+  readonly isStopping?: boolean;
 }
 
 export interface SinkError {
@@ -135,6 +137,7 @@ export function statusReply(status: NodeStatus): Reply {
     ...optional("hold-ms", status.recovery?.holdMs),
     ...optional("preferred-leaders", status.preference && map(Object.entries(status.preference))),
     ...optional("last-backup-ms", status.lastBackupMs),
+    ...optional("stopping", status.isStopping === true ? 1 : undefined),
     ...optional("certificates", status.certificates?.map(certificateReply)),
     ...optional(
       "sink-errors",
@@ -241,6 +244,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
     ...(state === undefined ? {} : { recovery: { state, holdMs: count(fields.get("hold-ms")) } }),
     ...(certificates === null ? {} : { certificates }),
     ...(sinkErrors === null ? {} : { sinkErrors }),
+    ...(fields.get("stopping") === 1 ? { isStopping: true } : {}),
     ...(preference === null ? {} : { preference: readPreference(preference) }),
   };
 }

@@ -18,7 +18,8 @@ import { answer } from "./plans.ts";
 import { healthyReply } from "./recovery-status.ts";
 import { requiredGroups } from "./server-state.ts";
 import type { CommandSpec } from "./spec.ts";
-import { token } from "./spec.ts";
+import { oneOf, token } from "./spec.ts";
+import { BEFORE_STOP } from "./stop-check.ts";
 
 /** Returns an error if the text is not a valid node id, or null. */
 function nodeIdError(text: string): ErrorReply | null {
@@ -68,11 +69,12 @@ export const paxosSpecs: readonly CommandSpec[] = [
     name: "paxos.status",
     arity: -1,
     summary:
-      "Returns a node's view of the cluster: members, feature levels, and each group's leader, ballot, log indexes, lag and lease",
+      "Returns a node's view of the cluster: members, feature levels, and each group's leader, ballot, log indexes, lag and lease. BEFORE-STOP returns OK if every group keeps its majority without this node and the other nodes that are about to stop, and then counts this node among them for two minutes. Otherwise it returns TRYAGAIN",
     complexity: "O(N) in the number of groups and nodes",
-    arguments: [{ ...NODE_ID, optional: true }],
+    arguments: [oneOf("subject", [NODE_ID, token("BEFORE-STOP")], { optional: true })],
     plan: (args) => {
       if (args.length > 2) return answer(errors.TOO_MANY_STATUS_ARGUMENTS);
+      if (isWord(args[1] ?? "", "before-stop")) return planUnless(null, [BEFORE_STOP]);
       return planUnless(args.length === 2 ? nodeIdError(args[1] ?? "") : null, args);
     },
   },

@@ -1,6 +1,9 @@
 /** Decides whether stopping a node would cost a group its majority. */
 import type { ClusterView } from "./cluster-view.ts";
-import { isBehind } from "./cluster-view.ts";
+import { isBehind } from "./tolerance.ts";
+
+/** The admin command behind PAXOS.STATUS BEFORE-STOP. */
+export const BEFORE_STOP = "paxos.before-stop";
 
 /**
  * Returns the reason why the node that was asked should keep running, or null. Waiting cannot help a group that has
@@ -9,6 +12,7 @@ import { isBehind } from "./cluster-view.ts";
 export function stopObstacle({ asked, nodes, groups }: ClusterView): string | null {
   const works = (id: number): boolean =>
     nodes.some(({ node, diskFailure }) => node === id && diskFailure === "");
+  const stopping = nodes.filter((node) => node.stopping).map(({ node }) => node);
   for (const { group, members } of groups) {
     const voters = members.filter(({ voter }) => voter);
     const working = voters.filter(({ node }) => works(node));
@@ -16,8 +20,11 @@ export function stopObstacle({ asked, nodes, groups }: ClusterView): string | nu
     if (voters.length === 1 || !isMajority(working.length)) continue;
     if (!working.some(({ node }) => node === asked)) continue;
     const others = working.filter((member) => member.node !== asked && !isBehind(member));
-    if (isMajority(others.length)) continue;
-    return `without node ${asked}, only ${others.length} of the ${voters.length} voters of group ${group} would be running and caught up`;
+    const staying = others.filter(({ node }) => !stopping.includes(node));
+    if (isMajority(staying.length)) continue;
+    const rival = others.find(({ node }) => stopping.includes(node));
+    const cause = rival === undefined ? "" : `, because node ${rival.node} is about to stop`;
+    return `without node ${asked}, only ${staying.length} of the ${voters.length} voters of group ${group} would be running and caught up${cause}`;
   }
   return null;
 }

@@ -718,7 +718,7 @@ export const OPTIONS = [
     min: 0,
     max: FEATURE_LEVEL - 1,
     meaning:
-      "Keeps the cluster at this feature level until PAXOS.UPGRADE CONFIRM, so that an upgrade can be rolled back. Use the level that paxlock status shows before the upgrade.",
+      "Keeps the cluster at this feature level until PAXOS.UPGRADE CONFIRM, so that an upgrade can be rolled back. Use the level that paxlock status shows before the upgrade. An existing cluster keeps its level even if this one is higher.",
     zero: "the level rises as soon as all nodes are upgraded",
     danger: "Features of higher levels are unavailable until you confirm.",
   },

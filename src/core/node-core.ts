@@ -183,7 +183,7 @@ export class NodeCore implements NodeContext {
         this.history.recordAction(`node ${event.node} has moved to ${event.address}`, "");
       options.onEvent?.(event);
     };
-    const hold = new UpgradeHold(options.heldLevel ?? 0, () =>
+    const hold = new UpgradeHold(options.heldLevel ?? 0, options.boot === 1, () =>
       this.#groups.reduce((level, { summary }) => Math.max(level, summary.level), 0),
     );
     this.outbound = new Outbound(options.transport, hold, (to, messages) =>

@@ -280,6 +280,11 @@ export function otherSplit(subject: string): ErrorReply {
   );
 }
 
+/** `paxlock status --before-stop` prints the reason. */
+export function mustNotStop(reason: string): ErrorReply {
+  return errorReply(`TRYAGAIN ${reason}`);
+}
+
 export function splitNotReady(reason: string): ErrorReply {
   return errorReply(`TRYAGAIN the split must wait: ${reason}`);
 }

@@ -5,19 +5,23 @@
  * hold applies where levels are looked up (`Outbound.featureLevelOf`, `Catalog.supportedLevel`), so a feature needs no
  * code for it.
  *
- * No hold is lower than the level in use. A confirmation is therefore just a log entry with the new level, which ends
+ * A hold keeps the level in use, whatever the option says: a higher level would lock out the previous release. Only a
+ * new cluster rises to the option's level. A confirmation is therefore just a log entry with the new level, which ends
  * the hold on every node that applies it, also after a restart with the same option.
  */
+import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 
 export class UpgradeHold {
   /** This node's option, or Infinity. */
   readonly level: number;
+  readonly #startedEmpty: boolean;
   readonly #levelInUse: () => number;
   /** The highest level that is known to be in use or confirmed. */
   #released = 0;
 
   /** `option` is 0 for no hold. `levelInUse` returns the highest level of any group. */
-  constructor(option: number, levelInUse: () => number) {
+  constructor(option: number, startedEmpty: boolean, levelInUse: () => number) {
+    this.#startedEmpty = startedEmpty;
     this.level = option === 0 ? Infinity : option;
     this.#levelInUse = levelInUse;
   }
@@ -29,9 +33,11 @@ export class UpgradeHold {
 
   /** Returns the level that one hold allows. */
   levelUnder(hold: number, releaseLevel: number): number {
-    if (releaseLevel <= hold || releaseLevel <= this.#released) return releaseLevel;
+    if (hold === Infinity || releaseLevel <= this.#released) return releaseLevel;
     this.release(this.#levelInUse());
-    return Math.min(releaseLevel, Math.max(hold, this.#released));
+    // A new cluster uses the least level until all of its nodes have connected.
+    const isNew = this.#startedEmpty && this.#released <= LEAST_FEATURE_LEVEL;
+    return Math.min(releaseLevel, isNew ? hold : Math.max(LEAST_FEATURE_LEVEL, this.#released));
   }
 
   /** Lets this node's next log entries carry `level`, whatever any node holds. */

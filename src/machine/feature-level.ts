@@ -170,6 +170,9 @@ export const FEATURE_LEVEL: number = Math.max(...Object.values(FEATURES));
 /** The level that every connected peer supports, because the handshake rejects older nodes. */
 export const LEAST_FEATURE_LEVEL = 1;
 
+/** The level of version 0.4.0. A held upgrade cannot be rolled back to an earlier release. */
+export const ROLLBACK_LEVEL_MIN = 7;
+
 /**
  * Returns the error message for data whose feature level is above `known`, the highest level that the node supports.
  */

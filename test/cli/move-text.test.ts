@@ -23,6 +23,7 @@ function viewOf(groups: number): ClusterView {
     ...rest,
     featureLevel: null,
     mixed: false,
+    tolerance: { failures: 0, weakestGroup: 0, workingVoters: 1, voters: 1, lostGroups: [] },
     groups: Array.from({ length: groups }, group),
   };
 }

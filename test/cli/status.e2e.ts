@@ -3,8 +3,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { present } from "../../src/base/assert.ts";
 import type { ClusterView } from "../../src/commands/cluster-view.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
+import { eventually } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import {
   Paxlock,
@@ -90,9 +92,55 @@ suite(
         await cluster.until("the node knows of no leader", ({ groups }) =>
           groups.every(({ leader }) => leader === 0) ? null : "not yet",
         );
+        const lost = await runPaxlock(["status", "--port", port]);
+        assert.match(
+          lost.stdout,
+          "! group 0 has lost its majority: restart or reconnect nodes 2, 3.",
+        );
         const quick = await runPaxlock(["status", "--quick", "--port", port]);
         assert.is(quick.code, 1);
         assert.match(quick.stderr, /^paxlock: node 1 cannot reach a leader of group 0, 1, 2, 3: /);
+      });
+    });
+
+    test("of two --before-stop commands that wait together, one proceeds, with only PAXOS.STATUS permitted", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        const user = ["ACL", "SETUSER", "hook", "on", ">secret", "+paxos.status"];
+        await eventually("the user exists", async () =>
+          (await (await cluster.node(1).client()).call(...user)) === "OK" ? true : null,
+        );
+        await cluster.node(2).kill();
+        const hooks = [1, 3].map((id) => {
+          const address = `redis://hook:secret@127.0.0.1:${cluster.clientPort(id)}`;
+          const command = paxlockCommand(["status", "--before-stop", "--address", address]);
+          return { id, process: new ManagedProcess(command) };
+        });
+        try {
+          for (const { process } of hooks) await process.until(() => process.stdout || null);
+          await cluster.node(2).restart();
+
+          const exits = hooks.map(async (hook) => ({
+            ...hook,
+            ...(await hook.process.waitForExit(100_000)),
+          }));
+          const first = await Promise.race(exits);
+          const second = present(
+            hooks.find(({ id }) => id !== first.id),
+            "there are two hooks",
+          );
+          const cause = `because node ${first.id} is about to stop`;
+          await second.process.until(() => second.process.stdout.includes(cause) || null);
+          const shown = await runPaxlock(["status", "--port", String(cluster.clientPort(2))]);
+          assert.match(shown.stdout, `! warning: node ${first.id} is about to stop\n`);
+
+          await cluster.node(first.id).restart();
+          assert.equal(
+            (await Promise.all(exits)).map(({ code }) => code),
+            [0, 0],
+          );
+        } finally {
+          for (const { process } of hooks) await process.end("SIGKILL");
+        }
       });
     });
 

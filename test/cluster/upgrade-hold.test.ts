@@ -6,7 +6,7 @@ import { OK } from "../../src/base/reply.ts";
 import { statusText } from "../../src/cli/status-text.ts";
 import { viewCluster } from "../../src/commands/cluster-view.ts";
 import { readStatus, statusReply } from "../../src/commands/paxos-status.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, FEATURES, ROLLBACK_LEVEL_MIN } from "../../src/machine/feature-level.ts";
 import { isWrite, levelOf } from "../../src/machine/operations/table.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { get, setNx } from "../replica/world.ts";
@@ -139,6 +139,33 @@ suite("cluster/upgrade-hold", (test) => {
     assert.equal(levels(world), [FEATURE_LEVEL]);
     assert.is(joined.core.catalog.supportedLevel, FEATURE_LEVEL);
     assert.not.match(status(world), "confirmation");
+  });
+
+  test("a hold above the level in use does not raise it, and status offers only a possible rollback", () => {
+    const advice = new Map([
+      [1, "; a rollback is not possible"],
+      [ROLLBACK_LEVEL_MIN - 1, "; a rollback is not possible"],
+      [ROLLBACK_LEVEL_MIN, `, or roll back to a release with feature level ${ROLLBACK_LEVEL_MIN}`],
+    ]);
+    for (const [level, text] of advice) {
+      const featureLevels: Record<NodeId, number> = { 1: level, 2: level, 3: level };
+      const heldLevels: Record<NodeId, number> = {};
+      const world = ClusterWorld.ready({ featureLevels, heldLevels });
+      writeEverywhere(world);
+
+      for (const node of world.nodes) {
+        [featureLevels[node.id], heldLevels[node.id]] = [FEATURE_LEVEL, FEATURE_LEVEL - 1];
+        restart(node);
+        world.until("every group has a leader", () => world.allLed());
+        writeEverywhere(world);
+      }
+
+      assert.equal(levels(world), [level]);
+      assert.match(status(world), `run PAXOS.UPGRADE CONFIRM${text}\n`);
+      assert.is(run(world, 1, "paxos.upgrade confirm"), "OK");
+      world.pass(1_000);
+      assert.equal(levels(world), [FEATURE_LEVEL]);
+    }
   });
 
   test("with placement, a node holds back the groups that it does not host", () => {

@@ -150,6 +150,47 @@ suite("cli/cluster-view", (test) => {
     assert.match(statusText(most), /\n! the disk of node 1 does not accept writes /);
   });
 
+  test("the tolerance counts only voters that are up, caught up and able to write", () => {
+    const failures = (...others: NodeStatus[]): number =>
+      viewCluster(said(1), others).tolerance.failures;
+    const far = group(1, { chosenSlot: 2_000, members: [member(1), member(2), member(3)] });
+
+    assert.is(failures(said(2), said(3)), 1);
+    assert.is(failures(said(2)), 0);
+    assert.is(failures(said(2), { ...said(3), diskFailure: "full" }), 0);
+    assert.is(viewCluster(said(1, [far]), [said(2), said(3)]).tolerance.failures, 0);
+    assert.match(
+      statusText(viewCluster(said(1), [said(2)])),
+      "further node failures tolerated: 0 (weakest: group 0, with 2 of 3 voters working)\n",
+    );
+  });
+
+  test("the weakest group is named, and a lost group gets its next step", () => {
+    const viewWith = (...up: number[]): ReturnType<typeof viewCluster> => {
+      const nodes = [1, 2, 3, 4, 5].map((node) => ({ ...present(said(1).nodes[0], "node"), node }));
+      const groups = [
+        [1, 2, 3],
+        [3, 4, 5],
+      ].map((hosts, id) =>
+        group(2, { group: id, leader: 0, hosts, members: hosts.map((node) => member(node)) }),
+      );
+      const [asked, ...others] = up.map((node) => ({ ...said(node, groups), nodes }));
+      return viewCluster(present(asked, "a node is up"), others);
+    };
+    const counts = { failures: 0, weakestGroup: 1, voters: 3 };
+
+    assert.equal(viewWith(1, 2, 3, 4).tolerance, { ...counts, workingVoters: 2, lostGroups: [] });
+    assert.equal(viewWith(1, 2, 3).tolerance, { ...counts, workingVoters: 1, lostGroups: [1] });
+    assert.is(
+      viewWith(1, 2, 3).problems.at(-1),
+      "group 1 has lost its majority: restart or reconnect nodes 4, 5. Only if the majority is lost for good, run paxlock abandon 1",
+    );
+    const { problems, tolerance } = viewWith(1, 4);
+    assert.equal(tolerance.lostGroups, [0, 1]);
+    assert.match(problems.join(), /group 0 has lost .* nodes 2, 3\. .* paxlock restore/);
+    assert.not.match(problems.join(), "abandon");
+  });
+
   test("a node can serve while its groups have leaders and take writes", () => {
     const refuses = { refusesWrites: true };
     assert.is(cannotServe(said(2)), null);
@@ -234,6 +275,7 @@ suite("cli/cluster-view", (test) => {
         "  3     10.0.0.3:16379  down       yes      -      -        5",
         "  4     10.0.0.4:16379  down       not yet  -      -        5",
         "",
+        "  further node failures tolerated: 0 (weakest: group 0, with 2 of 3 voters working)",
         "  feature level in use: 5",
         "",
         "  group  leader  ballot  chosen  applied  lease   behind",

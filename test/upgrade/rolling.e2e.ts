@@ -127,6 +127,7 @@ async function upgradeFrom(release: ReleasedCommit): Promise<void> {
               await status(cluster, 3),
               `~ mixed cluster: ${NEW[0]} (feature level ${NEW[1]}) on node 1; ${OLD[0]} (feature level ${OLD[1]}) on nodes 2, 3.`,
             );
+            await status(cluster, 3, "--before-stop");
             // The new node leads one group and forwards to an old leader in the others.
             await handOver(cluster, [1, 2, 3]);
             await useInternalOperations(cluster, "mixed");
@@ -211,6 +212,7 @@ async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promi
         `feature level in use: ${held}, supported by all nodes: ${FEATURE_LEVEL}`,
       );
       assert.match(shown, "an upgrade awaits confirmation (held by nodes 1, 2, 3)");
+      assert.match(shown, `or roll back to a release with feature level ${held}`);
       const expected = await answers(portsOf(cluster, 1), load.queries);
 
       // The old release reads the new one's log on node 1, and its checkpoints on the other nodes.
