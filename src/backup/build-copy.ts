@@ -6,6 +6,7 @@
  */
 import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/key-slots.ts";
+import { decodeCounterMark, markedTimeOf } from "../machine/abandon/counter-mark.ts";
 import { unrecoveredGroups } from "../machine/abandon/records.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import { decodeMap, foundedGroups } from "../machine/cluster-map.ts";
@@ -69,13 +70,18 @@ export function buildCopy(source: CopySource): ClusterCopy {
   const level = Math.max(...heads.map((head) => head.level));
   const contents = countContents(parts, Math.min(...heads.map((head) => head.level)));
   const namespaces = [...contents.values()];
+  const wallMs = Math.min(...heads.map((head) => head.wallMs));
+  const missingGroups = ownGroups(map).filter((id) => !heads.some((head) => head.id === id));
+  const mark = decodeCounterMark(first.documents.get("counter-mark") ?? "");
+  const floors = (map.abandoned ?? []).map(({ floor }) => floor);
   return {
     clusterId: map.origin?.cluster ?? clusterId,
-    wallMs: Math.min(...heads.map(({ wallMs }) => wallMs)),
+    wallMs,
     level,
     groups: heads,
-    counters: [...heads, ...(map.abandoned ?? []).map(({ floor }) => floor)],
-    missingGroups: ownGroups(map).filter((id) => !heads.some((head) => head.id === id)),
+    counters: [...heads, ...floors, ...(missingGroups.length > 0 ? [mark.counters] : [])],
+    countersMs: Math.min(wallMs, ...missingGroups.map((id) => markedTimeOf(mark, id))),
+    missingGroups,
     missingSlots: unclaimed,
     members: first.members,
     address,

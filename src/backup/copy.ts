@@ -71,11 +71,16 @@ export interface ClusterCopy {
   readonly level: number;
   /** By ascending id. It includes groups without slots, because their token counters matter too. */
   readonly groups: readonly CopiedGroup[];
-  /** The counters of {@link groups} and the floors of abandoned groups. The token floor starts from the highest. */
+  /**
+   * The counters of {@link groups}, the floors of abandoned groups and, for missing groups, the counter mark. The token
+   * floor starts from the highest.
+   */
   readonly counters: readonly CounterFloor[];
-  /** The groups that no survivor hosted. Their token counters are unknown. Empty for a backup. */
+  /** No group, not even a missing one, had higher {@link counters} at this time. 0 if no such time is known. */
+  readonly countersMs: WallMillis;
+  /** The groups that no survivor hosted, or that a partial backup left out. */
   readonly missingGroups: readonly GroupId[];
-  /** The slots of the cluster that are in no part. Empty for a backup. */
+  /** The slots of the cluster that are in no part. */
   readonly missingSlots: KeySlots;
   /** The nodes and their peer addresses. Empty if the copy does not know them. */
   readonly members: readonly Member[];
@@ -96,6 +101,10 @@ export interface ClusterCopy {
   readonly longestDelayMs: Millis;
   /** No slot is in two parts. */
   readonly parts: readonly CopyPart[];
+}
+
+export function isPartial({ missingGroups, missingSlots }: ClusterCopy): boolean {
+  return missingGroups.length + missingSlots.size > 0;
 }
 
 /** A copy cannot be read. The message is one line for an operator, and does not name the file. */

@@ -2,7 +2,7 @@
  * The backup file. Every later release must be able to read it.
  *
  * ```
- * file    = "PAXLOCKB"  version:u32 (1)  check:u32  header  (group | rows) …  trailer
+ * file    = "PAXLOCKB"  version:u32  check:u32  header  (group | rows) …  trailer
  * frame   = kind:u8  size:u32  check:u32  payload  check:u32
  * header  = frame 1:  clusterId:text  foundingGroups:varint  level:varint  createdBy:text  address:text
  * group   = frame 2:  id:varint  appliedSlot:varint  wallMs:number  meta
@@ -13,6 +13,8 @@
  * `meta` and the rows are those of a checkpoint (`wire/state-codec.ts`), and `wire/row-blocks.ts` defines a block. A
  * group's frame precedes its rows, and the rows of different groups may alternate. Each `check` is the CRC-32C of all
  * earlier bytes except the checks, so a missing or misplaced frame is detected too.
+ *
+ * Version 1 has every group and hash slot of the cluster. Version 2 has the same layout, and may lack some of them.
  */
 import { ByteReader, ByteWriter, latin1 } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
@@ -21,7 +23,7 @@ import { GROUPS_MAX } from "../base/limits.ts";
 import type { GroupSnapshot } from "./copy.ts";
 
 export const MAGIC = "PAXLOCKB";
-export const BACKUP_VERSION = 1;
+export const BACKUP_VERSION = { complete: 1, partial: 2 } as const;
 
 export const CHECK_BYTES = 4;
 export const FILE_HEAD_BYTES = MAGIC.length + 4;
@@ -47,10 +49,13 @@ export class BackupEncoder {
   #check = 0;
   #frames = 0;
 
-  begin({ clusterId, foundingGroups, level, createdBy, address }: BackupHeader): Uint8Array {
+  begin(
+    { clusterId, foundingGroups, level, createdBy, address }: BackupHeader,
+    isPartial = false,
+  ): Uint8Array {
     const file = new ByteWriter();
     file.bytes(Uint8Array.from(MAGIC, (letter) => letter.charCodeAt(0)));
-    file.u32(BACKUP_VERSION);
+    file.u32(isPartial ? BACKUP_VERSION.partial : BACKUP_VERSION.complete);
     this.#appendCheck(file, 0);
     const header = this.#frame(FRAME.header, (writer) => {
       writer.text(clusterId);

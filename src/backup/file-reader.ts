@@ -5,7 +5,7 @@ import type { GroupId } from "../base/ids.ts";
 import { rowsOfBlocks } from "../wire/row-blocks.ts";
 import { buildCopy } from "./build-copy.ts";
 import type { ClusterCopy, GroupSnapshot } from "./copy.ts";
-import { CopyError } from "./copy.ts";
+import { CopyError, isPartial } from "./copy.ts";
 import type { BackupHeader } from "./file-format.ts";
 import {
   BACKUP_VERSION,
@@ -41,6 +41,7 @@ export class BackupReader {
   #position = 0;
   #check = 0;
   #frames = 0;
+  #version = 0;
 
   /** Takes the next bytes of the file. Throws {@link CopyError}. */
   push(bytes: Uint8Array): void {
@@ -69,7 +70,7 @@ export class BackupReader {
     }
     const snapshots = [...this.#groups.values()].map(({ snapshot }) => snapshot);
     const copy = buildCopy({ ...this.#header, snapshots });
-    if (copy.missingGroups.length === 0 && copy.missingSlots.size === 0) return copy;
+    if (!isPartial(copy) || this.#version === BACKUP_VERSION.partial) return copy;
     throw new CopyError("the backup is incomplete: it lacks some groups or hash slots");
   }
 
@@ -83,7 +84,8 @@ export class BackupReader {
     let size = FRAME_HEAD_BYTES;
     this.#expected = "frame head";
     if (expected === "file head") {
-      checkVersion(new ByteReader(bytes.subarray(MAGIC.length)).u32());
+      this.#version = new ByteReader(bytes.subarray(MAGIC.length)).u32();
+      checkVersion(this.#version);
     } else if (expected === "frame head") {
       const reader = new ByteReader(bytes);
       this.#expected = reader.u8();
@@ -135,9 +137,9 @@ export class BackupReader {
 }
 
 function checkVersion(version: number): void {
-  if (version <= BACKUP_VERSION) return;
+  if (version <= BACKUP_VERSION.partial) return;
   throw new CopyError(
     `the backup is from a newer release: it has format ${version}, and this release of Paxlock ` +
-      `reads formats up to ${BACKUP_VERSION}; use the release that wrote it, or a later one`,
+      `reads formats up to ${BACKUP_VERSION.partial}; use the release that wrote it, or a later one`,
   );
 }

@@ -522,6 +522,10 @@ export const BACKUP_COMMAND = {
       name: "verify",
       meaning: "Checks an existing backup and prints a summary of its contents.",
     },
+    {
+      name: "partial",
+      meaning: "Leaves out groups that have lost their majority, instead of failing.",
+    },
     ...NODE_OPTIONS,
   ],
 } as const satisfies OwnCommand;

@@ -8,7 +8,8 @@ import type { CommandSpec } from "./spec.ts";
 import { oneOf, token } from "./spec.ts";
 
 type BackupRequest =
-  | { readonly kind: "begin" }
+  /** A partial backup leaves out the groups that have no leader. */
+  | { readonly kind: "begin"; readonly allowsPartial: boolean }
   /** Returns the number of rows and their block, or nil after the last block. Blocks are numbered from 0. */
   | {
       readonly kind: "read";
@@ -33,6 +34,8 @@ export type BeginReply = readonly [
   foundingGroups: number,
   level: number,
   snapshots: readonly SnapshotReply[],
+  /** One element if the backup is partial, otherwise none. `slots` is a `KeySlots.text`. */
+  ...missing: (readonly [groups: readonly GroupId[], slots: string])[],
 ];
 
 const NUMBER = /^\d{1,15}$/;
@@ -42,7 +45,8 @@ const SNAPSHOT_ID = /^(\d{1,3})\.\d{1,15}\.\d{1,15}$/;
 export function parseBackup(args: readonly string[]): BackupRequest | ErrorReply {
   const [, word = "", first = "", second = ""] = args;
   const kind = word.toLowerCase();
-  if (kind === "begin" && args.length === 2) return { kind };
+  const allowsPartial = first.toLowerCase() === "partial";
+  if (kind === "begin" && args.length === (allowsPartial ? 3 : 2)) return { kind, allowsPartial };
   if (kind === "done" && args.length === 3 && NUMBER.test(first)) {
     return { kind, wallMs: Number(first) };
   }
@@ -63,9 +67,10 @@ export const backupSpec: CommandSpec = {
   complexity: "O(N) in the number of groups for BEGIN, otherwise O(1)",
   level: FEATURES.backup,
   summary:
-    "Reads the whole cluster, including password hashes, for paxlock backup. BEGIN opens a snapshot of each group, READ returns a block of a snapshot, CLOSE discards a snapshot, and DONE records the time of a completed backup",
+    "Reads the whole cluster, including password hashes, for paxlock backup. BEGIN opens a snapshot of each group, or with PARTIAL of each group that has a leader. READ returns a block of a snapshot, CLOSE discards a snapshot, and DONE records the time of a completed backup",
   arguments: [
     oneOf("step", [token("BEGIN"), token("READ"), token("CLOSE"), token("DONE")]),
+    token("PARTIAL", { optional: true }),
     { name: "snapshot", type: "string", optional: true },
     { name: "block-or-time", type: "integer", optional: true },
   ],

@@ -101,11 +101,11 @@ suite("backup/file", (test) => {
 
   test("a newer format or feature level names the newer release as the cause", () => {
     const newer = Buffer.from(file);
-    newer.writeUInt32LE(2, 8);
+    newer.writeUInt32LE(3, 8);
     newer.writeUInt32LE(crc32c(newer, 0, 12), 12);
     const level = FEATURE_LEVEL + 1;
 
-    assert.match(errorOf(newer), "from a newer release: it has format 2");
+    assert.match(errorOf(newer), "from a newer release: it has format 3");
     assert.match(
       errorOf(Buffer.concat(frames([0, 1], { ...HEADER, level }))),
       `from a newer release: it has feature level ${level}`,

@@ -12,17 +12,20 @@ export async function backupBytes(
   world: ClusterWorld,
   node: NodeId,
   beforeStep: (step: string) => void = () => undefined,
+  scope: { readonly allowsPartial?: boolean } = {},
 ): Promise<Buffer> {
   const written: Uint8Array[] = [];
   const client = {
     endpoint: { host: "node", port: node },
     call: (...args: readonly string[]) => {
       beforeStep(args[1] ?? "");
-      return Promise.resolve(world.answered(world.node(node).admin(...args)) as ClientReply);
+      return Promise.resolve(
+        world.answered(world.node(node).admin(...args), 20_000) as ClientReply,
+      );
     },
   };
   const write = (bytes: Uint8Array): Promise<void> => Promise.resolve(void written.push(bytes));
-  await download(client, { write }, () => undefined);
+  await download(client, { write }, () => undefined, scope);
   return Buffer.concat(written);
 }
 

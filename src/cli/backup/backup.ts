@@ -1,6 +1,6 @@
 /** `paxlock backup`: writes a backup of a running cluster, or verifies one. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { CopyError } from "../../backup/copy.ts";
+import { CopyError, isPartial } from "../../backup/copy.ts";
 import { type ClientReply, isErrorReply } from "../../resp/reply-parser.ts";
 import { complain, EXIT, UsageError, warn } from "../complain.ts";
 import type { NodeAddress } from "../node-client.ts";
@@ -16,7 +16,7 @@ import type { Output } from "./output.ts";
 import { FileOutput, OutputError, standardOutput } from "./output.ts";
 import { ProgressLine, sizeText } from "./progress-line.ts";
 import { readCopy } from "./read-copy.ts";
-import { copySummary } from "./summary.ts";
+import { copySummary, missingText } from "./summary.ts";
 
 /** Opening the snapshots may take a node twice its timeout for administrative commands. */
 const REPLY_TIMEOUT_MS = 30_000;
@@ -25,6 +25,9 @@ const RETRY_DELAY_MS = 250;
 
 /** Recording the time is retried for the length of a failover. */
 const RECORD_ATTEMPTS = 8;
+
+const NO_LEADER = /group [1-9]\d* cannot be backed up: .* (from a leader|reach a majority)/;
+const PARTIAL_HINT = "If that group is lost, --partial backs up the others";
 
 interface Downloaded extends Progress {
   /** The addresses in the order that succeeded. */
@@ -35,13 +38,19 @@ export async function backup(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, BACKUP_COMMAND);
   const [path = ""] = options.operands;
   if (path === "") throw new UsageError('the FILE is missing; see "paxlock help backup"');
+  const allowsPartial = options.own.has("partial");
+  if (allowsPartial && options.own.has("verify")) {
+    throw new UsageError("--partial cannot be used with --verify");
+  }
   try {
     if (options.own.has("verify")) await verify(path);
-    else await take(path, addressOf(options));
+    else await take(path, addressOf(options), allowsPartial);
   } catch (thrown) {
     const exitCode = exitCodeOf(thrown);
     if (exitCode === null) throw thrown;
-    complain((thrown as Error).message, exitCode);
+    const { message } = thrown as Error;
+    const hint = !allowsPartial && NO_LEADER.test(message) ? `. ${PARTIAL_HINT}` : "";
+    complain(message + hint, exitCode);
   }
 }
 
@@ -59,14 +68,13 @@ function isTransient(thrown: unknown): thrown is Error {
 
 async function verify(path: string): Promise<void> {
   const copy = await readCopy([path]);
-  const verdict =
-    copy.missingGroups.length + copy.missingSlots.size === 0
-      ? "The data is complete and intact."
-      : "The data is intact, but some groups or hash slots were on other nodes.";
+  const verdict = isPartial(copy)
+    ? `The data is intact, but partial: it lacks ${missingText(copy)}.`
+    : "The data is complete and intact.";
   process.stdout.write(`${copySummary(copy)}${verdict}\n`);
 }
 
-async function take(path: string, address: NodeAddress): Promise<void> {
+async function take(path: string, address: NodeAddress, allowsPartial: boolean): Promise<void> {
   if (path === "-" && process.stdout.isTTY) {
     throw new UsageError("standard output is a terminal; redirect it, or give a file name");
   }
@@ -75,7 +83,8 @@ async function take(path: string, address: NodeAddress): Promise<void> {
   const output = path === "-" ? standardOutput() : await FileOutput.create(path);
   let result: Downloaded | null;
   try {
-    result = await unlessStopped(downloadWithRetries(address, output, stop.signal), stop.signal);
+    const running = downloadWithRetries(address, output, stop.signal, { allowsPartial });
+    result = await unlessStopped(running, stop.signal);
     if (result !== null) await output.commit();
   } finally {
     await output.close();
@@ -85,10 +94,15 @@ async function take(path: string, address: NodeAddress): Promise<void> {
     // A write to a full pipe cannot be cancelled.
     process.exit();
   }
-  const { clusterId, bytes, wallMs } = result;
+  const { clusterId, bytes, wallMs, missing } = result;
   const name = path === "-" ? "standard output" : path;
   process.stderr.write(`Backed up cluster ${clusterId} to ${name} (${sizeText(bytes)}).\n`);
-  await unlessStopped(recordTime(result.address, wallMs, stop.signal), stop.signal);
+  if (missing === null)
+    await unlessStopped(recordTime(result.address, wallMs, stop.signal), stop.signal);
+  else
+    warn(
+      `warning: the backup is partial: it lacks ${missingText(missing)}. Keep your last complete backup`,
+    );
 }
 
 /** After a failure, such as the death of a leader, starts again at the next address, unless bytes have gone to standard output. */
@@ -96,6 +110,7 @@ async function downloadWithRetries(
   given: NodeAddress,
   output: Output,
   stop: AbortSignal,
+  scope: { readonly allowsPartial: boolean },
 ): Promise<Downloaded | null> {
   let address = given;
   const line = new ProgressLine();
@@ -108,7 +123,10 @@ async function downloadWithRetries(
     while (!stop.aborted) {
       try {
         if (!client.isOpen) client = await NodeClient.open(address, REPLY_TIMEOUT_MS);
-        return { ...(await download(client, output, (progress) => line.show(progress))), address };
+        return {
+          ...(await download(client, output, (progress) => line.show(progress), scope)),
+          address,
+        };
       } catch (thrown) {
         line.clear();
         deadlineMs = Math.min(deadlineMs, performance.now() + RETRY_LIMIT_MS);

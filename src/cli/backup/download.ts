@@ -1,7 +1,10 @@
 /** One attempt to stream a cluster's snapshots into a backup. At most one block is in memory. */
 import { BackupEncoder } from "../../backup/file-format.ts";
+import type { ClusterCopy } from "../../backup/copy.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import type { WallMillis } from "../../base/ids.ts";
+import { KeySlots } from "../../base/key-slots.ts";
+import { SYNTAX_ERROR } from "../../commands/error-replies.ts";
 import type { BeginReply } from "../../commands/paxos-backup.ts";
 import { VERSION } from "../../config/version.ts";
 import type { ClientReply } from "../../resp/reply-parser.ts";
@@ -11,11 +14,15 @@ import type { NodeClient } from "../node-client.ts";
 import { TRANSIENT_ERROR } from "../patient-client.ts";
 import type { Output } from "./output.ts";
 
+export type Missing = Pick<ClusterCopy, "missingGroups" | "missingSlots">;
+
 export interface Progress {
   /** The backup has every write that was acknowledged before this time. */
   readonly wallMs: WallMillis;
   readonly clusterId: string;
   readonly totalRows: number;
+  /** Null for a complete backup. */
+  readonly missing: Missing | null;
   rows: number;
   bytes: number;
 }
@@ -44,10 +51,11 @@ export async function download(
   client: Pick<NodeClient, "call" | "endpoint">,
   output: Pick<Output, "write">,
   onProgress: (progress: Progress) => void,
+  { allowsPartial = false } = {},
 ): Promise<Progress> {
-  const begun = await client.call("PAXOS.BACKUP", "BEGIN");
+  const begun = await client.call("PAXOS.BACKUP", "BEGIN", ...(allowsPartial ? ["PARTIAL"] : []));
   if (isErrorReply(begun)) throw beginFailure(begun.text);
-  const [clusterId, foundingGroups, level, snapshots] = begun as unknown as BeginReply;
+  const [clusterId, foundingGroups, level, snapshots, missing] = begun as unknown as BeginReply;
   const groups = snapshots.map(([id, snapshot, appliedSlot, wallMs, text]) => {
     const meta = Buffer.from(text, "latin1");
     return { id, snapshot, appliedSlot, wallMs, meta, machine: machineMeta(meta) };
@@ -60,6 +68,10 @@ export async function download(
   const progress: Progress = {
     ...{ clusterId, wallMs: Math.min(...groups.map(({ wallMs }) => wallMs)), rows: 0, bytes: 0 },
     totalRows: groups.reduce((sum, { machine }) => sum + machine.storedRows, 0),
+    missing:
+      missing === undefined
+        ? null
+        : { missingGroups: missing[0], missingSlots: new KeySlots(missing[1]) },
   };
   const write = async (bytes: Uint8Array): Promise<void> => {
     await output.write(bytes);
@@ -77,7 +89,8 @@ export async function download(
       },
       level: Math.max(level, ...groups.map(({ machine }) => machine.level)),
     };
-    await write(Buffer.concat([encoder.begin(header), ...groups.map((one) => encoder.group(one))]));
+    const head = encoder.begin(header, missing !== undefined);
+    await write(Buffer.concat([head, ...groups.map((one) => encoder.group(one))]));
     // The groups take turns, so that no snapshot expires while another is being read.
     while (readings.size > 0) {
       for (const reading of readings) {
@@ -98,6 +111,9 @@ export async function download(
 }
 
 function beginFailure(text: string): BackupFailure {
+  if (text === SYNTAX_ERROR.text) {
+    return new BackupFailure("--partial needs a node that runs Paxlock 0.6.0 or later", false);
+  }
   const message = text.includes("unknown command")
     ? "the server cannot take backups: it is not Paxlock 0.5.0 or later"
     : text;

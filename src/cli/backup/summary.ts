@@ -1,6 +1,8 @@
 /** Describes a copy of a cluster for an operator. */
 import type { ClusterCopy } from "../../backup/copy.ts";
 import { showDuration } from "../../config/values.ts";
+import { count } from "../move-text.ts";
+import type { Missing } from "./download.ts";
 
 export function copySummary(copy: ClusterCopy): string {
   const total = (name: "keys" | "locks"): number =>
@@ -20,6 +22,16 @@ export function copySummary(copy: ClusterCopy): string {
   if (copy.missingGroups.length > 0) lines.push(["Missing groups", copy.missingGroups.join(", ")]);
   const width = Math.max(...lines.map(([label]) => label.length)) + 2;
   return lines.map(([label, value]) => `${`${label}:`.padEnd(width)}${value}\n`).join("");
+}
+
+/** Names what a partial copy lacks, as in "group 1 and the keys of 8,192 hash slots". */
+export function missingText({ missingGroups: groups, missingSlots }: Missing): string {
+  // Each tenant has its own hash slots, which usually are in the same groups.
+  const slots = missingSlots.namespaces.reduce((all, set) => all.union(set)).size;
+  const keys = `the keys of ${count(slots)} hash slot${slots === 1 ? "" : "s"}`;
+  if (groups.length === 0) return keys;
+  const names = `group${groups.length === 1 ? "" : "s"} ${groups.join(", ")}`;
+  return slots === 0 ? `${names}, which had no hash slots` : `${names} and ${keys}`;
 }
 
 function leaseText(ms: number): string {

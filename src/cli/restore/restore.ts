@@ -69,7 +69,9 @@ function orderOf(own: ReadonlyMap<string, string>): Order {
 
 async function load(copy: ClusterCopy, order: Order, port: ClusterPort): Promise<void> {
   const holdMs = unlessRefused(holdFor(copy, order.holdMs));
-  if (copy.missingGroups.length > 0 && order.tokensAbove === null) {
+  // A partial backup was taken on purpose, whereas a data directory may have been forgotten.
+  const isPartialBackup = copy.address !== "" && copy.countersMs > 0;
+  if (copy.missingGroups.length > 0 && !isPartialBackup && order.tokensAbove === null) {
     throw new Refused(
       `there is no copy of groups ${copy.missingGroups.join(", ")}, so their highest token is unknown. Name the data directories of more nodes, or pass --tokens-above with a number that is at least the highest token that any client has received`,
     );
@@ -78,7 +80,7 @@ async function load(copy: ClusterCopy, order: Order, port: ClusterPort): Promise
   // The age is measured last, so that it covers all the time in which the old cluster may have run.
   const ageMs = copy.wallMs === 0 ? null : Date.now() - copy.wallMs;
   const floor = unlessRefused(
-    floorFor(copy.counters, { nowMs: Date.now(), copiedMs: copy.wallMs }, order.tokensAbove),
+    floorFor(copy.counters, { nowMs: Date.now(), copiedMs: copy.countersMs }, order.tokensAbove),
   );
   const knownMs = longestKnownLease(copy);
   if (holdMs < knownMs) {

@@ -40,7 +40,7 @@ export class Backups {
       return;
     }
     const request = parseBackup(args);
-    if (request.kind === "begin") new BeginBackup(this.#context, this.#ask, done).attempt();
+    if (request.kind === "begin") new BeginBackup(this.#context, this.#ask, done).start(request);
     else if (request.kind === "read") done(this.#snapshots.read(request.snapshot, request.block));
     else if (request.kind === "done") this.#record(request.wallMs, done);
     else if (request.kind === "error") done(request);

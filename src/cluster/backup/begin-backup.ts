@@ -3,6 +3,8 @@
  *
  * The first attempt changes nothing in the cluster. If slots moved during it, moves are paused for the next attempts.
  * Each pause lasts `MOVES_PAUSE_MS` and is renewed only until the snapshots are open, so no failure can leave it on.
+ *
+ * With PARTIAL, groups that stay without a leader are left out, and so are the slots that no other group owns.
  */
 import type { GroupId, Millis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
@@ -10,7 +12,10 @@ import { MOVES_PAUSE_MS } from "../../base/limits.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { BeginReply } from "../../commands/paxos-backup.ts";
 import * as errors from "../../group/error-replies.ts";
+import type { Group } from "../../group/group.ts";
+import { hasLeader } from "../../group/group.ts";
 import { IGNORE_REPLY } from "../../group/request.ts";
+import { unrecoveredGroups } from "../../machine/abandon/records.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { moveOperation } from "../../machine/moves/move-steps.ts";
 import { ownSlots } from "../../machine/split/sides.ts";
@@ -31,7 +36,11 @@ export class BeginBackup {
   readonly #context: NodeContext;
   readonly #ask: AskNode;
   readonly #done: (reply: Reply) => void;
-  readonly #deadlineMs: Millis;
+  #deadlineMs: Millis;
+  #allowsPartial = false;
+  #lost: readonly GroupId[] = [];
+  /** The slots that were in no snapshot of the previous attempt. */
+  #missedBefore: KeySlots | null = null;
   #isPausing = false;
   #isFinished = false;
 
@@ -42,8 +51,31 @@ export class BeginBackup {
     this.#deadlineMs = context.clock.monotonicMs() + context.timings.adminTimeoutMs;
   }
 
-  attempt(): void {
-    const waiting = this.#context.groups.map(({ id }) => id);
+  start({ allowsPartial }: { readonly allowsPartial: boolean }): void {
+    this.#allowsPartial = allowsPartial;
+    if (allowsPartial) this.#awaitLeaders(this.#context.groups.filter(({ id }) => id !== 0));
+    else this.#attempt();
+  }
+
+  get #groups(): readonly Group[] {
+    return this.#context.groups.filter(({ id }) => !this.#lost.includes(id));
+  }
+
+  /** A group that is only electing a leader must not be left out. */
+  #awaitLeaders(suspects: readonly Group[]): void {
+    const { clock, scheduler, timings, isStopping } = this.#context;
+    const leaderless = suspects.filter((group) => !hasLeader(group));
+    if (leaderless.length > 0 && clock.monotonicMs() < this.#deadlineMs && !isStopping) {
+      scheduler.after(RENEW_PAUSE_MS, () => this.#awaitLeaders(leaderless));
+      return;
+    }
+    this.#lost = leaderless.map(({ id }) => id);
+    this.#deadlineMs = clock.monotonicMs() + timings.adminTimeoutMs;
+    this.#attempt();
+  }
+
+  #attempt(): void {
+    const waiting = this.#groups.map(({ id }) => id);
     const opened: OpenReply[] = [];
     let failure: ErrorReply | null = null;
     let inFlight = REQUESTS_IN_FLIGHT_MAX;
@@ -77,12 +109,13 @@ export class BeginBackup {
 
   #conclude(opened: readonly OpenReply[], failure: ErrorReply | null): void {
     const { routes, clock, scheduler, isStopping } = this.#context;
-    const error =
-      failure ?? (isPartition(opened, ownSlots(routes.map)) ? null : errors.BACKUP_SLOTS_MOVING);
-    if (error === null) {
-      this.#finish(this.#reply(opened));
+    const missing = failure === null ? missingSlots(opened, ownSlots(routes.map)) : null;
+    if (missing !== null && (missing.size === 0 || this.#areLost(missing))) {
+      this.#finish(this.#reply(opened, missing));
       return;
     }
+    this.#missedBefore = missing;
+    const error = failure ?? errors.BACKUP_SLOTS_MOVING;
     for (const [[, snapshot]] of opened)
       this.#ask(["paxos.backup", "close", snapshot], IGNORE_REPLY);
     if (
@@ -95,25 +128,38 @@ export class BeginBackup {
     }
     if (!this.#isPausing) this.#pauseMoves();
     // The delay lets the packets that are in transit arrive.
-    scheduler.after(RENEW_PAUSE_MS, () => this.attempt());
+    scheduler.after(RENEW_PAUSE_MS, () => this.#attempt());
+  }
+
+  /** Slots between two live groups are in no snapshot either, but they arrive while moves are paused. */
+  #areLost(missing: KeySlots): boolean {
+    const hasLoss = this.#lost.length + unrecoveredGroups(this.#context.routes.map).length > 0;
+    const groups = this.#groups;
+    const isAtRest = groups.every(({ summary }) =>
+      groups.every(({ id }) => id !== summary.ownership.outgoing?.to),
+    );
+    const wasMissing =
+      this.#missedBefore !== null && missing.without(this.#missedBefore).size === 0;
+    return this.#allowsPartial && hasLoss && isAtRest && wasMissing;
   }
 
   #pauseMoves(): void {
-    const { groups, scheduler, isStopping } = this.#context;
+    const { scheduler, isStopping } = this.#context;
     if (this.#isFinished || isStopping) return;
     this.#isPausing = true;
-    for (const group of groups) {
+    for (const group of this.#groups) {
       if (group.summary.level < FEATURES.moves) continue;
       group.write(moveOperation({ step: "pause" }), IGNORE_REPLY);
     }
     scheduler.after(RENEW_PAUSE_MS, () => this.#pauseMoves());
   }
 
-  #reply(opened: readonly OpenReply[]): BeginReply {
+  #reply(opened: readonly OpenReply[], missing: KeySlots): BeginReply {
     const { catalog, groups } = this.#context;
     const level = Math.max(...groups.map(({ summary }) => summary.level));
     const snapshots = opened.map(([snapshot]) => snapshot).sort(([a], [b]) => a - b);
-    return [clusterIdOf(this.#context), catalog.foundingGroups, level, snapshots];
+    const reply = [clusterIdOf(this.#context), catalog.foundingGroups, level, snapshots] as const;
+    return this.#lost.length + missing.size === 0 ? reply : [...reply, [this.#lost, missing.text]];
   }
 
   #finish(reply: Reply): void {
@@ -122,12 +168,13 @@ export class BeginBackup {
   }
 }
 
-function isPartition(opened: readonly OpenReply[], all: KeySlots): boolean {
+/** Returns the slots that are in no snapshot, or null if a slot is in two. */
+function missingSlots(opened: readonly OpenReply[], all: KeySlots): KeySlots | null {
   let rest = all;
   for (const [, text] of opened) {
     const slots = new KeySlots(text);
-    if (slots.without(rest).size > 0) return false;
+    if (slots.without(rest).size > 0) return null;
     rest = rest.without(slots);
   }
-  return rest.size === 0;
+  return rest;
 }
