@@ -745,6 +745,30 @@ export const KEPT_RECORDS_MEMORY_SHARE = 0.25;
  */
 export const LOCK_TICKETS_KEPT_MAX = 100_000;
 
+/** Length of the ID that names an acquisition in `SEQ`. */
+export const SEQUENCE_ID_BYTES_MAX = 64;
+
+/**
+ * How long a finished acquisition still rejects a numbered request that was overtaken. The time starts when the newer
+ * request is applied.
+ */
+export const SEQUENCE_KEPT_MS = 600_000;
+
+/**
+ * Memory for finished acquisitions whose overtaken requests may still arrive, per group. They also use at most a
+ * sixteenth of the group's memory. At the limit, the tenant with the most loses its oldest.
+ */
+export const SEQUENCE_TOMBSTONES_BYTES_MAX = 32 * 1024 * 1024;
+
+/** The share of a group's memory that caps {@link SEQUENCE_TOMBSTONES_BYTES_MAX}. */
+export const SEQUENCE_TOMBSTONES_MEMORY_SHARE = 1 / 16;
+
+/**
+ * Numbered acquisitions of one owner that share a hold without `REENTRANT`. Beyond this, the oldest can no longer
+ * release the lock.
+ */
+export const SEQUENCES_PER_HOLD_MAX = 64;
+
 /** How long, in group time, LOCK.INFO shows the last LOCK.BREAK. */
 export const LOCK_BREAK_KEPT_MS = 3_600_000;
 
@@ -795,6 +819,9 @@ export const LOCK_SESSION_OVERHEAD_BYTES = 256;
 
 /** Memory overhead that is counted for each ticket, including pending ones. */
 export const LOCK_TICKET_OVERHEAD_BYTES = 256;
+
+/** Memory overhead that is counted for each key of a numbered acquisition. */
+export const LOCK_SEQUENCE_OVERHEAD_BYTES = 640;
 
 /** Default COUNT of LOCK.QUEUE. */
 export const LOCK_QUEUE_COUNT_DEFAULT = 100;

@@ -90,6 +90,12 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     advice: "Retry later, or raise MAXWAITERS with LOCK.SETOPTIONS.",
   },
   {
+    code: "STALE",
+    meaning: "A request with the same SEQ ID and the same or a higher number has been applied.",
+    retry: "after-change",
+    advice: "If you still need the request, send it with the next number.",
+  },
+  {
     code: "DEADLOCK",
     meaning:
       "The request would complete a cycle of owners that wait for each other. The message shows the cycle.",

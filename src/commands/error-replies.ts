@@ -19,6 +19,7 @@ import {
   TENANTS_MAX,
   USERS_MAX,
   MOVE_PARTS_MAX,
+  SEQUENCE_ID_BYTES_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply, limitReply } from "../base/reply.ts";
@@ -510,6 +511,14 @@ export const TIMEOUT_TOO_LONG = errorReply(
 );
 
 /** Empty owners are rejected, because all clients that used one would share their locks. */
+export const BAD_SEQUENCE_ID = errorReply(
+  `ERR the ID of SEQ must have 1 to ${SEQUENCE_ID_BYTES_MAX} bytes`,
+);
+
+export function needsSequence(option: string): ErrorReply {
+  return errorReply(`ERR ${option} requires SEQ in this command`);
+}
+
 export const EMPTY_OWNER = errorReply(
   "ERR the owner is empty; give each client a name of its own, such as a random UUID",
 );

@@ -6,7 +6,7 @@ import { acquireAllOperation } from "../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
-import { OWNER, TTL } from "./lock-arguments.ts";
+import { OWNER, SEQUENCE, TTL } from "./lock-arguments.ts";
 import { CLAIM_ARGUMENTS, DATA, parseClaim } from "./lock-acquire-options.ts";
 import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
@@ -31,7 +31,7 @@ function parseAcquireAll(
   const claim = parseClaim(args, form);
   if (claim.kind === "error") return claim;
   const keys = [...new Set(args.slice(2, ownerIndex))];
-  return acquireAllOperation(claim, { keys, provisional: false }, claim);
+  return acquireAllOperation(claim, { keys, provisional: false, sequence: claim.sequence }, claim);
 }
 
 function planAcquireAll(args: readonly string[], session: Session): Plan {
@@ -55,7 +55,15 @@ export const lockAcquireAllSpec = {
     "Acquires all of the locks or none. Returns each key's fencing token and the remaining lease, or nil if the locks are not granted",
   since: "0.1.0",
   complexity: "O(K log(N)) with K keys and N waiters",
-  arguments: [{ name: "numkeys", type: "integer" }, KEYS, OWNER, TTL, ...CLAIM_ARGUMENTS, DATA],
+  arguments: [
+    { name: "numkeys", type: "integer" },
+    KEYS,
+    OWNER,
+    TTL,
+    ...CLAIM_ARGUMENTS,
+    DATA,
+    SEQUENCE,
+  ],
   plan: planAcquireAll,
   script: inScript,
 } as const satisfies CommandSpec;

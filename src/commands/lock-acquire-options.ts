@@ -6,11 +6,18 @@ import {
   LOCK_WAIT_MS_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
-import type { Asker, Acquisition } from "../machine/locks/lock-operation.ts";
+import type { Asker, Acquisition, Sequence } from "../machine/locks/lock-operation.ts";
 import { parseExpireTime } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { GivenOptions, OptionList } from "./lock-arguments.ts";
-import { parseBounded, parseWait, readOptions, WAIT } from "./lock-arguments.ts";
+import {
+  parseBounded,
+  parseSequence,
+  parseWait,
+  readOptions,
+  tokenError,
+  WAIT,
+} from "./lock-arguments.ts";
 import type { ArgumentSpec } from "./metadata.ts";
 import { oneOf, token } from "./spec.ts";
 
@@ -32,7 +39,11 @@ const COMMON = [
 /** Those that answer a ticket are for one lock only. */
 const WITH_TICKET = [...COMMON, ["async", 0], ["claim", 1]] as const;
 
-type Word = (typeof WITH_TICKET)[number][0];
+/** A script cannot number its requests: it runs once, and may be rolled back. */
+const NUMBERED = [...COMMON, ["seq", 2]] as const;
+const NUMBERED_WITH_TICKET = [...WITH_TICKET, ["seq", 2], ["token", 1]] as const;
+
+type Word = (typeof NUMBERED_WITH_TICKET)[number][0];
 type Given = GivenOptions<Word | `${Word} of`>;
 
 /** Where the owner is, and what is asked of it. */
@@ -52,6 +63,8 @@ export interface ParsedAcquisition extends Acquisition {
   readonly kind: "claim";
   readonly async: boolean;
   readonly claimMs: number;
+  readonly sequence: Sequence | undefined;
+  readonly token: string | undefined;
 }
 
 /**
@@ -63,8 +76,7 @@ export function parseClaim(
   form: ClaimForm,
 ): ParsedAcquisition | ErrorReply {
   const { ownerIndex, inScript } = form;
-  const options: OptionList<Word> = form.tickets ? WITH_TICKET : COMMON;
-  const given: Given | ErrorReply = readOptions(args, ownerIndex + 2, options);
+  const given: Given | ErrorReply = readOptions(args, ownerIndex + 2, optionsOf(form));
   if ("kind" in given) return given;
   const isAsync = given.has("async");
   const bind = given.has("bind");
@@ -87,6 +99,13 @@ export function parseClaim(
   if (typeof delayMs !== "number") return delayMs;
   const claimMs = valueOr(given.get("claim"), LOCK_CLAIM_MS_DEFAULT, parseClaimTime);
   if (typeof claimMs !== "number") return claimMs;
+  const sequence = parseSequence(given);
+  if (sequence !== undefined && "kind" in sequence) return sequence;
+  const held = given.get("token");
+  if (held !== undefined) {
+    const error = sequence === undefined ? errors.needsSequence("TOKEN") : tokenError(held);
+    if (error !== null) return error;
+  }
   return {
     kind: "claim",
     session: NOBODY.session,
@@ -108,7 +127,14 @@ export function parseClaim(
     data: given.get("data") ?? "",
     async: isAsync,
     claimMs,
+    sequence,
+    token: held,
   };
+}
+
+function optionsOf({ tickets, inScript }: ClaimForm): OptionList<Word> {
+  if (inScript) return tickets ? WITH_TICKET : COMMON;
+  return tickets ? NUMBERED_WITH_TICKET : NUMBERED;
 }
 
 function modesGiven(given: Given): number {

@@ -3,7 +3,7 @@ import type { ErrorReply } from "../base/reply.ts";
 import type { LockAcquireOperation } from "../machine/locks/lock-operation.ts";
 import { acquireOperation } from "../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
-import { OWNER, TTL } from "./lock-arguments.ts";
+import { OWNER, SEQUENCE, TOKEN, TTL } from "./lock-arguments.ts";
 import { CLAIM_ARGUMENTS, DATA, parseClaim } from "./lock-acquire-options.ts";
 import { ticketText } from "./lock-ticket.ts";
 import type { Plan } from "./plan.ts";
@@ -21,9 +21,10 @@ function parseAcquire(
   const form = { name: "lock.acquire", db, ownerIndex: 2, tickets: true, inScript };
   const claim = parseClaim(args, form);
   if (claim.kind === "error") return claim;
+  const { async, claimMs, sequence, token: held } = claim;
   return acquireOperation(
     claim,
-    { key: args[1] ?? "", async: claim.async, claimMs: claim.claimMs },
+    { key: args[1] ?? "", async, claimMs, sequence, token: held },
     claim,
   );
 }
@@ -71,6 +72,8 @@ export const lockAcquireSpec = {
       ],
     },
     DATA,
+    TOKEN,
+    SEQUENCE,
   ],
   plan: planAcquire,
   script: inScript,

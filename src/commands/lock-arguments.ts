@@ -1,14 +1,15 @@
 /** Parses the options of LOCK.* commands. Options are case-insensitive, may come in any order, and may not repeat. */
-import { LOCK_WAIT_MS_MAX } from "../base/limits.ts";
+import { LOCK_WAIT_MS_MAX, SEQUENCE_ID_BYTES_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
+import type { Sequence } from "../machine/locks/lock-operation.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { ArgumentSpec } from "./metadata.ts";
 
-/** The options of a command, and how many arguments follow: none, one, or the three of `PERMITS n OF m`. */
+/** The options of a command, and how many arguments follow: none, one, two, or the three of `PERMITS n OF m`. */
 export type OptionList<Word extends string> = readonly (readonly [
   word: Word,
-  followers: 0 | 1 | 3,
+  followers: 0 | 1 | 2 | 3,
 ])[];
 
 /** The options that were given, with the argument that follows; of a bare word, an empty string. */
@@ -18,9 +19,8 @@ export type GivenOptions<Word extends string> = ReadonlyMap<Word, string>;
 const NONE_GIVEN: GivenOptions<never> = new Map<never, string>();
 
 /**
- * The options from an index on. Of a word that three arguments follow the last is under the word with
- * ` of` behind, for `PERMITS n OF m`. A word unknown, given twice, or without its argument is a syntax
- * error.
+ * The options from an index on. The second value of `PERMITS n OF m` or `SEQ id n` is stored under the word
+ * followed by ` of`. An option that is unknown, repeated or incomplete is a syntax error.
  */
 export function readOptions<Word extends string>(
   args: readonly string[],
@@ -36,10 +36,8 @@ export function readOptions<Word extends string>(
     const [word, followers] = option;
     if (given.has(word)) return errors.SYNTAX_ERROR;
     if (index + followers >= args.length) return errors.SYNTAX_ERROR;
-    if (followers === 3) {
-      if (!isWord(args[index + 2] ?? "", "of")) return errors.SYNTAX_ERROR;
-      given.set(`${word} of`, args[index + 3] ?? "");
-    }
+    if (followers === 3 && !isWord(args[index + 2] ?? "", "of")) return errors.SYNTAX_ERROR;
+    if (followers > 1) given.set(`${word} of`, args[index + followers] ?? "");
     given.set(word, followers === 0 ? "" : (args[index + 1] ?? ""));
     index += 1 + followers;
   }
@@ -81,6 +79,16 @@ export function tokenError(text: string): ErrorReply | null {
   return errors.notAToken(text);
 }
 
+/** Parses the SEQ option. Returns undefined if it was not given. */
+export function parseSequence(given: GivenOptions<string>): Sequence | ErrorReply | undefined {
+  const id = given.get("seq");
+  if (id === undefined) return undefined;
+  if (id === "" || id.length > SEQUENCE_ID_BYTES_MAX) return errors.BAD_SEQUENCE_ID;
+  const bounds = [1, Number.MAX_SAFE_INTEGER] as const;
+  const number = parseBounded(given.get("seq of") ?? "", "the number of SEQ", bounds);
+  return typeof number === "number" ? { id, number } : number;
+}
+
 /** Arguments that several commands have, for COMMAND DOCS. */
 export const OWNER: ArgumentSpec = { name: "owner", type: "string" };
 export const TTL: ArgumentSpec = { name: "ttl-ms", type: "integer" };
@@ -95,4 +103,14 @@ export const TOKEN: ArgumentSpec = {
   type: "string",
   token: "TOKEN",
   optional: true,
+};
+export const SEQUENCE: ArgumentSpec = {
+  name: "sequence",
+  type: "block",
+  token: "SEQ",
+  optional: true,
+  arguments: [
+    { name: "id", type: "string" },
+    { name: "number", type: "integer" },
+  ],
 };

@@ -1,8 +1,9 @@
 /** LOCK.REVOKE, which asks the holders to release a lock, and LOCK.BREAK, which releases it by force. */
 import type { ErrorReply } from "../base/reply.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { LockBreakOperation } from "../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
-import { readOptions } from "./lock-arguments.ts";
+import { readOptions, TOKEN, tokenError } from "./lock-arguments.ts";
 import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { Session } from "./session.ts";
@@ -11,15 +12,21 @@ import { KEY, keyAt } from "./spec.ts";
 
 type Kind = LockBreakOperation["kind"];
 
+const WITHOUT_TOKEN = [["reason", 1]] as const;
+const OPTIONS = [...WITHOUT_TOKEN, ["token", 1]] as const;
+
 function parseBreak(
   args: readonly string[],
   from: { readonly db: number; readonly address: string },
   kind: Kind,
+  allowsToken = true,
 ): LockBreakOperation | ErrorReply {
-  const given = readOptions(args, 2, [["reason", 1]]);
+  const given = readOptions(args, 2, allowsToken ? OPTIONS : WITHOUT_TOKEN);
   if ("kind" in given) return given;
   const { db, address } = from;
-  return { kind, db, key: args[1] ?? "", reason: given.get("reason") ?? "", address };
+  const operation = { kind, db, key: args[1] ?? "", reason: given.get("reason") ?? "", address };
+  const token = given.get("token");
+  return token === undefined ? operation : (tokenError(token) ?? { ...operation, token });
 }
 
 function planBreak(args: readonly string[], session: Session, kind: Kind): Plan {
@@ -28,8 +35,8 @@ function planBreak(args: readonly string[], session: Session, kind: Kind): Plan 
 }
 
 /** A script does not know its client, so the operation has no address. */
-function inScript(args: readonly string[], db: number, kind: Kind): ScriptCommand {
-  const operation = parseBreak(args, { db, address: "" }, kind);
+function inScript(args: readonly string[], db: number, level: number, kind: Kind): ScriptCommand {
+  const operation = parseBreak(args, { db, address: "" }, kind, level >= FEATURES.numberedRequests);
   if (operation.kind === "error") return { kind: "reply", reply: operation };
   return { kind: "operation", operation, write: true };
 }
@@ -41,7 +48,7 @@ const shape = {
   group: "lock",
   since: "0.1.0",
   complexity: "O(N) with N holders",
-  arguments: [KEY, { name: "reason", type: "string", token: "REASON", optional: true }],
+  arguments: [KEY, TOKEN, { name: "reason", type: "string", token: "REASON", optional: true }],
 } as const;
 
 export const lockBreakSpecs: readonly CommandSpec[] = [
@@ -49,16 +56,18 @@ export const lockBreakSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "lock.revoke",
     keySpecs: [keyAt(1, ["RW", "access", "update"])],
-    summary: "Asks the holders to release a lock. Returns the number of holders",
+    summary:
+      "Asks the holders to release a lock. Returns the number of holders, or 0 if none of them has TOKEN",
     plan: (args, session) => planBreak(args, session, "lock-revoke"),
-    script: (args, db) => inScript(args, db, "lock-revoke"),
+    script: (args, db, level) => inScript(args, db, level, "lock-revoke"),
   },
   {
     ...shape,
     name: "lock.break",
     keySpecs: [keyAt(1, ["RW", "access", "delete"])],
-    summary: "Releases a lock by force. Returns the number of former holders",
+    summary:
+      "Releases a lock by force. Returns the number of former holders, or 0 if none of them has TOKEN",
     plan: (args, session) => planBreak(args, session, "lock-break"),
-    script: (args, db) => inScript(args, db, "lock-break"),
+    script: (args, db, level) => inScript(args, db, level, "lock-break"),
   },
 ];

@@ -45,9 +45,9 @@ export const machineCommands: MachineCommands = {
     const denial = access === undefined ? null : accessOf(access).denial(spec, args);
     if (denial !== null) return { kind: "reply", reply: errors.DENIED_IN_SCRIPT[denial.reason] };
     if (spec.run !== undefined) return fromParsed(asSent(command, args, db), write);
-    if (spec.parse !== undefined) return fromParsed(spec.parse(args, db), write);
+    if (spec.parse !== undefined) return fromParsed(spec.parse(args, db, true), write);
     if (spec.script === undefined) return NOT_ALLOWED_IN_SCRIPT;
-    const own = spec.script(args, db);
+    const own = spec.script(args, db, level);
     if (own.kind === "operation") {
       const error = limitError(own.operation);
       if (error !== null) return { kind: "reply", reply: error, write };

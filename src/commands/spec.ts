@@ -22,9 +22,9 @@ export interface CommandSpec extends CommandMetadata {
    */
   readonly run?: (keyspace: Keyspace, args: readonly string[], db: number) => Reply;
   /** Parses a data command that has its own kind of operation. */
-  readonly parse?: (args: readonly string[], db: number) => Parsed;
+  readonly parse?: (args: readonly string[], db: number, inScript?: boolean) => Parsed;
   /** Handles a call from a script, for commands that have neither `run` nor `parse`. */
-  readonly script?: (args: readonly string[], db: number) => ScriptCommand;
+  readonly script?: (args: readonly string[], db: number, level: number) => ScriptCommand;
   /**
    * The feature level from which the command may appear in the log and in scripts, see `feature-level.ts`. Every new
    * command needs one, because scripts on older nodes would fail with an unknown-command error.

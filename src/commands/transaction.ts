@@ -178,6 +178,9 @@ function partOf(plan: Plan, db: number, server: ServerPort): Part {
     const sha = server.sha1(body);
     return { operation: { kind: "eval", db, sha, body, keys: [], args, readOnly: false } };
   }
+  // The records of numbered requests cannot be rolled back.
+  if ("operation" in plan && "sequence" in plan.operation)
+    return { reply: errors.NOT_INSIDE_MULTI };
   if (plan.kind === "lock-wait") {
     // A transaction cannot wait. BIND and ASYNC need the connection's identity, so they are rejected.
     const { operation } = plan;

@@ -313,6 +313,13 @@ export function levelNotInUse(level: number): ErrorReply {
   );
 }
 
+/** It begins like the reply of an older release, so that a client needs one check to fall back. */
+export function lockOptionNotInUse(option: string, level: number): ErrorReply {
+  return errorReply(
+    `ERR syntax error: ${option} needs feature level ${level}; start and upgrade all nodes, and confirm the upgrade if it is held`,
+  );
+}
+
 export function unknownZone(known: readonly string[]): ErrorReply {
   const zones = known.length === 0 ? "no node has --zone" : `the zones are ${known.join(", ")}`;
   return errorReply(`ERR no known node is in such a zone; ${zones}`);

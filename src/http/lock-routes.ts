@@ -7,14 +7,14 @@ import { answering, type Call, type ServingNode } from "./command-client.ts";
 import { hottestLocks } from "./hottest-locks.ts";
 import type { HttpConnections } from "./http-connections.ts";
 import { toJson, type Json } from "./json.ts";
-import { fieldOf, given, listOf } from "./lock-commands.ts";
+import { fieldOf, given, listOf, sequenceOf, type Numbered } from "./lock-commands.ts";
 import { databasesInUse, LockListing } from "./lock-listing.ts";
 import { selectableDatabases } from "./login.ts";
 import { notationOf } from "./notation.ts";
 import { problemOf, ProblemError, type Problem } from "./problem.ts";
 import * as schemas from "./schemas.ts";
 
-interface Wanted {
+interface Wanted extends Numbered {
   readonly owner: string;
   readonly ttlMs: number;
   readonly waitMs?: number;
@@ -24,6 +24,15 @@ interface Wanted {
   readonly priority?: number;
   readonly delayMs?: number;
   readonly data?: string;
+  readonly token?: string;
+}
+
+interface Released extends Numbered {
+  readonly owner: string;
+  readonly token?: string;
+  readonly all?: boolean;
+  readonly withdraw?: boolean;
+  readonly keep?: string;
 }
 
 interface Key {
@@ -44,6 +53,11 @@ const NOT_HELD: Problem = {
   status: 409,
   code: "NOTHELD",
   detail: "this owner does not hold the lock; its lease may have expired",
+};
+const HOLDER_CHANGED: Problem = {
+  status: 409,
+  code: "NOTHELD",
+  detail: "no holder has this token; the lock has been released or has changed hands",
 };
 
 /** An administrator of a cluster that has left in a split has reached the right cluster, but must name a tenant. */
@@ -136,11 +150,13 @@ export function lockRoutes(
       const { body } = request;
       const { tenant, db = 0 } = request.query;
       const isAsync = prefersAsync(String(request.headers["prefer"] ?? ""));
-      const args = ["LOCK.ACQUIRE", toBytes(key), ...acquireArguments(body)];
       const lasts = !isAsync && (body.waitMs ?? 0) > 0;
       const take = async (call: Call): Promise<Json | Problem> => {
+        const args = ["LOCK.ACQUIRE", toBytes(key), ...acquireArguments(body)];
         if (!isAsync) return grantOf(key, body.owner, await call(...args));
-        const ticket = String(await call(...args, "ASYNC"));
+        const issued = await call(...args, "ASYNC");
+        if (issued === null) return NOT_HELD;
+        const ticket = String(issued);
         const state = await call("LOCK.TICKET", ticket);
         const outcome = fieldOf(state, "state");
         if (outcome === "claimed") return toJson(state);
@@ -157,7 +173,7 @@ export function lockRoutes(
     },
   );
 
-  routes.patch<Key & { Body: { owner: string; ttlMs: number; token?: string } }>(
+  routes.patch<Key & { Body: Numbered & { owner: string; ttlMs: number; token?: string } }>(
     "/v1/locks/:key",
     { schema: schemas.renew },
     async (request, reply) => {
@@ -165,7 +181,7 @@ export function lockRoutes(
       const key = toBytes(request.params.key);
       return answer(request, reply, async (call) => {
         const args = [toBytes(owner), String(ttlMs), ...given("TOKEN", token)];
-        const renewed = await call("LOCK.RENEW", key, ...args);
+        const renewed = await call("LOCK.RENEW", key, ...args, ...sequenceOf(request.body));
         if (renewed === null) return NOT_HELD;
         const [token_ = "", remainingMs = 0] = listOf(renewed);
         return { token: toJson(token_), remainingMs: toJson(remainingMs) };
@@ -173,29 +189,32 @@ export function lockRoutes(
     },
   );
 
-  routes.delete<Key & { Querystring: { owner: string; token?: string; all?: boolean } }>(
+  routes.delete<Key & { Querystring: Released }>(
     "/v1/locks/:key",
     { schema: schemas.release },
     async (request, reply) => {
-      const { owner, token, all = false } = request.query;
+      const { owner, token, all = false, withdraw = false, keep } = request.query;
       const key = toBytes(request.params.key);
       return answer(request, reply, async (call) => {
         const args = [toBytes(owner), ...given("TOKEN", token), ...(all ? ["ALL"] : [])];
-        const released = await call("LOCK.RELEASE", key, ...args);
+        args.push(...(withdraw ? ["WITHDRAW"] : []), ...given("KEEP", keep));
+        const released = await call("LOCK.RELEASE", key, ...args, ...sequenceOf(request.query));
         return released === 0 ? NOT_HELD : { released: true };
       });
     },
   );
 
   for (const verb of ["break", "revoke"] as const) {
-    routes.post<Key & { Body: { reason?: string } }>(
+    routes.post<Key & { Body: { reason?: string; token?: string } }>(
       `/v1/locks/:key/${verb}`,
       { schema: schemas.intervene(verb) },
       async (request, reply) => {
-        const { reason } = request.body;
+        const { reason, token } = request.body;
         const key = notationOf(request.query).bytes(request.params.key);
         return answer(request, reply, async (call) => {
-          const holders = await call(`LOCK.${verb}`, key, ...given("REASON", reason));
+          const args = [...given("TOKEN", token), ...given("REASON", reason)];
+          const holders = await call(`LOCK.${verb}`, key, ...args);
+          if (token !== undefined && holders === 0) return HOLDER_CHANGED;
           return { holders: toJson(holders) };
         });
       },
@@ -264,6 +283,8 @@ function acquireArguments(wanted: Wanted): string[] {
     ...given("PRIORITY", priority),
     ...given("DELAY", wanted.delayMs),
     ...given("DATA", wanted.data),
+    ...given("TOKEN", wanted.token),
+    ...sequenceOf(wanted),
   ];
 }
 

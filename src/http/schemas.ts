@@ -7,6 +7,7 @@ import {
   LOCK_PRIORITY_MAX,
   LOCK_WAIT_MS_MAX,
   LOCK_WAITERS_MAX,
+  SEQUENCE_ID_BYTES_MAX,
 } from "../base/limits.ts";
 import * as answers from "./answers.ts";
 
@@ -47,6 +48,23 @@ const owner = {
 const token = {
   ...text,
   description: "If given, the request succeeds only if the hold has this fencing token",
+} as const;
+
+const sequence = {
+  sequenceId: {
+    ...text,
+    minLength: 1,
+    maxLength: SEQUENCE_ID_BYTES_MAX,
+    description:
+      "A random ID that all requests of one acquisition share, including its renewals and its release",
+  },
+  sequenceNumber: {
+    type: "integer",
+    minimum: 1,
+    maximum: Number.MAX_SAFE_INTEGER,
+    description:
+      "1 for the first request with this `sequenceId`, and one more for each further request or retry. A request that a newer one has overtaken returns 409 `STALE`.",
+  },
 } as const;
 
 const keyParams = {
@@ -174,6 +192,11 @@ export const acquire = {
         description: "Milliseconds for which the lock stays unavailable if this lease expires",
       },
       data: { ...text, description: "A note that is shown with the holder or waiter" },
+      token: {
+        ...text,
+        description: "For a numbered change of mode: the fencing token that the owner must have",
+      },
+      ...sequence,
     },
   },
   response: answers.acquired,
@@ -187,7 +210,7 @@ export const renew = {
     type: "object",
     additionalProperties: false,
     required: ["owner", "ttlMs"],
-    properties: { owner, ttlMs: lease, token },
+    properties: { owner, ttlMs: lease, token, ...sequence },
   },
   response: answers.renewed,
 } as const;
@@ -199,7 +222,19 @@ export const release = {
     type: "object",
     additionalProperties: false,
     required: ["owner"],
-    properties: { owner, token, all: { type: "boolean" }, tenant, db },
+    properties: {
+      owner,
+      token,
+      all: { type: "boolean" },
+      ...sequence,
+      withdraw: {
+        type: "boolean",
+        description: "Gives up a numbered acquisition whose outcome is unknown",
+      },
+      keep: { ...text, description: "With `withdraw`, the token of the shared hold that stays" },
+      tenant,
+      db,
+    },
   },
   response: answers.released,
 } as const;
@@ -212,7 +247,18 @@ export const intervene = (verb: "break" | "revoke") =>
         : "Revoke a lock: ask its holders to release it",
     params: keyParams,
     querystring: anyKey,
-    body: { type: "object", additionalProperties: false, properties: { reason: text } },
+    body: {
+      type: "object",
+      additionalProperties: false,
+      properties: {
+        reason: text,
+        token: {
+          ...text,
+          description:
+            "If given, the request succeeds only if one of the holders has this fencing token",
+        },
+      },
+    },
     response: answers.intervened,
   }) as const;
 

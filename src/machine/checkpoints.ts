@@ -112,6 +112,7 @@ export class Checkpoints {
       case "session":
       case "lost-session":
       case "ticket":
+      case "sequence":
         return this.#restore.locks.take(row);
     }
   }

@@ -279,6 +279,12 @@ export function modeDiffers(present: LockMode, asked: LockMode): ErrorReply {
   );
 }
 
+export function staleRequest(number: number, newest: number): ErrorReply {
+  return errorReply(
+    `STALE request ${number} is not newer than request ${newest}; nothing was done`,
+  );
+}
+
 export function queueFull(waitersMax: number): ErrorReply {
   return limitReply(
     `QUEUEFULL no more than ${waitersMax} may wait; try again later, or raise MAXWAITERS`,

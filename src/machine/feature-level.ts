@@ -160,6 +160,8 @@ export const FEATURES = {
   // Level 9.
   /** Group 0 records the identity of each member's data directory. */
   memberDirectories: 9,
+  /** Lock requests may be numbered with SEQ, and LOCK.BREAK and LOCK.REVOKE may name a token. */
+  numberedRequests: 9,
   /** A restore needs an unused cluster, can be cancelled, and records the clusters that it replaces. A hold can be lengthened. */
   guardedRestore: 9,
 } as const;

@@ -18,6 +18,7 @@ import {
   LOCK_ROW,
   LOST_SESSION_ROW,
   MOVED_WAITER_ROW,
+  SEQUENCE_ROW,
   SESSION_ROW,
   TICKET_ROW,
   WAITER_ROW,
@@ -46,6 +47,7 @@ export const ROW_FORMATS = {
   "tenant-script": TENANT_SCRIPT_ROW,
   "collection-lock": COLLECTION_LOCK_ROW,
   history: HISTORY_ROW,
+  sequence: SEQUENCE_ROW,
 } as const;
 
 export type StateRow = ReturnType<(typeof ROW_FORMATS)[keyof typeof ROW_FORMATS]>;

@@ -137,7 +137,9 @@ export class GroupClient implements Group {
     const isSupported = members.every(
       ({ id }) => (id === self ? catalog.supportedLevel : outbound.featureLevelOf(id)) >= level,
     );
-    return isSupported ? null : errors.levelNotInUse(level);
+    if (isSupported) return null;
+    if (!operation.kind.startsWith("lock-")) return errors.levelNotInUse(level);
+    return errors.lockOptionNotInUse("sequence" in operation ? "SEQ" : "TOKEN", level);
   }
 
   read(operation: Operation, sink: ReplySink): void {

@@ -220,7 +220,7 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
     };
     const rows: Record<PacketRow["kind"], 1> = {
       ...{ string: 1, content: 1, lock: 1, holder: 1, waiter: 1, session: 1, ticket: 1 },
-      ...{ "moved-waiter": 1, "element-waiter": 1, "collection-lock": 1 },
+      ...{ "moved-waiter": 1, "element-waiter": 1, "collection-lock": 1, sequence: 1 },
     };
     const changes: Record<MapChange["kind"], 1> = {
       groups: 1,
@@ -241,9 +241,9 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
     );
 
     assert.equal(distinct(moves.map(({ step }) => step.step)), Object.keys(steps).sort(), ADVICE);
-    // The JSON encoding ended before collections had holders.
+    // The JSON encoding ended before collections had holders and requests had numbers.
     const rowKinds = Object.keys(rows).filter(
-      (kind) => encoding === "binary" || kind !== "collection-lock",
+      (kind) => encoding === "binary" || !["collection-lock", "sequence"].includes(kind),
     );
     assert.equal(distinct(packed), rowKinds.sort(), ADVICE);
     assert.equal(distinct(changed), Object.keys(changes).sort(), ADVICE);

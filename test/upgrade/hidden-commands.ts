@@ -92,6 +92,18 @@ function collectionLocks(log: Recorder): void {
   move(log, KeySlots.ALL);
 }
 
+function numberedRequests(log: Recorder): void {
+  const numbered = (id: string, number: number, request: number) => ({
+    request,
+    sequence: { id, number },
+  });
+  log.run(asking("held", "a", { ...SHARED, ...numbered("upgrades", 1, 1) }));
+  log.run(asking("held", "a", numbered("upgrades", 2, 2)));
+  log.run(asking("held", "b", { ...WAIT, ...numbered("waits", 1, 3) }));
+  log.run(asking("held", "c", numbered("overtakes", 2, 4)));
+  move(log, KeySlots.ALL);
+}
+
 function elementWaits(log: Recorder): void {
   const waits = [
     ...["blpop other list 5", "brpop list 0", "blmpop 5 2 other list right count 2"],
@@ -477,4 +489,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "recovery", level: 8, run: recovery },
   { name: "abandon", level: 8, run: abandon },
   { name: "leader-preference", level: 8, run: leaderPreference },
+  { name: "numbered-requests", level: 9, run: numberedRequests },
 ];

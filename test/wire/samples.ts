@@ -525,6 +525,11 @@ const rowFields: {
     replies: reply.map((one) => [{ sequence: 0, reply: one }]),
   },
   "lost-session": { row, session: text, deadlineMs: time },
+  sequence: {
+    ...{ row, version: row, ...keyFields, owner: text, id: text, number: row, deadlineMs: time },
+    ...{ token: text, isOwn: fc.boolean(), suspendedToken: text, isSuspendedOwn: fc.boolean() },
+    ...{ ...startFields, request: row },
+  },
   waiter: waiterFields,
   "moved-waiter": { ...waiterFields, ticket: row },
   document: {

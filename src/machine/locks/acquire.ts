@@ -35,7 +35,9 @@ import {
   grantLock,
   grantAgain,
   exceedsMaxTtl,
+  isGrantOfRunning,
   limitOf,
+  tokenOf,
   checkTenantGrant,
   checkTenantLease,
 } from "./grant.ts";
@@ -72,7 +74,7 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
   const staysExclusive =
     held === "exclusive" &&
     mode === "shared" &&
-    (operation.reentrant || mayBeStaleSharedRequest(keyspace, lock, own, operation));
+    (operation.reentrant || !mayDowngrade(keyspace, lock, own, operation));
   const isOwn = own !== null && (held === mode || staysExclusive);
   const error =
     checkRequest(lock, operation, { held, isOwn }) ??
@@ -91,6 +93,19 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
     return memoryError ?? replyToHolder(keyspace, operation, downgrade(keyspace, own, operation));
   }
   return grantOrEnqueue(keyspace, operation, [key]);
+}
+
+/** A numbered request downgrades a lock only if it names the hold, because it may be older than that hold [L17]. */
+function mayDowngrade(
+  keyspace: Keyspace,
+  lock: Lock | null,
+  own: Grant | null,
+  operation: LockAcquireOperation,
+): boolean {
+  const { sequence, token } = operation;
+  if (sequence === undefined) return !mayBeStaleSharedRequest(keyspace, lock, own, operation);
+  if (own === null || token === undefined) return false;
+  return token === tokenOf(own) || isGrantOfRunning(keyspace, own);
 }
 
 /**

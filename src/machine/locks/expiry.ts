@@ -3,7 +3,7 @@ import { isDue } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { LockRecord } from "./lock-records.ts";
 import { ElementAnswer } from "./element-answers.ts";
-import { Holder, Lock, Session, Ticket, Waiter } from "./lock-records.ts";
+import { Holder, Lock, SequenceRecord, Session, Ticket, Waiter } from "./lock-records.ts";
 import { LostSession } from "./lost-sessions.ts";
 import { endSession } from "./sessions.ts";
 import { endUnclaimed } from "./tickets.ts";
@@ -40,6 +40,8 @@ function end(keyspace: Keyspace, record: LockRecord): void {
     locks.elements.answers.forget(record);
   } else if (record instanceof LostSession) {
     locks.sessions.lost.forget(record);
+  } else if (record instanceof SequenceRecord) {
+    locks.sequences.deadlinePassed(record);
   } else if (record instanceof Lock) {
     // The lock's delay has ended, or the record of its last break has expired.
     locks.deadlinePassed(record);

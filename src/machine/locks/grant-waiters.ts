@@ -11,7 +11,7 @@
  * the owner's existing holds. Such requests are therefore deferred and granted last, in queue order, so that the result
  * does not depend on the order in which the operation touched the locks.
  */
-import { assert } from "../../base/assert.ts";
+import { assert, present } from "../../base/assert.ts";
 import { keySlot } from "../../base/key-slots.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { PERMITS_ABOVE_LIMIT } from "../error-replies.ts";
@@ -26,6 +26,7 @@ import {
   grantLock,
   limitOf,
   checkTenantGrant,
+  recordGrant,
   tokenOf,
   tokenPartsOf,
 } from "./grant.ts";
@@ -171,11 +172,21 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
     return;
   }
   if (waiter.bind || waiter.provisional) locks.sessions.ensure(waiter);
-  locks.waiters.leave(waiter);
+  const id = locks.sequences.idOf(waiter);
+  locks.leave(waiter);
   const previousToken = async ? heldToken(keyspace, waiter) : "";
   locks.notifier.granting = waiter;
+  locks.sequences.running = id;
   const grants = keys.map(({ db, key }) => grantLock(keyspace, db, key, waiter));
   locks.notifier.granting = null;
+  locks.sequences.running = "";
+  for (const { db, key } of id === "" ? [] : keys) {
+    const record = present(
+      locks.sequences.find({ db, key, owner, id }),
+      "a waiter keeps its records",
+    );
+    recordGrant(keyspace, record, waiter);
+  }
   const [first] = grants;
   if (first === undefined) return;
   if (async) {

@@ -11,7 +11,7 @@ import { isTenantDatabase } from "../namespace.ts";
 import { bytesOf } from "../state-bytes.ts";
 import { isOwnedBy, lockOf } from "./lock-facts.ts";
 import type { Asker, Acquisition } from "./lock-operation.ts";
-import type { Holder, Lock, Terms } from "./lock-records.ts";
+import type { Holder, Lock, SequenceRecord, Terms } from "./lock-records.ts";
 import { formatToken } from "./format-token.ts";
 import { isNxRequest } from "./nx-request.ts";
 
@@ -302,11 +302,15 @@ export function acknowledgeHold(keyspace: Keyspace, held: Grant, terms: RepeatTe
     locks.claimTicket(held.holder);
   }
   const grant = terms.superseded === true ? held : takeOver(keyspace, held, terms);
-  if (!terms.reentrant) return grant;
+  if (!terms.reentrant) {
+    markReliedOn(keyspace, grant);
+    return grant;
+  }
   const lock = locks.lockFor(grant.item.db, grant.key);
   const holder = grant.holder ?? attachAnonymousHolder(keyspace, grant.item);
   locks.holders.change(holder);
-  holder.holds += 1;
+  // A numbered acquisition counts once, however often it is retried [L17].
+  if (!isGrantOfRunning(keyspace, grant)) holder.holds += 1;
   holder.delayMs = longerDelay(lock, holder.delayMs, terms.delayMs);
   const counted = { ...grant, holder };
   const deadlineMs = deadlineOfGrant(counted);
@@ -315,6 +319,33 @@ export function acknowledgeHold(keyspace: Keyspace, held: Grant, terms: RepeatTe
     setGrantLease(keyspace, counted, wanted);
   }
   return counted;
+}
+
+function ownerOf(grant: Grant): string {
+  return sharedHolderOf(grant)?.owner ?? grant.item.value;
+}
+
+/** True if the running request is numbered, and its acquisition has been given this grant before. */
+export function isGrantOfRunning({ locks: { sequences } }: Keyspace, grant: Grant): boolean {
+  const { running: id } = sequences;
+  if (id === "") return false;
+  const { db, key } = grant.item;
+  return sequences.find({ db, key, owner: ownerOf(grant), id })?.has(tokenOf(grant)) === true;
+}
+
+/** Records that the running request uses a hold, so that no other acquisition may withdraw it. */
+export function markReliedOn({ locks }: Keyspace, grant: Grant): void {
+  const { item, holder } = grant;
+  if (holder?.holds === 1) locks.sequences.reliedOn(item.db, item.key, ownerOf(grant));
+}
+
+/** Records the hold that a numbered request has just been granted. */
+export function recordGrant(keyspace: Keyspace, record: SequenceRecord, terms: Terms): void {
+  const { db, key, owner } = record;
+  const grant = present(findGrant(keyspace, { db, key, owner, token: "" }), "the lock is granted");
+  // Only a new hold carries the number of its request.
+  const isOwn = terms.reentrant || grant.holder?.request === terms.request;
+  keyspace.locks.sequences.granted(record, tokenOf(grant), isOwn);
 }
 
 /** Returns the longer of two delays. A delay of 0 means the lock's DELAY option. */
@@ -388,6 +419,7 @@ export function downgrade(keyspace: Keyspace, grant: Grant, terms: Terms): Grant
   const { item } = grant;
   const { tokenEpoch, tokenCounter, sinceMs } = item;
   const old = grant.holder;
+  markReliedOn(keyspace, grant);
   const lock = locks.lockFor(item.db, item.key);
   if (terms.bind) locks.sessions.ensure(terms);
   if (old !== null) {

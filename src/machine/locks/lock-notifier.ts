@@ -17,6 +17,7 @@ import { clientOfHold, earlier, isLock, lockOf, locksOf } from "./lock-facts.ts"
 import type { Acquisition, Asker, LockMode } from "./lock-operation.ts";
 import type { Holder, Lock, Waiter } from "./lock-records.ts";
 import { ElementQueue } from "./lock-records.ts";
+import type { SequenceTable } from "./sequence-table.ts";
 
 type Client = Omit<Asker, "request">;
 
@@ -53,12 +54,14 @@ export class LockNotifier {
   readonly #host: KeyspacePort;
   readonly #events: EventRecorder;
   readonly #history: Outbox;
+  readonly #sequences: SequenceTable;
   /** False while an event is built that only the history records. */
   #isPublished = true;
   /** The waiter that is being granted its locks, if any. */
   granting: Waiter | null = null;
 
-  constructor(host: KeyspacePort) {
+  constructor(host: KeyspacePort, sequences: SequenceTable) {
+    this.#sequences = sequences;
     this.#host = host;
     this.#events = host.events;
     this.#history = host.history;
@@ -81,6 +84,7 @@ export class LockNotifier {
    * command.
    */
   notifyOfItem(kind: LockEventKind, item: Item, holder: Holder | null, reason = ""): void {
+    if (isEnding(kind)) this.#sequences.touch(item.db, item.key, item.value);
     if (holder === null && this.#host.votes.counts(item.db)) return;
     this.changed(item.db, item.key);
     if (item.content !== null || !isLock(item)) return;
@@ -115,6 +119,7 @@ export class LockNotifier {
       this.notifyOfItem(kind, lock.item, holder, reason);
       return;
     }
+    if (isEnding(kind)) this.#sequences.touch(lock.db, lock.key, holder.owner);
     this.changed(lock.db, lock.key);
     if (this.#next(kind)) this.#addHold(kind, holder, holder, reason);
   }
@@ -327,6 +332,10 @@ export class LockNotifier {
       waitedMs: details.waitedMs,
     });
   }
+}
+
+function isEnding(kind: LockEventKind): boolean {
+  return kind === "released" || kind === "expired" || kind === "broken" || kind === "lost";
 }
 
 const NO_WAIT = { queuePosition: 0, waitedMs: null, waiter: null };

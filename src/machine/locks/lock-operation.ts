@@ -16,7 +16,16 @@ export type LockPolicy = (typeof LOCK_POLICIES)[number];
 export type Asker = Pick<LockAcquireOperation, "session" | "node" | "boot" | "request" | "address">;
 
 /** The fields that LOCK.ACQUIRE and LOCK.ACQUIREALL have in common. */
-export type Acquisition = Omit<LockAcquireAllOperation, "kind" | "keys" | "provisional">;
+export type Acquisition = Omit<
+  LockAcquireAllOperation,
+  "kind" | "keys" | "provisional" | "sequence"
+>;
+
+/** The SEQ option: the ID of an acquisition, and the number of this request within it. */
+export interface Sequence {
+  readonly id: string;
+  readonly number: number;
+}
 
 export type LockOperation = Extract<Operation, { readonly kind: `lock-${string}` }>;
 export type LockAcquireOperation = OperationOf<"lock-acquire">;
@@ -54,10 +63,13 @@ export function askerIn({ client }: { readonly client: ClientIdentity }, asker: 
  */
 export function acquireOperation(
   claim: Acquisition,
-  own: Pick<LockAcquireOperation, "key" | "async" | "claimMs">,
+  own: Pick<LockAcquireOperation, "key" | "async" | "claimMs"> & {
+    readonly sequence?: Sequence | undefined;
+    readonly token?: string | undefined;
+  },
   asker: Asker,
 ): LockAcquireOperation {
-  return {
+  const operation: LockAcquireOperation = {
     kind: "lock-acquire",
     session: asker.session,
     node: asker.node,
@@ -80,15 +92,20 @@ export function acquireOperation(
     async: own.async,
     claimMs: own.claimMs,
   };
+  const { sequence, token } = own;
+  if (sequence === undefined) return operation;
+  return Object.assign(operation, token === undefined ? { sequence } : { sequence, token });
 }
 
 /** Builds a LOCK.ACQUIREALL operation, in the same way as {@link acquireOperation}. */
 export function acquireAllOperation(
   claim: Acquisition,
-  own: Pick<LockAcquireAllOperation, "keys" | "provisional">,
+  own: Pick<LockAcquireAllOperation, "keys" | "provisional"> & {
+    readonly sequence?: Sequence | undefined;
+  },
   asker: Asker,
 ): LockAcquireAllOperation {
-  return {
+  const operation: LockAcquireAllOperation = {
     kind: "lock-acquire-all",
     session: asker.session,
     node: asker.node,
@@ -110,4 +127,6 @@ export function acquireAllOperation(
     keys: own.keys,
     provisional: own.provisional,
   };
+  const { sequence } = own;
+  return sequence === undefined ? operation : Object.assign(operation, { sequence });
 }

@@ -482,3 +482,55 @@ export class Ticket extends LockRecord {
     this.tokenCounter = fields.tokenCounter;
   }
 }
+
+/** Identifies a numbered acquisition of one key. */
+export type SequenceName = Pick<SequenceRecord, "db" | "key" | "owner" | "id">;
+
+/** What a numbered acquisition has done to one key, see `numbered-requests.ts`. */
+export class SequenceRecord extends LockRecord {
+  version = 0;
+  readonly db: number;
+  readonly key: string;
+  readonly owner: string;
+  readonly id: string;
+  /** The number of the newest request that was applied. */
+  number = 0;
+  /** The token of the acquisition's hold, or an empty string. */
+  token = "";
+  /** True if the hold, or one of its reentrant counts, belongs to this acquisition alone. */
+  isOwn = false;
+  /** Like {@link token} and {@link isOwn}, for the shared hold that the acquisition has upgraded. */
+  suspendedToken = "";
+  isSuspendedOwn = false;
+  /** With {@link request}, these identify the acquisition's queued request. */
+  node: NodeId = 0;
+  boot = 0;
+  /** 0 if no request is queued. */
+  request = 0;
+  /** The index of `SequenceTable` that has the record. */
+  listedAs: "active" | "tombstone" | null = null;
+
+  constructor(row: number, { db, key, owner, id }: SequenceName) {
+    super(row);
+    this.db = db;
+    this.key = key;
+    this.owner = owner;
+    this.id = id;
+  }
+
+  get isActive(): boolean {
+    return this.token !== "" || this.request !== 0;
+  }
+
+  has(token: string): boolean {
+    return token !== "" && (token === this.token || token === this.suspendedToken);
+  }
+
+  /** Forgets the hold. A suspended shared hold takes its place. */
+  dropHold(): void {
+    this.token = this.suspendedToken;
+    this.isOwn = this.isSuspendedOwn;
+    this.suspendedToken = "";
+    this.isSuspendedOwn = false;
+  }
+}

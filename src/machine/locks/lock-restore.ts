@@ -7,7 +7,7 @@ import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import { ElementAnswer } from "./element-answers.ts";
 import { POP_TERMS } from "./elements.ts";
-import { Holder, NO_OPTIONS, Session, Ticket } from "./lock-records.ts";
+import { Holder, NO_OPTIONS, SequenceRecord, Session, Ticket } from "./lock-records.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
 import type { LockStateRow } from "./lock-rows.ts";
 import { markOfRecord } from "./lock-rows.ts";
@@ -25,6 +25,7 @@ export class LockRestore {
   readonly #waiters: Waiter[] = [];
   readonly #elementWaiters: Waiter[] = [];
   readonly #tickets: Ticket[] = [];
+  readonly #sequences: SequenceRecord[] = [];
 
   /** Pass null as `rows` when importing moved slots. The caller must then have merged their sessions first. */
   constructor(keyspace: Keyspace, rows: RowLedger | null) {
@@ -74,6 +75,8 @@ export class LockRestore {
         this.#tickets.push(ticket);
         return this.#keyspace.locks.tickets.restore(ticket, row.deadlineMs);
       }
+      case "sequence":
+        return this.#restoreSequence(row, storedMark);
     }
   }
 
@@ -118,7 +121,7 @@ export class LockRestore {
     const { ledger } = this.#keyspace.locks;
     for (const holder of this.#holders) this.#keyspace.database(holder.db).touch(holder);
     for (const lock of this.#locks) if (lock.row !== 0) ledger.markDirty(lock);
-    for (const records of [this.#waiters, this.#elementWaiters, this.#tickets]) {
+    for (const records of [this.#waiters, this.#elementWaiters, this.#tickets, this.#sequences]) {
       for (const record of records) ledger.markDirty(record);
     }
   }
@@ -187,6 +190,22 @@ export class LockRestore {
     waiter.storedMark = storedMark;
     this.#waiters.push(waiter);
     return true;
+  }
+
+  #restoreSequence(row: RowOf<"sequence">, storedMark: number): boolean {
+    const record = new SequenceRecord(row.row, row);
+    record.version = row.version;
+    record.number = row.number;
+    record.token = row.token;
+    record.isOwn = row.isOwn;
+    record.suspendedToken = row.suspendedToken;
+    record.isSuspendedOwn = row.isSuspendedOwn;
+    record.node = row.node;
+    record.boot = row.boot;
+    record.request = row.request;
+    record.storedMark = storedMark;
+    this.#sequences.push(record);
+    return this.#keyspace.locks.sequences.restore(record, row.deadlineMs);
   }
 
   #restoreElementWaiter(row: RowOf<"element-waiter">, storedMark: number): boolean {

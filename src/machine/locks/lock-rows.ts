@@ -17,6 +17,7 @@ import {
   Holder,
   Lock,
   MovedWaiter,
+  SequenceRecord,
   Session,
   Ticket,
   TICKET_STATES,
@@ -184,6 +185,26 @@ export const TICKET_ROW = rowFormat((fields, from: Ticket) => ({
   deadlineMs: fields.number(from.deadlineMs),
 }));
 
+/** A numbered acquisition of one key. */
+export const SEQUENCE_ROW = rowFormat((fields, from: SequenceRecord) => ({
+  kind: "sequence" as const,
+  row: fields.varint(from.row),
+  version: fields.varint(from.version),
+  db: fields.db(from.db),
+  key: fields.text(from.key),
+  owner: fields.text(from.owner),
+  id: fields.text(from.id),
+  number: fields.varint(from.number),
+  token: fields.text(from.token),
+  isOwn: fields.flag(0, from.isOwn),
+  suspendedToken: fields.text(from.suspendedToken),
+  isSuspendedOwn: fields.flag(1, from.isSuspendedOwn),
+  node: fields.optionalNode(from.node),
+  boot: fields.varint(from.boot),
+  request: fields.varint(from.request),
+  deadlineMs: fields.number(from.deadlineMs),
+}));
+
 export type HolderRow = ReturnType<typeof HOLDER_ROW>;
 
 export type LockStateRow =
@@ -197,6 +218,7 @@ export type LockStateRow =
       | typeof SESSION_ROW
       | typeof LOST_SESSION_ROW
       | typeof TICKET_ROW
+      | typeof SEQUENCE_ROW
     >;
 
 /**
@@ -223,6 +245,7 @@ export function toRecordRow(record: LockRecord): LockStateRow {
   if (record instanceof Session) return SESSION_ROW(COPY, record);
   if (record instanceof ElementAnswer) return ELEMENT_ANSWER_ROW(COPY, record);
   if (record instanceof LostSession) return LOST_SESSION_ROW(COPY, record);
+  if (record instanceof SequenceRecord) return SEQUENCE_ROW(COPY, record);
   assert(record instanceof Ticket, "there are no other records");
   return TICKET_ROW(COPY, record);
 }
@@ -256,6 +279,7 @@ export function digestLocks(digest: Digest, locks: LockTable): void {
   const tickets = [...locks.tickets.byNumber.values()].sort((a, b) => a.row - b.row);
   digest.addNumber(tickets.length);
   tickets.forEach(add);
+  [...locks.sequences.all.values()].sort((a, b) => a.row - b.row).forEach(add);
   digest.addNumber(locks.deadlockLook);
   digest.addNumber(locks.deadlocks.length);
   for (const { atMs, db, key, cycle } of locks.deadlocks) {

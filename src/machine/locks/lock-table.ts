@@ -21,7 +21,7 @@ import { promoteSuccessor, successorOf } from "../legacy/provisional-holds.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import { HolderTable } from "./holder-table.ts";
-import { earlier, inOrder, lockOf, recordBytes, needsRow } from "./lock-facts.ts";
+import { earlier, inOrder, lockOf, locksOf, recordBytes, needsRow } from "./lock-facts.ts";
 import type { Ending, KeyspacePort } from "./keyspace-port.ts";
 import { ElementQueues } from "./element-queues.ts";
 import { LockLedger } from "./lock-ledger.ts";
@@ -30,6 +30,7 @@ import type { DeadlockRecord, Holder, LockOptions, Waiter } from "./lock-records
 import { ElementQueue, Lock, NO_OPTIONS } from "./lock-records.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
 import { isNxRequest } from "./nx-request.ts";
+import { SequenceTable } from "./sequence-table.ts";
 import { SessionTable } from "./session-table.ts";
 import { TicketTable } from "./ticket-table.ts";
 import { WaiterTable } from "./waiter-table.ts";
@@ -40,6 +41,7 @@ export class LockTable {
   readonly notifier: LockNotifier;
   readonly sessions: SessionTable;
   readonly tickets: TicketTable;
+  readonly sequences: SequenceTable;
   readonly holders: HolderTable;
   readonly waiters: WaiterTable;
   readonly elements: ElementQueues;
@@ -57,9 +59,10 @@ export class LockTable {
 
   constructor(rows: RowLedger, host: KeyspacePort) {
     this.#host = host;
-    const notifier = new LockNotifier(host);
-    this.notifier = notifier;
     const ledger = new LockLedger(rows, host);
+    this.sequences = new SequenceTable(ledger, host, (db, key) => this.find(db, key));
+    const notifier = new LockNotifier(host, this.sequences);
+    this.notifier = notifier;
     const sessions = new SessionTable(ledger);
     this.ledger = ledger;
     this.sessions = sessions;
@@ -121,7 +124,7 @@ export class LockTable {
 
   /** True if no lock or session needs to be checked. */
   get isSettled(): boolean {
-    return this.#touched.length === 0 && this.sessions.isSettled;
+    return this.#touched.length === 0 && this.sessions.isSettled && this.sequences.isSettled;
   }
 
   /** Finishes an operation: updates the rows of the locks that it changed, and drops unused lock records. */
@@ -130,6 +133,7 @@ export class LockTable {
     this.#touched = [];
     this.sessions.removeIdle();
     this.tickets.evictOldest();
+    this.sequences.settle();
   }
 
   /** Call this before changing a lock's fields. It marks the lock as changed and records an undo step. */
@@ -240,8 +244,9 @@ export class LockTable {
    * Call this when the owner renews a lock with a Redis command such as PEXPIRE. The owner evidently uses the
    * lock, so it must no longer be released by a ticket timeout or a cancelled request.
    */
-  renewed({ exclusiveHolder }: Lock): void {
-    if (exclusiveHolder === null || exclusiveHolder.provisional) return;
+  renewed({ db, key, item, exclusiveHolder }: Lock): void {
+    if (item === null || exclusiveHolder === null || exclusiveHolder.provisional) return;
+    if (exclusiveHolder.holds === 1) this.sequences.reliedOn(db, key, item.value);
     // Cancelling an NX request releases nothing, and its node may still have to look the grant up.
     if (isNxRequest(exclusiveHolder)) return;
     this.claimTicket(exclusiveHolder);
@@ -456,6 +461,7 @@ export class LockTable {
    */
   flush(db: number): void {
     this.notifier.changed(db, null);
+    this.sequences.touchAll(db);
     const items: Item[] = [];
     this.records.of(db).visitAfter(0, ({ item }) => {
       if (item !== null) items.push(item);
@@ -595,6 +601,8 @@ export class LockTable {
   leave(waiter: Waiter): void {
     const isForElement = waiter.lock instanceof ElementQueue;
     (isForElement ? this.elements.waiters : this.waiters).leave(waiter);
+    if (isForElement) return;
+    for (const { db, key } of locksOf(waiter)) this.sequences.touch(db, key, waiter.owner);
   }
 
   /** Links a restored lock to its item. Returns false if the stored rows are inconsistent. */

@@ -36,7 +36,9 @@ export function breakAnyLock(keyspace: Keyspace, operation: LockBreakOperation):
   const { kind, key } = operation;
   const owner = keyspace.lookup(REDLOCK_LOCKS_DATABASE, key)?.value;
   const reply = breakLock(keyspace, { ...operation, db: REDLOCK_LOCKS_DATABASE });
-  if (kind === "lock-break" && owner !== undefined) keyspace.votes.removeVotes(key, owner);
+  const isSpared = operation.token !== undefined && reply === 0;
+  if (kind === "lock-break" && owner !== undefined && !isSpared)
+    keyspace.votes.removeVotes(key, owner);
   return reply;
 }
 

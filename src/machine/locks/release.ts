@@ -3,17 +3,20 @@ import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import { ENDLESS_RENEWAL, leaseTooLong, WRONG_TYPE } from "../error-replies.ts";
+import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { confirmIfProvisional } from "../legacy/confirm.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 import { holdsInOrder } from "./collection-hold.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 import { grantOfRequest } from "./find-request.ts";
+import { formatToken } from "./format-token.ts";
 import type { Grant } from "./grant.ts";
 import {
   deadlineOfGrant,
   findGrant,
   exceedsMaxTtl,
+  markReliedOn,
   remainingOf,
   setGrantLease,
   checkTenantLease,
@@ -27,7 +30,7 @@ import type {
   LockWithdrawOperation,
 } from "./lock-operation.ts";
 import { wakeRedissonWaiters } from "./library-keys.ts";
-import { holderCount, isDataCollection } from "./lock-holders.ts";
+import { holderCount, holdersOf, isDataCollection } from "./lock-holders.ts";
 import type { Holder } from "./lock-records.ts";
 import { inOrder, lockOf } from "./lock-facts.ts";
 import { isNxRequest } from "./nx-request.ts";
@@ -85,6 +88,7 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   }
   if (holder === null) keyspace.locks.notifier.notifyOfItem("renewed", item, null);
   else {
+    markReliedOn(keyspace, grant);
     keyspace.locks.claimTicket(holder);
     confirmIfProvisional(keyspace, grant, ttlMs);
     // A renewal without a token may be meant for the shared hold, so it does not prove that the client knows of
@@ -123,6 +127,12 @@ export function setOptions(keyspace: Keyspace, operation: LockSetOptionsOperatio
   return OK;
 }
 
+/** True if the operation names no token, or the token of a present holder. */
+function isTarget(item: Item, { token }: LockBreakOperation): boolean {
+  if (token === undefined) return true;
+  return holdersOf(item).some((one) => formatToken(one.tokenEpoch, one.tokenCounter) === token);
+}
+
 /** LOCK.REVOKE and LOCK.BREAK: returns the number of affected holders. */
 export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Reply {
   const { locks } = keyspace;
@@ -132,7 +142,7 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   keyspace.collections.settleKey(db, key);
   if (isDataCollection(item)) return WRONG_TYPE;
   const count = holderCount(item);
-  if (item === null || count === 0) return 0;
+  if (item === null || count === 0 || !isTarget(item, operation)) return 0;
   const holds = item.content?.holds ? holdsInOrder(item.content.holds) : [];
   const isBreak = operation.kind === "lock-break";
   const growth = LOCK_RECORD_OVERHEAD_BYTES + key.length + reason.length + address.length;

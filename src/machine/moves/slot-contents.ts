@@ -7,7 +7,7 @@ import { BUCKET_SLOTS } from "../keyspace/keyed-rows.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { keysOfElementWait } from "../locks/pop-command.ts";
 import { lockOf } from "../locks/lock-facts.ts";
-import type { Holder, Lock, Ticket, Waiter } from "../locks/lock-records.ts";
+import type { Holder, Lock, SequenceRecord, Ticket, Waiter } from "../locks/lock-records.ts";
 import { bucketOf } from "./bucket-index.ts";
 
 /** The records in one or more slots. */
@@ -16,6 +16,7 @@ export class Contents {
   readonly locks = new Set<Lock>();
   readonly elementWaiters = new Set<Waiter>();
   readonly tickets: Ticket[] = [];
+  readonly sequences: SequenceRecord[] = [];
 }
 
 /** Slots that must move together, and their records. */
@@ -71,6 +72,7 @@ export class SlotContents {
       if (contents === undefined) continue;
       for (const item of contents.items) all.items.push(item);
       for (const ticket of contents.tickets) all.tickets.push(ticket);
+      for (const record of contents.sequences) all.sequences.push(record);
       for (const waiter of contents.elementWaiters) {
         if (all.elementWaiters.has(waiter)) continue;
         all.elementWaiters.add(waiter);
@@ -114,9 +116,10 @@ export class SlotContents {
 
   #load(slot: KeySlot): void {
     const keyspace = this.#keyspace;
-    const { tickets, elements } = keyspace.locks;
+    const { tickets, sequences, elements } = keyspace.locks;
     const bucket = bucketOf(slot);
     for (const ticket of tickets.bySlot.in(bucket)) this.#contentsOf(ticket).tickets.push(ticket);
+    for (const one of sequences.bySlot.in(bucket)) this.#contentsOf(one).sequences.push(one);
     for (const waiter of elements.waiters.bySlot.in(bucket)) {
       const { db } = waiter;
       const keys = keysOfElementWait(waiter).filter((key) => bucketOf(keySlot(db, key)) === bucket);
@@ -143,9 +146,9 @@ export class SlotContents {
   }
 
   #isEmpty(namespace: number): boolean {
-    const { tickets, elements } = this.#keyspace.locks;
+    const { tickets, sequences, elements } = this.#keyspace.locks;
     if (this.#usedDatabases(namespace).length > 0) return false;
-    return !tickets.bySlot.hasAnyIn(namespace) && !elements.waiters.bySlot.hasAnyIn(namespace);
+    return ![tickets, sequences, elements.waiters].some(({ bySlot }) => bySlot.hasAnyIn(namespace));
   }
 
   #contentsOf({ db, key }: { readonly db: number; readonly key: string }): Contents {

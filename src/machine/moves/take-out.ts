@@ -7,7 +7,14 @@ import { KeySlots } from "../../base/key-slots.ts";
 import { PACKET_BYTES, PACKET_BYTES_MAX, PACKET_ROWS, PACKET_ROWS_MAX } from "../../base/limits.ts";
 import { Item, toItemRow } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import type { Holder, Lock, Session, Ticket, Waiter } from "../locks/lock-records.ts";
+import type {
+  Holder,
+  Lock,
+  SequenceRecord,
+  Session,
+  Ticket,
+  Waiter,
+} from "../locks/lock-records.ts";
 import { toRecordRow } from "../locks/lock-rows.ts";
 import { ticketId } from "../locks/ticket-id.ts";
 import type { PacketRow } from "./packet.ts";
@@ -23,7 +30,7 @@ export interface ExportedSlots {
   readonly rows: readonly string[];
 }
 
-type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session;
+type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session | SequenceRecord;
 
 /**
  * Exports as many of the `wanted` slots as fit in one batch, lowest first. The group must own all of them. With `keeps`,
@@ -101,11 +108,11 @@ class PacketBuilder {
    * Returns the records in order of row id, which is the same on all replicas. Sessions are copied rather than moved,
    * because keys that stay may also refer to them.
    */
-  #recordsOf({ items, locks, elementWaiters, tickets }: Contents): {
+  #recordsOf({ items, locks, elementWaiters, tickets, sequences }: Contents): {
     readonly records: readonly MovedRecord[];
     readonly sessions: ReadonlySet<Session>;
   } {
-    const records = new Set<MovedRecord>([...items, ...tickets, ...elementWaiters]);
+    const records = new Set<MovedRecord>([...items, ...tickets, ...sequences, ...elementWaiters]);
     const sessions = new Set<Session>();
     const belongsTo = (session: Session | null): void => {
       if (session !== null && !this.#sessions.has(session)) sessions.add(session);
@@ -141,7 +148,8 @@ class PacketBuilder {
   evict(): void {
     const keyspace = this.#keyspace;
     const { locks } = keyspace;
-    for (const { items, locks: ofKeys, elementWaiters, tickets } of this.#contents) {
+    for (const { items, locks: ofKeys, elementWaiters, tickets, sequences } of this.#contents) {
+      for (const record of sequences) locks.sequences.forget(record);
       for (const waiter of elementWaiters) locks.leave(waiter);
       for (const lock of ofKeys) for (const waiter of [...(lock.queue ?? [])]) locks.leave(waiter);
       for (const ticket of tickets) locks.tickets.forget(ticket);

@@ -7,15 +7,23 @@ import {
   LOCK_OWNER_BYTES_MAX,
   LOCK_REASON_BYTES_MAX,
 } from "../../base/limits.ts";
+import { FEATURES } from "../feature-level.ts";
 import { confirm } from "../legacy/confirm.ts";
-import { acquire, acquireAll } from "../locks/acquire.ts";
 import { beginDeadlockSearch, rejectVictim } from "../locks/deadlock-victim.ts";
+import type { Sequence } from "../locks/lock-operation.ts";
 import { LOCK_MODES, LOCK_POLICIES } from "../locks/lock-operation.ts";
+import {
+  acquireAllInOrder,
+  acquireInOrder,
+  releaseInOrder,
+  renewInOrder,
+} from "../locks/numbered-requests.ts";
 import { breakAnyLock } from "../locks/redlock-view.ts";
-import { release, renew, setOptions, withdraw } from "../locks/release.ts";
+import { setOptions, withdraw } from "../locks/release.ts";
 import { detachSession, nodeLost, attachSession } from "../locks/sessions.ts";
 import { ticket } from "../locks/tickets.ts";
 import { defineOperation } from "./definition.ts";
+import type { Fields } from "./fields.ts";
 import {
   ASKER,
   db,
@@ -31,6 +39,7 @@ import {
   requestError,
   text,
   texts,
+  unencoded,
   value,
   varint,
 } from "./fields.ts";
@@ -61,35 +70,74 @@ const ACQUISITION = {
   data: limitedText("the data of a lock", LOCK_DATA_BYTES_MAX),
 };
 
+/** The SEQ option, see `locks/numbered-requests.ts`. Only the encoding of {@link numbered} has it. */
+const sequence = {
+  ...unencoded<Sequence>(),
+  size: (given: Sequence | undefined) => given?.id.length ?? 0,
+};
+
+interface MaybeNumbered {
+  readonly owner: string;
+  readonly sequence?: Sequence;
+}
+
+/** The second encoding of an operation, for a numbered request. */
+function numbered(code: number, fields: Fields) {
+  const isUsed = (operation: MaybeNumbered): boolean => operation.sequence !== undefined;
+  return {
+    variant: {
+      code,
+      isUsed,
+      fields: { ...fields, sequence: recordOf({ id: text, number: varint }) },
+    },
+    level: (operation: MaybeNumbered) => (isUsed(operation) ? FEATURES.numberedRequests : 0),
+    // The owner of a numbered request is stored, even by a release or renewal.
+    limitError: (operation: MaybeNumbered) =>
+      isUsed(operation) ? (ACQUISITION.owner.limitError?.(operation.owner) ?? null) : null,
+  };
+}
+
+const ACQUIRE = {
+  ...ACQUISITION,
+  key,
+  /** If set, the reply is a ticket, and the client does not block. */
+  async: flag,
+  /** How long a lock that was granted to the ticket may stay unclaimed. */
+  claimMs: number,
+  sequence,
+  /** Numbered requests only: the token with which the owner must hold the lock. */
+  token: unencoded<string>(),
+};
+
 /** LOCK.ACQUIRE. Returns a grant, nil or a ticket, or reports that the request was queued. */
 export const LOCK_ACQUIRE = defineOperation({
   kind: "lock-acquire",
   code: 32,
-  fields: {
-    ...ACQUISITION,
-    key,
-    /** If set, the reply is a ticket, and the client does not block. */
-    async: flag,
-    /** How long a lock that was granted to the ticket may stay unclaimed. */
-    claimMs: number,
-  },
-}).implement({ isWrite: true, apply: acquire });
+  fields: ACQUIRE,
+}).implement({
+  ...numbered(150, { ...ACQUIRE, token: optional(text) }),
+  isWrite: true,
+  apply: acquireInOrder,
+});
+
+const ACQUIRE_ALL = {
+  ...ACQUISITION,
+  /** The keys contain no duplicates. */
+  keys,
+  /**
+   * Set only by old releases, for a request that spans groups. The grant is tentative until {@link
+   * LOCK_CONFIRM}, and is released if the session or the requesting node fails first.
+   */
+  provisional: flag,
+  sequence,
+};
 
 /** LOCK.ACQUIREALL: acquires all of the keys or none. */
 export const LOCK_ACQUIRE_ALL = defineOperation({
   kind: "lock-acquire-all",
   code: 33,
-  fields: {
-    ...ACQUISITION,
-    /** The keys contain no duplicates. */
-    keys,
-    /**
-     * Set only by old releases, for a request that spans groups. The grant is tentative until {@link
-     * LOCK_CONFIRM}, and is released if the session or the requesting node fails first.
-     */
-    provisional: flag,
-  },
-}).implement({ isWrite: true, apply: acquireAll });
+  fields: ACQUIRE_ALL,
+}).implement({ ...numbered(151, ACQUIRE_ALL), isWrite: true, apply: acquireAllInOrder });
 
 /**
  * Makes a provisional grant permanent and starts its lease, after all groups have granted their keys.
@@ -126,27 +174,38 @@ export const LOCK_CONFIRM = defineOperation({
  */
 const comparedOwner = value;
 
+const RELEASE = {
+  db,
+  key,
+  owner: comparedOwner,
+  /** The fencing token that the holder must have, in decimal. An empty string matches any token. */
+  token: text,
+  /** If set, all holds of a reentrant lock are released. */
+  all: flag,
+  sequence,
+  /** Numbered requests only: the acquisition is given up, and `token` names a hold that it keeps. */
+  withdraw: unencoded<boolean>(),
+};
+
 /** LOCK.RELEASE. Returns 1 or 0. */
 export const LOCK_RELEASE = defineOperation({
   kind: "lock-release",
   code: 35,
-  fields: {
-    db,
-    key,
-    owner: comparedOwner,
-    /** The fencing token that the holder must have, in decimal. An empty string matches any token. */
-    token: text,
-    /** If set, all holds of a reentrant lock are released. */
-    all: flag,
-  },
-}).implement({ isWrite: true, apply: release });
+  fields: RELEASE,
+}).implement({
+  ...numbered(152, { ...RELEASE, withdraw: optional(flag) }),
+  isWrite: true,
+  apply: releaseInOrder,
+});
+
+const RENEW = { db, key, owner: comparedOwner, ttlMs: number, token: text, sequence };
 
 /** LOCK.RENEW. Returns `[token, remaining-ms]` or nil. */
 export const LOCK_RENEW = defineOperation({
   kind: "lock-renew",
   code: 36,
-  fields: { db, key, owner: comparedOwner, ttlMs: number, token: text },
-}).implement({ isWrite: true, apply: renew });
+  fields: RENEW,
+}).implement({ ...numbered(153, RENEW), isWrite: true, apply: renewInOrder });
 
 /** LOCK.SETOPTIONS. Null leaves an option unchanged, and 0 removes it. Returns OK. */
 export const LOCK_SET_OPTIONS = defineOperation({
@@ -163,21 +222,38 @@ export const LOCK_SET_OPTIONS = defineOperation({
   },
 }).implement({ isWrite: true, apply: setOptions });
 
-const reason = limitedText("a reason", LOCK_REASON_BYTES_MAX);
+const BREAK = {
+  db,
+  key,
+  reason: limitedText("a reason", LOCK_REASON_BYTES_MAX),
+  address: text,
+  /** If present, nothing happens unless one of the holders has this token. */
+  token: unencoded<string>(),
+};
+
+/** The second encoding of a break or revoke, for one that names a token. */
+function withToken(code: number) {
+  const isUsed = ({ token }: { readonly token?: string }): boolean => token !== undefined;
+  return {
+    variant: { code, isUsed, fields: { ...BREAK, token: text } },
+    level: (operation: { readonly token?: string }) =>
+      isUsed(operation) ? FEATURES.numberedRequests : 0,
+  };
+}
 
 /** LOCK.REVOKE, sent by the client at `address`. Returns the number of affected holders. */
 export const LOCK_REVOKE = defineOperation({
   kind: "lock-revoke",
   code: 38,
-  fields: { db, key, reason, address: text },
-}).implement({ isWrite: true, apply: breakAnyLock });
+  fields: BREAK,
+}).implement({ ...withToken(154), isWrite: true, apply: breakAnyLock });
 
 /** LOCK.BREAK, sent by the client at `address`. Returns the number of affected holders. */
 export const LOCK_BREAK = defineOperation({
   kind: "lock-break",
   code: 39,
-  fields: { db, key, reason, address: text },
-}).implement({ isWrite: true, apply: breakAnyLock });
+  fields: BREAK,
+}).implement({ ...withToken(155), isWrite: true, apply: breakAnyLock });
 
 const TICKET = {
   /** The id of the ticket's waiter. */
