@@ -121,7 +121,10 @@ async function backUp(
 
 async function restore(cluster: PaxlockCluster, file: string, held: number): Promise<number> {
   // Locks that would expire during the hold are not loaded, so the hold must be shorter than their leases.
-  const seconds = await timed(["restore", file, "--hold", "1s"], cluster.clientPort(1));
+  const seconds = await timed(
+    ["restore", file, "--hold", "1s", "--force-hold"],
+    cluster.clientPort(1),
+  );
   await sleep(1_200);
   const keys = await (await cluster.node(1).client()).call("DBSIZE");
   if (typeof keys === "number" && keys >= held) return seconds;

@@ -4,9 +4,8 @@ import type { Reply } from "../base/reply.ts";
 import { causeOf, isError } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { RecoveryReport } from "../machine/recovery/steps.ts";
-import type { ClusterCopy } from "./copy.ts";
-import type { GroupWrite, RestoreOutcome, RestoreTerms } from "./restore-steps.ts";
-import { failed, restoreSteps } from "./restore-steps.ts";
+import type { Failure, GroupWrite, Steps } from "./restore-steps.ts";
+import { failed, StepFailed } from "./restore-steps.ts";
 
 const WRITES_IN_FLIGHT = 8;
 const RETRY_MS = 100;
@@ -21,33 +20,32 @@ export interface RestorePort {
   after(ms: Millis, run: () => void): void;
 }
 
-export function runRestore(
+/** Runs one of the sequences in `restore-steps.ts`. */
+export function runSteps<Result>(
   port: RestorePort,
-  copy: ClusterCopy,
-  terms: RestoreTerms,
-  done: (outcome: RestoreOutcome) => void,
+  steps: Steps<Result>,
+  done: (outcome: Result | Failure) => void,
 ): void {
-  new RestoreDriver(port, restoreSteps(copy, terms), done).advance([]);
+  new RestoreDriver(port, steps, done).advance([]);
 }
 
-class RestoreDriver {
+class RestoreDriver<Result> {
   readonly #port: RestorePort;
-  readonly #steps: ReturnType<typeof restoreSteps>;
-  #done: ((outcome: RestoreOutcome) => void) | null;
+  readonly #steps: Steps<Result>;
+  readonly #done: (outcome: Result | Failure) => void;
+  /** Counts the requests of the steps. After a failure, the other writes of that request are dropped. */
+  #request = 0;
 
-  constructor(
-    port: RestorePort,
-    steps: ReturnType<typeof restoreSteps>,
-    done: (outcome: RestoreOutcome) => void,
-  ) {
+  constructor(port: RestorePort, steps: Steps<Result>, done: (outcome: Result | Failure) => void) {
     this.#port = port;
     this.#steps = steps;
     this.#done = done;
   }
 
-  advance(reports: readonly RecoveryReport[]): void {
-    const { done, value } = this.#steps.next(reports);
-    if (done === true) this.#end(value);
+  advance(input: readonly RecoveryReport[] | StepFailed): void {
+    this.#request += 1;
+    const { done, value } = this.#resume(input);
+    if (done === true) this.#done(value);
     else if (value.kind === "write") this.#writeAll(value.writes[Symbol.iterator]());
     else if (value.kind === "pause") this.#port.after(RETRY_MS, () => this.advance([]));
     else {
@@ -59,9 +57,22 @@ class RestoreDriver {
     }
   }
 
+  #resume(
+    input: readonly RecoveryReport[] | StepFailed,
+  ): ReturnType<Steps<Result | Failure>["next"]> {
+    try {
+      return input instanceof StepFailed ? this.#steps.throw(input) : this.#steps.next(input);
+    } catch (thrown) {
+      if (thrown instanceof StepFailed) return { done: true, value: failed(thrown.message) };
+      throw thrown;
+    }
+  }
+
   #writeAll(writes: Iterator<GroupWrite>): void {
+    const request = this.#request;
     let lanes = WRITES_IN_FLIGHT;
     const sendNext = (): void => {
+      if (request !== this.#request) return;
       const next = writes.next();
       if (next.done === true) {
         lanes -= 1;
@@ -77,27 +88,24 @@ class RestoreDriver {
     for (let lane = 0; lane < WRITES_IN_FLIGHT; lane += 1) sendNext();
   }
 
-  /** Calls `then` once `send` has produced no error. Otherwise the restore ends. */
+  /** Calls `then` once `send` has produced no error. Otherwise the request fails. */
   #attempt(
     send: (resolve: (replies: readonly Reply[]) => void) => void,
     then: (replies: readonly Reply[]) => void,
-    attempt = 1,
   ): void {
-    if (this.#done === null) return;
-    send((replies) => {
-      if (this.#done === null) return;
-      const error = replies.find(isError);
-      const cause = causeOf(error ?? null)?.type;
-      const mayPass = cause === "transient" || cause === "unknown-outcome";
-      if (error === undefined) then(replies);
-      else if (!mayPass || attempt === ATTEMPTS_MAX) this.#end(failed(error.text));
-      else this.#port.after(RETRY_MS, () => this.#attempt(send, then, attempt + 1));
-    });
-  }
-
-  #end(outcome: RestoreOutcome): void {
-    const done = this.#done;
-    this.#done = null;
-    done?.(outcome);
+    const request = this.#request;
+    const sendOnce = (attempt: number): void => {
+      if (request !== this.#request) return;
+      send((replies) => {
+        if (request !== this.#request) return;
+        const error = replies.find(isError);
+        const cause = causeOf(error ?? null)?.type;
+        const mayPass = cause === "transient" || cause === "unknown-outcome";
+        if (error === undefined) then(replies);
+        else if (!mayPass || attempt === ATTEMPTS_MAX) this.advance(new StepFailed(error.text));
+        else this.#port.after(RETRY_MS, () => sendOnce(attempt + 1));
+      });
+    };
+    sendOnce(1);
   }
 }

@@ -1,8 +1,8 @@
 /**
  * Orders the steps of a restore across the groups of the new cluster. `restore-driver.ts` executes them.
  *
- * 1. Every group closes its slots and raises its counters. From then on, no slot changes groups.
- * 2. The tenants, scripts, users and keys are loaded.
+ * 1. Every group closes its slots. From then on, no slot changes groups.
+ * 2. The counters are raised, and the tenants, scripts, users and keys are loaded.
  * 3. Every group starts its hold. Group 0 is last, and that entry completes the restore.
  *
  * All steps are idempotent, so running them again completes an interrupted restore.
@@ -11,7 +11,7 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/key-slots.ts";
 import { sha1Hex } from "../base/sha1.ts";
 import { DEFAULT_USER } from "../commands/acl-user.ts";
-import { GROUP_NOT_EMPTY, OTHER_RESTORE } from "../machine/error-replies.ts";
+import { GROUP_IN_USE, OTHER_RESTORE } from "../machine/error-replies.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { CounterFloor, LoadedRecord } from "../machine/recovery/fields.ts";
 import { loadedRecord } from "../machine/recovery/fields.ts";
@@ -30,13 +30,22 @@ const COVERAGE_ATTEMPTS = 100;
 export interface RestoreTerms {
   readonly holdMs: Millis;
   readonly floor: CounterFloor;
+  /** The ids of the clusters that are replaced. Null if the target is below `FEATURES.guardedRestore`. */
+  readonly replaces: readonly string[] | null;
+}
+
+export interface Failure {
+  readonly kind: "failed";
+  readonly reason: string;
 }
 
 export type RestoreOutcome =
   /** `keys` counts the keys that outlast the hold. */
   | { readonly kind: "restored"; readonly keys: number }
   | { readonly kind: "already-restored" }
-  | { readonly kind: "failed"; readonly reason: string };
+  /** The cluster is as it was before. */
+  | { readonly kind: "refused"; readonly reason: string }
+  | Failure;
 
 export type GroupWrite = readonly [GroupId, Operation];
 
@@ -46,46 +55,128 @@ type RestoreRequest =
   /** The writes may run in any order. */
   | { readonly kind: "write"; readonly writes: Iterable<GroupWrite> };
 
-type Steps<Result> = Generator<RestoreRequest, Result, readonly RecoveryReport[]>;
+type Reports = readonly RecoveryReport[];
 
-/** Identifies a copy, so that a cluster never receives parts of two. */
-function restoreIdOf({ clusterId, groups }: ClusterCopy): string {
+/** A request that fails for good throws a {@link StepFailed} into the steps. */
+export type Steps<Result> = Generator<RestoreRequest, Result, Reports>;
+
+export class StepFailed extends Error {}
+
+/** Identifies a copy, so that a cluster never receives parts of two. A cancelled id is never used again. */
+function restoreIdOf({ clusterId, groups }: ClusterCopy, reports: Reports): string {
   const positions = groups.map(({ id, appliedSlot, tokenCounter }) => [
     id,
     appliedSlot,
     tokenCounter,
   ]);
-  return `${clusterId}@${sha1Hex(positions.join(" ")).slice(0, 12)}`;
+  const first = `${clusterId}@${sha1Hex(positions.join(" ")).slice(0, 12)}`;
+  const used = new Set(reports.flatMap(({ cancelled = [] }) => cancelled));
+  let id = first;
+  for (let attempt = 2; used.has(id); attempt += 1) id = `${first}#${attempt}`;
+  return id;
 }
 
-/** Returns the outcome if the groups' reports show that nothing must be loaded, or null. */
-function outcomeBeforeStart(id: string, reports: readonly RecoveryReport[]): RestoreOutcome | null {
-  if (reports.some(({ group, finished }) => group === 0 && finished === id)) {
-    return { kind: "already-restored" };
-  }
+export function isRestored(copy: ClusterCopy, reports: Reports): boolean {
+  const id = restoreIdOf(copy, reports);
+  return reports.some(({ group, finished }) => group === 0 && finished === id);
+}
+
+/** Returns the ids of the restores that have begun, and are neither complete nor cancelled in every group. */
+export function unfinishedRestores(reports: Reports): string[] {
+  const cancelled = reports.find(({ group }) => group === 0)?.cancelled ?? [];
+  const ids = reports.map(({ loading, finished }) =>
+    cancelled.includes(finished) ? finished : loading,
+  );
+  return [...new Set(ids)].filter((id) => id !== "");
+}
+
+/** Returns the reason why the groups accept no restore of this copy, or null. */
+export function targetError(copy: ClusterCopy, reports: Reports): string | null {
+  const id = restoreIdOf(copy, reports);
   // Once a group has finished, its slots may move to groups that took no part.
   if (reports.some(({ finished }) => finished === id)) return null;
-  if (reports.some(({ loading }) => loading !== "" && loading !== id)) {
-    return failed(OTHER_RESTORE.text);
-  }
-  const hasData = reports.some(({ loading, isEmpty }) => loading === "" && !isEmpty);
-  return hasData ? failed(GROUP_NOT_EMPTY.text) : null;
+  const unfinished = unfinishedRestores(reports);
+  const hint = unfinished.length === 0 ? "" : `. ${HOW_TO_CANCEL}`;
+  if (unfinished.some((other) => other !== id)) return failed(OTHER_RESTORE.text).reason + hint;
+  const isUsed = reports.some(({ loading, isEmpty }) => loading === "" && !isEmpty);
+  return isUsed ? failed(GROUP_IN_USE.text).reason + hint : null;
 }
 
+const HOW_TO_CANCEL = "To discard the unfinished restore, run paxlock restore --cancel";
+
+function writeTo(groups: Reports, id: string, step: RecoveryStep): RestoreRequest {
+  const writes = groups.map(({ group }): GroupWrite => [
+    group,
+    { kind: "recovery-step", id, step },
+  ]);
+  return { kind: "write", writes };
+}
+
+const isFirst = ({ group }: RecoveryReport): boolean => group === 0;
+const isOther = ({ group }: RecoveryReport): boolean => group !== 0;
+
 export function* restoreSteps(copy: ClusterCopy, terms: RestoreTerms): Steps<RestoreOutcome> {
-  const id = restoreIdOf(copy);
-  const to = (groups: readonly RecoveryReport[], step: RecoveryStep): RestoreRequest => ({
-    kind: "write",
-    writes: groups.map(({ group }) => [group, { kind: "recovery-step", id, step }]),
-  });
+  const groups = yield* readAllSlots();
+  if (isRestored(copy, groups)) return { kind: "already-restored" };
+  const reason = targetError(copy, groups);
+  if (reason !== null) return { kind: "refused", reason };
+  const id = restoreIdOf(copy, groups);
+  try {
+    return { kind: "restored", keys: yield* loadSteps(copy, { ...terms, id }, groups) };
+  } catch (thrown) {
+    if (!(thrown instanceof StepFailed) || thrown.message !== GROUP_IN_USE.text) throw thrown;
+    // A client has written since the read, and other groups may have closed their slots already.
+    yield* cancelOne(id, yield* readAllSlots());
+    return { kind: "refused", reason: failed(thrown.message).reason };
+  }
+}
+
+/** Cancels the unfinished restores, and returns their ids. `approved` restricts it to those that a plan has shown. */
+export function* cancelSteps(
+  approved?: readonly string[],
+): Steps<{ readonly kind: "cancelled"; readonly ids: string[] }> {
+  const groups = yield* readAllSlots();
+  const ids = unfinishedRestores(groups).filter((id) => approved?.includes(id) ?? true);
+  // An interrupted cancellation may have missed a group, in which a delayed step could still begin.
+  const partial = (groups.find(isFirst)?.cancelled ?? []).filter((id) =>
+    groups.some(({ cancelled = [] }) => !cancelled.includes(id)),
+  );
+  for (const id of new Set([...ids, ...partial])) yield* cancelOne(id, groups);
+  return { kind: "cancelled", ids };
+}
+
+/** Group 0 is first, so that the restore cannot complete once any group has dropped its keys. */
+function* cancelOne(id: string, groups: Reports): Steps<void> {
+  yield writeTo(groups.filter(isFirst), id, { name: "cancel" });
+  yield writeTo(groups.filter(isOther), id, { name: "cancel" });
+}
+
+/** Closes all slots for `holdMs` from now. Group 0 is last, because its hold tells a repeated command what is left to do. */
+export function* lengthenSteps(holdMs: Millis): Steps<{ readonly kind: "lengthened" }> {
+  const step: RecoveryStep = { name: "hold", slots: KeySlots.ALL.text, holdMs };
+  const held = new Set<GroupId>();
+  for (;;) {
+    // A group may be created, and receive slots, before their source is held.
+    const open = (yield* readAllSlots()).filter(({ group }) => !held.has(group));
+    if (open.length === 0) return { kind: "lengthened" };
+    const next = open.some(isOther) ? open.filter(isOther) : open;
+    yield writeTo(next, "", step);
+    for (const { group } of next) held.add(group);
+  }
+}
+
+/** Returns the number of keys that outlast the hold. */
+function* loadSteps(
+  copy: ClusterCopy,
+  { id, ...terms }: RestoreTerms & { readonly id: string },
+  reports: Reports,
+): Steps<number> {
+  const to = (groups: Reports, step: RecoveryStep): RestoreRequest => writeTo(groups, id, step);
   const hasBegun = ({ loading, finished }: RecoveryReport): boolean =>
     loading === id || finished === id;
   const begin: RecoveryStep = { name: "begin", floor: terms.floor };
 
-  let groups = yield* readAllSlots();
-  if (groups === null) return failed(SLOTS_MISSING);
-  const outcome = outcomeBeforeStart(id, groups);
-  if (outcome !== null) return outcome;
+  let groups = reports;
   const isLoaded = groups.some(({ finished }) => finished === id);
   const counted = { keys: 0 };
   if (isLoaded) {
@@ -100,41 +191,42 @@ export function* restoreSteps(copy: ClusterCopy, terms: RestoreTerms): Steps<Res
     do {
       yield to(groups, begin);
       groups = yield* readAllSlots();
-      if (groups === null) return failed(SLOTS_MISSING);
     } while (!groups.every(hasBegun));
     yield { kind: "write", writes: batches(id, catalogRecords(copy, groups)) };
     yield { kind: "write", writes: batches(id, keyRecords(copy, groups, terms.holdMs, counted)) };
   }
   const finish = { name: "finish", holdMs: terms.holdMs, records: [] } as const;
-  yield to(
-    groups.filter(({ group }) => group !== 0),
-    finish,
-  );
+  yield to(groups.filter(isOther), finish);
   // The operator may be connected as the default user, whose restored permissions may not allow another step.
   const user = copy.users.get(DEFAULT_USER);
+  const last = {
+    ...finish,
+    records: user === undefined ? [] : [named("user", DEFAULT_USER, user)],
+  };
+  const { replaces } = terms;
   yield to(
-    groups.filter(({ group }) => group === 0),
-    { ...finish, records: user === undefined ? [] : [named("user", DEFAULT_USER, user)] },
+    groups.filter(isFirst),
+    replaces === null ? last : { ...last, name: "complete", replaces },
   );
-  return { kind: "restored", ...counted };
+  return counted.keys;
 }
 
 const SLOTS_MISSING =
   "some hash slots belong to no group of the cluster; restore into a new cluster that has not been split";
 
-export function failed(reason: string): RestoreOutcome {
+export function failed(reason: string): Failure {
   return { kind: "failed", reason: reason.replace(/^ERR /, "") };
 }
 
-/** Reads the groups until every slot has an owner. Returns null if that does not happen. */
-function* readAllSlots(): Steps<readonly RecoveryReport[] | null> {
+/** Reads the groups until every slot has an owner. */
+export function* readAllSlots(): Steps<Reports> {
   for (let attempt = 0; attempt < COVERAGE_ATTEMPTS; attempt += 1) {
     const reports = yield { kind: "read" };
     const owned = reports.reduce((all, { slots }) => all.union(new KeySlots(slots)), KeySlots.NONE);
     if (owned.size === KeySlots.ALL.size) return reports;
     yield { kind: "pause" };
   }
-  return null;
+  throw new StepFailed(SLOTS_MISSING);
 }
 
 type RoutedRecord = readonly [GroupId, LoadedRecord];

@@ -2,8 +2,11 @@
 import { createInterface } from "node:readline/promises";
 
 /** Returns true if the user answers yes. Ctrl-C and Ctrl-D count as no. */
-export async function confirm(question: string): Promise<boolean> {
-  const terminal = createInterface({ input: process.stdin, output: process.stdout });
+export async function confirm(
+  question: string,
+  output: NodeJS.WriteStream = process.stdout,
+): Promise<boolean> {
+  const terminal = createInterface({ input: process.stdin, output });
   try {
     const closed = new Promise<string>((resolve) => {
       terminal.once("close", () => {

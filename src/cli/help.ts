@@ -203,12 +203,13 @@ export const PAGES: readonly Page[] = [
     command: RESTORE_COMMAND,
     does: "loads a backup, or the data of surviving nodes, into a new cluster.",
     usage:
-      "paxlock restore FILE [--hold time] [--tokens-above token] [--force]\n" +
-      "       paxlock restore DIRECTORY... [--hold time] [--tokens-above token] [--force]",
+      "paxlock restore FILE [--hold time] [--dry-run] [--option value]...\n" +
+      "       paxlock restore DIRECTORY... [--hold time] [--dry-run] [--option value]...\n" +
+      "       paxlock restore --cancel",
     paragraphs: [
-      "Stop all nodes of the old cluster. Then start a new cluster of any size with empty data directories, --bootstrap restore and a different --cluster-id, and run this command against it as an administrator. Use - as FILE to read standard input. The copy is verified before anything is changed, and a cluster that has data is rejected.",
+      "Stop all nodes of the old cluster. Then start a new cluster of any size with empty data directories, --bootstrap restore and a different --cluster-id, and run this command against it as an administrator. Use - as FILE to read standard input. The copy is verified before anything is changed, and a cluster that has served writes is rejected. The plan is printed to standard error first, and on a terminal you must confirm it.",
       "New fencing tokens are higher than any that the old cluster can have issued. All keys are unavailable during the hold, so that old leases end before a lock is granted again. Writes after the copy are lost, and counters kept with INCR go back.",
-      "If the command is interrupted, the cluster serves no keys until you run it again. Once it has completed, the restored users and passwords apply.",
+      "If the command is interrupted, the cluster serves no keys until you run it again or cancel it. Once it has completed, the restored users and passwords apply. To lengthen the hold, run it again with a longer --hold.",
       WHERE,
       "Exit codes: 0 the copy is restored; 1 the copy or the cluster was rejected; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
     ],

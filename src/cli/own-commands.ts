@@ -425,6 +425,7 @@ export const RESTORE_COMMAND = {
   name: "restore",
   operands: ["backup file or data directory"],
   repeatsOperand: true,
+  hasOptionalOperands: true,
   options: [
     {
       name: "hold",
@@ -437,12 +438,25 @@ export const RESTORE_COMMAND = {
       name: "tokens-above",
       placeholder: "token",
       meaning:
-        "New fencing tokens will be higher than this one. Needed only if the age of the copy cannot give a safe value.",
+        "New fencing tokens will be higher than this one. Needed only if the clock cannot give a safe value.",
     },
     {
       name: "force",
-      meaning: "Restores even if an address of the old cluster accepts connections.",
+      meaning:
+        "Restores although the old cluster may be running, as in a drill. It overrides no other check.",
     },
+    {
+      name: "old-cluster-stopped",
+      meaning: "Confirms that the old nodes are stopped, if the command cannot check that.",
+    },
+    { name: "force-hold", meaning: "Accepts a hold that is shorter than a lease in the copy." },
+    {
+      name: "force-tokens",
+      meaning: "Accepts a --tokens-above that is higher than the floor for today's date.",
+    },
+    { name: "cancel", meaning: "Discards an unfinished restore. It takes no copy." },
+    { name: "dry-run", meaning: "Runs all checks and prints the plan, but changes nothing." },
+    { name: "yes", meaning: "Does not ask for confirmation on a terminal." },
     ...NODE_OPTIONS,
   ],
 } as const satisfies OwnCommand;

@@ -27,7 +27,9 @@ export function recoveryWarnings(
   const all = nodes.flatMap(({ recovery }) => recovery ?? []);
   if (all.length === 0) return [];
   if (all.some(({ state }) => state === "loading")) {
-    return ["a restore is loading keys, and none are served; if it was interrupted, run it again"];
+    return [
+      "a restore is loading keys, and none are served; if it was interrupted, run it again, or run paxlock restore --cancel",
+    ];
   }
   if (all.some(({ state }) => state === "awaiting")) {
     return ["the cluster serves no keys until paxlock restore has run"];

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "pg";
 import * as assert from "uvu/assert";
 import { floorFor } from "../../src/backup/counter-floor.ts";
-import { runRestore } from "../../src/backup/restore-driver.ts";
+import { restoreSteps } from "../../src/backup/restore-steps.ts";
 import { errorReply } from "../../src/base/reply.ts";
 import { readCopy } from "../../src/cli/backup/read-copy.ts";
 import { ClusterPort } from "../../src/cli/restore/cluster-port.ts";
@@ -21,7 +21,7 @@ import { suite } from "../support/suite.ts";
 
 const ACCOUNTS = ["a", "b", "c", "d"];
 const LEASE_MS = 1_000;
-const HOLD = ["--hold", `${LEASE_MS}ms`];
+const HOLD = ["--hold", `${LEASE_MS}ms`, "--force-hold"];
 const PASSWORD = "old-secret";
 const SCRIPT = "return 7";
 
@@ -132,17 +132,16 @@ async function checkRecovered(port: number, ledger: Ledger, table: string): Prom
 async function restoreAllButLastStep(port: number, file: string): Promise<void> {
   const cluster = new (class extends ClusterPort {
     override write(...[group, operation, done]: Parameters<ClusterPort["write"]>): void {
-      const isFinish = operation.kind === "recovery-step" && operation.step.name === "finish";
-      if (isFinish && group === 0) done(errorReply("ERR interrupted"));
+      const isLast = operation.kind === "recovery-step" && operation.step.name === "complete";
+      if (isLast) done(errorReply("ERR interrupted"));
       else super.write(group, operation, done);
     }
   })({ host: "127.0.0.1", port, password: "" });
   const copy = await readCopy([file]);
   const floor = floorFor(copy.groups, { nowMs: Date.now(), copiedMs: copy.wallMs }, null);
   if (typeof floor === "string") throw new Error(floor);
-  const outcome = await new Promise((done) =>
-    runRestore(cluster, copy, { holdMs: LEASE_MS, floor }, done),
-  );
+  const steps = restoreSteps(copy, { holdMs: LEASE_MS, floor, replaces: [] });
+  const outcome = await cluster.run(steps, new AbortController().signal);
   cluster.close();
   assert.equal(outcome, { kind: "failed", reason: "interrupted" });
 }
@@ -157,6 +156,9 @@ async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger
   assert.is(String(await early.call("PAXOS.HEALTH")), "OK restore awaiting");
   assert.match((await runPaxlock(["status", "--port", `${port}`])).stdout, /until paxlock restore/);
   assertFails(await restore(port, file), /Pass --hold .* at least --hold 3600s/);
+  assertFails(await restore(port, file, "--hold", "1s", "--force"), /hold is too short/);
+  const dryRun = await restore(port, file, ...HOLD, "--dry-run");
+  assert.match(dryRun.stdout, /^Plan: .* into cluster second.*Hold: .*headroom.*may be lost/s);
 
   const empty = await runPaxlock(["backup", `${file}.empty`, "--port", `${port}`]);
   assertFails(empty, /cannot be backed up until/);
@@ -179,6 +181,10 @@ async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger
   assert.is(String(await early.call("PAXOS.HEALTH")), "OK restore awaiting");
 
   await restoreAllButLastStep(port, file);
+  assert.match((await restore(port, "--cancel")).stdout, /^Cancelled/);
+  while (String(await early.call("PAXOS.HEALTH")) !== "OK restore awaiting") await sleep(20);
+
+  await restoreAllButLastStep(port, file);
   assert.is(await early.call("PAXOS.HEALTH"), "OK restore loading");
   for (const account of ACCOUNTS) {
     assert.match(JSON.stringify(await early.call("GET", account)), /TRYAGAIN .*being restored/);
@@ -187,7 +193,7 @@ async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger
   const { code, stdout, stderr } = await fromInput(file);
   assert.is(code, 0, stderr);
   assert.match(stdout, /into cluster second: 3 keys, 2 users, 1 tenant, 1 script\..*INCR go back/s);
-  assert.match(stdout, "another copy of cluster paxlock, pass --tokens-above");
+  assert.match(stderr, /^Plan: /);
   await checkRecovered(port, ledger, "accounts");
 
   const again = await restore(
@@ -201,6 +207,14 @@ async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger
   );
   assert.match(again.stdout, /already been restored/);
   assert.match(again.stderr, "--tokens-above has no effect");
+
+  const longer = await restore(port, file, "--hold", "1h", "--requirepass", PASSWORD);
+  assert.match(longer.stdout, /^Lengthened the hold/);
+  const client = await login(port, PASSWORD);
+  for (const account of ACCOUNTS) {
+    assert.match(JSON.stringify(await client.call("GET", account)), /unavailable for another/);
+  }
+  client.close();
 }
 
 suite(

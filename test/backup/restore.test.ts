@@ -5,8 +5,11 @@ import type { ClusterCopy } from "../../src/backup/copy.ts";
 import { floorFor, floorToken } from "../../src/backup/counter-floor.ts";
 import { holdFor, longestKnownLease } from "../../src/backup/hold-time.ts";
 import type { RestorePort } from "../../src/backup/restore-driver.ts";
-import { runRestore } from "../../src/backup/restore-driver.ts";
-import type { RestoreOutcome } from "../../src/backup/restore-steps.ts";
+import { runSteps } from "../../src/backup/restore-driver.ts";
+import type { RestoreFacts, RestoreOrder, RestorePlan } from "../../src/backup/restore-plan.ts";
+import { planRestore } from "../../src/backup/restore-plan.ts";
+import type { Failure, RestoreOutcome, Steps } from "../../src/backup/restore-steps.ts";
+import { cancelSteps, lengthenSteps, restoreSteps } from "../../src/backup/restore-steps.ts";
 import { present } from "../../src/base/assert.ts";
 import { keySlot } from "../../src/base/key-slots.ts";
 import { DATABASES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
@@ -16,6 +19,7 @@ import { sha1Hex } from "../../src/base/sha1.ts";
 import { elementOperation } from "../../src/machine/locks/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { CounterFloor, LoadedRecord } from "../../src/machine/recovery/fields.ts";
+import type { RecoveryReport } from "../../src/machine/recovery/steps.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { plan } from "../commands/fakes.ts";
 import {
@@ -43,6 +47,7 @@ import { Group } from "../machine/moves/move-rig.ts";
 import { suite } from "../support/suite.ts";
 
 const COPIED_MS = Date.UTC(2027, 0, 1);
+const NOW_MS = COPIED_MS + 1_000;
 const HOLD_MS = 5_000;
 const LONG = { ttlMs: 60_000 } as const;
 const HELD = /^TRYAGAIN the keys were recovered, and are unavailable for another (\d+) ms/;
@@ -84,22 +89,66 @@ function floorOf(copy: Pick<ClusterCopy, "counters">, ageMs: number): CounterFlo
   return floor;
 }
 
-/** `deliver` decides what happens to each write. */
-function restore(
-  copy: ClusterCopy,
+/** Decides what happens to a write. */
+type Deliver = (apply: () => Reply) => Reply;
+
+function run<Result>(
   groups: readonly Group[],
-  { ageMs = 1_000, holdMs = HOLD_MS, deliver = (apply: () => Reply): Reply => apply() } = {},
-): RestoreOutcome {
+  steps: Steps<Result>,
+  deliver: Deliver = (apply) => apply(),
+): Result | Failure {
   const port: RestorePort = {
     readAll: (operation, done) => done(groups.map((group) => group.read(operation))),
     write: (id, operation, done) =>
       done(deliver(() => present(groups[id], "the group exists").apply(operation))),
-    after: (_, run) => run(),
+    after: (_, task) => task(),
   };
-  const outcomes: RestoreOutcome[] = [];
-  runRestore(port, copy, { holdMs, floor: floorOf(copy, ageMs) }, (end) => outcomes.push(end));
+  const outcomes: (Result | Failure)[] = [];
+  runSteps(port, steps, (end) => outcomes.push(end));
   assert.is(outcomes.length, 1);
-  return present(outcomes[0], "the restore has ended");
+  return present(outcomes[0], "the steps have ended");
+}
+
+function restore(
+  copy: ClusterCopy,
+  groups: readonly Group[],
+  options: { ageMs?: number; holdMs?: number; deliver?: Deliver } = {},
+): RestoreOutcome {
+  const { ageMs = 1_000, holdMs = HOLD_MS, deliver } = options;
+  const terms = { holdMs, floor: floorOf(copy, ageMs), replaces: [copy.clusterId] };
+  return run(groups, restoreSteps(copy, terms), deliver);
+}
+
+function stoppingAfter(limit: number): Deliver {
+  let writes = 0;
+  return (apply) => ((writes += 1) > limit ? errorReply("ERR stopped") : apply());
+}
+
+function setUser(name: string): Operation {
+  return { kind: "command", db: 0, args: ["acl", "setuser", name, "on"], keys: [], write: true };
+}
+
+/** Plans a restore into cluster `new`, one second after the copy. */
+function planOf(
+  copy: ClusterCopy,
+  groups: readonly Group[],
+  changes: Partial<RestoreOrder & RestoreFacts["target"] & Omit<RestoreFacts, "target">> = {},
+): RestorePlan {
+  const read = (group: Group): RecoveryReport =>
+    JSON.parse(group.read({ kind: "recovery-read" }) as string) as RecoveryReport;
+  const all = {
+    ...{ holdMs: HOLD_MS, tokensAbove: null, force: false, forceHold: false, forceTokens: false },
+    ...{ oldClusterStopped: false, cluster: "new", isGuarded: true, isClosed: false, probes: [] },
+    ...{ reports: groups.map(read), operatorMs: NOW_MS, clocksMs: [NOW_MS], ...changes },
+  };
+  return planRestore({ ...copy, wallMs: COPIED_MS, countersMs: COPIED_MS }, all, {
+    ...all,
+    target: all,
+  });
+}
+
+function verdictOf(planned: RestorePlan): string {
+  return planned.kind === "refused" ? `${planned.check}: ${planned.reason}` : planned.kind;
 }
 
 function tokenOf(grant: Reply): bigint {
@@ -108,7 +157,7 @@ function tokenOf(grant: Reply): bigint {
 }
 
 function reasonOf(outcome: RestoreOutcome): string {
-  return outcome.kind === "failed" ? outcome.reason : outcome.kind;
+  return "reason" in outcome ? outcome.reason : outcome.kind;
 }
 
 function step(id: string, records: readonly LoadedRecord[]): Operation {
@@ -292,9 +341,7 @@ suite("backup/restore", (test) => {
     const copy = copyOf(old);
     for (let limit = 1; ; limit += 1) {
       const groups = cluster(2);
-      let writes = 0;
-      const deliver = (apply: () => Reply): Reply =>
-        (writes += 1) > limit ? errorReply("ERR stopped") : apply();
+      const deliver = stoppingAfter(limit);
       if (restore(copy, groups, { deliver }).kind === "restored") {
         assert.is(limit, 6);
         return;
@@ -336,10 +383,7 @@ suite("backup/restore", (test) => {
     ownerOf(used, "a").apply(set("a", "mine"));
     const [done, partial] = [single(), single()];
     restore(copy, [done]);
-    let writes = 0;
-    restore(otherCopy, [partial], {
-      deliver: (apply) => ((writes += 1) > 1 ? errorReply("ERR stopped") : apply()),
-    });
+    restore(otherCopy, [partial], { deliver: stoppingAfter(1) });
     const digests = (): string[] => [...used, done, partial].map(({ machine }) => machine.digest());
     const before = digests();
 
@@ -399,10 +443,7 @@ suite("backup/restore", (test) => {
   test("the data of a cluster whose restore has not completed is not a copy", () => {
     const [awaiting, loading] = [single(), single()];
     awaiting.apply({ kind: "recovery-step", id: "", step: { name: "await" } });
-    let writes = 0;
-    restore(copyOf(single()), [loading], {
-      deliver: (apply) => ((writes += 1) > 1 ? errorReply("ERR stopped") : apply()),
-    });
+    restore(copyOf(single()), [loading], { deliver: stoppingAfter(1) });
 
     for (const group of [awaiting, loading]) {
       assert.throws(() => copyOf(group), /restore had not completed/);
@@ -428,5 +469,183 @@ suite("backup/restore", (test) => {
     assert.match(hold({ users: new Map() }), /user default may take locks.*--hold 30s/);
     assert.match(hold({ tenants: new Map([["t", record({})]]) }), /t has no LEASE.*--hold 9s/);
     assert.match(hold({ tenants: new Map(), longestLeaseMs: 0 }), /no lease to go by/);
+  });
+
+  test("[R3] a cluster that has served a write is refused, also if it did so at an older level", () => {
+    const copy = copyOf(single());
+    const begin = { name: "begin", floor: floorOf(copy, 1_000) } as const;
+    for (const level of [8, 9]) {
+      const [used] = cluster(1, { level }) as [Group];
+      used.apply(lock("k", "x", 100));
+      Object.assign(used, { level: 9 });
+      used.after(101).apply(setUser("admin"));
+
+      assert.match(reasonOf(restore(copy, [used])), /has served writes/);
+      assert.match(textOf(used.apply({ kind: "recovery-step", id: "x", step: begin })), /served/);
+      used.apply({ kind: "recovery-step", id: "", step: { name: "await" } });
+      assert.equal(used.apply(lock("k", "x", 100)), OK);
+    }
+    assert.match(reasonOf(restore(copy, [restored()])), /has served writes/);
+  });
+
+  test("[R3] a restore that a racing client makes fail leaves every group open, with its own tokens", () => {
+    const copy = copyOf(single());
+    for (const key of ["a", "b"]) {
+      const groups = cluster(2);
+      const deliver: Deliver = (apply) => {
+        ownerOf(groups, key).apply(lock(key, "x", 60_000));
+        return apply();
+      };
+
+      assert.is(restore(copy, groups, { deliver }).kind, "refused");
+
+      for (const other of ["a", "b"]) ownerOf(groups, other).apply(lock(other, "x", 60_000));
+      assert.equal(
+        ["a", "b"].map((one) => ownerOf(groups, one).token(one)),
+        [1n, 1n],
+      );
+    }
+  });
+
+  test("a restore can be cancelled at any step, and its late steps do not disturb the next one", () => {
+    const old = single();
+    old.apply(setUser("app"), withOptions("idle", { maxTtlMs: 9 }));
+    for (const key of ["a", "b"]) old.acquire(key, "x", LONG);
+    const copy = copyOf(old);
+    for (let limit = 1; ; limit += 1) {
+      const groups = cluster(2);
+      const [first] = groups as [Group];
+      first.apply(setUser("admin"));
+      const late: (() => Reply)[] = [];
+      const stop = stoppingAfter(limit);
+      const deliver: Deliver = (apply) => (late.push(apply), stop(apply));
+      if (restore(copy, groups, { deliver }).kind === "restored") {
+        assert.is(limit, 7);
+        assert.equal(run(groups, cancelSteps()), { kind: "cancelled", ids: [] });
+        return;
+      }
+
+      restore(copy, groups, { ageMs: 2_000, deliver: stoppingAfter(Math.min(limit, 2)) });
+      run(groups, cancelSteps(), stoppingAfter(1));
+      assert.is(run(groups, cancelSteps()).kind, "cancelled");
+
+      assert.is(first.machine.inspect.user("app"), null);
+      assert.ok(first.machine.inspect.user("admin"));
+      for (const group of groups) {
+        assert.is(group.machine.inspect.counts(0).keys, 0);
+        assert.is(group.machine.inspect.recovery.restoreStage, "none");
+        const disk = new Disk();
+        disk.write(group.machine);
+        assert.is(disk.restore(group.options).digest(), group.machine.digest());
+      }
+      const disturbed: Deliver = (apply) => {
+        for (const again of late) again();
+        return apply();
+      };
+      assert.equal(restore(copy, groups, { deliver: disturbed }), { kind: "restored", keys: 2 });
+      assert.is(restore(copy, groups).kind, "already-restored");
+    }
+  });
+
+  test("a cancelled restore leaves a cluster closed that awaits one", () => {
+    const fresh = single();
+    fresh.apply({ kind: "recovery-step", id: "", step: { name: "await" } });
+    restore(copyOf(single()), [fresh], { deliver: stoppingAfter(1) });
+
+    run([fresh], cancelSteps());
+
+    assert.is(fresh.machine.inspect.recovery.restoreStage, "awaiting");
+  });
+
+  test("[R1] a hold can be lengthened, also after it has ended, and then grants no waiter", () => {
+    const copy = copyOf(single());
+    const groups = cluster(2);
+    restore(copy, groups);
+    assert.is(planOf(copy, groups).kind, "already-restored");
+    for (const group of groups) group.after(HOLD_MS + 1_000);
+    const owner = ownerOf(groups, "a");
+    owner.acquire("a", "x", { ttlMs: 100 });
+    owner.acquire("a", "waiter", WAIT);
+    assert.is(planOf(copy, groups, { holdMs: HOLD_MS + 1_000 }).kind, "already-restored");
+    const longer = { holdMs: HOLD_MS + 3_000 };
+
+    assert.equal(planOf(copy, groups, longer), { kind: "lengthen", ...longer, remainingMs: 2_000 });
+    run(groups, lengthenSteps(2_000));
+
+    assert.is(planOf(copy, groups, longer).kind, "already-restored");
+    for (const group of groups) group.after(2_000);
+    for (const key of ["a", "b"]) assert.match(textOf(ownerOf(groups, key).read(get(key))), HELD);
+    assert.is(owner.after(1).read(get("a")), null);
+  });
+
+  test("a restore records its source and the predecessors as replaced, unless it is a drill", () => {
+    const second = { ...copyOf(restored()), clusterId: "second" };
+    const replacedBy = (changes: Parameters<typeof planOf>[2]): readonly string[] => {
+      const fresh = single();
+      const planned = planOf(second, [fresh], {
+        forceHold: true,
+        clocksMs: [NOW_MS + 1],
+        ...changes,
+      });
+      if (planned.kind !== "load") throw new Error(verdictOf(planned));
+      run([fresh], restoreSteps(second, planned));
+      const disk = new Disk();
+      disk.write(fresh.machine);
+      return disk.restore(fresh.options).inspect.recovery.replaces;
+    };
+    const probes = (state: "running" | "unknown"): RestoreFacts["probes"] => [
+      { address: "a:1", state, detail: "" },
+    ];
+
+    assert.equal(replacedBy({ force: true }), ["second", "old"]);
+    assert.equal(replacedBy({ probes: probes("unknown"), oldClusterStopped: true }), [
+      "second",
+      "old",
+    ]);
+    assert.equal(replacedBy({ probes: probes("unknown"), force: true }), []);
+    assert.equal(
+      replacedBy({ probes: probes("running"), force: true, oldClusterStopped: true }),
+      [],
+    );
+    assert.match(verdictOf(planOf(second, [single()], { cluster: "old" })), /descends from/);
+  });
+
+  test("each check of the plan is overridden only by its own option", () => {
+    const old = single();
+    old.acquire("k", "x", { ttlMs: HOLD_MS });
+    const copy = copyOf(old);
+    const flags = { force: true, forceHold: true, forceTokens: true, oldClusterStopped: true };
+    const probe = { address: "a:1", detail: "" };
+    const cases: [Parameters<typeof planOf>[2], Partial<RestoreOrder> | null, RegExp][] = [
+      [{ holdMs: HOLD_MS - 1 }, { forceHold: false }, /^hold: .*--hold 5s/],
+      [{ tokensAbove: 89n * 10n ** 14n }, { forceTokens: false }, /^tokens: .*floor for today/],
+      [{ probes: [{ ...probe, state: "running" }] }, { force: false }, /^old-running/],
+      [
+        { probes: [{ ...probe, state: "unknown" }] },
+        { force: false, oldClusterStopped: false },
+        /^old-unknown: could not confirm/,
+      ],
+      [{ tokensAbove: 0n }, null, /^tokens: .*below the copy's own tokens/],
+      [{ operatorMs: NOW_MS + 300_000 }, null, /^clock: .*differ by 300 s/],
+      [{ clocksMs: [NOW_MS, NOW_MS - 61_000] }, null, /^clock/],
+      [{ isGuarded: false }, null, /^target: could not confirm/],
+    ];
+
+    for (const [mistake, without, reason] of cases) {
+      const given = { ...mistake, ...flags };
+      assert.match(verdictOf(planOf(copy, [single()], { ...given, ...without })), reason);
+      if (without !== null) assert.is(verdictOf(planOf(copy, [single()], given)), "load");
+    }
+  });
+
+  test("[R2] a fast clock does not raise the floor", () => {
+    const copy = copyOf(single());
+    const floors = [
+      { operatorMs: NOW_MS + 30_000 },
+      { operatorMs: NOW_MS + 300_000, tokensAbove: 5n },
+      { clocksMs: [NOW_MS + 300_000], tokensAbove: 5n },
+    ].map((changes) => planOf(copy, [single()], changes));
+
+    for (const planned of floors) assert.equal(planned, planOf(copy, [single()]));
   });
 });

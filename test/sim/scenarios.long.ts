@@ -242,7 +242,6 @@ suite(
       });
     }
 
-    // The second restore uses another copy of the first cluster, so the operator must name a token.
     test("a cluster is restored from a survivor and then from a backup, while leases are held", () => {
       const tally = replayRecovery("r-5", "restore");
       const kinds = [

@@ -10,6 +10,10 @@ export const OF_RECOVERIES = [
   "restores from a backup",
   "restores from a survivor",
   "restores repeated",
+  "restores refused",
+  "restores cancelled",
+  "restores into a serving cluster",
+  "holds lengthened",
   "token floors given",
   "leases across a recovery",
 ] as const;

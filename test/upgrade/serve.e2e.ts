@@ -174,7 +174,7 @@ suite(
       test(`a restore of the backup of ${name} has its data, and higher tokens`, async () => {
         const args = ["--bootstrap", "restore", "--cluster-id", "restored"];
         await withPaxlock({ args }, async ({ port }) => {
-          const options = ["--hold", "1s", "--force", "--port", String(port)];
+          const options = ["--hold", "1s", "--force", "--force-hold", "--port", String(port)];
           const { code, stderr } = await runPaxlock(["restore", backup, ...options]);
           assert.is(code, 0, stderr);
           for (const [index, query] of queries.entries()) {

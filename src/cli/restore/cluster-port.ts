@@ -1,6 +1,8 @@
 /** Connects the restore driver to a node's client port. */
 import { ByteWriter } from "../../base/bytes.ts";
 import type { RestorePort } from "../../backup/restore-driver.ts";
+import { runSteps } from "../../backup/restore-driver.ts";
+import type { Failure, Steps } from "../../backup/restore-steps.ts";
 import type { GroupId, Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { errorReply, isError, OK } from "../../base/reply.ts";
@@ -9,6 +11,7 @@ import { writeOperation } from "../../machine/operations/table.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import type { NodeAddress } from "../node-client.ts";
 import { PatientClient, RETRY_LIMIT_MS } from "../patient-client.ts";
+import { unlessStopped } from "../unless-stopped.ts";
 
 const LOGIN_ERROR = /\b(NOAUTH|NOPERM|WRONGPASS) /;
 
@@ -37,8 +40,8 @@ export class ClusterPort implements RestorePort {
     writeOperation(writer, operation);
     const { buffer, byteOffset, length } = writer.written();
     const step = Buffer.from(buffer, byteOffset, length).toString("latin1");
-    const isLast =
-      group === 0 && operation.kind === "recovery-step" && operation.step.name === "finish";
+    const name = operation.kind === "recovery-step" ? operation.step.name : "";
+    const isLast = group === 0 && (name === "finish" || name === "complete");
     void this.#call([String(group), step]).then(async (reply) => {
       // The last step restores the default user. If its reply is lost, that user may be unable to repeat it.
       const isLockedOut = isLast && isError(reply) && LOGIN_ERROR.test(reply.text);
@@ -48,6 +51,12 @@ export class ClusterPort implements RestorePort {
 
   after(ms: Millis, run: () => void): void {
     setTimeout(run, ms);
+  }
+
+  /** Returns null if the user interrupts the command. */
+  run<Result>(steps: Steps<Result>, signal: AbortSignal): Promise<Result | Failure | null> {
+    const running = new Promise<Result | Failure>((resolve) => runSteps(this, steps, resolve));
+    return unlessStopped(running, signal);
   }
 
   close(): void {

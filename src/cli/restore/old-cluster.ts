@@ -1,51 +1,90 @@
-/** Checks that the cluster which a copy came from is neither the target of the restore nor still running. */
+/** Contacts the addresses in a copy, to find out whether the cluster that it came from has stopped. */
 import { connect } from "node:net";
 import type { ClusterCopy } from "../../backup/copy.ts";
+import type { Probe } from "../../backup/restore-plan.ts";
 import type { Endpoint } from "../../base/address.ts";
 import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
-import { isDescendantOf } from "../../base/lineage.ts";
 import type { NodeStatus } from "../../commands/paxos-status.ts";
+import { readStatus } from "../../commands/paxos-status.ts";
+import type { NodeAddress } from "../node-client.ts";
+import { NodeClient, NodeUnreachable } from "../node-client.ts";
 
 /** The machines of a lost cluster often drop packets, and the restore must not wait long for them. */
 const PROBE_MS = 1_500;
 
-/** Returns an error message if old nodes could join the new cluster, which the handshake prevents by name. */
-export function identityError(copy: ClusterCopy, { cluster }: NodeStatus): string | null {
-  const old = copy.clusterId;
-  if (cluster !== old && !isDescendantOf(cluster, old) && !isDescendantOf(old, cluster))
-    return null;
-  return `the copy is from cluster "${old}", and nodes of that cluster could join the target, "${cluster}". Start a new cluster with empty data directories, --bootstrap restore and a different --cluster-id`;
+const LOOPBACK = /^(localhost:|127\.|\[::1\])/;
+
+type Finding = Omit<Probe, "address">;
+
+const STOPPED: Finding = { state: "stopped", detail: "" };
+
+export interface NewCluster {
+  readonly status: NodeStatus;
+  /** The client address that the command is connected to. */
+  readonly endpoint: Endpoint;
+  readonly tls: NodeAddress["tls"];
 }
 
-/**
- * Returns the addresses of old nodes that accept connections, except those that the new cluster uses. `endpoint` is
- * the client address of the target.
- */
-export async function answeringNodes(
-  copy: ClusterCopy,
-  target: NodeStatus,
-  endpoint: Endpoint,
-): Promise<string[]> {
-  const peers = copy.members.map(({ address }) => address).filter((address) => address !== "");
-  const inUse = [formatEndpoint(endpoint), ...target.nodes.map(({ address }) => address)];
-  // A client address may be that of a load balancer, so it is used only for a standalone node, which has no other.
-  const addresses = (peers.length > 0 ? peers : [copy.address]).filter(
-    (address) => !inUse.includes(address),
-  );
-  const answers = await Promise.all(addresses.map(acceptsConnections));
-  return addresses.filter((_, index) => answers[index]);
+/** Skips the addresses that the new cluster uses, because no old node can listen there. */
+export async function probeOldCluster(
+  copy: Pick<ClusterCopy, "clusterId" | "members" | "address">,
+  target: NewCluster,
+): Promise<Probe[]> {
+  const contacted = formatEndpoint(target.endpoint);
+  const inUse = ["", contacted, ...target.status.nodes.map(({ address }) => address)];
+  const all = [...copy.members.map(({ address }) => address), copy.address];
+  const addresses = all.filter((address) => !inUse.includes(address));
+  // The old cluster may have run on another machine than this command.
+  const isLocal = all.every((address) => address === "" || LOOPBACK.test(address));
+  const isInconclusive = isLocal && !LOOPBACK.test(contacted);
+  const probe = async (address: string): Promise<Probe> => {
+    const parsed = parseEndpoint(address);
+    if (!parsed.ok) return { address, state: "unknown", detail: "is not a valid address" };
+    let finding = await tryConnect(parsed.endpoint);
+    if (finding.state === "running" && address === copy.address) {
+      finding = await identify(parsed.endpoint, copy.clusterId, target);
+    }
+    if (finding.state !== "stopped" || !isInconclusive) return { address, ...finding };
+    return { address, state: "unknown", detail: "may have been on another machine" };
+  };
+  return Promise.all(addresses.map(probe));
 }
 
-async function acceptsConnections(address: string): Promise<boolean> {
-  const parsed = parseEndpoint(address);
-  if (!parsed.ok) return false;
-  const socket = connect({ ...parsed.endpoint, timeout: PROBE_MS });
+/** Only a refused connection shows that the machine is reachable, and that nothing listens. */
+async function tryConnect(endpoint: Endpoint): Promise<Finding> {
+  const socket = connect({ ...endpoint, timeout: PROBE_MS });
   try {
     return await new Promise((resolve) => {
-      socket.once("connect", () => resolve(true));
-      for (const event of ["error", "timeout"]) socket.on(event, () => resolve(false));
+      socket.once("connect", () => resolve({ state: "running", detail: "accepts connections" }));
+      socket.once("timeout", () => resolve({ state: "unknown", detail: "does not respond" }));
+      socket.on("error", ({ code }: NodeJS.ErrnoException) => {
+        const detail = `cannot be reached (${code})`;
+        resolve(code === "ECONNREFUSED" ? STOPPED : { state: "unknown", detail });
+      });
     });
   } finally {
     socket.destroy();
   }
+}
+
+/** A client address may belong to a load balancer, which may now lead to the new cluster. No password is sent there. */
+async function identify(endpoint: Endpoint, old: string, target: NewCluster): Promise<Finding> {
+  let client: NodeClient | null = null;
+  try {
+    client = await NodeClient.open({ ...endpoint, password: "", tls: target.tls }, PROBE_MS);
+    // PAXOS.HEALTH needs no login.
+    const health = await client.call("PAXOS.HEALTH");
+    if (typeof health === "string" && health.startsWith("OK restore")) return STOPPED;
+    const cluster = readStatus(await client.call("PAXOS.STATUS"))?.cluster;
+    if (cluster === old) return { state: "running", detail: "is a node of that cluster" };
+    if (cluster !== undefined) return STOPPED;
+    if (health === "OK" && target.status.recovery !== undefined) {
+      return { state: "running", detail: "is a node in service" };
+    }
+  } catch (thrown) {
+    if (!(thrown instanceof NodeUnreachable)) throw thrown;
+  } finally {
+    client?.close();
+  }
+  return { state: "unknown", detail: "accepts connections but does not name its cluster" };
 }

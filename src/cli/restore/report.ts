@@ -1,20 +1,44 @@
-/** The text that tells an operator what a restore has done, and what may have been lost. */
+/** The texts that tell an operator what a restore will do, what it has done, and what may be lost. */
 import type { ClusterCopy } from "../../backup/copy.ts";
-import { floorToken } from "../../backup/counter-floor.ts";
-import type { RestoreTerms } from "../../backup/restore-steps.ts";
+import { floorToken, headroomYears, leadMs } from "../../backup/counter-floor.ts";
+import { longestKnownLease } from "../../backup/hold-time.ts";
+import type { LoadPlan, RestoreTarget } from "../../backup/restore-plan.ts";
 import type { Millis } from "../../base/ids.ts";
 import { showDuration } from "../../config/values.ts";
 import { count } from "../move-text.ts";
 
-interface Restored extends RestoreTerms {
-  readonly cluster: string;
-  readonly keys: number;
-  /** Null if the time of the copy is unknown or in the future. */
-  readonly ageMs: Millis | null;
+const OLD_CLUSTER = {
+  stopped: "has stopped: none of its known addresses leads to it",
+  confirmed: "could not be checked, and you confirm that it has stopped",
+  drill:
+    "may still be running, and is not recorded as replaced. It must not serve the same clients",
+} as const;
+
+export function planText(
+  copy: ClusterCopy,
+  plan: LoadPlan,
+  target: RestoreTarget & { readonly address: string },
+): string {
+  const { floor, holdMs, oldCluster } = plan;
+  const headroom = counted(headroomYears(floor), "year");
+  return lines([
+    `Plan: restore cluster ${copy.clusterId} into cluster ${target.cluster} at ${target.address}.`,
+    `Cluster ${copy.clusterId} ${OLD_CLUSTER[oldCluster]}.`,
+    `Hold: all keys will be unavailable for ${duration(holdMs)}.`,
+    ...holdWarning(copy, holdMs),
+    `Token floor: ${floorToken(floor)}, which leaves ${headroom} of headroom below 2^53.`,
+    ...(target.clocksMs.length === 0 ? ["warning: could not check the clocks of the nodes."] : []),
+    ...leadWarning(plan),
+    "What may be lost:",
+    ...losses(copy, plan),
+  ]);
 }
 
-export function restoreReport(copy: ClusterCopy, restored: Restored): string {
-  const { cluster, keys, floor, holdMs, ageMs } = restored;
+export function restoreReport(
+  copy: ClusterCopy,
+  plan: LoadPlan,
+  { cluster, keys }: { readonly cluster: string; readonly keys: number },
+): string {
   const scripts = copy.scripts.filter(({ loaded }) => loaded).length;
   const loaded = [
     counted(keys, "key"),
@@ -22,27 +46,58 @@ export function restoreReport(copy: ClusterCopy, restored: Restored): string {
     counted(copy.tenants.size, "tenant"),
     counted(scripts, "script"),
   ];
-  const since = ageMs === null ? "the copy was made" : `the copy was made, ${ageText(ageMs)} ago`;
-  const losses = [
-    `every write since ${since}; counters kept with INCR go back`,
+  return lines([
+    `Restored cluster ${copy.clusterId} into cluster ${cluster}: ${loaded.join(", ")}.`,
+    `Fencing tokens continue above ${floorToken(plan.floor)}. Restored locks have new tokens.`,
+    `Keys are unavailable for ${duration(plan.holdMs)}, until all old leases have ended.`,
+    "What may have been lost:",
+    ...losses(copy, plan),
+    ...(plan.oldCluster === "drill"
+      ? []
+      : [`Never start the nodes of cluster ${copy.clusterId} again.`]),
+    ...leadWarning(plan),
+  ]);
+}
+
+export function holdWarning(copy: ClusterCopy, holdMs: Millis): string[] {
+  const leaseMs = longestKnownLease(copy);
+  if (holdMs >= leaseMs) return [];
+  return [
+    `warning: the copy shows leases of up to ${duration(leaseMs)}. Such a lock could be granted twice, because --hold is shorter.`,
+  ];
+}
+
+export function duration(ms: Millis): string {
+  return showDuration(ms, "milliseconds");
+}
+
+export function lines(all: readonly string[]): string {
+  return `${all.join("\n")}\n`;
+}
+
+function leadWarning({ floor, nowMs }: LoadPlan): string[] {
+  const aheadMs = leadMs(floor, nowMs);
+  if (aheadMs < 1_000) return [];
+  const until = new Date(nowMs + aheadMs).toISOString();
+  return [
+    `warning: the token floor is ahead of the clock. Until ${until}, pass --tokens-above to every restore, or tokens may go back.`,
+  ];
+}
+
+function losses(copy: ClusterCopy, { nowMs }: LoadPlan): string[] {
+  const isDated = copy.wallMs !== 0 && copy.wallMs <= nowMs;
+  const age = isDated ? `, ${ageText(nowMs - copy.wallMs)} ago` : "";
+  const all = [
+    `every write since the copy was made${age}; counters kept with INCR go back`,
     "waiters, tickets, sessions, BIND locks, Redlock locks, and keys that expire within the hold",
     "locks taken since then without a TTL, or with a lease longer than the hold: stop their owners",
   ];
   if (copy.missingSlots.size > 0) {
     const groups = copy.missingGroups.join(", ");
     const why = groups === "" ? "were moving between groups" : `were in groups ${groups}`;
-    losses.push(`all keys of the hash slots that ${why}, of which there is no copy`);
+    all.push(`all keys of the hash slots that ${why}, of which there is no copy`);
   }
-  return [
-    `Restored cluster ${copy.clusterId} into cluster ${cluster}: ${loaded.join(", ")}.`,
-    `Fencing tokens continue above ${floorToken(floor)}. Restored locks have new tokens.`,
-    `Keys are unavailable for ${showDuration(holdMs, "milliseconds")}, until all old leases have ended.`,
-    "What may have been lost:",
-    ...losses.map((loss) => `  - ${loss}`),
-    `Never start the nodes of cluster ${copy.clusterId} again.`,
-    `If you later restore another copy of cluster ${copy.clusterId}, pass --tokens-above, or tokens may go back.`,
-    "",
-  ].join("\n");
+  return all.map((loss) => `  - ${loss}`);
 }
 
 function counted(number: number, noun: string): string {

@@ -1,57 +1,78 @@
-/** `paxlock restore`: checks a copy and a new cluster, and loads the copy into that cluster. */
+/** `paxlock restore`: collects the facts for `backup/restore-plan.ts`, shows the plan and runs it. */
 import type { ClusterCopy } from "../../backup/copy.ts";
 import { CopyError } from "../../backup/copy.ts";
-import { floorFor } from "../../backup/counter-floor.ts";
-import { holdFor, longestKnownLease } from "../../backup/hold-time.ts";
-import { runRestore } from "../../backup/restore-driver.ts";
-import type { RestoreOutcome } from "../../backup/restore-steps.ts";
-import type { Millis } from "../../base/ids.ts";
+import type { RestoreFacts, RestoreOrder, RestorePlan } from "../../backup/restore-plan.ts";
+import { planRestore } from "../../backup/restore-plan.ts";
+import type { Failure, Steps } from "../../backup/restore-steps.ts";
+import {
+  cancelSteps,
+  lengthenSteps,
+  readAllSlots,
+  restoreSteps,
+  unfinishedRestores,
+} from "../../backup/restore-steps.ts";
+import { formatEndpoint } from "../../base/address.ts";
 import type { NodeStatus } from "../../commands/paxos-status.ts";
 import { readStatus } from "../../commands/paxos-status.ts";
-import { quote, showDuration } from "../../config/values.ts";
+import { quote } from "../../config/values.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import { readCopy } from "../backup/read-copy.ts";
 import { complain, EXIT, UsageError, warn } from "../complain.ts";
+import { confirm } from "../confirm.ts";
+import type { NodeAddress } from "../node-client.ts";
 import { NodeUnreachable } from "../node-client.ts";
 import { RESTORE_COMMAND } from "../own-commands.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
 import { addressOf } from "../target.ts";
-import { stopSignal, unlessStopped } from "../unless-stopped.ts";
+import { stopSignal } from "../unless-stopped.ts";
 import { ClusterPort } from "./cluster-port.ts";
-import { answeringNodes, identityError } from "./old-cluster.ts";
-import { restoreReport } from "./report.ts";
+import { probeOldCluster } from "./old-cluster.ts";
+import { duration, holdWarning, lines, planText, restoreReport } from "./report.ts";
 
 const HOLD_MS_MAX = 365 * 24 * 3_600_000;
 
-const HOW_TO_GO_ON = "The cluster serves no keys until the same command has completed";
+const NOT_COMPLETE =
+  "The cluster serves no keys until the same command has completed, or you run paxlock restore --cancel";
+const RUN_AGAIN = "Run the same command again";
 
-interface Order {
-  readonly holdMs: Millis | null;
-  readonly tokensAbove: bigint | null;
-  readonly force: boolean;
-}
+/** Ends the command. The message is for the operator. */
+class Stopped extends Error {
+  readonly exitCode: number;
 
-/** The restore must not begin. The message is for the operator. */
-class Refused extends Error {}
-
-export async function restore(argv: readonly string[]): Promise<void> {
-  const options = splitOptions(argv, RESTORE_COMMAND);
-  const order = orderOf(options.own);
-  const port = new ClusterPort(addressOf(options));
-  try {
-    // Reading the copy verifies all of it.
-    await load(await readCopy(options.operands), order, port);
-  } catch (thrown) {
-    if (thrown instanceof NodeUnreachable) complain(thrown.message, EXIT.unavailable);
-    else if (thrown instanceof CopyError || thrown instanceof Refused) {
-      complain(thrown.message, EXIT.failed);
-    } else throw thrown;
-  } finally {
-    port.close();
+  constructor(message: string, exitCode: number = EXIT.failed) {
+    super(message);
+    this.exitCode = exitCode;
   }
 }
 
-function orderOf(own: ReadonlyMap<string, string>): Order {
+export async function restore(argv: readonly string[]): Promise<void> {
+  const options = splitOptions(argv, RESTORE_COMMAND);
+  const { own, operands } = options;
+  const order = orderOf(own);
+  if (own.has("cancel") && (operands.length > 0 || order.holdMs !== null)) {
+    throw new UsageError("--cancel takes no copy and no --hold");
+  }
+  if (!own.has("cancel") && operands.length === 0) {
+    throw new UsageError(
+      `the backup file or data directory is missing; see "paxlock help restore"`,
+    );
+  }
+  const command = new RestoreCommand(addressOf(options), own);
+  try {
+    // Reading the copy verifies all of it.
+    await (own.has("cancel") ? command.cancel() : command.restore(await readCopy(operands), order));
+  } catch (thrown) {
+    if (thrown instanceof NodeUnreachable) complain(thrown.message, EXIT.unavailable);
+    else if (thrown instanceof CopyError) complain(thrown.message, EXIT.failed);
+    else if (thrown instanceof Stopped) complain(thrown.message, thrown.exitCode);
+    else throw thrown;
+  } finally {
+    command.close();
+  }
+}
+
+function orderOf(own: ReadonlyMap<string, string>): RestoreOrder {
   const above = own.get("tokens-above");
   if (above !== undefined && !/^\d{1,20}$/.test(above)) {
     throw new UsageError(`--tokens-above: ${quote(above)} is not a fencing token`);
@@ -64,74 +85,168 @@ function orderOf(own: ReadonlyMap<string, string>): Order {
     holdMs: holdMs === 0 ? null : holdMs,
     tokensAbove: above === undefined ? null : BigInt(above),
     force: own.has("force"),
+    forceHold: own.has("force-hold"),
+    forceTokens: own.has("force-tokens"),
+    oldClusterStopped: own.has("old-cluster-stopped"),
   };
 }
 
-async function load(copy: ClusterCopy, order: Order, port: ClusterPort): Promise<void> {
-  const holdMs = unlessRefused(holdFor(copy, order.holdMs));
-  // A partial backup was taken on purpose, whereas a data directory may have been forgotten.
-  const isPartialBackup = copy.address !== "" && copy.countersMs > 0;
-  if (copy.missingGroups.length > 0 && !isPartialBackup && order.tokensAbove === null) {
-    throw new Refused(
-      `there is no copy of groups ${copy.missingGroups.join(", ")}, so their highest token is unknown. Name the data directories of more nodes, or pass --tokens-above with a number that is at least the highest token that any client has received`,
-    );
+class RestoreCommand {
+  readonly #port: ClusterPort;
+  readonly #tls: NodeAddress["tls"];
+  readonly #isDryRun: boolean;
+  readonly #asks: boolean;
+  #signal: AbortSignal | null = null;
+
+  constructor(address: NodeAddress, own: ReadonlyMap<string, string>) {
+    this.#port = new ClusterPort(address);
+    this.#tls = address.tls;
+    this.#isDryRun = own.has("dry-run");
+    this.#asks = process.stdin.isTTY && !own.has("yes") && !this.#isDryRun;
   }
-  const target = await checkTarget(copy, order, port);
-  // The age is measured last, so that it covers all the time in which the old cluster may have run.
-  const ageMs = copy.wallMs === 0 ? null : Date.now() - copy.wallMs;
-  const floor = unlessRefused(
-    floorFor(copy.counters, { nowMs: Date.now(), copiedMs: copy.countersMs }, order.tokensAbove),
-  );
-  const knownMs = longestKnownLease(copy);
-  if (holdMs < knownMs) {
-    warn(
-      `warning: the copy shows leases of up to ${showDuration(knownMs, "milliseconds")}. Such a lock could be granted twice if it was taken after the copy was made, because --hold is shorter`,
-    );
+
+  close(): void {
+    this.#port.close();
   }
-  const terms = { holdMs, floor };
-  const running = new Promise<RestoreOutcome>((resolve) => runRestore(port, copy, terms, resolve));
-  const outcome = await unlessStopped(running, stopSignal());
-  const hint = port.hasWritten ? `. ${HOW_TO_GO_ON}` : "";
-  if (outcome === null) {
-    complain(`interrupted${hint}`, EXIT.interrupted);
-  } else if (outcome.kind === "failed") {
-    complain(outcome.reason + hint, port.isUnavailable ? EXIT.unavailable : EXIT.failed);
-  } else if (outcome.kind === "already-restored") {
-    process.stdout.write(
-      `This copy has already been restored into cluster ${target.cluster}. Nothing was changed.\n`,
-    );
+
+  async restore(copy: ClusterCopy, given: RestoreOrder): Promise<void> {
+    const facts = await this.#facts(copy);
+    const { cluster } = facts.target;
+    let order = given;
+    let plan = planRestore(copy, order, facts);
+    if (plan.kind === "refused" && plan.check === "old-unknown" && this.#asks) {
+      warn(plan.reason);
+      await this.#confirm(`Are all nodes of cluster ${copy.clusterId} stopped?`);
+      order = { ...order, oldClusterStopped: true };
+      plan = planRestore(copy, order, facts);
+    }
+    if (plan.kind === "load") {
+      const { endpoint } = await this.#port.client.connect();
+      const target = { ...facts.target, address: formatEndpoint(endpoint) };
+      if (!(await this.#approve(planText(copy, plan, target)))) return;
+      // The floor must also cover the time for which the question was open.
+      if (this.#asks) plan = planRestore(copy, order, await this.#facts(copy));
+    }
+    if (plan.kind === "refused") throw new Stopped(plan.reason);
+    if (plan.kind === "load") {
+      const outcome = await this.#run(restoreSteps(copy, plan), NOT_COMPLETE);
+      if (outcome.kind === "refused") throw new Stopped(outcome.reason);
+      if (outcome.kind === "restored") {
+        process.stdout.write(restoreReport(copy, plan, { cluster, keys: outcome.keys }));
+        return;
+      }
+    }
     if (order.tokensAbove !== null) {
       warn(
         "warning: --tokens-above has no effect on a completed restore. If the first run did not have it, restore into another new cluster",
       );
     }
-  } else {
-    const age = ageMs !== null && ageMs >= 0 ? ageMs : null;
-    const restored = { ...terms, cluster: target.cluster, keys: outcome.keys, ageMs: age };
-    process.stdout.write(restoreReport(copy, restored));
+    if (plan.kind === "lengthen") return this.#lengthen(copy, plan, cluster);
+    process.stdout.write(
+      `This copy has already been restored into cluster ${cluster}. Nothing was changed.\n`,
+    );
+    if (plan.kind === "already-restored" && !plan.canLengthen) {
+      warn("warning: a longer --hold has no effect, because the cluster is below feature level 9");
+    }
+  }
+
+  async cancel(): Promise<void> {
+    const status = await this.#status();
+    const ids = unfinishedRestores(await this.#run(readAllSlots()));
+    if (ids.length === 0) {
+      if (!this.#isDryRun) await this.#run(cancelSteps(ids), RUN_AGAIN);
+      process.stdout.write(
+        `Cluster ${status.cluster} has no unfinished restore. Nothing was changed.\n`,
+      );
+      return;
+    }
+    if (!isGuarded(status)) {
+      throw new Stopped(
+        "a restore can be cancelled only at feature level 9; upgrade all nodes and confirm the upgrade, or start a new cluster",
+      );
+    }
+    const plan = `Plan: cancel the restore of ${ids.join(", ")} into cluster ${status.cluster}, and delete the keys, tenants and users that it has loaded.\n`;
+    if (!(await this.#approve(plan))) return;
+    await this.#run(cancelSteps(ids), RUN_AGAIN);
+    process.stdout.write(`Cancelled the restore into cluster ${status.cluster}.\n`);
+  }
+
+  async #lengthen(
+    copy: ClusterCopy,
+    { holdMs, remainingMs }: Extract<RestorePlan, { kind: "lengthen" }>,
+    cluster: string,
+  ): Promise<void> {
+    const change = `the hold of cluster ${cluster} to ${duration(holdMs)} from the end of its restore`;
+    const left = duration(Math.ceil(remainingMs / 1000) * 1000);
+    const plan = [
+      `Plan: lengthen ${change}. All keys will be unavailable for ${left}.`,
+      "Locks that it has granted already cannot be renewed or released during that time.",
+      ...holdWarning(copy, holdMs),
+    ];
+    if (!(await this.#approve(lines(plan)))) return;
+    await this.#run(lengthenSteps(remainingMs), RUN_AGAIN);
+    process.stdout.write(`Lengthened ${change}. Keys are unavailable for ${left}.\n`);
+  }
+
+  async #facts(copy: ClusterCopy): Promise<RestoreFacts> {
+    // A wrong address or login must fail at once. The read then waits until the nodes have connected.
+    await this.#status();
+    await this.#run(readAllSlots());
+    const status = await this.#status();
+    const { endpoint } = await this.#port.client.connect();
+    const probes = await probeOldCluster(copy, { status, endpoint, tls: this.#tls });
+    // The clocks are read last, so that the floor covers all the time in which the old cluster may have run.
+    const reports = await this.#run(readAllSlots());
+    const time = await (await this.#port.client.connect()).call("TIME");
+    const contactedMs = Array.isArray(time) ? [Number(time[0]) * 1e3 + Number(time[1]) / 1e3] : [];
+    const target = {
+      ...{ cluster: status.cluster, isGuarded: isGuarded(status), reports },
+      isClosed: status.recovery !== undefined && status.recovery.state !== "held",
+      clocksMs: [...contactedMs, ...reports.flatMap(({ wallMs }) => wallMs ?? [])],
+    };
+    return { target, probes, operatorMs: Date.now() };
+  }
+
+  async #status(): Promise<NodeStatus> {
+    const reply = await (await this.#port.client.connect()).call("PAXOS.STATUS");
+    if (isErrorReply(reply)) throw new Stopped(reply.text);
+    const status = readStatus(reply);
+    if (status === null) throw new Stopped("the server is not a Paxlock node");
+    return status;
+  }
+
+  /** Shows a plan, and returns false for a dry run. Scripts read the result from the first line of standard output. */
+  async #approve(plan: string): Promise<boolean> {
+    if (this.#isDryRun) process.stdout.write(`${plan}Dry run: nothing was changed.\n`);
+    else process.stderr.write(plan);
+    if (this.#asks) await this.#confirm("Continue?");
+    return !this.#isDryRun;
+  }
+
+  async #confirm(question: string): Promise<void> {
+    if (!(await confirm(question, process.stderr))) throw new Stopped("nothing was changed");
+  }
+
+  /** `hint` tells the operator what to do if the steps end after a write. */
+  async #run<Result extends object>(steps: Steps<Result>, hint = ""): Promise<Result> {
+    const port = this.#port;
+    const outcome = await port.run(steps, (this.#signal ??= stopSignal()));
+    const end = port.hasWritten ? `. ${hint}` : "";
+    if (outcome === null) throw new Stopped(`interrupted${end}`, EXIT.interrupted);
+    if (!isFailure(outcome)) return outcome;
+    throw new Stopped(outcome.reason + end, port.isUnavailable ? EXIT.unavailable : EXIT.failed);
   }
 }
 
-async function checkTarget(
-  copy: ClusterCopy,
-  order: Order,
-  port: ClusterPort,
-): Promise<NodeStatus> {
-  const connection = await port.client.connect();
-  const reply = await connection.call("PAXOS.STATUS");
-  if (isErrorReply(reply)) throw new Refused(reply.text);
-  const target = readStatus(reply);
-  if (target === null) throw new Refused("the server is not a Paxlock node");
-  const error = identityError(copy, target);
-  if (error !== null) throw new Refused(error);
-  const answering = order.force ? [] : await answeringNodes(copy, target, connection.endpoint);
-  if (answering.length === 0) return target;
-  throw new Refused(
-    `cluster ${copy.clusterId} may still be running: something accepts connections at its ${answering.length === 1 ? "address" : "addresses"} ${answering.join(", ")}. Two clusters would grant the same locks, so stop the old nodes first. If they cannot serve the same clients, pass --force`,
-  );
+function isFailure(outcome: object): outcome is Failure {
+  return "kind" in outcome && outcome.kind === "failed";
 }
 
-function unlessRefused<Result>(result: Result | string): Result {
-  if (typeof result === "string") throw new Refused(result);
-  return result;
+/** The level in use rises only with a write, which a new cluster may not have had since its last node connected. */
+function isGuarded({ groups, nodes }: NodeStatus): boolean {
+  const level = FEATURES.guardedRestore;
+  return (
+    (groups[0]?.featureLevel ?? 0) >= level ||
+    nodes.every(({ featureLevel, heldLevel = featureLevel }) => heldLevel >= level)
+  );
 }

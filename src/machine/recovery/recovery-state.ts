@@ -153,6 +153,12 @@ export class RecoveryState {
     this.hold(KeySlots.ALL, finished.holdMs);
   }
 
+  /** Updates the record of the finished load. */
+  setFinished(finished: FinishedLoad): void {
+    this.#finished = finished;
+    this.#store();
+  }
+
   /** Rejects all later steps of a load, and forgets the load if it has begun. The caller removes its keys. */
   cancelLoad(id: string, tokens: number): void {
     if (this.#loading?.id === id) this.#loading = null;

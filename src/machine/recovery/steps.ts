@@ -9,7 +9,7 @@
  *
  * [R3] A restore begins only in a group that awaits one, or that has never served a write.
  */
-import type { GroupId, Millis } from "../../base/ids.ts";
+import type { GroupId, Millis, WallMillis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import { STATE_DATABASES } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
@@ -43,6 +43,8 @@ export interface RecoveryReport {
   readonly isEmpty: boolean;
   /** At least this much time has passed since the last load finished. Absent below level 9. */
   readonly elapsedMs?: Millis | undefined;
+  /** The wall clock of the group's leader. Absent below level 9. */
+  readonly wallMs?: WallMillis | undefined;
   /** The ids of the cancelled loads, if there are any. */
   readonly cancelled?: readonly string[] | undefined;
 }
@@ -58,6 +60,7 @@ export function reportRecovery(keyspace: Keyspace): string {
     finished: finished?.id ?? "",
     holdMs,
     isEmpty: isUnused(keyspace),
+    wallMs: isGuarded(keyspace) ? keyspace.wallMs : undefined,
     cancelled: cancelled.ids.length === 0 ? undefined : cancelled.ids,
   };
   if (finished === null || !isGuarded(keyspace)) return JSON.stringify(report);
@@ -88,7 +91,10 @@ export function executeRecoveryStep(
   const isFinished = loading === null && finished?.id === id;
   if (step.name === "begin") {
     if (!isFinished) return begin(keyspace, id, step.floor);
+    const isUntouched = finished.tokenCounter === keyspace.tokenCounter;
     keyspace.raiseCounters(step.floor);
+    // A higher floor is not a client's write, which would prevent a cancellation.
+    if (isUntouched) recovery.setFinished({ ...finished, tokenCounter: keyspace.tokenCounter });
     return OK;
   }
   if (isFinished) {
