@@ -117,14 +117,14 @@ export const PAGES: readonly Page[] = [
     usage:
       "paxlock member list [--json]\n" +
       "       paxlock member add ID HOST:PORT\n" +
-      "       paxlock member remove ID\n" +
+      "       paxlock member remove ID... [--dry-run] [--yes]\n" +
       "       paxlock member replace OLD-ID NEW-ID HOST:PORT\n" +
       "       paxlock member update ID HOST:PORT",
     paragraphs: [
-      "HOST:PORT is a node's peer address. list shows each member as up, down or rejected, with the reason. add waits until the new node has caught up; start it with --join yes and an unused ID, before or after the command. remove waits until the node has left every group, which includes moving its replicas if placement is on. It also accepts a peer address or host instead of the ID. replace runs add and then remove. update records a new address for a node that keeps its data, and waits until the node is up.",
-      "A change shows its progress, and waits for elections and earlier changes. You can interrupt the command and run it again, and repeating a completed change succeeds. A removal that would leave no working majority is refused, and an even number of voters causes a warning.",
+      "HOST:PORT is a node's peer address. list shows each member as up, down or rejected, with the reason. add waits until the new node has caught up; start it with --join yes and an unused ID, before or after the command. remove waits until the nodes have left every group, which includes moving their replicas if placement is on. Name all leaving nodes in one command, so that no replica moves to one of them. It also accepts a peer address or host instead of an ID. replace runs add and then remove. update records a new address for a node that keeps its data, and waits until the node is up.",
+      "remove and replace first print their plan on standard error, and on a terminal ask for confirmation. A change shows its progress, and waits for elections and earlier changes. You can interrupt the command and run it again, and repeating a completed change succeeds. A removal that would leave no working majority is refused, and an even number of voters causes a warning.",
       WHERE,
-      "Exit codes: 0 success; 1 the change was refused, or the new node is rejected; 2 invalid option; 69 no member replied, or there was no leader for 30 seconds; 124 --timeout has passed; 130 interrupted. After 69, 124 and 130, a step that has started continues.",
+      "Exit codes: 0 success; 1 the change was refused or not confirmed, or the new node is rejected; 2 invalid option; 69 no member replied, or there was no leader for 30 seconds; 124 --timeout has passed; 130 interrupted. After 69, 124 and 130, a step that has started continues.",
     ],
   },
   {
@@ -189,14 +189,15 @@ export const PAGES: readonly Page[] = [
     command: SPLIT_COMMAND,
     does: "turns some nodes and tenants into a separate cluster.",
     usage:
-      "paxlock split --nodes id,... --tenants name,... [--dry-run] [--force] [--json]\n" +
+      "paxlock split --nodes id,... --tenants name,... [--dry-run] [--yes] [--force]\n" +
+      "                     [--json]\n" +
       "       paxlock split --cancel",
     paragraphs: [
       "Both sides keep serving. The tenants keep their locks, queues, tickets, fencing tokens and users. The default databases and all other tenants stay. Placement must be on, and each side needs at least as many nodes as a group has replicas.",
-      "The cluster first moves groups and hash slots to their sides. The command then lists the connections to nodes that will not serve their keys, and waits until there are none. After that it passes the point of no return: a split cannot be undone.",
+      "The command prints its plan on standard error, and on a terminal asks for confirmation. The cluster first moves groups and hash slots to their sides. The command then lists the connections to nodes that will not serve their keys, and waits until there are none. After that it passes the point of no return: a split cannot be undone.",
       "You can interrupt the command and run it again, at a node of either side. The cluster never passes the point of no return by itself.",
       WHERE,
-      "Exit codes: 0 the split is complete, or --dry-run or --cancel succeeded; 1 the server returned an error, or the split was cancelled; 2 invalid option; 69 no reply for 30 seconds; 130 interrupted.",
+      "Exit codes: 0 the split is complete, or --dry-run or --cancel succeeded; 1 the server returned an error, or the split was cancelled or not confirmed; 2 invalid option; 69 no reply for 30 seconds; 130 interrupted.",
     ],
   },
   {

@@ -52,6 +52,7 @@ export interface SplitProgress extends Omit<SplitStatus, "others"> {
     readonly cluster: string;
     readonly nodes: readonly number[];
     readonly addresses: readonly string[];
+    readonly tlsAddresses?: readonly string[];
     readonly tenants: readonly string[];
     readonly hasDefaultDatabases: boolean;
   }[];
@@ -156,6 +157,9 @@ export function readSplit(reply: ClientReply): SplitProgress {
         cluster: textOf(other.get("cluster")),
         nodes: listOf(other.get("nodes")).map(Number),
         addresses: listOf(other.get("addresses")).map(textOf),
+        ...(other.has("tls-addresses") && {
+          tlsAddresses: listOf(other.get("tls-addresses")).map(textOf),
+        }),
         tenants: listOf(other.get("tenants")).map(textOf),
         hasDefaultDatabases: other.get("default-databases") === 1,
       })),

@@ -127,7 +127,8 @@ export class MemberClient {
   #learnFrom({ node, nodes, clients }: NodeStatus): void {
     const peer = parseEndpoint(nodes.find((each) => each.node === node)?.address ?? "");
     const host = clients.host || (peer.ok ? peer.endpoint.host : "");
-    const port = clients.ports.get("plain");
+    const tlsPort = this.#address.tls === undefined ? undefined : clients.ports.get("tls");
+    const port = tlsPort ?? clients.ports.get("plain");
     if (host !== "" && port !== undefined) this.#learn({ host, port });
   }
 

@@ -12,8 +12,12 @@ import { ownDuration, splitOptions } from "./own-options.ts";
 export type MemberOrder =
   | { readonly kind: "list"; readonly json: boolean }
   | { readonly kind: "add" | "update"; readonly node: NodeId; readonly address: string }
-  /** A string is the peer address of a member, or its host. */
-  | { readonly kind: "remove"; readonly node: NodeId | string }
+  | {
+      readonly kind: "remove";
+      /** A string is the peer address of a member, or its host. */
+      readonly nodes: readonly (NodeId | string)[];
+      readonly isDryRun: boolean;
+    }
   | {
       readonly kind: "replace";
       readonly old: NodeId;
@@ -31,7 +35,7 @@ interface MemberArguments {
 const OPERANDS: ReadonlyMap<string, readonly string[]> = new Map([
   ["list", []],
   ["add", ["ID", "HOST:PORT"]],
-  ["remove", ["ID"]],
+  ["remove", ["ID..."]],
   ["replace", ["OLD-ID", "NEW-ID", "HOST:PORT"]],
   ["update", ["ID", "HOST:PORT"]],
 ]);
@@ -42,27 +46,33 @@ export function parseMemberArguments(argv: readonly string[]): MemberArguments {
   const [action = "", ...words] = options.operands;
   const names = OPERANDS.get(action);
   if (names === undefined) throw new UsageError(unknownAction(action));
-  if (words.length !== names.length)
+  if (action === "remove" ? words.length === 0 : words.length !== names.length)
     throw new UsageError(`usage: paxlock member ${[action, ...names].join(" ")}`);
   const json = options.own.has("json");
   if (json && action !== "list") throw new UsageError("--json applies only to paxlock member list");
+  if (options.own.has("dry-run") && action !== "remove")
+    throw new UsageError("--dry-run applies only to paxlock member remove");
   const timeoutMs = ownDuration(options.own, {
     name: "timeout",
     min: 0,
     max: MEMBER_TIMEOUT_MS.max,
     otherwise: MEMBER_TIMEOUT_MS.default,
   });
-  return { order: orderOf(action, words, json), options, timeoutMs };
+  return { order: orderOf(action, words, options.own), options, timeoutMs };
 }
 
-function orderOf(action: string, words: readonly string[], json: boolean): MemberOrder {
+function orderOf(action: string, words: readonly string[], own: SplitOptions["own"]): MemberOrder {
   const [first = "", second = "", third = ""] = words;
   switch (action) {
     case "add":
     case "update":
       return { kind: action, node: nodeId(first), address: peerAddress(second) };
-    case "remove":
-      return { kind: "remove", node: /^[0-9]*$/.test(first) ? nodeId(first) : first.toLowerCase() };
+    case "remove": {
+      const nodes = words.map((word) =>
+        /^[0-9]*$/.test(word) ? nodeId(word) : word.toLowerCase(),
+      );
+      return { kind: "remove", nodes, isDryRun: own.has("dry-run") };
+    }
     case "replace": {
       const [old, node] = [nodeId(first), nodeId(second)];
       if (old === node) {
@@ -73,7 +83,7 @@ function orderOf(action: string, words: readonly string[], json: boolean): Membe
       return { kind: "replace", old, node, address: peerAddress(third) };
     }
     default:
-      return { kind: "list", json };
+      return { kind: "list", json: own.has("json") };
   }
 }
 

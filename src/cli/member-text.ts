@@ -1,7 +1,8 @@
 /** The output of `paxlock member`: the member list, and the progress of a change. */
 import type { NodeId } from "../base/ids.ts";
 import type { ClusterView, ViewNode } from "../commands/cluster-view.ts";
-import { table } from "./columns.ts";
+import { ranges, table } from "./columns.ts";
+import type { PlanRow } from "./plan.ts";
 
 export interface Membership {
   readonly view: ClusterView;
@@ -71,6 +72,41 @@ export function warningsOf({ nodes, groups }: ClusterView): string[] {
   return [
     `the cluster has ${voters} voters, which tolerate no more failures than ${voters - 1}; add or remove a node to get an odd number`,
   ];
+}
+
+/** Describes the removal of members. `added` is the node that replaces them. */
+export function removalPlan(
+  { view, draining }: Membership,
+  leaving: readonly ViewNode[],
+  added?: NodeId,
+): PlanRow[] {
+  const gone = [...leaving.map(({ node }) => node), ...draining];
+  const staying = [...new Set([...view.nodes.map(({ node }) => node), added ?? []].flat())]
+    .filter((node) => !gone.includes(node))
+    .sort((a, b) => a - b);
+  const movesOf = (node: NodeId): string => {
+    const groups = view.groups.filter(({ hosts }) => hosts?.includes(node));
+    const names = ranges(groups.map(({ group }) => group));
+    if (groups.length === 0) return "";
+    return `; its place in ${groups.length === 1 ? "group" : "groups"} ${names} goes to another node`;
+  };
+  const when = added === undefined ? "" : `, once node ${added} has caught up`;
+  return [
+    ["Cluster", view.cluster],
+    ...leaving.map(({ node, address, state }): PlanRow => [
+      "Remove",
+      `node ${node} at ${address || "no peer address"} (${state})${when}${movesOf(node)}`,
+    ]),
+    ["Remaining", staying.length === 0 ? "no nodes" : nodesText(staying)],
+    [
+      "Lost",
+      "the connections to a removed node, with their session-bound locks and waiting requests, and its Redlock port. Other locks and keys are kept",
+    ],
+  ];
+}
+
+export function nodesText(nodes: readonly NodeId[]): string {
+  return `${nodes.length === 1 ? "node" : "nodes"} ${nodes.join(", ")}`;
 }
 
 /** Describes the unfinished membership changes of a node. */

@@ -20,10 +20,13 @@ import {
   copiedPercent,
   memberListJson,
   memberListText,
+  nodesText,
+  removalPlan,
   warningsOf,
 } from "./member-text.ts";
 import { NodeUnreachable } from "./node-client.ts";
 import { RETRY_LIMIT_MS, TRANSIENT_ERROR } from "./patient-client.ts";
+import { mayProceed, showPlan } from "./plan.ts";
 import { Screen } from "./screen.ts";
 import { addressOf } from "./target.ts";
 import { stopSignal, unlessStopped } from "./unless-stopped.ts";
@@ -35,6 +38,8 @@ const LINE_MS = 1_000;
 /** Errors that go away once an earlier change or an election has ended, or the new node has started. */
 const PASSING_ERROR =
   /still in progress|is under way|being handed over|answered lately|has no leader|start node \d+ there first/;
+
+const OLD_RELEASE_ERROR = /wrong number of arguments|this version knows no command/;
 
 /** For this long after a node has caught up, the balancer may not know yet that it can host replicas. */
 const SETTLE_MS = 5_000;
@@ -49,8 +54,9 @@ export async function member(argv: readonly string[]): Promise<void> {
   const client = new MemberClient(addressOf(options));
   try {
     const membership = await client.membership();
-    if (order.kind !== "list") await new MemberChange(client, membership).run(order, timeoutMs);
-    else process.stdout.write((order.json ? memberListJson : memberListText)(membership));
+    if (order.kind === "list") {
+      process.stdout.write((order.json ? memberListJson : memberListText)(membership));
+    } else await new MemberChange(client, membership, options.own.has("yes")).run(order, timeoutMs);
   } catch (thrown) {
     if (thrown instanceof NodeUnreachable) complain(thrown.message, EXIT.unavailable);
     else if (thrown instanceof ChangeFailed || thrown instanceof StatusDenied)
@@ -68,6 +74,7 @@ type Pending = (membership: Membership) => string | null;
 
 class MemberChange {
   readonly #client: MemberClient;
+  readonly #isConfirmed: boolean;
   readonly #ended = new AbortController();
   #membership: Membership;
   #screen = new Screen(process.stdout);
@@ -77,8 +84,9 @@ class MemberChange {
   #heardMs = performance.now();
   #addedMs = -Infinity;
 
-  constructor(client: MemberClient, membership: Membership) {
+  constructor(client: MemberClient, membership: Membership, isConfirmed: boolean) {
     this.#client = client;
+    this.#isConfirmed = isConfirmed;
     this.#membership = membership;
   }
 
@@ -107,13 +115,12 @@ class MemberChange {
         return this.#add(order.node, order.address);
       case "update":
         return this.#update(order.node, order.address);
-      case "remove": {
-        const node = typeof order.node === "number" ? order.node : this.#nodeAt(order.node);
-        return node === null ? this.#say(`no member is at ${order.node}`) : this.#remove(node);
-      }
+      case "remove":
+        return this.#removeAll(order.nodes, order.isDryRun);
       case "replace":
         if ([order.old, order.node].every((node) => memberOf(this.#view, node) === undefined))
           throw new ChangeFailed(`node ${order.old} is not a member; see paxlock member list`);
+        if (!(await this.#confirm(this.#showRemoval([order.old], order.node)))) return;
         await this.#add(order.node, order.address);
         return this.#remove(order.old);
     }
@@ -132,8 +139,50 @@ class MemberChange {
     );
   }
 
-  async #remove(node: NodeId): Promise<void> {
-    const wasMember = memberOf(this.#view, node) !== undefined;
+  async #removeAll(names: readonly (NodeId | string)[], isDryRun: boolean): Promise<void> {
+    const found = names.flatMap((name) => {
+      const node = typeof name === "number" ? name : this.#nodeAt(name);
+      if (node === null) this.#say(`no member is at ${name}`);
+      return node ?? [];
+    });
+    // Nodes that are down go first, so that every step in between has a working majority.
+    const isUp = (node: NodeId): number => Number(memberOf(this.#view, node)?.state === "up");
+    const nodes = [...new Set(found)].sort((a, b) => isUp(a) - isUp(b));
+    const members = this.#showRemoval(nodes);
+    const together = (mode: string): Promise<void> =>
+      this.#command(["PAXOS.REMOVENODE", mode, ...members.map(String)], () => null);
+    if (members.length > (isDryRun ? 0 : 1)) await together("CHECK");
+    if (isDryRun) {
+      for (const node of nodes)
+        if (!members.includes(node)) this.#say(`node ${node} is not a member`);
+      if (members.length > 0)
+        this.#say(`The removal is possible: ${nodesText(members)} would leave.`);
+      return;
+    }
+    if (!(await this.#confirm(members))) return;
+    if (members.length > 1 && this.#view.groups[0]?.hosts !== undefined) await together("DRAIN");
+    for (const node of nodes) await this.#remove(node, members.includes(node));
+  }
+
+  /** Prints the plan, and returns those of the nodes that are members. */
+  #showRemoval(nodes: readonly NodeId[], added?: NodeId): NodeId[] {
+    const leaving = nodes.flatMap((node) => memberOf(this.#view, node) ?? []);
+    if (leaving.length > 0) showPlan(removalPlan(this.#membership, leaving, added));
+    return leaving.map(({ node }) => node);
+  }
+
+  async #confirm(nodes: readonly NodeId[]): Promise<boolean> {
+    if (this.#isConfirmed || nodes.length === 0) return true;
+    const question = `Remove ${nodesText(nodes)} for good?`;
+    const isConfirmed = await mayProceed(question);
+    // An answer that comes after the timeout must not start the removal.
+    this.#ended.signal.throwIfAborted();
+    // The operator's time to answer is no outage.
+    this.#heardMs = performance.now();
+    return isConfirmed;
+  }
+
+  async #remove(node: NodeId, wasMember = memberOf(this.#view, node) !== undefined): Promise<void> {
     await this.#command(["PAXOS.REMOVENODE", String(node)], (now) => leavingProgress(now, node));
     await this.#until((now) => leavingProgress(now, node));
     this.#say(
@@ -190,6 +239,11 @@ class MemberChange {
       if (!isErrorReply(reply)) return null;
       const text = reply.text.replace(/^ERR /, "");
       if (words[0] === "PAXOS.REMOVENODE" && text.includes("is no member")) return null;
+      if (words.length > 2 && words[0] === "PAXOS.REMOVENODE" && OLD_RELEASE_ERROR.test(text)) {
+        return new ChangeFailed(
+          "a dry run and the removal of several nodes need version 0.6.0 on all nodes; nothing was changed",
+        );
+      }
       const isEarly =
         text.includes("no other healthy node") && performance.now() - this.#addedMs < SETTLE_MS;
       const passes = isEarly || TRANSIENT_ERROR.test(text) || PASSING_ERROR.test(text);

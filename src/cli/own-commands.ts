@@ -362,6 +362,7 @@ export const MEMBER_TIMEOUT_MS = { default: 600_000, max: 86_400_000 } as const;
 export const MEMBER_COMMAND = {
   name: "member",
   operands: ["ACTION", "ID", "NEW-ID", "HOST:PORT"],
+  repeatsOperand: true,
   hasOptionalOperands: true,
   options: [
     {
@@ -370,6 +371,11 @@ export const MEMBER_COMMAND = {
       meaning: "How long to wait for a change, such as 30s or 1h. With 0, there is no limit.",
       default: "10m",
     },
+    {
+      name: "dry-run",
+      meaning: "Shows the plan of a removal and checks that it is possible. Changes nothing.",
+    },
+    { name: "yes", meaning: "Removes nodes without asking for confirmation on a terminal." },
     { name: "json", meaning: "Prints the list as one line of JSON." },
     ...NODE_OPTIONS,
   ],
@@ -562,8 +568,9 @@ export const SPLIT_COMMAND = {
     {
       name: "dry-run",
       meaning:
-        "Checks that the split is possible and lists the connections on the wrong side. Changes nothing.",
+        "Shows the plan, checks that the split is possible and lists the connections on the wrong side. Changes nothing.",
     },
+    { name: "yes", meaning: "Does not ask for confirmation on a terminal." },
     {
       name: "force",
       meaning:

@@ -1,6 +1,8 @@
 /** Describes a split for `paxlock split` and `paxlock status`. */
+import { childClusterId } from "../base/lineage.ts";
 import type { SplitProgress } from "./layout.ts";
 import { ranges, table } from "./columns.ts";
+import type { PlanRow } from "./plan.ts";
 
 /** Describes the stage of a split that is in progress, in one line. */
 export function stageText({ stage, detail }: SplitProgress): string {
@@ -23,10 +25,25 @@ export function sideText(side: {
 
 /** Lists the clusters on the other side of earlier splits, as they were at the time. */
 export function otherClusterLines({ others }: SplitProgress): string[] {
-  return others.map(
-    (other) =>
-      `  other cluster ${other.cluster}: ${sideText(other)}, at ${other.addresses.join(",")}`,
-  );
+  return others.map((other) => {
+    const tls = other.tlsAddresses === undefined ? "" : ` (TLS: ${other.tlsAddresses.join(",")})`;
+    return `  other cluster ${other.cluster}: ${sideText(other)}, at ${other.addresses.join(",")}${tls}`;
+  });
+}
+
+export function splitPlan(progress: SplitProgress, force: boolean): PlanRow[] {
+  const { cluster, others, wrongSide } = progress;
+  const lost = force
+    ? `the connections on the wrong side (${wrongSide} now), with their session-bound locks and waiting requests`
+    : `nothing, because the split waits for the connections on the wrong side (${wrongSide} now)`;
+  return [
+    ["Cluster", cluster],
+    ["Leaving", `${sideText(progress)}, including their locks, keys and users`],
+    ["New cluster", `${childClusterId(cluster, others.length + 1)}, which needs its own backups`],
+    ["Staying", "all other nodes and keys"],
+    ["Lost", lost],
+    ["Undo", "not possible after the point of no return"],
+  ];
 }
 
 export function progressLines(progress: SplitProgress): string[] {

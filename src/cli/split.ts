@@ -16,7 +16,8 @@ import { NodeUnreachable } from "./node-client.ts";
 import { SPLIT_COMMAND } from "./own-commands.ts";
 import { splitOptions } from "./own-options.ts";
 import { PatientClient, RETRY_LIMIT_MS, TRANSIENT_ERROR } from "./patient-client.ts";
-import { progressLines } from "./split-text.ts";
+import { mayProceed, showPlan } from "./plan.ts";
+import { progressLines, splitPlan } from "./split-text.ts";
 import { addressOf } from "./target.ts";
 import { stopSignal, unlessStopped } from "./unless-stopped.ts";
 
@@ -31,7 +32,7 @@ type Order =
 export async function split(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, SPLIT_COMMAND);
   const order = orderOf(options.own);
-  const driver = new SplitDriver(addressOf(options), options.own.has("json"));
+  const driver = new SplitDriver(addressOf(options), options.own);
   try {
     await driver.run(order);
   } catch (thrown) {
@@ -68,13 +69,18 @@ export function orderOf(own: ReadonlyMap<string, string>): Order {
 class SplitDriver {
   readonly client: PatientClient;
   readonly #json: boolean;
+  readonly #isConfirmed: boolean;
+  readonly #isForced: boolean;
+  #hasShownPlan = false;
   /** True once the cluster has reported the split. If it then disappears, somebody has cancelled it. */
   #hasStarted = false;
   #shown = "";
 
-  constructor(address: NodeAddress, json: boolean) {
+  constructor(address: NodeAddress, options: ReadonlyMap<string, string>) {
     this.client = new PatientClient(address);
-    this.#json = json;
+    this.#json = options.has("json");
+    this.#isConfirmed = options.has("yes");
+    this.#isForced = options.has("force");
   }
 
   async run(order: Order): Promise<void> {
@@ -87,7 +93,11 @@ class SplitDriver {
     if (isErrorReply(reply)) {
       complain(reply.text, TRANSIENT_ERROR.test(reply.text) ? EXIT.unavailable : EXIT.failed);
     } else if (order.kind === "cancel") process.stdout.write("The split is cancelled.\n");
-    else this.#show(readSplit(reply));
+    else {
+      const progress = readSplit(reply);
+      if (isReversible(progress)) showPlan(splitPlan(progress, this.#isForced));
+      this.#show(progress);
+    }
   }
 
   async #drive(words: readonly string[], force: boolean): Promise<void> {
@@ -114,6 +124,12 @@ class SplitDriver {
     if (hasFailed(checked.reply)) return true;
     const progress = readSplit(checked.reply);
     const { stage, wrongSide, silent } = progress;
+    if (!this.#hasShownPlan && isReversible(progress)) {
+      this.#hasShownPlan = true;
+      showPlan(splitPlan(progress, force));
+      // The operator may take long to answer, so the next step checks again.
+      return !this.#isConfirmed && !(await mayProceed("Split the cluster for good?"));
+    }
     if (stage === "planned") {
       if (this.#hasStarted) complain("the split was cancelled", EXIT.failed);
       const started =
@@ -147,6 +163,10 @@ class SplitDriver {
     const lines = this.#json ? [JSON.stringify(progress)] : progressLines(progress);
     process.stdout.write(`${lines.join("\n")}\n`);
   }
+}
+
+function isReversible({ stage }: SplitProgress): boolean {
+  return stage !== "committed" && stage !== "done";
 }
 
 /** Reports an error reply. */

@@ -14,6 +14,7 @@ import { parseAbandon } from "../commands/paxos-abandon.ts";
 import { balanceReply } from "../commands/paxos-balance.ts";
 import { parsePrefer } from "../commands/paxos-prefer.ts";
 import { parseSplit } from "../commands/paxos-split.ts";
+import { REMOVE_SEVERAL } from "../commands/paxos.ts";
 import { statusReply } from "../commands/paxos-status.ts";
 import { BEFORE_STOP } from "../commands/stop-check.ts";
 import { FEATURES } from "../machine/feature-level.ts";
@@ -48,7 +49,9 @@ import { KEEP_GROUP } from "./manual-handovers.ts";
 import { isRepeatedRemoval, MemberCommands } from "./member-commands.ts";
 import type { PlacementPolicy } from "./placement-policy.ts";
 import type { PreferencePolicy } from "./preference-policy.ts";
+import { removeSeveral } from "./removals.ts";
 import { SplitCommand } from "./split/split-command.ts";
+import { runningNodeError } from "./split/split-policy.ts";
 import type { AskNode } from "./split/survey.ts";
 import { SURVEY, surveyReply } from "./split/survey.ts";
 import { StopPermit } from "./stop-permit.ts";
@@ -69,6 +72,7 @@ export class Admin {
   readonly #leadership: LeadershipPolicy;
   readonly #placement: PlacementPolicy;
   readonly #balancer: Balancer;
+  readonly #drains: Drains;
   readonly #abandon: AbandonCommand;
   readonly #survivors: Survivors;
   readonly #levels: FeatureLevels;
@@ -89,6 +93,7 @@ export class Admin {
     this.#context = context;
     this.#leadership = leadership;
     this.#balancer = balancer;
+    this.#drains = drains;
     this.#abandon = parts.abandon;
     this.#survivors = parts.survivors;
     this.#stopPermit = new StopPermit(context, (args, sink) => this.request(args, sink));
@@ -222,6 +227,11 @@ export class Admin {
         return this.#members.updateNode(task, Number(first), second);
       case "paxos.removenode":
         return this.#members.removeNode(task, Number(first));
+      case REMOVE_SEVERAL:
+        return removeSeveral(this.#context, task, {
+          balancer: this.#balancer,
+          drains: this.#drains,
+        });
       default:
         return reject(`this version knows no command '${name}'`);
     }
@@ -356,7 +366,10 @@ export class Admin {
     if (routes.map.placement === undefined) return errors.SPLIT_NEEDS_PLACEMENT;
     const order = parseSplit(task.args);
     if (order.kind === "error") return order;
-    if (order.kind === "abandon") return this.#members.abandonLeavingNode(order.node);
+    if (order.kind === "abandon") {
+      const error = runningNodeError(this.#context, order.node);
+      return error === null ? this.#members.abandonLeavingNode(order.node) : reject(error);
+    }
     const cluster = this.#balancer.clusterState();
     if (cluster === null) return WAIT;
     task.isStarted = true;

@@ -8,7 +8,6 @@
  */
 import type { NodeId } from "../base/ids.ts";
 import type { RequestContext } from "../group/request.ts";
-import type { ActionNote } from "../machine/cluster-map.ts";
 import { placementOperation } from "../machine/moves/map-operations.ts";
 import { hostsOf, isDraining, placementVersion } from "../machine/placement.ts";
 import { ownGroups } from "../machine/split/sides.ts";
@@ -16,12 +15,13 @@ import type { NodeContext } from "../router/node-context.ts";
 import type { Balancer } from "./balance/balancer.ts";
 import type { ClusterState } from "./balance/cluster-state.ts";
 import { nodesText, replicaCount, sum } from "./balance/cluster-state.ts";
-import { groupsAt, substitute } from "./balance/repairs.ts";
+import { substitute } from "./balance/repairs.ts";
 
 export class Drains {
   readonly #context: NodeContext;
   readonly #balancer: Balancer;
-  #isWriting = false;
+  /** The number of marks whose write has no reply yet. */
+  #writes = 0;
   /** The node whose removal this leader has proposed, or 0. */
   #removing: NodeId = 0;
 
@@ -30,25 +30,22 @@ export class Drains {
     this.#balancer = balancer;
   }
 
-  /** Tries to mark a node as draining. Returns the reason why it cannot be removed, or null. Call it until the mark is set. */
-  start(node: NodeId, context: RequestContext): string | null {
+  /**
+   * Tries to mark nodes as draining. Returns the reason why they cannot be removed, or null. Call it until the marks are
+   * set.
+   */
+  start(nodes: readonly NodeId[], context: RequestContext): string | null {
     const cluster = this.#balancer.clusterState();
     if (cluster === null) return null;
-    const error = removalError(cluster, node);
-    if (error !== null) return error;
-    this.#mark(node, true, { action: `drain node ${node}`, reason: "PAXOS.REMOVENODE" }, context);
-    return null;
+    const error = removalError(cluster, nodes);
+    if (error === null) this.#mark(nodes, true, context);
+    return error;
   }
 
   /** Tries to clear the mark, unless it is too late. Call it until the mark is gone. */
   cancel(node: NodeId, context: RequestContext): void {
     if (node === this.#removing) return;
-    this.#mark(
-      node,
-      false,
-      { action: `stop draining node ${node}`, reason: "PAXOS.ADDNODE" },
-      context,
-    );
+    this.#mark([node], false, context);
   }
 
   /** Removes a node that has been drained. Call this periodically. */
@@ -58,7 +55,7 @@ export class Drains {
     if (hosted?.leads !== true || !members.some(({ id }) => id === this.#removing))
       this.#removing = 0;
     // The operator may stop a removed node at once, so no voter of group 0 may still count on its vote [G1].
-    if (hosted?.leads !== true || this.#isWriting || !hosted.membersAreSettled) return;
+    if (hosted?.leads !== true || this.#writes > 0 || !hosted.membersAreSettled) return;
     const node = members.find(({ id }) => isDraining(routes.map, id) && this.#isDrained(id))?.id;
     if (node === undefined || hosted.changeMembers({ kind: "remove", id: node }) !== null) return;
     this.#removing = node;
@@ -79,37 +76,51 @@ export class Drains {
     });
   }
 
-  /** The compare-and-set fails if another operator was faster. The caller then checks its conditions again. */
-  #mark(node: NodeId, draining: boolean, note: ActionNote, context: RequestContext): void {
-    if (this.#isWriting) return;
-    this.#isWriting = true;
-    const expected = placementVersion(this.#context.routes.map);
-    const operation = placementOperation({ kind: "drain", node, draining }, { expected, note });
-    this.#context.group(0).write(operation, {
-      context,
-      resolve: () => {
-        this.#isWriting = false;
-      },
-    });
+  /**
+   * The compare-and-set fails if another operator was faster. The caller then checks its conditions again. Several marks
+   * take consecutive versions, so the balancer cannot act between them.
+   */
+  #mark(nodes: readonly NodeId[], draining: boolean, context: RequestContext): void {
+    if (this.#writes > 0) return;
+    this.#writes = nodes.length;
+    const version = placementVersion(this.#context.routes.map);
+    for (const [index, node] of nodes.entries()) {
+      const note = draining
+        ? { action: `drain node ${node}`, reason: "PAXOS.REMOVENODE" }
+        : { action: `stop draining node ${node}`, reason: "PAXOS.ADDNODE" };
+      const expected = version + index;
+      const operation = placementOperation({ kind: "drain", node, draining }, { expected, note });
+      this.#context.group(0).write(operation, {
+        context,
+        resolve: () => {
+          this.#writes -= 1;
+        },
+      });
+    }
   }
 }
 
-/** Returns the reason why a drain could not finish, or null. */
-export function removalError(cluster: ClusterState, node: NodeId): string | null {
+/** Returns the reason why draining all of these nodes could not finish, or null. */
+export function removalError(cluster: ClusterState, leaving: readonly NodeId[]): string | null {
   const { map, nodes, groups, bytesMax } = cluster;
   const replicas = replicaCount(cluster);
   const draining = nodes.map(({ id }) => id).filter((id) => isDraining(map, id));
-  const remaining = nodes.length - draining.length - 1;
+  const remaining = nodes.length - draining.length - leaving.length;
   if (remaining < replicas) {
     const others = draining.length === 0 ? "" : ` and ${nodesText(draining)} (being removed)`;
-    return `each group needs ${replicas} replicas, but only ${remaining} nodes would remain without node ${node}${others}; add a node first`;
+    return `each group needs ${replicas} replicas, but only ${remaining} nodes would remain without ${nodesText(leaving)}${others}; add a node first`;
   }
   if (replicas * sum(groups.map(({ bytes }) => bytes)) > remaining * bytesMax) {
     return `the keys do not fit in the memory of the remaining ${remaining} nodes; add a node first`;
   }
-  for (const group of groupsAt(cluster, node)) {
-    const found = substitute(cluster, group, node);
-    if (typeof found === "string") return `node ${node} cannot leave group ${group.id}: ${found}`;
+  for (const group of groups) {
+    // Each replica needs a substitute of its own.
+    let candidates = nodes.filter(({ id }) => !leaving.includes(id));
+    for (const node of leaving.filter((id) => hostsOf(map, group.id).includes(id))) {
+      const found = substitute({ ...cluster, nodes: candidates }, group, node);
+      if (typeof found === "string") return `node ${node} cannot leave group ${group.id}: ${found}`;
+      candidates = candidates.filter(({ id }) => id !== found);
+    }
   }
   return null;
 }

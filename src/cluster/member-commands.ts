@@ -28,6 +28,7 @@ import type { Drains } from "./drains.ts";
 import { LeadershipCheck } from "./leadership-check.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
 import { RecentRemovals } from "./recent-removals.ts";
+import { majorityError } from "./removals.ts";
 import { seedLossError } from "./split/split-policy.ts";
 
 export class MemberCommands {
@@ -156,7 +157,7 @@ export class MemberCommands {
         ? markStarted(this.#context, task, group)
         : this.#notAMember(task, node);
     }
-    const error = this.#pendingChangeError(group, node) ?? this.#majorityError(node);
+    const error = this.#pendingChangeError(group, node) ?? majorityError(this.#context, [node]);
     if (error !== null) return reject(error);
     if (node === this.#context.self) {
       // A leader cannot remove itself. It transfers leadership, and the command is forwarded to the new leader.
@@ -208,7 +209,7 @@ export class MemberCommands {
       return this.abandonLeavingNode(node);
     }
     if (task.hasSeenDrain) return reject(`PAXOS.ADDNODE has cancelled the removal of node ${node}`);
-    const error = this.#drains.start(node, onBehalfOf(task.sink));
+    const error = this.#drains.start([node], onBehalfOf(task.sink));
     if (error !== null)
       return groups.every(hasLeader) ? reject(error) : rejectIfLasting(this.#context, task, error);
     task.isStarted = true;
@@ -246,23 +247,6 @@ export class MemberCommands {
       `an earlier membership change is still in progress in group ${groups}; wait until ` +
       "PAXOS.STATUS shows the same voters in every group, then retry"
     );
-  }
-
-  /** Returns an error message if removing `node` would leave a group without a reachable majority, or null. */
-  #majorityError(node: NodeId): string | null {
-    const { self, outbound } = this.#context;
-    for (const group of this.#context.groups) {
-      if (!group.summary.members.some(({ id, voter }) => id === node && voter)) continue;
-      const voters = group.summary.members.filter(({ id, voter }) => voter && id !== node);
-      if (voters.length === 0) return `node ${node} is the last voter; add another node first`;
-      const live = voters.filter(({ id }) => id === self || outbound.isConnected(id));
-      if (live.length > voters.length / 2) continue;
-      return (
-        `without node ${node} only ${live.length} of ${voters.length} voters can be reached, ` +
-        "which is not a majority; start the other nodes or add a node first"
-      );
-    }
-    return null;
   }
 }
 

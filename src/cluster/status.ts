@@ -47,6 +47,7 @@ export function nodeStatus(
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),
     ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),
+    ...(map.origin === undefined ? {} : { isSplitOff: true }),
     ...(recovery === null ? {} : { recovery }),
     ...(sinkErrors.length === 0 ? {} : { sinkErrors }),
     nodes,

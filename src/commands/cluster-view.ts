@@ -67,6 +67,10 @@ export interface ViewGroup {
   readonly handedOver?: boolean;
 }
 
+/** The backup job of the old cluster keeps succeeding, so nothing else shows that it no longer covers these tenants. */
+const NO_BACKUP_SINCE_SPLIT =
+  "a split has created this cluster, and it has no backup of its own; run paxlock backup";
+
 export interface ClusterView {
   readonly cluster: string;
   /** The node that was asked first. */
@@ -149,6 +153,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
             `node ${node} runs with --rescue-default-user, so the default user has all permissions there; restart it without the option`,
         ),
       ...certificateWarnings(nodes),
+      ...(asked.isSplitOff === true && lastBackupMs === 0 ? [NO_BACKUP_SINCE_SPLIT] : []),
       ...recoveryWarnings(statuses),
       ...(upgrade === null ? [] : [upgradeWarning(upgrade, nodes, statuses)]),
       ...nodes

@@ -89,6 +89,7 @@ export function splitReply(status: SplitStatus): Reply {
       map({
         ...{ cluster: other.cluster, nodes: other.nodes, addresses: other.addresses },
         ...{ tenants: other.tenants, "default-databases": Number(other.namespaces.includes(0)) },
+        ...(other.tlsAddresses && { "tls-addresses": other.tlsAddresses }),
       }),
     ),
   });

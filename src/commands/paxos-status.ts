@@ -38,6 +38,8 @@ export interface NodeStatus {
   readonly preference?: LeaderPreference;
   /** The wall time of the last completed backup. Absent if there has been none. */
   readonly lastBackupMs?: number;
+  /** Set in a cluster that a split has created. */
+  readonly isSplitOff?: boolean;
   /** Absent unless a recovery keeps some keys from being served. */
   readonly recovery?: RecoveryStatus;
   /** Absent if the node does not use TLS. */
@@ -137,6 +139,7 @@ export function statusReply(status: NodeStatus): Reply {
     ...optional("hold-ms", status.recovery?.holdMs),
     ...optional("preferred-leaders", status.preference && map(Object.entries(status.preference))),
     ...optional("last-backup-ms", status.lastBackupMs),
+    ...optional("split-off", status.isSplitOff === true ? 1 : undefined),
     ...optional("stopping", status.isStopping === true ? 1 : undefined),
     ...optional("certificates", status.certificates?.map(certificateReply)),
     ...optional(
@@ -244,6 +247,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
     ...(state === undefined ? {} : { recovery: { state, holdMs: count(fields.get("hold-ms")) } }),
     ...(certificates === null ? {} : { certificates }),
     ...(sinkErrors === null ? {} : { sinkErrors }),
+    ...(fields.get("split-off") === 1 ? { isSplitOff: true } : {}),
     ...(fields.get("stopping") === 1 ? { isStopping: true } : {}),
     ...(preference === null ? {} : { preference: readPreference(preference) }),
   };

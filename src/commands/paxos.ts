@@ -53,6 +53,18 @@ function planUnless(error: ErrorReply | null, args: readonly string[]): Plan {
   return error === null ? { kind: "paxos", args } : answer(error);
 }
 
+/** The admin command behind PAXOS.REMOVENODE CHECK and DRAIN. An older leader rejects its name. */
+export const REMOVE_SEVERAL = "paxos.remove-several";
+
+function planRemoval(args: readonly string[]): Plan {
+  const [, first = "", ...ids] = args;
+  if (ids.length === 0) return planUnless(nodeIdError(first), args);
+  const mode = ["check", "drain"].find((word) => isWord(first, word));
+  if (mode === undefined) return answer(errors.wrongArity("paxos.removenode"));
+  const error = ids.map(nodeIdError).find((found) => found !== null) ?? null;
+  return planUnless(error, [REMOVE_SEVERAL, mode, ...ids]);
+}
+
 const shape = {
   flags: ["admin", "noscript", "loading", "stale"],
   tips: ["nondeterministic_output"],
@@ -160,10 +172,14 @@ export const paxosSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "paxos.removenode",
-    arity: 2,
+    arity: -2,
+    arityBelow: { level: FEATURES.severalRemovals, arity: 2 },
     summary:
-      "Removes a node. With placement, first moves its replicas to other nodes. A replacement node needs a new ID",
-    arguments: [NODE_ID],
-    plan: (args) => planUnless(nodeIdError(args[1] ?? ""), args),
+      "Removes a node. With placement, first moves its replicas to other nodes. A replacement node needs a new ID. CHECK fails if the listed nodes could not all be removed, and changes nothing. With placement, DRAIN starts the removal of all listed nodes together and returns at once",
+    arguments: [
+      oneOf("mode", [token("CHECK"), token("DRAIN")], { optional: true }),
+      { ...NODE_ID, multiple: true },
+    ],
+    plan: planRemoval,
   },
 ];

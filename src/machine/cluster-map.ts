@@ -94,11 +94,18 @@ export interface Split {
   /** The namespaces of the tenants, and a share of the unused ones. */
   readonly namespaces: readonly number[];
   /** The client address of every node, on both sides. */
-  readonly addresses: readonly { readonly node: NodeId; readonly address: string }[];
+  readonly addresses: readonly ClientAddress[];
   /** Empty while the stage is `moving`. */
   readonly groups: readonly GroupId[];
   /** The voters of the new cluster's group 0. Empty until the split is committed. */
   readonly voters: readonly NodeId[];
+}
+
+export interface ClientAddress {
+  readonly node: NodeId;
+  readonly address: string;
+  /** Absent or empty if the node has no TLS port. */
+  readonly tlsAddress?: string;
 }
 
 /** Everything that was on the other side of a completed split. It is kept for ever [X1]. */
@@ -107,6 +114,8 @@ export interface ForeignPart {
   readonly nodes: readonly NodeId[];
   /** The client addresses that the nodes had at the time. */
   readonly addresses: readonly string[];
+  /** The addresses of their TLS ports. Absent if none was recorded. */
+  readonly tlsAddresses?: readonly string[];
   readonly groups: readonly GroupId[];
   readonly namespaces: readonly number[];
   readonly tenants: readonly string[];

@@ -162,6 +162,10 @@ export const FEATURES = {
   memberDirectories: 9,
   /** Lock requests may be numbered with SEQ, and LOCK.BREAK and LOCK.REVOKE may name a token. */
   numberedRequests: 9,
+  /** PAXOS.REMOVENODE accepts CHECK and DRAIN: a script that passes them gets "not allowed" instead of an arity error. */
+  severalRemovals: 9,
+  /** A split records the TLS ports of the nodes, so that TLS clients are redirected to them. */
+  splitTlsAddresses: 9,
   /** A restore needs an unused cluster, can be cancelled, and records the clusters that it replaces. A hold can be lengthened. */
   guardedRestore: 9,
 } as const;

@@ -4,6 +4,7 @@
  */
 import type { ErrorCause, ErrorReply, Reply, StatusReply } from "../base/reply.ts";
 import { errorReply, isError, status } from "../base/reply.ts";
+import type { ForeignPart } from "./cluster-map.ts";
 import { MOVED } from "./error-replies.ts";
 import { QUEUED, scriptNeeds } from "./results.ts";
 
@@ -45,4 +46,12 @@ export function escapeScriptReply(reply: Reply): Reply {
   return isError(reply) && reply.text.startsWith(MOVED.text)
     ? errorReply(`ERR ${MOVED.text}`)
     : reply;
+}
+
+/** Returns the error as a TLS client should get it: WRONGCLUSTER then lists the TLS addresses. */
+export function withTlsAddresses(error: ErrorReply, parts: readonly ForeignPart[]): ErrorReply {
+  const [, start, cluster] =
+    /^(WRONGCLUSTER after a split, cluster (\S+) has .*; connect to )\S+$/s.exec(error.text) ?? [];
+  const addresses = parts.find((part) => part.cluster === cluster)?.tlsAddresses;
+  return addresses === undefined ? error : errorReply(`${start}${addresses.join(",")}`);
 }

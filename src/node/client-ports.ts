@@ -70,6 +70,18 @@ export function announcedPorts(
   return ports;
 }
 
+/** Returns the ports that PAXOS.STATUS reports in addition to the advertised ones. */
+export function otherPorts(configuration: Configuration): (readonly [string, number])[] {
+  const { announcePorts, httpPort, port, tlsPort, tlsCluster } = configuration;
+  const ports = [
+    ["http", httpPort],
+    ["tls", tlsPort && (announcePorts.tls || tlsPort)],
+    // With `--tls-cluster`, the advertised main port is the TLS port.
+    ["plaintext", tlsCluster && port > 0 ? announcePorts.plain || port : 0],
+  ] as const;
+  return ports.filter(([, number]) => number > 0);
+}
+
 /** Loads the certificate for client connections. Returns null if no port uses TLS. */
 export function loadTls(configuration: Configuration, log: Logger): ClientTls | null {
   const { tlsPort, tlsFiles, tlsAuthClients, tlsCluster, peers, peerTls } = configuration;

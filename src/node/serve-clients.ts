@@ -73,6 +73,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     port,
   });
   server.paceTenants((db) => serverPort.tenants.rate(db));
+  server.tlsError = (error) => core.routes.tlsError(error);
   server.intake.writesInFlight = () => core.load.operations;
   const nodes = new ClientNodes(core);
   if (ports.has("sentinel")) {

@@ -19,6 +19,7 @@ import type { TlsIdentity } from "../transport/tls.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 import { prepareBootstrap, startPeers } from "./bootstrap.ts";
 import { systemClock, systemScheduler } from "./clock.ts";
+import { otherPorts } from "./client-ports.ts";
 import { createTransport, foundingMembers, loadPeerIdentity, logEvent } from "./cluster.ts";
 import type { DataFolder } from "./data-folder.ts";
 import { loadLua } from "./load-lua.ts";
@@ -84,10 +85,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       version: VERSION,
       clients: {
         host: configuration.announceHost,
-        ports:
-          configuration.httpPort === 0
-            ? ports
-            : new Map([...ports, ["http", configuration.httpPort]]),
+        ports: new Map([...ports, ...otherPorts(configuration)]),
       },
       storage,
       stateBytesMax,

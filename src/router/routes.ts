@@ -12,7 +12,9 @@ import type { Group } from "../group/group.ts";
 import { findGroup } from "../group/group.ts";
 import type { ClusterMap, ForeignPart } from "../machine/cluster-map.ts";
 import { decodeMap } from "../machine/cluster-map.ts";
+import { foreignParts } from "../machine/split/sides.ts";
 import { wrongCluster } from "../machine/error-replies.ts";
+import { withTlsAddresses } from "../machine/result-encoding.ts";
 import { databaseOf, slotsOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 
@@ -122,6 +124,11 @@ export class Routes {
   userError(name: string): ErrorReply | null {
     const part = this.foreign.find(({ users }) => users.includes(name));
     return part === undefined ? null : wrongCluster(`user ${name}`, part);
+  }
+
+  /** Returns an error as a TLS client should get it. */
+  tlsError(error: ErrorReply): ErrorReply {
+    return withTlsAddresses(error, foreignParts(this.map));
   }
 
   tenantError(name: string): ErrorReply | null {

@@ -9,13 +9,14 @@ import type { Plan } from "../commands/plan.ts";
 
 /** For each command, whether a call with these arguments is recorded. */
 const RECORDED: ReadonlyMap<string, (args: readonly string[]) => boolean> = new Map([
-  ...["addnode", "removenode", "handover", "move", "cancel", "groups", "replicas", "balance"].map(
+  ...["addnode", "handover", "move", "cancel", "groups", "replicas", "balance"].map(
     (name) => [`paxos.${name}`, (args: readonly string[]) => args.length > 1] as const,
   ),
   ["paxos.abandon", (args) => args.length > 1],
   ["paxos.prefer", (args) => args.length > 1],
   ["paxos.upgrade", () => true],
   ["paxos.updatenode", () => true],
+  ["paxos.removenode", ([, word = "check"]) => word.toLowerCase() !== "check"],
   ["paxos.split", ([, word = "check"]) => word.toLowerCase() !== "check"],
   // A backup changes nothing, but it copies all keys and password hashes.
   ["paxos.backup", ([, word = ""]) => word.toLowerCase() === "begin"],

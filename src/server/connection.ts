@@ -88,6 +88,8 @@ export interface ConnectionHost {
   outputLimits(subscribed: boolean): OutputLimits;
   /** True when clients must give a password now. */
   needsPassword(): boolean;
+  /** Adapts the addresses in an error to a client that uses TLS. */
+  tlsError?(error: ErrorReply): ErrorReply;
   dispatch(args: readonly string[], connection: Connection): void;
   /** So many more bytes of input, or less, wait for clients to read their replies. */
   inputHeld(bytes: number): void;
@@ -782,8 +784,11 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
 
   #write(reply: Reply, protocol: 2 | 3, silent: boolean): void {
     if (silent) return;
-    if (isError(reply)) this.#host.counters.errorReplies += 1;
-    this.#writer.write(reply, protocol);
+    if (isError(reply)) {
+      this.#host.counters.errorReplies += 1;
+      const adapted = "encrypted" in this.#socket ? this.#host.tlsError?.(reply) : undefined;
+      this.#writer.write(adapted ?? reply, protocol);
+    } else this.#writer.write(reply, protocol);
     this.#wantFlush();
   }
 

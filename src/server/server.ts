@@ -92,6 +92,8 @@ export class Server {
     password: (): string => this.#settings.values.password,
   };
   #isAlone = (): boolean => true;
+  /** Adapts the addresses in an error to a client that uses TLS. */
+  tlsError = (error: ErrorReply): ErrorReply => error;
   /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
   #pacer: TenantPacer | null = null;
@@ -145,6 +147,7 @@ export class Server {
       nowMs: () => this.#clock.monotonicMs(),
       wallSeconds: () => Math.floor(this.#clock.wallMs() / 1000),
       outputLimits: (subscribed) => (subscribed ? this.#subscriberLimits : this.#settings.values),
+      tlsError: (error) => this.tlsError(error),
       needsPassword: () => needsLogin({ authenticated: false }, this.#directory),
       dispatch: (args, connection) => {
         this.applyUserChanges();

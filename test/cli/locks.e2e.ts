@@ -1,6 +1,4 @@
 /** `paxlock locks`, `info` and `break` against real nodes: what they show, ask and end with. */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { Client } from "../../src/client/client.ts";
@@ -9,9 +7,9 @@ import { ManagedProcess } from "../support/managed-process.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
-import { findProgram } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { onTerminal } from "../support/terminal.ts";
 
 function addressesOf(cluster: PaxlockCluster): string[] {
   return cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
@@ -35,26 +33,6 @@ async function untilQueued(client: Client, key: string, count: number): Promise<
     if (performance.now() > endMs) throw new Error(`nobody waits for ${key}`);
     await sleep(10);
   }
-}
-
-/** Runs a command under `script`, which stands for a terminal; `person` is what is typed. */
-async function onTerminal(
-  args: readonly string[],
-  { person, cwd }: { readonly person: string; readonly cwd: string },
-): Promise<string> {
-  const command = paxlockCommand(args, {}, cwd);
-  const line = [command.command, ...command.args].map((word) => `'${word}'`).join(" ");
-  const until = "until grep -q COMMAND_EXIT_CODE screen; do sleep 0.05; done";
-  const program = findProgram("script") ?? "script";
-  const shell = `touch screen; (${person}; ${until}) | ${program} -qefc "stty cols 160; exec ${line}" screen`;
-  const child = new ManagedProcess({
-    command: "/bin/sh",
-    args: ["-c", shell],
-    cwd,
-    ...(command.env && { env: command.env }),
-  });
-  await child.waitForExit(30_000);
-  return readFileSync(join(cwd, "screen"), "utf8");
 }
 
 suite(

@@ -11,7 +11,11 @@ suite("cli/member-command", (test) => {
 
     assert.equal(order, { kind: "replace", old: 2, node: 4, address: "node-4:16379" });
     assert.is(timeoutMs, 30_000);
-    assert.equal(parse("remove Node-4").order, { kind: "remove", node: "node-4" });
+    assert.equal(parse("remove Node-4").order, {
+      kind: "remove",
+      nodes: ["node-4"],
+      isDryRun: false,
+    });
   });
 
   test("invalid arguments are rejected with their cause", () => {
@@ -23,6 +27,8 @@ suite("cli/member-command", (test) => {
       ["update 4 host", /has no port/],
       ["replace 2 2 host:1", /needs an unused id/],
       ["remove 2 --json", /only to paxlock member list/],
+      ["remove", /usage: paxlock member remove ID\.\.\./],
+      ["add 4 host:1 --dry-run", /only to paxlock member remove/],
     ] as const) {
       assert.throws(() => parse(line), cause, line);
     }

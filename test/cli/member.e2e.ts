@@ -9,6 +9,7 @@ import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { Paxlock, runPaxlock, type PaxlockResult } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
+import { answerOnTerminal } from "../support/terminal.ts";
 
 type Addresses = Readonly<Record<number, string>>;
 
@@ -180,6 +181,39 @@ suite(
       });
     });
 
+    test("several nodes are removed after a plan, and a dry run or a declined plan changes nothing", async () => {
+      await withSite([], async ({ cluster }) => {
+        const one = cluster.node(1);
+        await cluster.node(3).stop();
+
+        const dryRun = await member(one, "remove 2 3 9 --dry-run");
+        assert.is(
+          dryRun.stdout.split("\n").at(-2),
+          "The removal is possible: nodes 3, 2 would leave.",
+        );
+        assert.match(dryRun.stderr, /Remove: +node 3 at \S+ \(down\)\n.*Remaining: +node 1\n/s);
+        assert.match((await member(one, "remove 1 2", 1)).stderr, "which is not a majority");
+        const command = [
+          "member",
+          "remove",
+          cluster.peerAddress(2),
+          "3",
+          "--port",
+          String(one.port),
+        ];
+        const declined = await answerOnTerminal(command, "n");
+        assert.match(
+          declined,
+          /Plan:.*Remove nodes 3, 2 for good\?.*not confirmed.*EXIT_CODE="1"/s,
+        );
+        assert.is((await list(one)).length, 3);
+
+        const confirmed = await answerOnTerminal(command, "y");
+        assert.match(confirmed, /removed node 3.*removed node 2.*EXIT_CODE="0"/s);
+        await untilMembers(one, { 1: cluster.peerAddress(1) });
+      });
+    });
+
     test("with placement, a lost node is replaced at its own address, and the asked node is drained", async () => {
       await withSite(["--groups", "2", "--replicas", "3"], async (site) => {
         const { cluster, addresses } = site;
@@ -196,7 +230,7 @@ suite(
         await site.start(5, { 4: address, 5: five }, "--join", "yes");
         const { stdout, stderr } = await member(one, `replace 1 5 ${five}`);
         assert.match(stdout, "removed node 1");
-        assert.is(stderr, "");
+        assert.match(stderr, /^Plan:\n( {2}.*\n)+$/);
         await untilMembers(four, { 3: cluster.peerAddress(3), 4: address, 5: five });
       });
     });

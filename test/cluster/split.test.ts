@@ -240,6 +240,17 @@ suite("cluster/split", (test) => {
     rig.assertServes([1, 2, 3], ["", "b"]);
   });
 
+  test("PAXOS.SPLIT ABANDON rejects a leaving node that is running", () => {
+    const rig = new SplitWorld();
+    const { world } = rig;
+    rig.prepare(1);
+    commitWithoutLeavingNodes(rig);
+    world.node(4).start();
+    world.node(4).freeze();
+
+    assert.match(rig.split(1, "abandon 4"), "node 4 is running, and can still switch");
+  });
+
   test("a seal stops slots until the split is cancelled, and other changes are rejected meanwhile [X2]", () => {
     const rig = new SplitWorld();
     const { world } = rig;

@@ -154,7 +154,8 @@ async function split(cluster: PaxlockCluster, stray: RespClient): Promise<void> 
 
   await cluster.node(5).kill();
   const second = await runPaxlock([...SPLIT, "--force", ...at(STABLE_NODE)], { limitMs: 120_000 });
-  assert.equal([second.code, second.stderr], [0, ""]);
+  assert.is(second.code, 0, second.stderr);
+  assert.match(second.stderr, /^Plan:\n( {2}.*\n)+$/);
   assert.match(second.stdout, "The split is complete. This node is in cluster paxlock.\n");
   assert.is(await stray.call("PING").catch(() => "closed"), "closed");
   await Promise.all([cluster.node(5).restart(), restart(cluster, 1)]);

@@ -96,10 +96,8 @@ async function scaleUpAndDown(pods: Pods): Promise<number[]> {
   for (const ordinal of [4, 5, 6]) pods.start(ordinal);
   const added = (await settled(pods, [1, 2, 3, 4, 5, 6])).slice(3);
   assert.equal([...added].sort(), [5, 6, 7]);
-  for (const ordinal of [4, 5, 6]) {
-    const address = `paxlock-${ordinal}.paxlock-nodes:16379`;
-    await succeeds(pods.exec(1, ["paxlock", "member", "remove", address]));
-  }
+  const addresses = [4, 5, 6].map((ordinal) => `paxlock-${ordinal}.paxlock-nodes:16379`);
+  await succeeds(pods.exec(1, ["paxlock", "member", "remove", ...addresses]));
   for (const ordinal of [4, 5, 6]) await pods.stop(ordinal, "SIGTERM");
   return added;
 }

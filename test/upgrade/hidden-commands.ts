@@ -345,7 +345,7 @@ function fences(log: Recorder): void {
 }
 
 /** Group 0 goes through every step of a split. Group 1 is empty, so it can stand in for the new group 0. */
-function split(log: Recorder): void {
+function split(log: Recorder, kind: "split-start" | "split-start-tls" = "split-start"): void {
   const command = (line: string): Reply =>
     log.run({ kind: "command", db: 0, args: line.split(" "), keys: [], write: true });
   let version = 2;
@@ -361,8 +361,11 @@ function split(log: Recorder): void {
     command(`tenant set ${name} open`);
     command(`acl setuser user-${name} on tenant=${name}`);
   }
-  const addresses = [1, 2, 3, 4, 5, 6].map((node) => ({ node, address: `10.0.0.${node}:6379` }));
-  const start = { kind: "split-start", nodes: [4, 5, 6], tenants: ["a"], addresses } as const;
+  const addresses = [1, 2, 3, 4, 5, 6].map((node) => ({
+    ...{ node, address: `10.0.0.${node}:6379` },
+    ...(kind === "split-start-tls" && { tlsAddress: node === 6 ? "" : `10.0.0.${node}:6380` }),
+  }));
+  const start = { kind, nodes: [4, 5, 6], tenants: ["a"], addresses } as const;
   const seal = { kind: "split-seal", groups: [1] } as const;
   const members = hosts.map((host) => ({ ...host, voter: true }));
   for (const edit of [start, { kind: "split-cancel" }, start, seal] as const) step(edit);
@@ -483,6 +486,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "placement", level: 6, run: placement },
   { name: "cluster-nodes", level: 6, run: clusterNodes },
   { name: "split", level: 7, run: split },
+  { name: "split-tls", level: 9, run: (log) => split(log, "split-start-tls") },
   { name: "history", level: 7, run: history },
   { name: "node-ids", level: 8, run: nodeIds },
   { name: "backup", level: 8, run: backup },

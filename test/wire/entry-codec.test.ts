@@ -27,6 +27,7 @@ import {
   placementEntry,
   preferenceEntry,
   splitEntry,
+  splitTlsEntry,
   historyEntry,
 } from "./internal-samples.ts";
 import {
@@ -395,6 +396,13 @@ suite("wire/entry-codec", (test) => {
 
     assert.equal(decodeEntry(bytes), splitEntry);
     assert.equal(encodeEntry(splitEntry), bytes);
+  });
+
+  test("the start of a split with TLS addresses has its golden bytes", () => {
+    const bytes = golden("log-v2/split-tls", () => encodeEntry(splitTlsEntry));
+
+    assert.equal(decodeEntry(bytes), splitTlsEntry);
+    assert.equal(encodeEntry(splitTlsEntry), bytes);
   });
 
   test("the request for a node ID has its golden bytes", () => {

@@ -117,6 +117,20 @@ const splitEdits: readonly SplitEdit[] = [
   { kind: "split-finish" },
 ];
 
+export const splitTlsEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    splitOperation(
+      {
+        ...{ kind: "split-start-tls", nodes: [4], tenants: ["a"] },
+        addresses: [{ node: 4, address: "d:6379", tlsAddress: "d:6380" }],
+      },
+      300,
+      { action: "split", reason: "requested" },
+    ),
+  ],
+};
+
 export const splitEntry: Entry = {
   ...internalEntry,
   operations: [

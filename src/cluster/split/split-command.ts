@@ -7,6 +7,7 @@ import { splitReply } from "../../commands/paxos-split.ts";
 import * as errors from "../../group/error-replies.ts";
 import type { ClusterMap, Split } from "../../machine/cluster-map.ts";
 import { mapRefusal } from "../../machine/error-replies.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
 import { hostsOf, placementVersion, zoneOf } from "../../machine/placement.ts";
 import { foreignParts, isLeaving, ownGroups } from "../../machine/split/sides.ts";
 import type { SplitEdit } from "../../machine/split/steps.ts";
@@ -86,7 +87,11 @@ export class SplitCommand {
       else if (kind === "check") this.#report("planned", { nodes, tenants }, "", found);
       else {
         const action = `start to split off ${describe({ nodes, tenants })}`;
-        this.#write({ kind: "split-start", nodes, tenants, addresses }, action);
+        const recordsTls =
+          addresses.some(({ tlsAddress }) => tlsAddress) &&
+          this.#context.group(0).summary.level >= FEATURES.splitTlsAddresses;
+        const start = recordsTls ? "split-start-tls" : "split-start";
+        this.#write({ kind: start, nodes, tenants, addresses }, action);
       }
     });
   }

@@ -11,6 +11,7 @@ import type { Split } from "../../machine/cluster-map.ts";
 import type { Operation } from "../../machine/operation.ts";
 import { placementVersion } from "../../machine/placement.ts";
 import { sealOperation } from "../../machine/split/seal.ts";
+import { partOfNode } from "../../machine/split/sides.ts";
 import { splitOperation } from "../../machine/split/steps.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { nodesText } from "../balance/cluster-state.ts";
@@ -83,4 +84,15 @@ export function seedLossError(
     `${tenants.length === 1 ? "tenant" : "tenants"} ${tenants.join(", ")} for good; start the leaving nodes, or if they ` +
     `will never return, run PAXOS.SPLIT ABANDON ${node}`
   );
+}
+
+/** Returns the reason why PAXOS.SPLIT ABANDON must not give up a leaving node, or null. A running node switches by itself. */
+export function runningNodeError(
+  { members, outbound, routes }: NodeContext,
+  node: NodeId,
+): string | null {
+  const isWaitedFor =
+    partOfNode(routes.map, node) !== undefined && members.some(({ id }) => id === node);
+  if (!isWaitedFor || !outbound.isConnected(node)) return null;
+  return `node ${node} is running, and can still switch to the new cluster; to give it up, stop it first`;
 }

@@ -33,6 +33,8 @@ type SurveyReply = readonly [
   address: string,
   count: number,
   connections: readonly (readonly [address: string, user: string, name: string])[],
+  /** Empty without a TLS port. Releases before 0.6.0 omit it. */
+  ...tlsAddress: string[],
 ];
 
 export function surveyReply(context: NodeContext, args: readonly string[]): SurveyReply {
@@ -43,18 +45,21 @@ export function surveyReply(context: NodeContext, args: readonly string[]): Surv
     if (routes.foreignPartOf(namespace) !== undefined) return false;
     return namespaces.includes(namespace) !== nodes.includes(self);
   });
+  const ports = options.clients?.ports;
+  const tlsPort = ports?.get("tls");
   const listed = wrong.slice(0, LISTED_MAX);
   return [
-    clientAddress(context),
+    clientAddress(context, ports?.get("plaintext") ?? ports?.get("plain") ?? 0),
     wrong.length,
     listed.map((one) => [one.address, one.user, one.name]),
+    tlsPort === undefined ? "" : clientAddress(context, tlsPort),
   ];
 }
 
-function clientAddress({ self, members, options: { clients } }: NodeContext): string {
+function clientAddress({ self, members, options: { clients } }: NodeContext, port: number): string {
   const peer = parseEndpoint(members.find(({ id }) => id === self)?.address ?? "");
   const host = clients?.host || (peer.ok ? peer.endpoint.host : "");
-  return formatEndpoint({ host, port: clients?.ports.get("plain") ?? 0 });
+  return formatEndpoint({ host, port });
 }
 
 export function survey(
@@ -73,7 +78,11 @@ export function survey(
     const heard = ids.filter((node) => Array.isArray(replies.get(node)));
     const of = (node: NodeId): SurveyReply => replies.get(node) as unknown as SurveyReply;
     done({
-      addresses: heard.map((node) => ({ node, address: of(node)[0] })),
+      addresses: heard.map((node) => ({
+        node,
+        address: of(node)[0],
+        tlsAddress: of(node)[3] ?? "",
+      })),
       silent: ids.filter((node) => !heard.includes(node)),
       count: heard.reduce((count, node) => count + of(node)[1], 0),
       connections: heard.flatMap((node) =>

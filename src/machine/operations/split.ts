@@ -30,11 +30,16 @@ export const SPLIT_CHANGE = defineOperation({
         members: listOf(recordOf({ id: node, address: text, voter: flag })),
       },
       "split-finish": {},
+      "split-start-tls": {
+        nodes: listOf(node),
+        tenants: listOf(text),
+        addresses: listOf(recordOf({ node, address: text, tlsAddress: text })),
+      },
     }),
     note: recordOf({ action: text, reason: text }),
   },
 }).implement({
-  level,
+  level: ({ edit }) => (edit.kind === "split-start-tls" ? FEATURES.splitTlsAddresses : level),
   isWrite: true,
   apply: (keyspace, change, host) => changeSplit(keyspace, change, host),
 });

@@ -28,11 +28,15 @@ import { encodeSeed } from "./seed.ts";
 import { foreignNamespaces, foreignParts, ownGroups, partOfNode } from "./sides.ts";
 
 export type SplitEdit =
-  /** `addresses` has the client address of every node of the cluster. */
-  | ({ readonly kind: "split-start" } & Pick<Split, "nodes" | "tenants" | "addresses">)
+  | Start
   | { readonly kind: "split-seal"; readonly groups: readonly GroupId[] }
   | { readonly kind: "split-unseal" | "split-cancel" | "split-finish" }
   | Commit;
+
+/** `addresses` has every node of the cluster. Only `split-start-tls` has TLS addresses. */
+interface Start extends Pick<Split, "nodes" | "tenants" | "addresses"> {
+  readonly kind: "split-start" | "split-start-tls";
+}
 
 interface Commit {
   readonly kind: "split-commit";
@@ -71,6 +75,10 @@ export function changeSplit(
   return placementVersion(next);
 }
 
+function isStart(edit: SplitEdit): edit is Start {
+  return edit.kind === "split-start" || edit.kind === "split-start-tls";
+}
+
 function edited(
   keyspace: Keyspace,
   map: ClusterMap,
@@ -78,7 +86,7 @@ function edited(
   host: OperationHost,
 ): ClusterMap | string {
   const { split, ...rest } = map;
-  if (edit.kind === "split-start") {
+  if (isStart(edit)) {
     return split === undefined ? started(keyspace, map, edit) : SPLIT_IN_PROGRESS;
   }
   if (split === undefined) return "no split is in progress";
@@ -114,11 +122,7 @@ function edited(
  * The unused namespaces are divided in proportion to the nodes. No slot then ever has an owner in both clusters, and a
  * tenant that is created later cannot get the database of one that has left [X1].
  */
-function started(
-  keyspace: Keyspace,
-  map: ClusterMap,
-  edit: Extract<SplitEdit, { kind: "split-start" }>,
-): ClusterMap | string {
+function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap | string {
   if (map.abandoned?.some(({ stage }) => stage !== "done") === true) {
     return "the hash slots of an abandoned group are being recovered; retry afterwards";
   }
@@ -131,7 +135,9 @@ function started(
   const unused = allNamespaces().filter((namespace) => !taken.has(namespace));
   const kept = Math.ceil(unused.length * (1 - nodes.length / edit.addresses.length));
   const namespaces = [...namespacesOf(tenants), ...unused.slice(kept)].sort((a, b) => a - b);
-  const addresses = edit.addresses.map(({ node, address }) => ({ node, address }));
+  const addresses = edit.addresses.map(({ node, address, tlsAddress = "" }) =>
+    edit.kind === "split-start" ? { node, address } : { node, address, tlsAddress },
+  );
   return {
     ...map,
     split: { stage: "moving", nodes, tenants, namespaces, addresses, groups: [], voters: [] },
@@ -174,6 +180,7 @@ function sideOf(
   const onSide = <Item>(all: readonly Item[], leaving: readonly Item[]): Item[] =>
     all.filter((item) => leaving.includes(item) === leaves);
   const addresses = split.addresses.filter(({ node }) => split.nodes.includes(node) === leaves);
+  const tlsAddresses = addresses.flatMap(({ tlsAddress }) => tlsAddress || []);
   const foreign = foreignNamespaces(map);
   const ownNamespaces = allNamespaces().filter((namespace) => !foreign.includes(namespace));
   const tenants = onSide(tenantNames(keyspace), split.tenants);
@@ -184,6 +191,7 @@ function sideOf(
     cluster,
     nodes: addresses.map(({ node }) => node),
     addresses: addresses.map(({ address }) => address),
+    ...(tlsAddresses.length > 0 && { tlsAddresses }),
     groups: onSide(ownGroups(map).slice(1), split.groups),
     namespaces: onSide(ownNamespaces, split.namespaces),
     tenants,

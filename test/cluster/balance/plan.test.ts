@@ -106,11 +106,11 @@ suite("balancer: growing and shrinking", (test) => {
 
   test("a removal is rejected if too few nodes or too little memory would remain", () => {
     const model = settled(4);
-    assert.is(removalError(model.state(), 4), null);
+    assert.is(removalError(model.state(), [4]), null);
     model.stored = [even(1.1e9)];
-    assert.match(removalError(model.state(), 4) ?? "", "do not fit in the memory");
+    assert.match(removalError(model.state(), [4]) ?? "", "do not fit in the memory");
     model.remove(3);
-    assert.match(removalError(model.state(), 4) ?? "", "only 2 nodes would remain");
+    assert.match(removalError(model.state(), [4]) ?? "", "only 2 nodes would remain");
   });
 
   test("the desired node count follows the larger of requests and memory", () => {
