@@ -111,6 +111,9 @@ spec:
       containers:
         - name: paxlock
           image: paxlock
+          # After exit code 78 the node refuses every start, and the pod stays unready until its volume is replaced.
+          # This shows the reason in `kubectl describe pod`.
+          terminationMessagePolicy: FallbackToLogsOnError
           # The last source wins.
           envFrom:
             - configMapRef: { name: paxlock }

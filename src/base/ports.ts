@@ -8,6 +8,7 @@
  */
 import type { Ballot, GroupId, Millis, NodeId, Slot, WallMillis } from "./ids.ts";
 import type { Lineage } from "./lineage.ts";
+import type { Roster } from "./roster.ts";
 
 /**
  * The clocks of a machine that may be suspended. What must not end early goes by `monotonicMs`: a
@@ -110,6 +111,8 @@ export type Stored = (failure: Error | null) => void;
  * arrays until their callback, so the caller must not change them.
  */
 export interface Storage {
+  /** The number of durable commits in the life of the data directory. Only a rollback of the directory lowers it [V3]. */
+  readonly logEnd: number;
   /**
    * Makes `commit` durable as one atomic unit and then calls `done`; on a failing disk calls
    * `done` with the reason, after which nothing of it may be acknowledged.
@@ -262,6 +265,12 @@ export interface Transport {
   setLineage?(lineage: Lineage): void;
   /** True once `node` has reported that it durably belongs to a cluster that was split off this one. */
   hasSeceded?(node: NodeId): boolean;
+  /** Returns the ID of this node's own data directory, or of the one with which a member was met. Otherwise null. */
+  directoryOf?(node: NodeId): string | null;
+  /** Rejects the nodes that contradict the roster from now on, and closes their links. */
+  setRoster?(roster: Roster): void;
+  /** Notes that a linked node has reported its {@link Storage.logEnd}. It is rejected if it restarts with a lower one. */
+  sawLogEnd?(node: NodeId, logEnd: number): void;
 }
 
 /** Callbacks of a {@link Transport}; never called from within one of its own methods. */

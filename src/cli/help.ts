@@ -313,7 +313,7 @@ export function serveHelp(): string {
     ),
     "",
     ...wrap(
-      "SIGTERM, SIGINT and SIGHUP (sent when the terminal closes) stop the node gracefully. A second SIGTERM or SIGINT stops it immediately, without losing acknowledged writes. Under nohup, the node keeps running without the terminal. A node that was started with an IPC channel stops gracefully when the channel closes. Exit codes: 0 graceful stop; 1 the node could not start or continue; 2 invalid option; 70 internal error.",
+      "SIGTERM, SIGINT and SIGHUP (sent when the terminal closes) stop the node gracefully. A second SIGTERM or SIGINT stops it immediately, without losing acknowledged writes. Under nohup, the node keeps running without the terminal. A node that was started with an IPC channel stops gracefully when the channel closes. Exit codes: 0 graceful stop; 1 the node could not start or continue; 2 invalid option; 70 internal error; 78 the node must not serve with its data directory, so do not restart it.",
       "",
     ),
   ];

@@ -29,6 +29,7 @@ import { LeadershipCheck } from "./leadership-check.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
 import { RecentRemovals } from "./recent-removals.ts";
 import { majorityError } from "./removals.ts";
+import { isFormerMember, isRosterBehind } from "./roster-policy.ts";
 import { seedLossError } from "./split/split-policy.ts";
 
 export class MemberCommands {
@@ -62,6 +63,11 @@ export class MemberCommands {
     const { hosted } = group;
     if (!isMember(this.#context, this.#context.self)) return errors.NO_MEMBER;
     if (task.isStarted) return isMember(this.#context, node) ? okWhenDurable([group]) : WAIT;
+    if (isFormerMember(this.#context, node)) {
+      return reject(
+        `node ${node} has been removed, and its id cannot be used again; start the node with an empty data directory, a new --node-id and --join yes`,
+      );
+    }
     if (this.#removals.mayResend(node)) {
       task.sinceTick = this.#context.tick;
       return WAIT;
@@ -87,7 +93,7 @@ export class MemberCommands {
     if (known !== undefined)
       return reject(`node ${node} is already a member; PAXOS.UPDATENODE changes its address`);
     task.probe ??= new AddressProbe(this.#context, node, address);
-    if (task.probe.isRunning) return WAIT;
+    if (task.probe.isRunning || isRosterBehind(this.#context)) return WAIT;
     const error =
       additionError(this.#context, task.probe) ??
       hosted.changeMembers({ kind: "add", id: node, address });
@@ -151,7 +157,7 @@ export class MemberCommands {
     if (task.isStarted) return isInGroups ? WAIT : okWhenDurable(groups);
     if (!isMember(this.#context, this.#context.self)) return errors.NO_MEMBER;
     if (hosted?.isLeader !== true) return forwardToLeader(this.#context, task, group);
-    if (!canChangeMembers(hosted)) return WAIT;
+    if (!canChangeMembers(hosted) || isRosterBehind(this.#context)) return WAIT;
     if (!isMember(this.#context, node)) {
       return isInGroups || task.mayHaveRun
         ? markStarted(this.#context, task, group)

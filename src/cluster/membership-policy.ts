@@ -10,6 +10,7 @@ import { hostsOf, placementVersion } from "../machine/placement.ts";
 import type { Member, MemberChange } from "../paxos/members.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
 import { isCaughtUp, type LeadershipPolicy } from "./leadership-policy.ts";
+import { isRosterBehind } from "./roster-policy.ts";
 import { READ_VERSION, readLatestVersion } from "../router/lock-version.ts";
 import type { NodeContext } from "../router/node-context.ts";
 
@@ -30,6 +31,7 @@ export class MembershipPolicy {
     for (const group of context.hosted) {
       const change = group.leads ? nextChange(context, group, this.#leadership) : null;
       if (change === null) continue;
+      if (group.id === 0 && change.kind === "promote" && isRosterBehind(context)) continue;
       // A leader cannot remove or demote itself, so it transfers leadership and leaves that to its successor.
       if (change.id === context.self) this.#leadership.giveUp(group);
       else if (this.#mayUndoChange(group, change)) continue;

@@ -670,7 +670,8 @@ export const OPTIONS = [
     meaning:
       "Client addresses or redis:// URLs of the cluster, separated by commas. Replaces --node-id and --join. An empty node that may not bootstrap, or that --peers does not list, obtains a new ID there. A starting node that is not a member adds itself, and removes a lost member that has its --peer-address. The node logs in with its own password, or with the login in a URL.",
     zero: "empty: an operator adds and removes nodes",
-    danger: "A removed node adds itself again when it restarts, so stop it after its removal.",
+    danger:
+      "A removed node joins again under a new ID if it is started with an empty data directory.",
   },
   {
     name: "peer-address",

@@ -1,6 +1,7 @@
 /** Decodes the bodies that peers send, and passes each message to the component that handles it. */
 import { unreachable } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
+import type { Transport } from "../base/ports.ts";
 import type { Admin } from "../cluster/admin.ts";
 import type { LostNodes } from "../cluster/lost-nodes.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -15,6 +16,7 @@ import type { SubscriptionQueries } from "../router/subscription-queries.ts";
 import { decodePeerBody } from "../wire/peer-codec.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import type { Hosting } from "./hosting.ts";
+import type { RestartGate } from "./restart-gate.ts";
 import type { Separation } from "./separation.ts";
 
 export interface Recipients extends PeerContext {
@@ -24,6 +26,8 @@ export interface Recipients extends PeerContext {
   readonly remote: RemoteAccess;
   readonly hosting: Hosting;
   readonly separation: Separation;
+  readonly restartGate: RestartGate;
+  readonly options: { readonly transport: Transport | null };
   readonly locks: LockService;
   readonly lostNodes: LostNodes;
   readonly admin: Admin;
@@ -40,7 +44,7 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
   }
   // Status reports do not count as a sign of life: a peer sends one on connecting, before its delayed group
   // messages.
-  if (messages.some(({ kind }) => kind !== "admin")) {
+  if (messages.some(({ kind }) => kind !== "admin" && kind !== "log-end")) {
     node.locks.heard(from);
     node.lostNodes.heard(from);
   }
@@ -55,7 +59,11 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
 
 function dispatch(node: Recipients, from: NodeId, message: PeerMessage): void {
   switch (message.kind) {
+    case "log-end":
+      node.options.transport?.sawLogEnd?.(from, message.logEnd);
+      return;
     case "paxos":
+      if (node.restartGate.blocks(message.group)) return;
       if (message.group === 0 && node.separation.intercepts(from, message.message)) return;
       if (node.replica.find(message.group) !== undefined) node.replica.received(from, message);
       else node.hosting.received(from, message.group, message.message);

@@ -19,6 +19,7 @@ import {
 import type { Lineage } from "../base/lineage.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
+import { EMPTY_ROSTER } from "../base/roster.ts";
 import { startTicker } from "../base/ticker.ts";
 import { AbandonCommand } from "../cluster/abandon/abandon-command.ts";
 import { CounterMarks } from "../cluster/abandon/counter-marks.ts";
@@ -41,6 +42,7 @@ import { PlacementPolicy } from "../cluster/placement-policy.ts";
 import { PreferencePolicy } from "../cluster/preference-policy.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
 import { RestoreGate } from "../cluster/restore-gate.ts";
+import { RosterPolicy } from "../cluster/roster-policy.ts";
 import type { AskNode } from "../cluster/split/survey.ts";
 import { SplitPolicy } from "../cluster/split/split-policy.ts";
 import { nodeStatus } from "../cluster/status.ts";
@@ -86,6 +88,7 @@ import type { HostingHooks } from "./hosting.ts";
 import { Hosting } from "./hosting.ts";
 import { receiveBody } from "./inbox.ts";
 import type { CoreOptions } from "./options.ts";
+import { RestartGate } from "./restart-gate.ts";
 import { Separation } from "./separation.ts";
 
 /** A healthy node reports to its peers on every fifth run of the policies, which is about once per second. */
@@ -141,6 +144,7 @@ export class NodeCore implements NodeContext {
   readonly remote: RemoteAccess;
   readonly hosting: Hosting;
   readonly separation: Separation;
+  readonly restartGate: RestartGate;
   readonly slotRecovery: SlotRecovery;
   readonly #abandoned: AbandonedReplicas;
   readonly #counterMarks = new CounterMarks(this);
@@ -155,12 +159,15 @@ export class NodeCore implements NodeContext {
   readonly #placement: PlacementPolicy;
   readonly #levels = new FeatureLevels(this);
   readonly #restoreGate = new RestoreGate(this, this.#levels);
+  readonly #rosterPolicy = new RosterPolicy(this, this.#levels);
   readonly #preference = new PreferencePolicy(this, this.#levels);
   readonly #drains = new Drains(this, this.balancer);
   readonly #splits = new SplitPolicy(this);
   readonly #mover: Mover;
   readonly #founder: GroupFounder;
   readonly #startedAtMs: number;
+  /** The roster that the transport has. */
+  #roster = EMPTY_ROSTER;
   #stopTicks: (() => void) | null = null;
   #stopHousekeeping: (() => void) | null = null;
   /** The tick at which the shutdown began. Null before that, and once the leaderships have been transferred. */
@@ -186,9 +193,7 @@ export class NodeCore implements NodeContext {
     const hold = new UpgradeHold(options.heldLevel ?? 0, options.boot === 1, () =>
       this.#groups.reduce((level, { summary }) => Math.max(level, summary.level), 0),
     );
-    this.outbound = new Outbound(options.transport, hold, (to, messages) =>
-      this.#dropped(to, messages),
-    );
+    this.outbound = new Outbound(options, hold, (to, messages) => this.#dropped(to, messages));
     this.replica = new Replica(this, options, this.#replicaHooks());
     this.hosted = this.replica.groups;
     this.catalog = this.replica.catalog;
@@ -233,6 +238,7 @@ export class NodeCore implements NodeContext {
       newMachine: options.newMachine,
       separate: (parts, lineage, hasSwitched) => this.#separate(parts, lineage, hasSwitched),
     });
+    this.restartGate = new RestartGate(this, this.replica);
     this.#founder = new GroupFounder(this, this.replica, (id, members) => {
       this.addGroup(members === null ? neverHosted(id) : options.newGroup({ id, members }));
       if (members !== null) this.replica.startGroup(id);
@@ -373,6 +379,7 @@ export class NodeCore implements NodeContext {
   start(ready: Ended): void {
     this.separation.follow();
     this.#abandoned.follow();
+    this.#followRoster();
     this.replica.start((failure) => {
       if (failure !== null) this.#stopTimers();
       ready(failure);
@@ -493,6 +500,7 @@ export class NodeCore implements NodeContext {
     this.replica.tick();
     this.remote.tick();
     if (!this.isStopping) {
+      this.restartGate.tick();
       this.hosting.tick();
       this.#abandoned.tick();
       this.slotRecovery.tick();
@@ -538,6 +546,7 @@ export class NodeCore implements NodeContext {
       this.separation.run();
       return;
     }
+    this.#rosterPolicy.run();
     this.#placement.run();
     this.#splits.run();
     this.balancer.run();
@@ -608,14 +617,27 @@ export class NodeCore implements NodeContext {
     };
   }
 
+  /** Passes the roster to the transport. Returns true if it has changed. */
+  #followRoster(): boolean {
+    const { roster } = this.catalog;
+    if (roster === this.#roster) return false;
+    this.#roster = roster;
+    this.options.transport?.setRoster?.(roster);
+    return true;
+  }
+
   /** Subscribes to changes of slot ownership, slot transfers and the cluster map. */
   #followDocuments(): void {
     const filter = { kinds: ["document", "gap"], hostedOnly: true } as const;
     // Routes must be current before any reply is sent, because its client may send the next command at once.
     this.events.subscribe({ ...filter, stage: "invalidate" }, () => this.routes.refresh());
     this.events.subscribe({ ...filter, stage: "resume" }, ([{ group }]) => {
-      if (group === 0) this.separation.follow();
-      if (group === 0) this.#abandoned.follow();
+      if (group === 0) {
+        this.separation.follow();
+        this.#abandoned.follow();
+        // A restarted node accepts its peers before it has applied its log, so the roster must be in the checkpoint.
+        if (this.#followRoster()) this.replica.wantCheckpoint(0);
+      }
       if (this.isStopping) return;
       const { hosted } = this.group(group);
       if (hosted !== null) this.#mover.deliver(hosted);

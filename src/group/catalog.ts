@@ -1,4 +1,5 @@
 /** The cluster-wide records in group 0. Every node has a replica of that group, so they can be read synchronously. */
+import type { Roster } from "../base/roster.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import type { UserRecord } from "../machine/users.ts";
 
@@ -17,6 +18,8 @@ export interface Catalog {
   readonly lastBackupMs: number;
   /** The encoded counter mark, see `machine/abandon/counter-mark.ts`. */
   readonly counterMark: string;
+  /** The same object until the roster changes. */
+  readonly roster: Roster;
   /** Its identity changes when SCRIPT FLUSH is applied, or may have been applied. */
   readonly scriptGeneration: object;
   /** The number of groups with which the cluster was bootstrapped. */

@@ -8,8 +8,8 @@ import { unreachable } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { PEER_BODY_MESSAGES_MAX, PEER_BODY_SPLIT_BYTES } from "../base/limits.ts";
-import type { LinkProblem, ProbeResult, Transport } from "../base/ports.ts";
-import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
+import type { LinkProblem, ProbeResult, Storage, Transport } from "../base/ports.ts";
+import { FEATURES, LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { AcceptedEntry } from "../paxos/records.ts";
 import type { PaxosMessage } from "../paxos/messages.ts";
 import { replyBytes } from "../resp/reply-size.ts";
@@ -41,6 +41,7 @@ const BODIES_BYTES = 64 * 1024;
 export class Outbound {
   readonly hold: UpgradeHold;
   readonly #transport: Transport | null;
+  readonly #storage: Pick<Storage, "logEnd">;
   readonly #onDropped: Dropped;
   /**
    * Bodies are appended to a shared buffer and never overwritten. Allocating a buffer per body costs more than encoding
@@ -53,9 +54,14 @@ export class Outbound {
   /** The number of each group's last durable disk write. */
   readonly #stored: (number | undefined)[] = [];
 
-  constructor(transport: Transport | null, hold: UpgradeHold, onDropped: Dropped) {
+  constructor(
+    ports: { readonly transport: Transport | null; readonly storage: Pick<Storage, "logEnd"> },
+    hold: UpgradeHold,
+    onDropped: Dropped,
+  ) {
     this.hold = hold;
-    this.#transport = transport;
+    this.#transport = ports.transport;
+    this.#storage = ports.storage;
     this.#onDropped = onDropped;
   }
 
@@ -102,6 +108,11 @@ export class Outbound {
   /** See `Transport.hasSeceded`. */
   hasSeceded(node: NodeId): boolean {
     return this.#transport?.hasSeceded?.(node) ?? false;
+  }
+
+  /** See `Transport.directoryOf`. */
+  directoryOf(node: NodeId): string | null {
+    return this.#transport?.directoryOf?.(node) ?? null;
   }
 
   /** Queues a Paxos message, to be sent once the group's disk write number `after` is durable. */
@@ -165,6 +176,10 @@ export class Outbound {
     const { messages } = outbox;
     outbox.messages = [];
     outbox.bytes = 0;
+    const { logEnd } = this.#storage;
+    // An older release ignores what the receiver stores about it, so a held upgrade need not hold this message back.
+    if (logEnd > 0 && this.releaseLevelOf(to) >= FEATURES.memberDirectories)
+      messages.push({ kind: "log-end", logEnd });
     const writer = this.#writer;
     const start = writer.length;
     encodePeerBody(writer, messages);
@@ -210,6 +225,7 @@ function estimate(message: PeerMessage): number {
     case "snapshot-ack":
     case "admin":
     case "client-admin":
+    case "log-end":
       return SMALL;
     default:
       return unreachable(message);

@@ -22,6 +22,7 @@ const NAMES = [
   "recovery",
   "last-backup",
   "counter-mark",
+  "member-directories",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -158,7 +158,7 @@ export const FEATURES = {
   addressChanges: 8,
 
   // Level 9.
-  /** Group 0 records the identity of each member's data directory. */
+  /** Group 0 records each member's data directory and its removal. Nodes send each other the end of their logs. */
   memberDirectories: 9,
   /** Lock requests may be numbered with SEQ, and LOCK.BREAK and LOCK.REVOKE may name a token. */
   numberedRequests: 9,

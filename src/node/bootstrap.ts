@@ -1,45 +1,28 @@
 /**
  * Keeps a node that has lost its data from bootstrapping a second cluster: enforces `--bootstrap no`,
- * runs the {@link BootstrapCheck}, and marks the directory of a node that a peer reports as emptied.
+ * and runs the {@link BootstrapCheck}, which also receives the verdicts of peers.
  */
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeId } from "../base/ids.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Member } from "../paxos/members.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import { DATA_FILE, LMDB_FILE } from "../storage/format.ts";
-import { syncFolder } from "../storage/rewrite.ts";
 import { BootstrapCheck, isEmptyDirectory } from "../transport/bootstrap-check.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 import { systemScheduler } from "./clock.ts";
 import type { DataFolder } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
 import { StartError } from "./start-error.ts";
-
-/** No node starts on a directory that has this file. Its text is for people only. */
-const EMPTIED_FILE = "emptied.txt";
-
-/** Like {@link EMPTIED_FILE}, for a copy of the directory of a running node. */
-const DUPLICATE_FILE = "duplicate.txt";
+import { checkNoVerdict, replacement, storeVerdict } from "./verdict-file.ts";
 
 /** Throws a {@link StartError} if the node must not open its directory. Changes nothing. */
 export function checkDirectory(configuration: Configuration): void {
   const { directory, bootstrap } = configuration;
   const joins = configuration.join || configuration.autoJoin !== "";
   const has = (name: string): boolean => existsSync(join(directory, name));
-  if (has(DUPLICATE_FILE)) {
-    throw new StartError(
-      "folder-duplicate",
-      `an earlier start on the data directory ${directory} found that it is a copy of a running node's directory (see ${DUPLICATE_FILE} there). ${DUPLICATE_REMEDY}`,
-    );
-  }
-  if (has(EMPTIED_FILE)) {
-    throw new StartError(
-      "folder-emptied",
-      `an earlier start on the data directory ${directory} found that this node has lost its data (see ${EMPTIED_FILE} there). ${remedy(configuration)}`,
-    );
-  }
+  checkNoVerdict(configuration);
   if (!bootstrap && !joins && !has(DATA_FILE) && !has(LMDB_FILE)) throw forbidden(configuration);
 }
 
@@ -49,8 +32,8 @@ export interface Bootstrap {
   readonly check: BootstrapCheck;
   /** Resolves when an empty node may take part in its cluster. */
   readonly passed: Promise<void>;
-  /** Resolves when a peer reports the node as emptied or as a copy. The caller must stop serving at once. */
-  readonly emptied: Promise<StartError>;
+  /** Resolves when a verdict has been stored. The caller must stop serving at once. */
+  readonly verdict: Promise<StartError>;
 }
 
 /** Throws a {@link StartError} if the directory is empty and bootstrapping is forbidden. */
@@ -76,22 +59,17 @@ export function prepareBootstrap(
     );
   }
   let onPassed = (): void => undefined;
-  let onEmptied = (_: StartError): void => undefined;
+  let onVerdict = (_: StartError): void => undefined;
   const passed = new Promise<void>((resolve) => (onPassed = resolve));
-  const emptied = new Promise<StartError>((resolve) => (onEmptied = resolve));
+  const verdict = new Promise<StartError>((resolve) => (onVerdict = resolve));
   const check = new BootstrapCheck({
     ...{ isEmpty, joins, peers, waitMs, scheduler: systemScheduler },
     onPassed: () => {
       log.info("no reachable node knows an earlier data directory of this node: it starts as new");
       onPassed();
     },
-    onEmptied: (peer) => {
-      onEmptied(markEmptied(configuration, peer, log));
-    },
-    onDuplicate: (reason) => {
-      const message = `${reason}: ${configuration.directory}. ${DUPLICATE_REMEDY}`;
-      writeMark(configuration.directory, { file: DUPLICATE_FILE, message }, log);
-      onEmptied(new StartError("folder-duplicate", message));
+    onVerdict: (received) => {
+      onVerdict(storeVerdict({ ...configuration, nodeId: meta.nodeId }, received, log));
     },
     onBlocked: (peer, reason) => {
       log.error(
@@ -99,15 +77,15 @@ export function prepareBootstrap(
       );
     },
   });
-  return { isEmpty, check, passed, emptied };
+  return { isEmpty, check, passed, verdict };
 }
 
 /**
- * Starts the groups and the transport of a cluster node. Rejects with a {@link StartError} if a peer
- * reports the node as emptied before the groups have started.
+ * Starts the groups and the transport of a cluster node. Rejects with a {@link StartError} if a verdict
+ * arrives before the groups have started.
  */
 export async function startPeers(
-  { isEmpty, check, passed, emptied }: Bootstrap,
+  { isEmpty, check, passed, verdict }: Bootstrap,
   parts: {
     readonly transport: PeerTransport;
     readonly core: NodeCore;
@@ -121,57 +99,13 @@ export async function startPeers(
   transport.start(core);
   check.start();
   if (holdsReplica) {
-    const error = await Promise.race([passed, emptied]);
+    const error = await Promise.race([passed, verdict]);
     if (error !== undefined) throw error;
     await startGroups();
   }
   void passed.then(() => {
     transport.allowLinks();
   });
-}
-
-/**
- * Records on disk that this node has lost its data, because the reporting peer may be unreachable at the next
- * start.
- */
-function markEmptied(configuration: Configuration, peer: NodeId, log: Logger): StartError {
-  const { directory, nodeId } = configuration;
-  const reuse = configuration.join
-    ? " If this is a new node, delete the directory and choose an unused --node-id, because the id of a removed node cannot be reused."
-    : "";
-  const message = `node ${nodeId} has lost its data: node ${peer} belongs to an existing cluster that knew node ${nodeId} before the data directory ${directory} was created.${reuse} ${remedy(configuration)}`;
-  writeMark(directory, { file: EMPTIED_FILE, message }, log);
-  return new StartError("folder-emptied", message);
-}
-
-function writeMark(
-  directory: string,
-  { file, message }: { readonly file: string; readonly message: string },
-  log: Logger,
-): void {
-  try {
-    writeFileSync(join(directory, file), `${message}\n`, { mode: 0o600, flush: true });
-    syncFolder(directory);
-  } catch (thrown) {
-    log.error({ err: thrown }, `cannot write ${file}: do not restart this node`);
-  }
-}
-
-const DUPLICATE_REMEDY =
-  "The copy lacks the newer votes of the running node, so serving could grant a lock twice. Delete the copy. To move a node, stop it first, and then copy its directory";
-
-function remedy({ directory, autoJoin }: Configuration): string {
-  const replace = autoJoin === "" ? REPLACE : REJOIN;
-  return `Serving could grant a lock twice. If this is the original directory of this node, keep it: the other node belongs to a second or an earlier cluster, so stop that node and delete ${EMPTIED_FILE}. If the original directory is elsewhere, mount it or correct --dir. If it is lost, ${replace}, after deleting ${directory}`;
-}
-
-const REPLACE =
-  "replace the node: start it with a new --node-id and --join yes, add it with PAXOS.ADDNODE and remove the old id with PAXOS.REMOVENODE";
-
-const REJOIN = "start the node with --bootstrap no, so that it joins under a new id";
-
-function replacement({ directory, autoJoin }: Configuration): string {
-  return autoJoin === "" ? REPLACE : `${REJOIN}, after deleting ${directory}`;
 }
 
 function forbidden(configuration: Configuration): StartError {

@@ -68,6 +68,7 @@ export function createTransport(parts: {
       clusterId: meta.clusterId,
       incarnation: meta.incarnation,
       boot,
+      logEnd: storage.logEnd,
       initialMembers: meta.initialMembers,
       groups: meta.groups,
       leaseMs: configuration.leaderLeaseMs,
@@ -80,8 +81,8 @@ export function createTransport(parts: {
     },
     configured: configuration.peers,
     isServing,
-    onVerdict: (peer, verdict) => {
-      bootstrap.check.heard(peer, verdict);
+    onAnswer: (peer, answer) => {
+      bootstrap.check.heard(peer, answer);
     },
     levelInUse,
     acquaintances: {

@@ -127,8 +127,8 @@ export async function startNode(
     }
     return stopped;
   };
-  void bootstrap.emptied.then((error) => {
-    // A peer reported that this node has lost its data. Its state cannot be trusted, so it stops without draining.
+  void bootstrap.verdict.then((error) => {
+    // The node's state cannot be trusted, so it stops without draining [V1].
     if (!stopping) core.stop(() => undefined);
     stopping = true;
     void Promise.allSettled([server.stopAccepting(), http?.close(), transport?.close()]);

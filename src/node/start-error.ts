@@ -5,10 +5,7 @@
  */
 import { formatEndpoint } from "../base/address.ts";
 
-/**
- * Every reason, for programs. `bad-option` is for values that only the start can find wrong; it ends
- * with exit code 2, the others with 1.
- */
+/** `bad-option` is for values that only the start can find wrong. `verdict` is described in `verdict-file.ts`. */
 export type StartErrorCode =
   | "bad-option"
   | "port-taken"
@@ -23,10 +20,12 @@ export type StartErrorCode =
   | "folder-has-newer-format"
   | "folder-has-older-format"
   | "folder-in-use"
-  | "folder-emptied"
-  | "folder-duplicate"
+  | "verdict"
   | "bootstrap-forbidden"
   | "folder-damaged";
+
+/** Other errors exit with 1. A service manager must not restart a node after a verdict, so that has its own code. */
+const EXIT_CODES: Partial<Record<StartErrorCode, number>> = { "bad-option": 2, verdict: 78 };
 
 export class StartError extends Error {
   override readonly name = "StartError";
@@ -38,7 +37,7 @@ export class StartError extends Error {
   constructor(code: StartErrorCode, message: string, options?: ErrorOptions) {
     super(message.replaceAll(/\s*[\r\n]+\s*/g, " "), options);
     this.code = code;
-    this.exitCode = code === "bad-option" ? 2 : 1;
+    this.exitCode = EXIT_CODES[code] ?? 1;
   }
 }
 

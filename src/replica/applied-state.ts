@@ -1,13 +1,16 @@
 /** Read-only views of a replica for code outside `replica/`. They copy nothing: each getter reads the current state. */
 import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
+import { EMPTY_ROSTER } from "../base/roster.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { GroupCounts, GroupSummary } from "../group/summary.ts";
 import type { GroupQueries } from "../group/queries.ts";
 import type { UpgradeHold } from "../group/upgrade-hold.ts";
 import { countFronts, findSuspects } from "../group/wait-suspects.ts";
 import type { Machine } from "../machine/machine.ts";
+import { decodeDirectories } from "../machine/member-directories.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
+import { decodeRecovery } from "../machine/recovery/recovery-state.ts";
 import type { Member } from "../paxos/members.ts";
 import type { GroupState } from "./group-state.ts";
 import { sampleStored } from "./load-meter.ts";
@@ -153,6 +156,7 @@ export function localQueries(group: GroupState): GroupQueries {
 
 /** `first` returns the state machine of group 0. */
 export function localCatalog(first: () => Machine, hold: () => UpgradeHold): Catalog {
+  let decoded = { directories: "", recovery: "", roster: EMPTY_ROSTER };
   return {
     user: (name) => first().inspect.user(name),
     userNames: () => first().inspect.userNames(),
@@ -169,6 +173,16 @@ export function localCatalog(first: () => Machine, hold: () => UpgradeHold): Cat
     },
     get counterMark() {
       return first().inspect.document("counter-mark");
+    },
+    get roster() {
+      const directories = first().inspect.document("member-directories");
+      const recovery = first().inspect.document("recovery");
+      if (directories !== decoded.directories || recovery !== decoded.recovery) {
+        const { replaces } = decodeRecovery(recovery);
+        const roster = { directories: decodeDirectories(directories), replaces };
+        decoded = { directories, recovery, roster };
+      }
+      return decoded.roster;
     },
     get scriptGeneration() {
       return first().inspect.scriptGeneration;

@@ -69,7 +69,10 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       server.masterNames.remember(db, name);
     },
     nodes: () => Math.max(1, node.members.length),
-    metNodes: () => options.storage.peerStarts().keys(),
+    metNodes: () => [
+      ...options.storage.peerStarts().keys(),
+      ...node.catalog.roster.directories.keys(),
+    ],
     votingProblem: () => voting.problem(),
     startedAtMs: clock.monotonicMs(),
     monotonicMs: () => clock.monotonicMs(),

@@ -32,7 +32,7 @@ import {
   BOOT_ROW,
   META_ROW,
   encodeFolderMeta,
-  encodeBoot,
+  encodeCounter,
   rowsTable,
   type FolderMeta,
   type LogHead,
@@ -126,7 +126,7 @@ function takeOver(folder: OpenFolder, read: Scan): number {
   const boot = read.boot + 1;
   state.appendStart((transaction) => {
     transaction.value(META_ROW, encodeFolderMeta(meta, read.hasDropMarks));
-    transaction.value(BOOT_ROW, encodeBoot(boot));
+    transaction.value(BOOT_ROW, encodeCounter(boot));
     read.sides.forEach((side, group) => {
       const table = rowsTable({ group, side: otherSide(side) });
       if (state.has(table)) transaction.clear(table);
@@ -184,6 +184,10 @@ export class FolderStorage implements Storage {
     this.#sides = [...read.sides];
     this.#peers = new Map(read.peers);
     this.#state = new StateWriteQueue(threads.state, folder.state.sequence);
+  }
+
+  get logEnd(): number {
+    return this.#log.sequence;
   }
 
   commit(commit: Commit, done: Stored): void {

@@ -25,7 +25,7 @@ import {
   BOOT_ROW,
   DATA_FILE,
   decodeFolderMeta,
-  encodeBoot,
+  encodeCounter,
   encodeFolderMeta,
   encodeLogHead,
   FOLDER_FORMAT,
@@ -184,7 +184,7 @@ function openState({ directory, create }: StorageOptions): StateFile {
       return;
     }
     transaction.value(META_ROW, encodeFolderMeta(create));
-    transaction.value(BOOT_ROW, encodeBoot(0));
+    transaction.value(BOOT_ROW, encodeCounter(0));
     transaction.value(LOG_ROW, encodeLogHead(NEW_LOG));
   });
 }

@@ -10,6 +10,7 @@
  * | 0 | 2^16 + node: peer | node:varint incarnation:text boot:varint session:text check |
  * | 0 | 2^17 + group: checkpoint | version:u8 (2) group:varint appliedSlot:varint cutThrough:varint side:varint check meta |
  * | 0 | 2^18 + group: drop mark | group:varint promised:varint through:varint check |
+ * | 0 | 2^19 + node: peer's log end | logEnd:varint check |
  * | 1 + 2 × group + side | as the machine chose | a state row, as given |
  *
  * Each `check` is the CRC-32C of the preceding bytes. A checkpoint's metadata and rows have their own
@@ -23,6 +24,8 @@
  *
  * Format 5 is format 4 with drop marks. The transaction that stores the first mark also raises the format, because an
  * older release would ignore the mark and start the group again with an empty log.
+ *
+ * Releases before 0.6.0 ignore and keep the log ends of peers, so those rows need no new format.
  *
  * Formats 2 and 3 store the same rows in the LMDB file `data.mdb`, and are converted to format 4 at the first
  * start (`migration.ts`). Format 2 has no feature levels. Format 1 was never released and is rejected.
@@ -95,10 +98,15 @@ export const LOG_ROW = 2;
 const PEER_ROWS = 2 ** 16;
 const CHECKPOINT_ROWS = 2 ** 17;
 const DROP_ROWS = 2 ** 18;
+const PEER_LOG_END_ROWS = 2 ** 19;
 
 /** The row of what is known of another node. */
 export function peerRow(node: NodeId): number {
   return PEER_ROWS + node;
+}
+
+export function peerLogEndRow(node: NodeId): number {
+  return PEER_LOG_END_ROWS + node;
 }
 
 /** True for a {@link peerRow}. */
@@ -169,16 +177,16 @@ export function decodeFolderMeta(bytes: Uint8Array): DecodedFolderMeta | null {
   return { kind: "meta", meta };
 }
 
-/** How often the folder was started, as stored. */
-export function encodeBoot(boot: number): Uint8Array {
-  return checked(boot);
+/** Encodes the boot counter, or the log end of a peer. */
+export function encodeCounter(counter: number): Uint8Array {
+  return checked(counter);
 }
 
-/** How often the folder was started; null when damaged. */
-export function decodeBoot(bytes: Uint8Array): number | null {
+/** Returns null if the bytes are damaged. */
+export function decodeCounter(bytes: Uint8Array): number | null {
   const reader = new ByteReader(bytes);
-  const boot = reader.varint();
-  return isChecked(reader, bytes) ? boot : null;
+  const counter = reader.varint();
+  return isChecked(reader, bytes) ? counter : null;
 }
 
 export function encodeLogHead(head: LogHead): Uint8Array {
@@ -206,6 +214,8 @@ export interface PeerStart {
   readonly boot: number;
   /** Drawn by the process of that start; empty: not known. */
   readonly session: string;
+  /** A log end that the node has reached, see `Storage.logEnd`. It has a row of its own. */
+  readonly logEnd?: number;
 }
 
 export function encodePeer(peer: Peer): Uint8Array {

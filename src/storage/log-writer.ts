@@ -66,6 +66,11 @@ export class LogWriter {
     this.#sequence = logEnd.lastSequence;
   }
 
+  /** The sequence number of the last durable commit. */
+  get sequence(): number {
+    return this.#sequence;
+  }
+
   /** How many segments hold the log. */
   get segments(): number {
     return this.#segment - this.#firstSegment + 1;

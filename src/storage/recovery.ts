@@ -9,7 +9,7 @@ import {
   BOOT_ROW,
   checkpointRow,
   DATA_FILE,
-  decodeBoot,
+  decodeCounter,
   decodeCheckpoint,
   decodeDropMark,
   decodeLogHead,
@@ -17,6 +17,7 @@ import {
   dropRow,
   isPeerRow,
   LOG_ROW,
+  peerLogEndRow,
   rowsTable,
   type CheckpointHead,
   type LogHead,
@@ -190,9 +191,11 @@ function readFolderValues({
   const peers = new Map<NodeId, PeerStart>();
   for (const row of [...values.keys()].filter(isPeerRow)) {
     const { node, ...start } = read(row, "a peer record", decodePeer);
-    peers.set(node, start);
+    const endRow = peerLogEndRow(node);
+    const end = values.has(endRow) && { logEnd: read(endRow, "a peer record", decodeCounter) };
+    peers.set(node, { ...start, ...end });
   }
-  const boot = read(BOOT_ROW, "the boot counter", decodeBoot);
+  const boot = read(BOOT_ROW, "the boot counter", decodeCounter);
   return { boot, logHead: read(LOG_ROW, "the record of the log's extent", decodeLogHead), peers };
 }
 

@@ -15,6 +15,7 @@ import { RowBlocks, type RowBlock } from "../wire/row-blocks.ts";
 import {
   checkpointRow,
   dropRow,
+  encodeCounter,
   encodeDropMark,
   encodeFolderMeta,
   encodeLogHead,
@@ -22,6 +23,7 @@ import {
   FOLDER_TABLE,
   LOG_ROW,
   META_ROW,
+  peerLogEndRow,
   peerRow,
   rowsTable,
   writeCheckpointHead,
@@ -42,7 +44,11 @@ export function listLogHead(writer: ByteWriter, head: LogHead): void {
 
 /** Appends what is known of another node. */
 export function listPeer(writer: ByteWriter, peer: Peer): void {
-  listTable(writer, FOLDER_TABLE, [{ row: peerRow(peer.node), bytes: encodePeer(peer) }]);
+  const { node, logEnd } = peer;
+  listTable(writer, FOLDER_TABLE, [
+    { row: peerRow(node), bytes: encodePeer(peer) },
+    ...(logEnd === undefined ? [] : [{ row: peerLogEndRow(node), bytes: encodeCounter(logEnd) }]),
+  ]);
 }
 
 /** Appends a checkpoint without its rows: its head and the meta. */

@@ -1,16 +1,23 @@
-/** Decides whether a node in the handshake is accepted. A member is accepted only once its boot is on disk. */
+/**
+ * Decides whether a node in the handshake is accepted. A member is accepted only once its boot is on disk.
+ *
+ * This class does no I/O, so the simulator runs the same code.
+ */
 import type { NodeId } from "../base/ids.ts";
 import type { Lineage } from "../base/lineage.ts";
+import { EMPTY_ROSTER } from "../base/roster.ts";
 import { Rivals } from "./copy-check.ts";
 import type { Check } from "./dialing.ts";
 import type { Acquaintance, Identity, Refusal } from "./handshake.ts";
 import { refusalOf, splitRoleOf } from "./handshake.ts";
-import type { Peer } from "./peer.ts";
+import type { Link } from "./link.ts";
 import { refuseNewcomer } from "./probe.ts";
 import type { TransportTiming } from "./timing.ts";
+import type { PeerAnswer } from "./verdict.ts";
+import { verdictOf } from "./verdict.ts";
 
-/** Identifies one boot of a node on one data directory. */
-export type FolderStart = Pick<Identity, "incarnation" | "boot" | "session">;
+/** Identifies one boot of a node on one data directory, and says how far its log has come. */
+export type FolderStart = Pick<Identity, "incarnation" | "boot" | "session" | "logEnd">;
 
 /** Stores durably the boot in which each other node was last seen. */
 export interface Acquaintances {
@@ -23,7 +30,8 @@ export interface Acquaintances {
 /** The transport's current state. */
 interface AdmissionHost {
   readonly acquaintances: Acquaintances;
-  readonly peers: ReadonlyMap<NodeId, Peer>;
+  /** Returns undefined unless `node` is a peer. The address is null for a node that is not a member yet. */
+  peer(node: NodeId): { readonly address: string | null; readonly link: Link | null } | undefined;
   readonly removed: ReadonlySet<NodeId>;
   self(): Identity;
   lineage(): Lineage | null;
@@ -37,46 +45,56 @@ interface Remembering {
 }
 
 export class Admission {
+  /** The replicated roster. It overrules what this node has stored about a peer. */
+  roster = EMPTY_ROSTER;
   readonly #host: AdmissionHost;
   readonly #rivals: Rivals;
   readonly #remembering = new Map<NodeId, Remembering>();
   /** Nodes whose boot could not be written, so the result of {@link Acquaintances.get} may not be durable. */
   readonly #unwritten = new Set<NodeId>();
-  /** The handshakes that wait until this node has checked that it is not a copy. Null at any other time. */
-  #held: (() => void)[] | null = null;
+  /** The highest log end that each peer's last process has reported. {@link saveLogEnds} makes them durable. */
+  readonly #logEnds = new Map<NodeId, { readonly session: string; logEnd: number }>();
+  /** The nodes that have not had their chance to deliver a verdict, and the handshakes that wait for that. */
+  #asking: { readonly nodes: Set<NodeId>; readonly held: (() => void)[] } | null = null;
 
   constructor(host: AdmissionHost, timing: TransportTiming) {
     this.#host = host;
     this.#rivals = new Rivals(timing);
   }
 
+  /** True while this node must make no links, see {@link askFirst}. */
   get isPaused(): boolean {
-    return this.#held !== null;
+    return this.#asking !== null;
   }
 
-  /** Until {@link resume}, handshakes that could end in a link wait. */
-  pause(): void {
-    this.#held = [];
+  /** Holds back every handshake that could end in a link, until {@link asked} was called for all `nodes` [V4]. */
+  askFirst(nodes: Iterable<NodeId>): void {
+    const unasked = new Set(nodes);
+    if (unasked.size > 0) this.#asking = { nodes: unasked, held: [] };
   }
 
-  resume(): void {
-    const held = this.#held ?? [];
-    this.#held = null;
-    for (const resume of held) resume();
+  /** Reports what `node` has answered at all of its addresses. After a verdict, this node never makes a link. */
+  asked(node: NodeId, answers: readonly PeerAnswer[]): void {
+    const asking = this.#asking;
+    if (asking === null || answers.some((answer) => verdictOf(node, answer) !== null)) return;
+    asking.nodes.delete(node);
+    if (asking.nodes.size > 0) return;
+    this.#asking = null;
+    for (const resume of asking.held) resume();
   }
 
   readonly check: Check = (other, { expected, called }, done) => {
-    const refusal = this.#refusalOf(other, { expected, called }, this.#acquaintance(other.node));
+    const refusal = this.#refusalOf(other, { expected, called }, this.#acquaintance(other));
     if (refusal !== null || this.eitherIsEmpty(other)) {
       done(refusal);
       return;
     }
-    if (this.#held !== null) {
-      this.#held.push(() => this.check(other, { expected, called }, done));
+    if (this.#asking !== null) {
+      this.#asking.held.push(() => this.check(other, { expected, called }, done));
       return;
     }
     // A node that is not a member yet may still come back with another data directory, so this one is not recorded.
-    const address = this.#host.peers.get(other.node)?.address ?? null;
+    const address = this.#host.peer(other.node)?.address ?? null;
     if (address === null && this.#host.acquaintances.get(other.node) === undefined) {
       done(null);
       return;
@@ -93,24 +111,50 @@ export class Admission {
     });
   };
 
+  /** Like {@link check}, but it records nothing and never waits. */
+  readonly judge: Check = (other, call, done) => {
+    done(this.#refusalOf(other, call, this.#acquaintance(other)));
+  };
+
   #refusalOf(other: Identity, call: Parameters<Check>[1], known: Acquaintance): Refusal | null {
     const self = this.#host.self();
     // This node has probed an address of its own.
     if (other.session === self.session && call.expected === call.called) return null;
     return (
       refusalOf(self, other, { ...call, known, levelInUse: this.#host.levelInUse() }) ??
-      this.#rivals.refusalOf(self.node, other, this.#host.peers.get(other.node)?.link ?? null)
+      this.#rivals.refusalOf(self.node, other, this.#host.peer(other.node)?.link ?? null)
     );
+  }
+
+  /** True if the roster rules out a node that was accepted before the roster changed. */
+  contradictsRoster({ node, incarnation }: Identity): boolean {
+    const recorded = this.roster.directories.get(node);
+    return recorded !== undefined && (recorded.isRemoved || recorded.id !== incarnation);
+  }
+
+  sawLogEnd({ node, session }: Identity, logEnd: number): void {
+    const seen = this.#logEnds.get(node);
+    if (seen?.session !== session) this.#logEnds.set(node, { session, logEnd });
+    else if (logEnd > seen.logEnd) seen.logEnd = logEnd;
+  }
+
+  /** Stores the reported log ends, so that a rollback is detected even if this node restarts too [V3]. */
+  saveLogEnds(): void {
+    const { acquaintances } = this.#host;
+    for (const [node, { session, logEnd }] of this.#logEnds) {
+      const known = acquaintances.get(node);
+      if (known?.session !== session || logEnd <= (known.logEnd ?? 0)) continue;
+      // After a failed write, the earlier value is still a valid lower bound.
+      acquaintances.remember(node, { ...known, logEnd }, () => undefined);
+    }
   }
 
   /** The check for a probe of `node`, in which this node presents itself as `self`. It records nothing. */
   probeCheck(self: Identity, node: NodeId): Check {
     return (other, call, checked) => {
-      const known = { ...this.#acquaintance(other.node), member: true, removed: false };
+      const known = { ...this.#acquaintance(other), member: true, removed: false };
       const isNew =
-        node !== self.node &&
-        !this.hasMet(node) &&
-        this.#host.peers.get(node)?.link?.isOpen !== true;
+        node !== self.node && !this.hasMet(node) && this.#host.peer(node)?.link?.isOpen !== true;
       checked(this.#refusalOf(other, call, known) ?? (isNew ? refuseNewcomer(self, other) : null));
     };
   }
@@ -123,23 +167,30 @@ export class Admission {
     return this.#host.self().isEmpty === true || other.isEmpty === true;
   }
 
-  #acquaintance(id: NodeId): Acquaintance {
-    const start = this.#host.acquaintances.get(id);
+  #acquaintance({ node, clusterId }: Identity): Acquaintance {
+    const recorded = this.roster.directories.get(node);
+    const met = this.#host.acquaintances.get(node);
+    const start = recorded === undefined || recorded.id === met?.incarnation ? met : undefined;
+    const seen = this.#logEnds.get(node);
+    const seenEnd = seen !== undefined && seen.session === start?.session ? seen.logEnd : 0;
     return {
-      member: this.#host.peers.has(id),
-      removed: this.#host.removed.has(id),
-      split: splitRoleOf(this.#host.lineage(), id),
-      incarnation: start?.incarnation ?? null,
+      member: this.#host.peer(node) !== undefined,
+      removed: this.#host.removed.has(node),
+      isRetired: recorded?.isRemoved === true,
+      isReplaced: this.roster.replaces.includes(clusterId),
+      split: splitRoleOf(this.#host.lineage(), node),
+      incarnation: recorded?.id ?? start?.incarnation ?? null,
       boot: start?.boot ?? 0,
       session: start?.session ?? "",
+      logEnd: Math.max(start?.logEnd ?? 0, seenEnd),
     };
   }
 
   /** Records a member's boot. `done` receives null once the record is durable, or else the cause of the failure. */
   remember(other: Identity, done: (failure: string | null) => void): void {
     const { acquaintances } = this.#host;
-    const { node, incarnation, boot, session } = other;
-    const start = { incarnation, boot, session };
+    const { node, incarnation, boot, session, logEnd } = other;
+    const start = { incarnation, boot, session, ...(logEnd === undefined ? {} : { logEnd }) };
     const before = this.#remembering.get(node);
     if (before !== undefined) {
       // Both nodes usually dial at the same time. Of two different boots, only one may be recorded first.

@@ -17,17 +17,11 @@
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { Recovery, Scheduler } from "../base/ports.ts";
 import type { RefusalCode } from "./handshake.ts";
-
-/** How one handshake with another node ended, whichever side dialled. */
-export type PeerVerdict =
-  | { readonly kind: "accepted" }
-  /** There was no answer, or none that says anything about this node's past. */
-  | { readonly kind: "unknown" }
-  /** A node with data has refused this one. */
-  | { readonly kind: "refused"; readonly code: string; readonly reason: string };
+import type { PeerAnswer, Verdict } from "./verdict.ts";
+import { verdictOf } from "./verdict.ts";
 
 export interface BootstrapCheckOptions {
-  /** See {@link isEmptyDirectory}. A node with data can still be reported as emptied. */
+  /** See {@link isEmptyDirectory}. A node with data can still receive a verdict. */
   readonly isEmpty: boolean;
   /** True for a node that waits to be added. It cannot bootstrap, so it only asks its peers. */
   readonly joins: boolean;
@@ -37,10 +31,8 @@ export interface BootstrapCheckOptions {
   readonly scheduler: Scheduler;
   /** Called once, and only if `isEmpty`. */
   readonly onPassed: () => void;
-  /** `peer` knew this node with another directory, so the node must stop. Called once, also after `onPassed`. */
-  readonly onEmptied: (peer: NodeId) => void;
-  /** This node runs on a copy of the directory of a running node, so it must stop. Called instead of `onEmptied`. */
-  readonly onDuplicate?: (reason: string) => void;
+  /** The node must stop for good. Called at most once, also after `onPassed`. */
+  readonly onVerdict: (verdict: Verdict) => void;
   /** The check cannot pass until `peer` accepts this node. */
   readonly onBlocked: (peer: NodeId, reason: string) => void;
 }
@@ -107,34 +99,31 @@ export class BootstrapCheck {
     this.#cancelStep?.();
   }
 
-  heard(peer: NodeId, verdict: PeerVerdict): void {
+  heard(peer: NodeId, answer: PeerAnswer): void {
     if (this.#state === "ended") return;
-    if (verdict.kind === "refused" && verdict.code === "duplicate") {
+    const verdict = verdictOf(peer, answer) ?? this.#lossOf(peer, answer);
+    if (verdict !== null) {
       this.stop();
-      this.#options.onDuplicate?.(verdict.reason);
-      return;
-    }
-    if (verdict.kind === "refused" && this.#provesLoss(verdict.code)) {
-      this.stop();
-      this.#options.onEmptied(peer);
+      this.#options.onVerdict(verdict);
       return;
     }
     if (this.#state !== "checking") return;
     this.#tried.add(peer);
-    if (verdict.kind === "accepted") {
+    if (answer.kind === "accepted") {
       this.#accepted.add(peer);
       this.#blockers.delete(peer);
-    } else if (verdict.kind === "refused" && this.#blocks(peer, verdict.code)) {
+    } else if (answer.kind === "refused" && this.#blocks(peer, answer.code)) {
       this.#blockers.add(peer);
-      this.#options.onBlocked(peer, verdict.reason);
+      this.#options.onBlocked(peer, answer.reason);
     }
     this.#decide();
   }
 
-  #provesLoss(code: string): boolean {
-    if (code === "incarnation") return true;
-    // A removed node that has its data, or one that joins, may be added again.
-    return this.#state === "checking" && !this.#options.joins && NO_LONGER_MEMBER.includes(code);
+  /** These refusals can come from a peer that lags, so they prove nothing to a node that has data or joins. */
+  #lossOf(peer: NodeId, answer: PeerAnswer): Verdict | null {
+    if (this.#state !== "checking" || this.#options.joins || answer.kind !== "refused") return null;
+    const { code, reason } = answer;
+    return NO_LONGER_MEMBER.includes(code) ? { kind: "emptied", peer, reason } : null;
   }
 
   #blocks(peer: NodeId, code: string): boolean {

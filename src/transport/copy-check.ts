@@ -50,20 +50,19 @@ export interface Probed {
 }
 
 /**
- * Repeats `probeAll` while a peer has a link to another process of this node. Returns the probe that proves this node
- * to be a copy, or null.
+ * Repeats `probeAll` while a peer has a link to another process of this node, and none has proved this node to be a
+ * copy. Returns the last probes.
  */
-export async function findOriginal(
+export async function probeUntilSettled(
   self: NodeId,
   probeAll: () => Promise<readonly Probed[]>,
   { retryMs }: TransportTiming,
-): Promise<Probed | null> {
+): Promise<readonly Probed[]> {
   for (;;) {
     const probes = await probeAll();
-    const proof = probes.find((probe) => isRefused(probe, "duplicate"));
-    if (proof !== undefined) return proof;
+    if (probes.some((probe) => isRefused(probe, "duplicate"))) return probes;
     // At the old address, "same-id" comes from another data directory, such as that of another cluster.
-    if (!probes.some((probe) => probe.node !== self && isRefused(probe, "same-id"))) return null;
+    if (!probes.some((probe) => probe.node !== self && isRefused(probe, "same-id"))) return probes;
     await sleep(retryMs, undefined, { ref: false });
   }
 }

@@ -65,6 +65,8 @@ export interface Identity {
   readonly site?: string;
   /** True if the node is a member of a cluster that has a leader. */
   readonly isServing?: boolean;
+  /** The node's `Storage.logEnd` when this process started. Releases before 0.6.0 do not send it. */
+  readonly logEnd?: number;
 }
 
 /** Why two nodes do not talk. Texts name both nodes by number, so that they read well on either. */
@@ -94,6 +96,8 @@ export const REFUSAL_CODES = [
   "storage",
   "split",
   "duplicate",
+  "retired",
+  "replaced",
 ] as const;
 
 export type RefusalCode = (typeof REFUSAL_CODES)[number];
@@ -246,6 +250,7 @@ function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.text(address);
   writer.text(site);
   writer.u8(Number(isServing));
+  if (identity.logEnd !== undefined) writer.varint(identity.logEnd);
 }
 
 function readIdentity(reader: ByteReader): Identity {
@@ -271,13 +276,16 @@ function readHold(reader: ByteReader): Pick<Identity, "heldLevel"> {
   return heldLevel === 0 ? {} : { heldLevel };
 }
 
-function readLocation(reader: ByteReader): Pick<Identity, "address" | "site" | "isServing"> {
+function readLocation(
+  reader: ByteReader,
+): Pick<Identity, "address" | "site" | "isServing" | "logEnd"> {
   const location = {
     address: printable(reader.text()),
     site: printable(reader.text()),
     isServing: reader.u8() === 1,
   };
-  return reader.failed() ? {} : location;
+  const end = reader.remaining > 0 ? { logEnd: reader.varint() } : {};
+  return reader.failed() ? {} : { ...location, ...end };
 }
 
 /** Text of another node, fit for a line of a log. */
@@ -291,6 +299,10 @@ export interface Acquaintance {
   readonly member: boolean;
   /** It was among the peers and no longer is. */
   readonly removed: boolean;
+  /** True if the roster says that it was removed for good. Unlike `removed`, this is replicated and final. */
+  readonly isRetired?: boolean;
+  /** True if a restore has replaced its cluster with this one. */
+  readonly isReplaced?: boolean;
   /** Set if a split has made it one of the first nodes of this cluster, or a node of another one. */
   readonly split?: "founder" | "foreign" | undefined;
   /** Of its data folder, as remembered. */
@@ -299,6 +311,8 @@ export interface Acquaintance {
   readonly boot: number;
   /** The session of that start; empty: not known. */
   readonly session: string;
+  /** The highest log end that it has reported. */
+  readonly logEnd?: number;
 }
 
 /** True when `one` dials: of two nodes that may talk, only one's calls become links. */
@@ -340,6 +354,12 @@ export function refusalOf(
  */
 function refuseCluster(self: Identity, other: Identity, known: Acquaintance): Refusal | null {
   if (self.clusterId === other.clusterId) return null;
+  if (known.isReplaced === true) {
+    return {
+      code: "replaced",
+      reason: `cluster "${other.clusterId}" was restored into cluster "${self.clusterId}", to which node ${self.node} belongs`,
+    };
+  }
   if (parentClusterId(other.clusterId) === self.clusterId && known.split !== "foreign") return null;
   if (parentClusterId(self.clusterId) === other.clusterId && known.split === "founder") return null;
   if (isDescendantOf(self.clusterId, other.clusterId)) {
@@ -477,26 +497,33 @@ function refusePast(other: Identity, known: Acquaintance): Refusal | null {
         "a new node cannot reuse the id of a removed node",
     };
   }
+  if (known.isRetired === true) {
+    return { code: "retired", reason: `node ${other.node} has been removed from the cluster` };
+  }
   if (other.boot < known.boot) {
     return {
       code: "older-state",
-      reason:
-        `node ${other.node} has boot counter ${other.boot}, but was seen earlier with ` +
-        `${known.boot}: ${twoPasts(other.node)}`,
+      reason: `node ${other.node} has boot counter ${other.boot}, but was seen earlier with ${known.boot}: ${twoPasts(other.node)}`,
     };
   }
-  if (other.boot === known.boot && other.session !== known.session && known.session !== "") {
+  if (other.session === known.session) return null;
+  if (other.boot === known.boot && known.session !== "") {
     return {
       code: "copy",
-      reason:
-        `node ${other.node} has boot counter ${other.boot}, and another process was seen with ` +
-        `the same value: ${twoPasts(other.node)}`,
+      reason: `node ${other.node} has boot counter ${other.boot}, and another process was seen with the same value: ${twoPasts(other.node)}`,
+    };
+  }
+  // Restarts raise the boot counter, but only votes advance the log [V3].
+  if ((other.logEnd ?? Infinity) < (known.logEnd ?? 0)) {
+    return {
+      code: "older-state",
+      reason: `the log of node ${other.node} ends at write ${other.logEnd}, but the node has acknowledged write ${known.logEnd}: ${twoPasts(other.node)}`,
     };
   }
   return null;
 }
 
-/** How a folder comes to have two pasts, and what to do. */
+/** The causes of a rollback, and their remedies. */
 function twoPasts(node: NodeId): string {
   return (
     "an older copy of the data directory was restored, which may have forgotten promises, or " +

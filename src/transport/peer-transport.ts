@@ -28,13 +28,13 @@ import type {
   Transport,
   TransportHandler,
 } from "../base/ports.ts";
+import type { Roster } from "../base/roster.ts";
 import type { Acquaintances } from "./admission.ts";
 import { Admission } from "./admission.ts";
 import type { AnswerOutcome } from "./answering.ts";
 import { Answer, TlsGate } from "./answering.ts";
-import type { PeerVerdict } from "./bootstrap-check.ts";
 import type { Probed } from "./copy-check.ts";
-import { findOriginal } from "./copy-check.ts";
+import { probeUntilSettled } from "./copy-check.ts";
 import type { Check, DialOptions, DialOutcome } from "./dialing.ts";
 import { Dial } from "./dialing.ts";
 import type { Identity, Refusal } from "./handshake.ts";
@@ -54,6 +54,8 @@ import { isDialable } from "./route.ts";
 import type { TransportTiming } from "./timing.ts";
 import { DEFAULT_TIMING } from "./timing.ts";
 import type { TlsIdentity } from "./tls.ts";
+import type { PeerAnswer } from "./verdict.ts";
+import { identifiesSender } from "./verdict.ts";
 
 export interface PeerTransportOptions {
   readonly listener: PeerListener;
@@ -72,7 +74,7 @@ export interface PeerTransportOptions {
   readonly log: TransportLog;
   readonly timing?: Partial<TransportTiming>;
   /** Receives the result of each handshake that did not end in a link. */
-  readonly onVerdict?: (peer: NodeId, verdict: PeerVerdict) => void;
+  readonly onAnswer?: (peer: NodeId, answer: PeerAnswer) => void;
 }
 
 /** The state of the way to one other node, for people. */
@@ -111,6 +113,7 @@ export class PeerTransport implements Transport {
   /** This node's own address in the member list. */
   #recordedAddress = "";
   #handler: TransportHandler | null = null;
+  #ticks = 0;
   #ticker: NodeJS.Timeout | null = null;
   #closing: Promise<void> | null = null;
 
@@ -124,7 +127,7 @@ export class PeerTransport implements Transport {
     this.#admission = new Admission(
       {
         acquaintances: options.acquaintances,
-        peers: this.#peers,
+        peer: (node) => this.#peers.get(node),
         removed: this.#removed,
         self: () => this.#self,
         lineage: () => this.#lineage,
@@ -149,14 +152,15 @@ export class PeerTransport implements Transport {
     if (this.#closing !== null) return;
     this.#handler = handler;
     this.#ticker = setInterval(this.#tick, this.#timing.tickMs);
-    const { address = "", isEmpty = false } = this.#self;
+    const { address = "", isEmpty = false, boot } = this.#self;
     const recorded = this.#recordedAddress;
-    if (!isEmpty && address !== "" && recorded !== "" && recorded !== address) {
+    const hasMoved = !isEmpty && address !== "" && recorded !== "" && recorded !== address;
+    if (hasMoved) {
       this.#options.log.info(
         `--peers lists this node at ${address}, but the member list has ${recorded}: checking that it no longer runs there`,
       );
-      void this.#holdUnlessCopy();
     }
+    if (hasMoved || (!isEmpty && boot > 1)) void this.#askForVerdict(hasMoved);
     this.#options.listener.accept((socket) => {
       this.#answer(socket);
     });
@@ -208,7 +212,8 @@ export class PeerTransport implements Transport {
   }
 
   probe(node: NodeId, address: string, done: (result: ProbeResult) => void): void {
-    this.#probe(node, address, (outcome) => {
+    const check = this.#admission.probeCheck(this.#self, node);
+    this.#probe({ expected: node, address, check, nudges: true }, (outcome) => {
       const result = probeResult(node, outcome);
       // A node that was started under a used id has exited by now.
       const earlier = this.#peers.has(node) ? null : this.#rejections.of(node);
@@ -223,6 +228,27 @@ export class PeerTransport implements Transport {
 
   hasSeceded(node: NodeId): boolean {
     return this.#seceded.has(node);
+  }
+
+  directoryOf(node: NodeId): string | null {
+    const known = node === this.#self.node ? this.#self : this.#options.acquaintances.get(node);
+    return known?.incarnation ?? null;
+  }
+
+  setRoster(roster: Roster): void {
+    this.#admission.roster = roster;
+    for (const peer of this.#peers.values()) {
+      if (peer.link === null || !this.#admission.contradictsRoster(peer.link.other)) continue;
+      // The next handshake delivers the verdict.
+      this.#closeLink(peer, peer.link);
+      if (peer.address === null) this.#peers.delete(peer.id);
+      else this.#dialSoon(peer);
+    }
+  }
+
+  sawLogEnd(node: NodeId, logEnd: number): void {
+    const other = this.#peers.get(node)?.link?.other;
+    if (other !== undefined) this.#admission.sawLogEnd(other, logEnd);
   }
 
   setLineage(lineage: Lineage): void {
@@ -279,6 +305,7 @@ export class PeerTransport implements Transport {
 
   async #close(): Promise<void> {
     if (this.#ticker !== null) clearInterval(this.#ticker);
+    this.#admission.saveLogEnds();
     this.#options.listener.close();
     for (const answer of this.#answers) answer.abort();
     this.#answers.clear();
@@ -342,12 +369,16 @@ export class PeerTransport implements Transport {
     if (joined && link !== null) this.#admission.remember(link.other, () => undefined);
     const dialled = link?.dialled ?? null;
     if (link !== null && dialled !== null && !peer.routes.some((to) => to.address === dialled)) {
-      peer.link = null;
-      peer.downSinceMs = performance.now();
-      link.end(this.#timing.closeMs);
-      this.#reportLater(peer.id);
+      this.#closeLink(peer, link);
     }
     this.#dialSoon(peer);
+  }
+
+  #closeLink(peer: Peer, link: Link): void {
+    peer.link = null;
+    peer.downSinceMs = performance.now();
+    link.end(this.#timing.closeMs);
+    this.#reportLater(peer.id);
   }
 
   /** Reports a link as gone after the caller's method has returned, and before anything else. */
@@ -418,6 +449,7 @@ export class PeerTransport implements Transport {
     peer.link = null;
     peer.downSinceMs = performance.now();
     peer.problem = reason;
+    this.#admission.saveLogEnds();
     this.#problems.warn(
       `link ${peer.id}`,
       `lost the link to node ${peer.id} at ${link.dialled ?? peer.address ?? link.place}: ${reason}`,
@@ -430,6 +462,8 @@ export class PeerTransport implements Transport {
   }
 
   readonly #tick = (): void => {
+    this.#ticks += 1;
+    if (this.#ticks % this.#timing.saveTicks === 0) this.#admission.saveLogEnds();
     for (const peer of [...this.#peers.values()]) {
       peer.link?.tick();
       if (peer.full && peer.link?.queuedBytes === 0) peer.full = false;
@@ -496,50 +530,65 @@ export class PeerTransport implements Transport {
     if (code === "removed" && route.source !== "configured") this.#removedBy.add(peer.id);
     if (code === "split") this.#seceded.add(peer.id);
     if (peer.link === null) route.dialSoon();
-    // A refusal does not identify its sender. While the peer's address is in doubt, it may come from another cluster.
-    const isTrusted =
-      peer.routes.length === 1 || this.#self.isEmpty === true || code === "duplicate";
-    if (isTrusted) this.#options.onVerdict?.(peer.id, verdictOf(outcome));
+    const answer = answerOf(outcome);
+    if (this.#believes(peer.id, answer)) this.#options.onAnswer?.(peer.id, answer);
+  }
+
+  /** A refusal does not name its sender, which may be a node of another cluster that has taken the peer's address. */
+  #believes(node: NodeId, answer: PeerAnswer): boolean {
+    if (identifiesSender(answer) || this.#self.isEmpty === true) return true;
+    // A peer that this node has met knows this directory. If it has learned of another since, it says so when it dials.
+    const isLoss = answer.kind === "refused" && answer.code === "incarnation";
+    if (isLoss && this.#admission.hasMet(node)) return false;
+    return this.#peers.get(node)?.routes.length === 1;
   }
 
   // --- probing ------------------------------------------------------------------------------------
 
   /** `done` is not called once the transport is closed. */
-  #probe(node: NodeId, address: string, done: (outcome: DialOutcome) => void): void {
+  #probe(
+    options: Pick<DialOptions, "expected" | "address" | "check" | "nudges">,
+    done: (outcome: DialOutcome) => void,
+  ): void {
     if (this.#closing !== null) return;
     const self = { ...this.#identity(), isEmpty: true };
-    const check = this.#admission.probeCheck(self, node);
-    const handshakeMs = this.#timing.probeMs;
-    const options = { self, expected: node, address, handshakeMs, check, nudges: true };
-    const probe = this.#dial(options, (outcome) => {
+    const probe = this.#dial({ ...options, self, handshakeMs: this.#timing.probeMs }, (outcome) => {
       this.#probes.delete(probe);
       done(outcome);
     });
     this.#probes.add(probe);
   }
 
-  /** Makes no links until this node is known not to be a copy, see `copy-check.ts`. A copy never makes any. */
-  async #holdUnlessCopy(): Promise<void> {
-    this.#admission.pause();
+  /**
+   * Makes no links until every peer has accepted this node, has refused it without a verdict, or could not be reached
+   * [V4]. A node that has moved also checks that it is not a copy, see `copy-check.ts`.
+   */
+  async #askForVerdict(hasMoved: boolean): Promise<void> {
     const self = this.#self.node;
+    const nodes = [...this.#peers.keys(), ...(hasMoved ? [self] : [])];
+    this.#admission.askFirst(nodes);
     const probe = (node: NodeId, address: string): Promise<Probed> =>
       new Promise((resolve) => {
-        this.#probe(node, address, (outcome) => resolve({ node, outcome }));
+        const options = { expected: node, address, check: this.#admission.judge };
+        this.#probe(options, (outcome) => resolve({ node, outcome }));
       });
     const recorded = this.#recordedAddress;
     const probeAll = (): Promise<Probed[]> => {
       const peers = [...this.#peers.values()].flatMap(({ id, routes }) =>
         routes.map(({ address }) => probe(id, address)),
       );
-      return Promise.all([probe(self, recorded), ...peers]);
+      return Promise.all(hasMoved ? [probe(self, recorded), ...peers] : peers);
     };
-    const proof = await findOriginal(self, probeAll, this.#timing);
+    const probes = await (hasMoved ? probeUntilSettled(self, probeAll, this.#timing) : probeAll());
     if (this.#closing !== null) return;
-    if (proof !== null) {
-      this.#options.onVerdict?.(proof.node, verdictOf(proof.outcome));
-      return;
+    for (const node of nodes) {
+      const answers = probes
+        .filter((probed) => probed.node === node)
+        .map(({ outcome }) => answerOf(outcome))
+        .filter((answer) => this.#believes(node, answer));
+      for (const answer of answers) this.#options.onAnswer?.(node, answer);
+      this.#admission.asked(node, answers);
     }
-    this.#admission.resume();
     for (const peer of this.#peers.values()) this.#dialNow(peer);
   }
 
@@ -585,7 +634,7 @@ export class PeerTransport implements Transport {
         return;
       case "knocked":
         this.#knocked(outcome.other);
-        this.#options.onVerdict?.(outcome.other.node, { kind: "accepted" });
+        this.#options.onAnswer?.(outcome.other.node, { kind: "accepted" });
         return;
       case "refused-here": {
         // These two causes only show that the caller has dialled an outdated address.
@@ -596,7 +645,8 @@ export class PeerTransport implements Transport {
       case "refused-there": {
         const { node, isEmpty = false } = outcome.other;
         this.#rejected(node, outcome);
-        if (!isEmpty) this.#options.onVerdict?.(node, verdictOf(outcome));
+        const answer = answerOf(outcome);
+        if (!isEmpty || identifiesSender(answer)) this.#options.onAnswer?.(node, answer);
         return;
       }
       case "strange":
@@ -651,7 +701,7 @@ function harmless(refusal: Refusal | null, self: NodeId): Refusal | null {
   };
 }
 
-function verdictOf(outcome: DialOutcome | AnswerOutcome): PeerVerdict {
+function answerOf(outcome: DialOutcome | AnswerOutcome): PeerAnswer {
   if (outcome.kind === "knocked") return { kind: "accepted" };
   if (outcome.kind !== "refused-there") return { kind: "unknown" };
   return { kind: "refused", code: outcome.code, reason: outcome.reason };

@@ -1,6 +1,7 @@
 /** Remembers the last failed handshake with each node, so that the status can distinguish a rejected node from one that is down. */
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { DialOutcome } from "./dialing.ts";
+import { isVerdictCode } from "./verdict.ts";
 
 export interface Rejection {
   readonly code: string;
@@ -8,7 +9,7 @@ export interface Rejection {
 }
 
 /** Causes which show that the process at an address is not the wanted node. */
-const STRANGER_CODES: readonly string[] = ["node", "itself", "cluster", "protocol"];
+const STRANGER_CODES: readonly string[] = ["node", "itself", "cluster", "replaced", "protocol"];
 
 /** Returns null if the dial succeeded or nothing answered. */
 export function rejectionOf(outcome: DialOutcome): Rejection | null {
@@ -55,11 +56,13 @@ export class Rejections {
     if (last !== undefined) this.#last.set(node, { ...last, atMs: -Infinity });
   }
 
-  /** A node that has lost its data exits at its first rejection, so that cause does not expire. */
+  /** A node exits when it receives a verdict, so that cause does not expire. */
   of(node: NodeId): Rejection | null {
     const last = this.#last.get(node);
     if (last === undefined) return null;
-    const isCurrent = last.code === "incarnation" || this.#nowMs() - last.atMs < this.#keepMs;
+    const isCurrent =
+      (isVerdictCode(last.code) && !isFromStranger(last)) ||
+      this.#nowMs() - last.atMs < this.#keepMs;
     return isCurrent ? { code: last.code, reason: last.reason } : null;
   }
 }

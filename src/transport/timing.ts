@@ -14,6 +14,8 @@ export interface TransportTiming {
   readonly tickMs: Millis;
   /** Ticks without a byte after which a link is dead: the other side sends one at each tick. */
   readonly silentTicks: number;
+  /** Ticks between two writes of the peers' log ends. They are also written whenever a link is lost. */
+  readonly saveTicks: number;
   /** Longest wait before the first retry after a link is lost: at once, but not all in step. */
   readonly firstRetryMs: Millis;
   /** Wait before the second retry; each further one waits twice as long. */
@@ -33,6 +35,7 @@ export const DEFAULT_TIMING: TransportTiming = {
   probeMs: 1_500,
   tickMs: 500,
   silentTicks: 5,
+  saveTicks: 20,
   firstRetryMs: 20,
   retryMs: 100,
   retryMsMax: 1_000,

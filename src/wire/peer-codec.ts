@@ -24,6 +24,7 @@
  * shard-publish    = channel:text  message:text
  * tenant-publish   = db:u8  sharded:flag  channel:text  message:text
  * wait-answer      = group  boot:varint  request:varint  isCurrent:flag  elsewhere:flag  endsMs:number  reply
+ * log-end          = logEnd:varint
  * summary, query, feed-poll and the other messages of placement: see remote-codec.ts
  * ```
  * `group` is a varint, `behind` is the sequence number minus the floor, and `gap` is the number of row IDs skipped
@@ -309,6 +310,12 @@ const ROWS: {
       const id = reader.varint();
       return { kind: "client-admin", id, args: readTexts(reader), client: reader.text() };
     },
+  },
+  // From the feature `memberDirectories` on.
+  "log-end": {
+    code: 28,
+    write: (writer, { logEnd }) => writer.varint(logEnd),
+    read: (reader) => ({ kind: "log-end", logEnd: reader.varint() }),
   },
   // From the feature `placement` on.
   ...REMOTE_ROWS,

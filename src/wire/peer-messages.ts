@@ -171,6 +171,12 @@ export interface SubscriptionsReplyMessage {
   readonly reply: Reply;
 }
 
+/** The sender's `Storage.logEnd`, which covers every vote in the same body [V3]. It needs the feature `memberDirectories`. */
+export interface LogEndMessage {
+  readonly kind: "log-end";
+  readonly logEnd: number;
+}
+
 export type PeerMessage =
   | ConsensusMessage
   | ForwardMessage
@@ -187,4 +193,5 @@ export type PeerMessage =
   | TenantPublishMessage
   | SubscriptionsMessage
   | SubscriptionsReplyMessage
+  | LogEndMessage
   | RemoteMessage;

@@ -59,7 +59,7 @@ suite(
         for (const id of [2, 3]) cluster.node(id).signal("SIGCONT");
 
         const second = await runPaxlock(args);
-        assert.is(second.code, 1);
+        assert.is(second.code, 78);
         assert.match(second.stderr, /node 1 has lost its data.*--join yes.*PAXOS\.REMOVENODE/);
         assert.not.match(first.stdout + second.stdout, '"ready"');
         assert.is(await client.call("GET", "order"), "alice");
@@ -67,8 +67,8 @@ suite(
         // A supervisor restarts it while nobody can recognise it.
         await Promise.all([cluster.node(2).kill(), cluster.node(3).kill()]);
         const third = await runPaxlock(args);
-        assert.is(third.code, 1);
-        assert.match(third.stderr, /an earlier start .* found that this node has lost its data/);
+        assert.is(third.code, 78);
+        assert.match(third.stderr, /an earlier start wrote .* node 1 has lost its data/);
       });
     });
 
@@ -94,9 +94,9 @@ suite(
         await cluster.node(3).restart();
         for (const node of [cluster.node(1), cluster.node(2)]) {
           await eventually(() => node.exit !== null, "the emptied node exits", LIMIT_MS);
-          assert.is(node.exit?.code, 1);
+          assert.is(node.exit?.code, 78);
           assert.match(node.stderr, "has lost its data: node 3 belongs to an existing cluster");
-          assert.ok(existsSync(join(node.directory, "emptied.txt")));
+          assert.ok(existsSync(join(node.directory, "verdict.txt")));
         }
         assert.is(cluster.node(3).exit, null);
       });

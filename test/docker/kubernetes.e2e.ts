@@ -9,6 +9,7 @@ import { JOIN_FILE } from "../../src/storage/format.ts";
 import type { ManagedProcess } from "../support/managed-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { eventually } from "../transport/support.ts";
 import type { Labels } from "./manifest.ts";
 import { backupPod, podVariables } from "./manifest.ts";
 import { Pods } from "./pods.ts";
@@ -92,22 +93,33 @@ async function loseVolumeDuringRollout(pods: Pods): Promise<void> {
   assert.not.ok(pods.files(1).includes(JOIN_FILE));
 }
 
-async function scaleUpAndDown(pods: Pods): Promise<number[]> {
+async function scaleUpAndDown(pods: Pods): Promise<void> {
   for (const ordinal of [4, 5, 6]) pods.start(ordinal);
   const added = (await settled(pods, [1, 2, 3, 4, 5, 6])).slice(3);
   assert.equal([...added].sort(), [5, 6, 7]);
   const addresses = [4, 5, 6].map((ordinal) => `paxlock-${ordinal}.paxlock-nodes:16379`);
   await succeeds(pods.exec(1, ["paxlock", "member", "remove", ...addresses]));
-  for (const ordinal of [4, 5, 6]) await pods.stop(ordinal, "SIGTERM");
-  return added;
+  await untilVerdict(pods, 4);
+  for (const ordinal of [5, 6]) await pods.stop(ordinal, "SIGTERM");
 }
 
-/** All pods start at once. Pod 2 has an empty volume, and pod 4 has the volume of a removed node. */
-async function scaleUpAfterOutage(pods: Pods, added: readonly number[]): Promise<void> {
+async function untilVerdict(pods: Pods, ordinal: number): Promise<void> {
+  const pod = pods.pod(ordinal);
+  await eventually(() => pod.exit !== null, `pod ${ordinal} exits`, 60_000);
+  assert.is(pod.exit?.code, 78);
+  assert.match(pod.stderr, /has been removed from its cluster.*so that it joins under a new id/);
+}
+
+/** All pods start at once. Pod 2 has an empty volume, and pod 4 has the volume of a removed node until that is replaced. */
+async function scaleUpAfterOutage(pods: Pods): Promise<void> {
   await pods.loseVolume(2);
   for (const ordinal of [1, 3]) await pods.stop(ordinal);
   for (const ordinal of [1, 2, 3, 4]) pods.start(ordinal);
-  assert.equal(await settled(pods, [1, 2, 3, 4]), [4, 8, 3, added[0]]);
+  await untilVerdict(pods, 4);
+  assert.equal(await settled(pods, [1, 2, 3]), [4, 8, 3]);
+  await pods.loseVolume(4);
+  pods.start(4);
+  assert.equal(await settled(pods, [1, 2, 3, 4]), [4, 8, 3, 9]);
 }
 
 async function backUp(pods: Pods, directory: string): Promise<void> {
@@ -130,7 +142,8 @@ suite(
           await startWithoutBootstrap(pods);
           await bootstrap(pods);
           await loseVolumeDuringRollout(pods);
-          await scaleUpAfterOutage(pods, await scaleUpAndDown(pods));
+          await scaleUpAndDown(pods);
+          await scaleUpAfterOutage(pods);
           await backUp(pods, directory);
         } catch (thrown) {
           console.error(pods.describe());

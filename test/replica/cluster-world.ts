@@ -140,6 +140,7 @@ interface DurableGroup {
 
 /** What a node has on its disk. */
 export class TestDisk implements Storage {
+  readonly logEnd = 0;
   readonly groups: DurableGroup[] = [];
   scheduler: Scheduler | null = null;
   /** Why every write fails, or null. */
@@ -303,6 +304,8 @@ export interface ClusterOptions {
   readonly zones?: Readonly<Record<NodeId, string>>;
   readonly replicas?: Readonly<Record<NodeId, number>>;
   readonly ties?: boolean;
+  /** If true, the transport knows the data directories of linked nodes, so group 0 records them. */
+  readonly hasDirectories?: boolean;
   /** The nodes that have `--leader-lease`. */
   readonly leases?: readonly NodeId[];
   /** @default echoEngine */
@@ -654,6 +657,10 @@ export class ClusterWorld {
       },
       featureLevelOf: (id) => this.featureLevelOf(id),
       heldLevelOf: (id) => this.options.heldLevels?.[id],
+      directoryOf: (id) => {
+        const isKnown = id === from.id || this.#links.has(pair(from.id, id));
+        return this.options.hasDirectories === true && isKnown ? `directory ${id}` : null;
+      },
       setLineage: (lineage) => {
         from.lineage = lineage;
       },

@@ -112,6 +112,7 @@ interface Held<Write> {
 
 /** A disk that holds each write back. What succeeded is kept in `stored` and `checkpoints`. */
 export class ManualStorage implements Storage {
+  readonly logEnd = 0;
   readonly stored: Commit[] = [];
   readonly checkpoints: StateWrite[] = [];
   #commit: Held<Commit> | null = null;

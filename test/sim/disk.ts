@@ -26,6 +26,8 @@ import type {
   StoredRow,
 } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import type { FolderStart } from "../../src/transport/admission.ts";
+import type { VerdictKind } from "../../src/transport/verdict.ts";
 import { decodePromise, decodeTurn, writePromise, writeTurn } from "../../src/wire/log-codec.ts";
 import { decodeStateRow } from "../../src/wire/state-codec.ts";
 import { PageCache } from "./page-cache.ts";
@@ -103,8 +105,13 @@ export class SimDisk {
   /** Draws of its own, so that no other run changes by them. */
   readonly #power: Prng;
   #boot = 0;
-  readonly #peers = new Map<NodeId, string>();
+  /** What the handshake has stored about other nodes. */
+  readonly peers = new Map<NodeId, FolderStart>();
+  /** The simulator's own record of the log ends that {@link peers} must contain. */
+  readonly witnessed = new Map<NodeId, number>();
   readonly incarnation: string;
+  /** No process starts on a disk that has one. */
+  verdict: VerdictKind | null = null;
   /** Until this true time every write fails. */
   fullUntilUs = 0;
   /** Until this true time every write takes {@link DiskTiming.slowUs} at least. */
@@ -121,6 +128,7 @@ export class SimDisk {
     readonly random: Prng;
     readonly witness: DiskWitness;
     readonly checkMeta: (meta: Uint8Array) => boolean;
+    readonly incarnation?: string;
   }) {
     this.#groups = options.groups;
     this.#timing = options.timing;
@@ -130,7 +138,7 @@ export class SimDisk {
     this.#checkMeta = options.checkMeta;
     this.#index = new TurnIndex(options.groups);
     this.#cuts = Array.from({ length: options.groups }, () => 0);
-    this.incarnation = options.random.next().toString(16).padStart(8, "0");
+    this.incarnation = options.incarnation ?? options.random.next().toString(16).padStart(8, "0");
   }
 
   /** How often the folder was opened. */
@@ -138,12 +146,26 @@ export class SimDisk {
     return this.#boot;
   }
 
-  get peerIncarnations(): ReadonlyMap<NodeId, string> {
-    return this.#peers;
+  get logEnd(): number {
+    return this.#sequence;
   }
 
-  rememberPeer(id: NodeId, incarnation: string): void {
-    this.#peers.set(id, incarnation);
+  /** Returns a copy of everything that has been written, as a volume snapshot does. A process may be running. */
+  snapshot(random: Prng): SimDisk {
+    const copy = new SimDisk({
+      ...{ groups: this.#groups, timing: this.#timing, random, witness: this.#witness },
+      ...{ checkMeta: this.#checkMeta, incarnation: this.incarnation },
+    });
+    copyInto(copy.#turns, this.#turns);
+    copyInto(copy.#promises, this.#promises);
+    copyInto(copy.#states, this.#states);
+    copyInto(copy.#dropped, this.#dropped);
+    copyInto(copy.peers, this.peers);
+    copyInto(copy.witnessed, this.witnessed);
+    copy.#cuts.splice(0, Infinity, ...this.#cuts);
+    copy.#sequence = Math.max(this.#sequence, this.#logCache.lastPlace);
+    copy.#boot = this.#boot;
+    return copy;
   }
 
   /** The process died: what was in flight is written or not, each write as a whole. */
@@ -406,6 +428,10 @@ interface StateHead {
   readonly cutThrough: Slot;
 }
 
+function copyInto<Key, Value>(to: Map<Key, Value>, from: ReadonlyMap<Key, Value>): void {
+  for (const [key, value] of from) to.set(key, value);
+}
+
 /** Sets a value, and returns what brings the one before back, unless another has come since. */
 function put<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): () => void {
   const before = map.get(key);
@@ -431,6 +457,10 @@ class ProcessStorage implements Storage {
     this.#disk = disk;
     this.#process = process;
     this.#nowUs = nowUs;
+  }
+
+  get logEnd(): number {
+    return this.#disk.logEnd;
   }
 
   commit(commit: Commit, done: Stored): void {

@@ -62,7 +62,7 @@ export class EmptyDisks {
     const up = nodes.filter((node) => node.up && !node.retired && !node.isEmptied);
     // One node keeps its disk: without any witness the fault would only be a slow restart.
     const witness = up.length === 0 ? null : this.#random.pick(up);
-    const known = up.filter(({ id }) => witness?.disk.peerIncarnations.has(id) === true);
+    const known = up.filter(({ id }) => witness?.disk.peers.has(id) === true);
     const victims = this.#random.chance(3, 4)
       ? known.filter(({ id }) => cluster.founders.includes(id) && this.#random.chance(3, 4))
       : known.filter(() => this.#random.chance(1, 3));
@@ -89,6 +89,7 @@ export class EmptyDisks {
         throw new Violation("an emptied node stays out", what);
       }
       node.mount(original, null);
+      this.#world.boot(node);
     };
     const sample = (): void => {
       if (!this.#undo.has(undo)) return;
@@ -100,12 +101,11 @@ export class EmptyDisks {
     tally.add("disks emptied");
     this.#world.line("empty-disk", node.id, NONE, NONE, NONE);
     node.mount(this.#world.newDisk(node.id, this.#random.split(`disk ${this.#disks}`)), {
-      ...{ peers, waitMs: WAIT_MS },
+      ...{ kind: "emptied", peers, waitMs: WAIT_MS },
       started: () => {
         witnesses = nodes.filter((other) => this.#canReport(other, node, { peers, joins }));
       },
-      emptied: () => {
-        tally.add("emptied nodes stopped");
+      stopped: () => {
         events.in(0, undo);
       },
       passed: () => {
@@ -125,7 +125,7 @@ export class EmptyDisks {
     { peers, joins }: { readonly peers: readonly NodeId[]; readonly joins: boolean },
   ): boolean {
     const { network } = this.#world;
-    if (other.process?.running !== true || !other.disk.peerIncarnations.has(node.id)) return false;
+    if (other.process?.running !== true || !other.disk.peers.has(node.id)) return false;
     if (network.isCut(node.id, other.id) || network.isCut(other.id, node.id)) return false;
     return peers.includes(other.id) || (!joins && network.isDialling(other.id, node.id));
   }

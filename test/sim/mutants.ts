@@ -60,6 +60,9 @@ const REDLOCK = ["--redlock", "--clients=1", "--groups=1", "--nodes=3", "--fault
 const ABANDON = ["--recovery=abandon", "--moves", "--faults=none"] as const;
 const RESTORE = ["--recovery=restore", "--faults=none"] as const;
 
+/** Runs in which nodes are rolled back, emptied and removed. */
+const MISHAPS = ["--recovery=mishaps", "--faults=none"] as const;
+
 export const MUTANTS: readonly Mutant[] = [
   {
     title: "a history event is skipped on resume",
@@ -118,10 +121,53 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "an emptied node ignores a peer that knew its earlier disk",
-    file: "transport/bootstrap-check.ts",
-    find: 'if (code === "incarnation") return true;',
+    file: "transport/verdict.ts",
+    find: '["incarnation", { kind: "emptied", identifiesSender: false }],',
     replace: "",
     flags: [...EMPTY_DISKS, "--nodes=3"],
+  },
+  {
+    title: "only the nodes that have met a member know its data directory",
+    file: "transport/admission.ts",
+    find: "incarnation: recorded?.id ?? start?.incarnation ?? null,",
+    replace: "incarnation: start?.incarnation ?? null,",
+    flags: MISHAPS,
+  },
+  {
+    title: "a rollback is detected only by the boot counter",
+    file: "transport/handshake.ts",
+    find: "if ((other.logEnd ?? Infinity) < (known.logEnd ?? 0)) {",
+    replace: "if (false) {",
+    flags: MISHAPS,
+  },
+  {
+    title: "a restarted node makes links before it has asked all of its peers",
+    file: "transport/admission.ts",
+    find: "if (unasked.size > 0) this.#asking",
+    replace: "if (false) this.#asking",
+    flags: MISHAPS,
+    runs: 200,
+  },
+  {
+    title: "a removed node is never stopped",
+    file: "transport/handshake.ts",
+    find: "if (known.isRetired === true) {",
+    replace: "if (false) {",
+    flags: MISHAPS,
+  },
+  {
+    title: "a node that restarts with an unchanged log counts as rolled back",
+    file: "transport/handshake.ts",
+    find: "(other.logEnd ?? Infinity) < (known.logEnd ?? 0)",
+    replace: "(other.logEnd ?? Infinity) <= (known.logEnd ?? 0)",
+    flags: ["--recovery=mishaps"],
+  },
+  {
+    title: "the hosts of an abandoned group serve it when they come back",
+    file: "core/inbox.ts",
+    find: "if (node.restartGate.blocks(message.group)) return;",
+    replace: "",
+    flags: ["--recovery=abandon", "--faults=none"],
   },
   {
     title: "a script that a limit rejects keeps its earlier writes",

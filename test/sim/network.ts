@@ -6,18 +6,14 @@
  * moments on its two ends, with everything on it. A **datagram** link loses, doubles and reorders
  * single bodies; the nodes must survive that too, for nothing in them may depend on order.
  *
- * A link comes about by a handshake that needs both directions, and that refuses a node which comes
- * with another disk than the one its peer remembers. An empty node hears that refusal and makes no links.
+ * A link comes about by a handshake that needs both directions. `handshake.ts` decides its result.
  */
 import type { NodeId } from "../../src/base/ids.ts";
-import type { Lineage } from "../../src/base/lineage.ts";
 import type { PeerAddress, Transport, TransportHandler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import type { PeerVerdict } from "../../src/transport/bootstrap-check.ts";
-import type { Identity } from "../../src/transport/handshake.ts";
-import { refusalOf, splitRoleOf } from "../../src/transport/handshake.ts";
-import type { SimDisk } from "./disk.ts";
 import type { EventQueue } from "./event-queue.ts";
+import type { HandshakeOptions } from "./handshake.ts";
+import { answerOf, SimHandshake } from "./handshake.ts";
 import type { SimProcess } from "./process.ts";
 import type { Tally } from "./tally.ts";
 import type { Trace } from "./trace.ts";
@@ -48,45 +44,29 @@ const QUEUE_BYTES_MAX = 16 * 1024 * 1024;
 interface Endpoint {
   readonly id: NodeId;
   readonly process: SimProcess;
-  readonly disk: SimDisk;
+  readonly handshake: SimHandshake;
   handler: TransportHandler | null;
-  peers: ReadonlySet<NodeId>;
-  /** The former peers of this process; null if the handshake does not check membership. */
-  readonly removed: Set<NodeId> | null;
   /** True once a peer has rejected this node as removed. */
   isRemoved: boolean;
   /** By peer: the link that this side believes in. */
   readonly links: Map<NodeId, Link>;
-  /** The highest that its release knows, and the highest in its groups. */
-  readonly featureLevel: number;
-  readonly levelInUse: () => number;
   /** By peer: what it knew when it was linked last. */
   readonly featureLevels: Map<NodeId, number>;
-  readonly isFounder: boolean;
-  /** Null until the process has carried out a split. */
-  lineage: Lineage | null;
   /** The peers whose handshake has said that a split took them to another cluster. */
   readonly seceded: Set<NodeId>;
-  /** Null unless the process has started on an emptied disk. */
-  readonly emptied: EmptiedEndpoint | null;
-}
-
-/** The connection between the handshake and a node's `BootstrapCheck`. */
-export interface EmptiedEndpoint {
-  /** True until the check has passed. */
-  isEmpty: boolean;
-  readonly onVerdict: (peer: NodeId, verdict: PeerVerdict) => void;
 }
 
 interface Packet {
   readonly body: Uint8Array;
+  /** The end of the log of the sender when it sent the body. */
+  readonly logEnd: number;
 }
 
 /** One direction of a link. */
 class Direction {
   readonly queue: Packet[] = [];
   /** Arrived, and not yet taken by the process at this end of the stream. */
-  readonly inbox: Uint8Array[] = [];
+  readonly inbox: Packet[] = [];
   /** When the last body arrives. */
   lastUs = 0;
   bytes = 0;
@@ -114,6 +94,10 @@ class Link {
 }
 
 export class Network {
+  /** The nodes whose removal an operator has requested. No other node may receive the verdict "removed". */
+  readonly dismissed = new Set<NodeId>();
+  /** The network of a restored cluster whose nodes have taken over the addresses of this one's. */
+  successor: Network | null = null;
   readonly #events: EventQueue;
   readonly #random: Prng;
   #options: NetworkOptions;
@@ -122,6 +106,7 @@ export class Network {
   readonly #endpoints = new Map<NodeId, Endpoint>();
   /** Directed pairs that are cut, with how many faults cut them. */
   readonly #cuts = new Map<number, number>();
+  readonly #lastingCuts = new Set<number>();
   /** By sender: how often its datagrams on the way were lost all at once. */
   readonly #losses = new Map<NodeId, number>();
 
@@ -149,6 +134,11 @@ export class Network {
     this.#cuts.set(pair, (this.#cuts.get(pair) ?? 0) + 1);
   }
 
+  /** Cuts both directions. Not even {@link heal} joins them. */
+  cutForGood(one: NodeId, other: NodeId): void {
+    this.#lastingCuts.add(one * 256 + other).add(other * 256 + one);
+  }
+
   join(from: NodeId, to: NodeId): void {
     const pair = from * 256 + to;
     const left = (this.#cuts.get(pair) ?? 0) - 1;
@@ -162,35 +152,28 @@ export class Network {
   }
 
   isCut(from: NodeId, to: NodeId): boolean {
-    return this.#cuts.has(from * 256 + to);
+    const pair = from * 256 + to;
+    return this.#cuts.has(pair) || this.#lastingCuts.has(pair);
   }
 
   /** True if `from` wants a link to `to` and knows that it has none. */
   isDialling(from: NodeId, to: NodeId): boolean {
     const endpoint = this.#endpoints.get(from);
-    return endpoint !== undefined && endpoint.peers.has(to) && !endpoint.links.has(to);
+    return endpoint !== undefined && endpoint.handshake.peers.has(to) && !endpoint.links.has(to);
+  }
+
+  /** Returns the handshake state of the process that runs as `id`. */
+  handshakeOf(id: NodeId): SimHandshake | undefined {
+    return this.#endpoints.get(id)?.handshake;
   }
 
   /** The transport port of a process that has just started. Its handler is told of links by events. */
-  attach(
-    release: Pick<
-      Endpoint,
-      "id" | "disk" | "featureLevel" | "levelInUse" | "isFounder" | "emptied"
-    >,
-    process: SimProcess,
-  ): Transport & AttachedTransport {
-    const { id } = release;
+  attach(options: HandshakeOptions, process: SimProcess): Transport & AttachedTransport {
+    const { id } = options;
+    const handshake = new SimHandshake(options, this.#options.checksMembers);
     const endpoint: Endpoint = {
-      ...release,
-      process,
-      handler: null,
-      peers: new Set(),
-      removed: this.#options.checksMembers ? new Set() : null,
-      isRemoved: false,
-      links: new Map(),
-      featureLevels: new Map(),
-      lineage: null,
-      seceded: new Set(),
+      ...{ id, process, handshake, handler: null, isRemoved: false },
+      ...{ links: new Map(), featureLevels: new Map(), seceded: new Set() },
     };
     this.#endpoints.set(id, endpoint);
     return {
@@ -204,13 +187,26 @@ export class Network {
         this.#setPeers(endpoint, peers);
       },
       setLineage: (lineage) => {
-        endpoint.lineage = lineage;
+        handshake.lineage = lineage;
         if (lineage.founders.includes(id)) endpoint.seceded.clear();
       },
       hasSeceded: (node) => endpoint.seceded.has(node),
+      directoryOf: (node) => handshake.directoryOf(node),
+      setRoster: (roster) => {
+        handshake.admission.roster = roster;
+        for (const link of endpoint.links.values()) {
+          const other = link.far(endpoint).handshake.identity;
+          if (handshake.admission.contradictsRoster(other)) this.#break(link);
+        }
+      },
+      sawLogEnd: (node, logEnd) => {
+        const other = endpoint.links.get(node)?.far(endpoint).handshake.identity;
+        if (other !== undefined) handshake.admission.sawLogEnd(other, logEnd);
+      },
       listen: (handler) => {
         endpoint.handler = handler;
       },
+      askForVerdict: () => handshake.admission.askFirst(handshake.peers),
     };
   }
 
@@ -247,16 +243,18 @@ export class Network {
 
   #setPeers(endpoint: Endpoint, peers: readonly PeerAddress[]): void {
     const wanted = new Set(peers.map(({ id }) => id).filter((id) => id !== endpoint.id));
-    const before = endpoint.peers;
-    endpoint.peers = wanted;
+    const { handshake } = endpoint;
+    const before = handshake.peers;
+    handshake.setPeers(wanted);
     for (const id of before) {
-      if (!wanted.has(id)) endpoint.removed?.add(id);
       const link = wanted.has(id) ? undefined : endpoint.links.get(id);
       if (link !== undefined) this.#break(link);
     }
     for (const id of wanted) {
-      endpoint.removed?.delete(id);
-      if (!before.has(id)) this.#dialAfter(endpoint, id, this.#delayUs());
+      if (before.has(id)) continue;
+      const joined = endpoint.links.get(id)?.far(endpoint);
+      if (joined !== undefined) handshake.link(joined.handshake);
+      this.#dialAfter(endpoint, id, this.#delayUs());
     }
   }
 
@@ -267,8 +265,17 @@ export class Network {
   }
 
   #dial(endpoint: Endpoint, to: NodeId): void {
-    if (!endpoint.peers.has(to) || endpoint.links.has(to)) return;
-    const far = this.#endpoints.get(to);
+    const { handshake } = endpoint;
+    const wasPaused = handshake.admission.isPaused;
+    if (!handshake.peers.has(to)) handshake.admission.asked(to, []);
+    else if (!endpoint.links.has(to)) this.#shakeHands(endpoint, to);
+    if (wasPaused === handshake.admission.isPaused) return;
+    for (const id of handshake.peers) this.#dialAfter(endpoint, id, this.#delayUs());
+  }
+
+  #shakeHands(endpoint: Endpoint, to: NodeId): void {
+    const { handshake } = endpoint;
+    const far = this.#endpoints.get(to) ?? this.#successorAt(to);
     const isReachable =
       far !== undefined &&
       far.handler !== null &&
@@ -276,27 +283,34 @@ export class Network {
       far.process.running &&
       !this.isCut(endpoint.id, to) &&
       !this.isCut(to, endpoint.id);
-    if (isReachable) {
-      if (far.removed !== null && refusal(far, endpoint)?.code === "removed") {
-        endpoint.isRemoved = true;
-        this.#tally.add("removed nodes rejected");
-      }
-      reportVerdict(endpoint, far);
-      reportVerdict(far, endpoint);
-      if (far.lineage !== null && refusal(far, endpoint)?.code === "split")
-        endpoint.seceded.add(to);
-    } else if (endpoint.emptied !== null) {
-      endpoint.process.post(0, () => endpoint.emptied?.onVerdict(to, { kind: "unknown" }));
+    const refused = isReachable ? far.handshake.judge(handshake) : null;
+    const refusing = isReachable ? handshake.judge(far.handshake) : null;
+    const answer = isReachable ? answerOf(refused) : ({ kind: "unknown" } as const);
+    if (refused?.code === "removed") {
+      endpoint.isRemoved = true;
+      this.#tally.add("removed nodes rejected");
     }
-    const isOpen = isReachable && !far.links.has(endpoint.id);
-    if (!isOpen || !accepts(endpoint, far) || !accepts(far, endpoint)) {
+    if (refused?.code === "split") endpoint.seceded.add(to);
+    // As in production, a node with data hears only of the refusals that reach it.
+    if (handshake.isEmpty || refused !== null)
+      endpoint.process.post(0, () => handshake.options.onAnswer(to, answer));
+    if (isReachable && (far.handshake.isEmpty || (refused === null && refusing !== null)))
+      far.process.post(0, () => far.handshake.options.onAnswer(endpoint.id, answerOf(refusing)));
+    handshake.admission.asked(to, [answer]);
+    const isAccepted = isReachable && refused === null && refusing === null;
+    if (
+      !isAccepted ||
+      far.links.has(endpoint.id) ||
+      !handshake.mayLink(far.handshake) ||
+      !far.handshake.mayLink(handshake)
+    ) {
       this.#dialAfter(endpoint, to, this.#options.redialUs + this.#random.below(50_000));
       return;
     }
-    endpoint.disk.rememberPeer(far.id, far.disk.incarnation);
-    far.disk.rememberPeer(endpoint.id, endpoint.disk.incarnation);
-    endpoint.featureLevels.set(far.id, far.featureLevel);
-    far.featureLevels.set(endpoint.id, endpoint.featureLevel);
+    handshake.link(far.handshake);
+    far.handshake.link(handshake);
+    endpoint.featureLevels.set(far.id, far.handshake.options.featureLevel);
+    far.featureLevels.set(endpoint.id, handshake.options.featureLevel);
     const link = new Link(endpoint, far);
     endpoint.links.set(far.id, link);
     far.links.set(endpoint.id, link);
@@ -306,6 +320,10 @@ export class Network {
         if (end.links.get(link.far(end).id) === link) end.handler?.connected(link.far(end).id);
       });
     }
+  }
+
+  #successorAt(id: NodeId): Endpoint | undefined {
+    return this.successor === null ? undefined : this.successor.#endpoints.get(id);
   }
 
   #break(link: Link): void {
@@ -323,10 +341,11 @@ export class Network {
     end.process.post(delayUs, () => {
       if (end.links.get(peer) !== link) return;
       end.links.delete(peer);
+      end.handshake.linkLost();
       end.handler?.disconnected(peer);
       this.#dialAfter(end, peer, this.#options.redialUs);
       const far = this.#endpoints.get(peer);
-      if (far !== undefined && far.peers.has(end.id)) {
+      if (far !== undefined && far.handshake.peers.has(end.id)) {
         this.#dialAfter(far, end.id, this.#options.redialUs);
       }
     });
@@ -346,8 +365,9 @@ export class Network {
     const direction = link.from(from);
     if (direction.bytes + body.length > QUEUE_BYTES_MAX) return this.#dropped(from.id, to, body);
     this.#trace.line("send", this.#events.nowUs, from.id, NONE, to, body.length);
-    if (this.#options.mode === "datagram") this.#throwBody(link, from, body);
-    else this.#enqueue(link, from, body);
+    const packet = { body, logEnd: from.handshake.options.disk.logEnd };
+    if (this.#options.mode === "datagram") this.#throwBody(link, from, packet);
+    else this.#enqueue(link, from, packet);
     return true;
   }
 
@@ -357,12 +377,12 @@ export class Network {
     return false;
   }
 
-  #enqueue(link: Link, from: Endpoint, body: Uint8Array): void {
+  #enqueue(link: Link, from: Endpoint, packet: Packet): void {
     const direction = link.from(from);
     const { nowUs } = this.#events;
     direction.lastUs = Math.max(direction.lastUs, nowUs + this.#delayUs());
-    direction.bytes += body.length;
-    direction.queue.push({ body });
+    direction.bytes += packet.body.length;
+    direction.queue.push(packet);
     this.#events.in(direction.lastUs - nowUs, () => {
       this.#arrive(link, from);
     });
@@ -381,10 +401,10 @@ export class Network {
     if (packet === undefined) return;
     direction.bytes -= packet.body.length;
     // A process that was stopped finds everything in order when it goes on.
-    direction.inbox.push(packet.body);
+    direction.inbox.push(packet);
     link.far(from).process.post(0, () => {
-      const body = direction.inbox.shift();
-      if (body !== undefined) this.#deliver(link, from, body);
+      const next = direction.inbox.shift();
+      if (next !== undefined) this.#deliver(link, from, next);
     });
   }
 
@@ -397,12 +417,12 @@ export class Network {
     });
   }
 
-  #throwBody(link: Link, from: Endpoint, body: Uint8Array): void {
+  #throwBody(link: Link, from: Endpoint, packet: Packet): void {
     const { lossOdds, doubleOdds } = this.#options;
     const far = link.far(from);
     const lost = lossOdds > 0 && this.#random.chance(1, lossOdds);
     if (lost || this.isCut(from.id, far.id)) {
-      this.#dropped(from.id, far.id, body);
+      this.#dropped(from.id, far.id, packet.body);
       return;
     }
     let copies = 1;
@@ -415,17 +435,18 @@ export class Network {
       this.#events.in(this.#delayUs(), () => {
         if (link.broken || losses !== this.#losses.get(from.id)) return;
         far.process.post(0, () => {
-          this.#deliver(link, from, body);
+          this.#deliver(link, from, packet);
         });
       });
     }
   }
 
-  #deliver(link: Link, from: Endpoint, body: Uint8Array): void {
+  #deliver(link: Link, from: Endpoint, { body, logEnd }: Packet): void {
     const far = link.far(from);
     if (far.links.get(from.id) !== link) return;
     this.#trace.line("deliver", this.#events.nowUs, far.id, NONE, from.id, body.length);
     far.handler?.received(from.id, body);
+    far.handshake.received(from.id, logEnd);
   }
 
   #delayUs(): number {
@@ -441,50 +462,6 @@ export class Network {
 export interface AttachedTransport {
   /** Who is told of bodies and links; links come about only from then on. */
   listen(handler: TransportHandler): void;
-}
-
-/**
- * The handshake: whoever comes back with another disk may have forgotten its promises, and a release that
- * does not know the feature level in use cannot apply what it would be sent.
- */
-function accepts(endpoint: Endpoint, peer: Endpoint): boolean {
-  return peer.emptied?.isEmpty !== true && refusal(endpoint, peer) === null;
-}
-
-function refusal(endpoint: Endpoint, peer: Endpoint): ReturnType<typeof refusalOf> {
-  const removed = endpoint.removed?.has(peer.id) === true;
-  const incarnation = endpoint.disk.peerIncarnations.get(peer.id) ?? null;
-  const split = splitRoleOf(endpoint.lineage, peer.id);
-  const member = endpoint.peers.has(peer.id) || (endpoint.removed === null && split !== "foreign");
-  return refusalOf(identityOf(endpoint), identityOf(peer), {
-    ...{ expected: peer.id, called: peer.id, levelInUse: endpoint.levelInUse() },
-    known: { member, split, removed, incarnation, boot: 0, session: "" },
-  });
-}
-
-function identityOf({ id, disk, featureLevel, isFounder, lineage }: Endpoint): Identity {
-  return {
-    ...{ node: id, incarnation: disk.incarnation, boot: disk.boot, session: String(id) },
-    ...{
-      clusterId: lineage?.clusterId ?? "sim",
-      groups: 1,
-      leaseMs: 1,
-      release: "sim",
-      featureLevel,
-    },
-    initialMembers: isFounder ? "founders" : "",
-  };
-}
-
-/** Reports to a node on an emptied disk what `peer` makes of it. */
-function reportVerdict(endpoint: Endpoint, peer: Endpoint): void {
-  const { emptied } = endpoint;
-  if (emptied === null) return;
-  const refused = refusal(peer, endpoint);
-  endpoint.process.post(0, () => {
-    emptied.onVerdict(
-      peer.id,
-      refused === null ? { kind: "accepted" } : { kind: "refused", ...refused },
-    );
-  });
+  /** Makes no links until every peer has been dialled once, as a restarted node does. */
+  askForVerdict(): void;
 }

@@ -105,6 +105,11 @@ export class SimProcess {
     else this.#die();
   }
 
+  /** Dies now. Only code that runs in this process may call it. */
+  exit(): never {
+    throw new Killed();
+  }
+
   /** Dies at the `calls`-th call of a port from now. */
   killAfter(calls: number): void {
     this.#callsUntilKilled = calls;

@@ -18,15 +18,18 @@ import { NodeCore } from "../../src/core/node-core.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
 import { LockPlans } from "../../src/server/lock-plans.ts";
 import { BootstrapCheck, isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
+import type { Verdict } from "../../src/transport/verdict.ts";
 import type { NodeView } from "./checkers/checker.ts";
+import { Violation } from "./checkers/checker.ts";
 import type { SimDisk } from "./disk.ts";
 import type { Ask } from "./dispatch.ts";
 import { dispatch } from "./dispatch.ts";
 import type { EventQueue } from "./event-queue.ts";
+import type { HandshakeOptions } from "./handshake.ts";
 import type { HistoryRun } from "./history-run.ts";
 import type { ConnectionUser } from "./lock-connection.ts";
 import { SimConnection } from "./lock-connection.ts";
-import type { EmptiedEndpoint, Network } from "./network.ts";
+import type { Network } from "./network.ts";
 import { NodeClock } from "./node-clock.ts";
 import type { GroupWitness } from "./observe.ts";
 import { observeMachine, observePaxos } from "./observe.ts";
@@ -41,6 +44,8 @@ export interface ClusterOptions {
   readonly swarm: Swarm;
   /** The founding voters, by id. */
   readonly founders: readonly NodeId[];
+  /** @default "sim" */
+  readonly id?: string;
   /** Replaces the short timings that are derived from the swarm. */
   readonly timings?: Timings;
 }
@@ -55,14 +60,19 @@ export interface NodeWitness extends GroupWitness {
   event(event: NodeEvent): void;
 }
 
-/** The options of a node on an emptied disk, and the observer of its {@link BootstrapCheck}. */
-export interface EmptiedStart {
+/** The options of a node that runs on a wrong disk, and the observer of its {@link BootstrapCheck}. */
+export interface WrongDisk {
+  readonly kind: "emptied" | "rolled-back";
+  /** The options `--peers` and `--bootstrap-wait`, which matter only on an empty disk. */
   readonly peers: readonly NodeId[];
   readonly waitMs: number;
   started(): void;
-  emptied(): void;
-  /** Returns whether the node goes on to take part. */
+  /** Called when the node has stored a verdict. */
+  stopped(): void;
+  /** Returns whether a node on an empty disk goes on to take part. */
   passed(): boolean;
+  /** Called when the handshake has accepted a link. False prevents it. */
+  mayLink?(peer: NodeId): boolean;
 }
 
 /** What a node needs of the world. */
@@ -84,7 +94,7 @@ export const WALL_START_MS = 1_800_000_000_000;
 export class SimNode {
   readonly id: NodeId;
   disk: SimDisk;
-  #emptied: EmptiedStart | null = null;
+  #wrongDisk: WrongDisk | null = null;
   /** Changes the disk as soon as the process is dead. */
   #remount: (() => void) | null = null;
   readonly #world: World;
@@ -144,7 +154,12 @@ export class SimNode {
 
   /** True while an empty disk is mounted instead of its own. */
   get isEmptied(): boolean {
-    return this.#emptied !== null;
+    return this.#wrongDisk?.kind === "emptied";
+  }
+
+  /** False if it runs already, is gone for good, or would refuse to start. */
+  get mayBoot(): boolean {
+    return !this.up && (!this.retired || this.isRevived) && this.disk.verdict === null;
   }
 
   get process(): SimProcess | null {
@@ -185,10 +200,15 @@ export class SimNode {
     const clock = this.#clock;
     const scheduler = process.scheduler(clock);
     let startReplica: (() => void) | null = null;
+    const wrongDisk = this.#wrongDisk;
     const bootstrap = this.#bootstrap(recovery, scheduler, () => startReplica?.());
-    const release = {
+    const release: HandshakeOptions = {
+      clusterId: cluster.id ?? "sim",
+      session: `${this.id}/${this.life}`,
       isFounder: cluster.founders.includes(this.id),
-      emptied: bootstrap?.endpoint ?? null,
+      isEmpty: () => bootstrap.isEmpty,
+      onAnswer: (peer, answer) => bootstrap.check.heard(peer, answer),
+      mayLink: (peer) => wrongDisk?.mayLink?.(peer) ?? true,
       id: this.id,
       disk: this.disk,
       featureLevel: this.#featureLevel,
@@ -215,7 +235,7 @@ export class SimNode {
         newGroup: (seed) => this.#newGroup(seed),
         zone: zoneOfNode(cluster.swarm, this.id),
         replicas: cluster.swarm.placement === "bootstrap" ? cluster.swarm.replicas : 0,
-        cluster: "sim",
+        cluster: release.clusterId,
         keepsHandovers: cluster.swarm.preference,
         onSplit: () => {
           // These clients use the default databases, so the server closes their connections.
@@ -251,13 +271,15 @@ export class SimNode {
           else this.#exitSoon(core);
         });
       };
-      if (bootstrap !== null) {
-        transport.setPeers(bootstrap.peers.map((id) => ({ id, address: addressOf(id) })));
+      if (wrongDisk?.kind === "emptied") {
+        transport.setPeers(wrongDisk.peers.map((id) => ({ id, address: addressOf(id) })));
         bootstrap.check.start();
       }
       // As in `startPeers`: the only initial member needs no link to vote, so its replica waits.
-      if (bootstrap?.endpoint.isEmpty === true && core.alone) startReplica = start;
+      if (bootstrap.isEmpty && core.alone) startReplica = start;
       else start();
+      if (!bootstrap.isEmpty && this.disk.boot > 1) transport.askForVerdict();
+      wrongDisk?.started();
     });
   }
 
@@ -277,53 +299,57 @@ export class SimNode {
     return group;
   }
 
-  /** Kills the process and changes the disk. `emptied` is null for the node's own disk. */
-  mount(disk: SimDisk, emptied: EmptiedStart | null): void {
+  /** Kills the process and changes the disk. `wrongDisk` is null for the node's own disk. */
+  mount(disk: SimDisk, wrongDisk: WrongDisk | null): void {
     const remount = (): void => {
       this.#remount = null;
       this.disk = disk;
-      this.#emptied = emptied;
+      this.#wrongDisk = wrongDisk;
     };
     this.#remount = remount;
     if (this.up) this.kill();
     else remount();
   }
 
-  /** Null on the node's own disk: a run begins with a cluster that has already bootstrapped. */
+  /** The node's own disk never counts as empty: a run begins with a cluster that has already bootstrapped. */
   #bootstrap(
     recovery: Recovery,
     scheduler: Scheduler,
     onPassed: () => void,
-  ): {
-    readonly check: BootstrapCheck;
-    readonly endpoint: EmptiedEndpoint;
-    readonly peers: readonly NodeId[];
-  } | null {
-    const start = this.#emptied;
-    if (start === null) return null;
-    const { peers, waitMs } = start;
-    const isEmpty = isEmptyDirectory(recovery, this.disk.peerIncarnations.size);
-    const endpoint: EmptiedEndpoint = {
-      isEmpty,
-      onVerdict: (peer, verdict) => {
-        check.heard(peer, verdict);
-      },
-    };
+  ): { readonly check: BootstrapCheck; isEmpty: boolean } {
+    const wrongDisk = this.#wrongDisk;
+    const { peers = [], waitMs = 0 } = wrongDisk ?? {};
+    const isEmpty = this.isEmptied && isEmptyDirectory(recovery, this.disk.peers.size);
     const check = new BootstrapCheck({
       ...{ isEmpty, peers, waitMs, scheduler },
       joins: !this.#world.cluster.founders.includes(this.id),
       onPassed: () => {
-        if (!start.passed()) return;
-        endpoint.isEmpty = false;
+        if (wrongDisk?.passed() !== true) return;
+        bootstrap.isEmpty = false;
         onPassed();
       },
-      onEmptied: () => {
-        start.emptied();
-      },
+      onVerdict: (verdict) => this.#stopForGood(verdict),
       onBlocked: () => undefined,
     });
-    start.started();
-    return { check, endpoint, peers };
+    const bootstrap = { check, isEmpty };
+    return bootstrap;
+  }
+
+  /** As `storeVerdict` and `startNode` do. Throws if the node has not deserved the verdict. */
+  #stopForGood({ kind, peer, reason }: Verdict): void {
+    const { network, tally } = this.#world;
+    const isDeserved =
+      kind === this.#wrongDisk?.kind ||
+      (kind === "removed" && network.dismissed.has(this.id)) ||
+      (kind === "replaced" && network.successor !== null);
+    if (!isDeserved) {
+      const what = `node ${peer} stops node ${this.id} as ${kind}: ${reason}`;
+      throw new Violation("no healthy node gets a verdict", what);
+    }
+    tally.add(`${kind} nodes stopped`);
+    this.disk.verdict = kind;
+    this.#wrongDisk?.stopped();
+    this.#process?.exit();
   }
 
   /** The process dies; `silent`: its peers notice late. */
@@ -370,6 +396,8 @@ export class SimNode {
   /** Runs an admin command, as a client of this node would. */
   admin(args: readonly string[], sink: ReplySink): void {
     const core = this.#core;
+    if (args[0] === "PAXOS.REMOVENODE")
+      for (const id of args.slice(1)) this.#world.network.dismissed.add(Number(id));
     this.#process?.post(0, () => core?.admin.request(args, sink));
   }
 

@@ -458,7 +458,7 @@ export class Simulation implements World, FaultyWorld {
 
   /** Starts a node; one whose disk refuses tries again, or is retired. */
   boot(node: SimNode): void {
-    if (node.up || (node.retired && !node.isRevived)) return;
+    if (!node.mayBoot) return;
     try {
       node.boot();
       this.tally.add("restarts");

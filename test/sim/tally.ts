@@ -16,6 +16,13 @@ export const OF_RECOVERIES = [
   "holds lengthened",
   "token floors given",
   "leases across a recovery",
+  "disks rolled back",
+  "rolled-back nodes stopped",
+  "removed nodes stopped",
+  "replaced nodes stopped",
+  "emptied nodes at a later member",
+  "verdicts deleted",
+  "undetectable links prevented",
 ] as const;
 
 const KINDS = [

@@ -2,13 +2,13 @@
 import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import {
-  decodeBoot,
+  decodeCounter,
   decodeCheckpoint,
   decodeDropMark,
   decodeFolderMeta,
   decodeLogHead,
   decodePeer,
-  encodeBoot,
+  encodeCounter,
   encodeDropMark,
   encodeFolderMeta,
   encodeLogHead,
@@ -54,7 +54,7 @@ suite("storage/format", (test) => {
       for (const part of truncations(bytes)) assert.is(decode(part), null);
       for (const [flipped, bit] of bitFlips(bytes)) assert.is(decode(flipped), null, `bit ${bit}`);
     };
-    check(1_000, encodeBoot, decodeBoot);
+    check(1_000, encodeCounter, decodeCounter);
     check(
       { firstSegment: 3, firstSequence: 1_000, lastSequence: 2 ** 40 },
       encodeLogHead,
@@ -111,7 +111,7 @@ suite("storage/format", (test) => {
     const meta = golden("folder-v4/meta", () => encodeFolderMeta(members));
     assert.equal(decodeFolderMeta(meta), { kind: "meta", meta: members });
     assert.equal(encodeFolderMeta(members), meta);
-    same("boot", 1_000, encodeBoot, decodeBoot);
+    same("boot", 1_000, encodeCounter, decodeCounter);
     same(
       "log",
       { firstSegment: 3, firstSequence: 1_000, lastSequence: 2_000 },

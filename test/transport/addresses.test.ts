@@ -104,7 +104,7 @@ suite("transport/addresses", (test) => {
         await eventually(() => one.logged(/\(from --peers\)/).length > 0, "a refusal");
         await eventually(() => stranger.lines.length > 0, "the other side has seen it");
 
-        const fatal = [...one.verdicts, ...stranger.verdicts].filter((verdict) =>
+        const fatal = [...one.answers, ...stranger.answers].filter((verdict) =>
           /incarnation|accepted/.test(verdict),
         );
         assert.equal(fatal, []);
@@ -136,7 +136,7 @@ suite("transport/addresses", (test) => {
           three.address,
         ]);
 
-        await eventually(() => copy.verdicts.some((text) => text.endsWith("duplicate")), "proof");
+        await eventually(() => copy.answers.some((text) => text.endsWith("duplicate")), "proof");
         assert.equal([copy.events, three.events, one.events], [[], [], ["connected 2"]]);
       });
     });
@@ -219,7 +219,7 @@ suite("transport/addresses", (test) => {
       async (one, two) => {
         one.start([]);
         two.start([one.address]);
-        await eventually(() => two.verdicts.includes("1 incarnation"), "the refusal");
+        await eventually(() => two.answers.includes("1 incarnation"), "the refusal");
         await two.close();
 
         assert.match(

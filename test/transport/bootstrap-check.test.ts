@@ -1,17 +1,18 @@
 /** When a node with an empty data directory may take part: the rules, and the handshakes behind them. */
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
-import type { BootstrapCheckOptions, PeerVerdict } from "../../src/transport/bootstrap-check.ts";
+import type { BootstrapCheckOptions } from "../../src/transport/bootstrap-check.ts";
 import { BootstrapCheck } from "../../src/transport/bootstrap-check.ts";
 import type { FolderStart } from "../../src/transport/admission.ts";
+import type { PeerAnswer } from "../../src/transport/verdict.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./support.ts";
 import { allLinked, eventually, withNodes } from "./support.ts";
 
 const WAIT_MS = 3_000;
-const ACCEPTED: PeerVerdict = { kind: "accepted" };
-const UNKNOWN: PeerVerdict = { kind: "unknown" };
-const refused = (code: string): PeerVerdict => ({ kind: "refused", code, reason: code });
+const ACCEPTED: PeerAnswer = { kind: "accepted" };
+const UNKNOWN: PeerAnswer = { kind: "unknown" };
+const refused = (code: string): PeerAnswer => ({ kind: "refused", code, reason: code });
 
 /** A started check with a manual clock, and the callbacks that it has made. */
 class Checked {
@@ -30,15 +31,15 @@ class Checked {
         },
       },
       onPassed: () => this.calls.push("passed"),
-      onEmptied: (peer) => this.calls.push(`emptied ${peer}`),
+      onVerdict: ({ kind, peer }) => this.calls.push(`${kind} ${peer}`),
       onBlocked: (peer) => this.calls.push(`blocked ${peer}`),
       ...options,
     });
     this.check.start();
   }
 
-  hear(peer: NodeId, verdict: PeerVerdict): this {
-    this.check.heard(peer, verdict);
+  hear(peer: NodeId, answer: PeerAnswer): this {
+    this.check.heard(peer, answer);
     return this;
   }
 
@@ -61,8 +62,8 @@ class Checked {
 const knowing = (id: NodeId): Map<NodeId, FolderStart> =>
   new Map([[id, { incarnation: "lost", boot: 1, session: "" }]]);
 
-const hears = (node: TestNode, verdict: string): Promise<void> =>
-  eventually(() => node.verdicts.includes(verdict), `node ${node.id} hears ${verdict}`);
+const hears = (node: TestNode, answer: string): Promise<void> =>
+  eventually(() => node.answers.includes(answer), `node ${node.id} hears ${answer}`);
 
 suite("transport/bootstrap-check", (test) => {
   test("the only initial member waits the whole time for later members to dial it", () => {
@@ -143,8 +144,8 @@ suite("transport/bootstrap-check", (test) => {
       for (const node of nodes) node.start([one.address, two.address]);
       await Promise.all([hears(one, "2 accepted"), hears(two, "1 accepted")]);
       one.transport.allowLinks();
-      one.verdicts.length = 0;
-      await eventually(() => one.verdicts.length >= 3, "node 1 calls again");
+      one.answers.length = 0;
+      await eventually(() => one.answers.length >= 3, "node 1 calls again");
       assert.equal([one.events, two.events, known[0].size, known[1].size], [[], [], 0, 0]);
 
       two.transport.allowLinks();
@@ -188,7 +189,7 @@ suite("transport/bootstrap-check", (test) => {
       for (const node of nodes) node.start(nodes.map(({ address }) => address));
       await Promise.all([hears(one, "2 unknown"), hears(one, "3 groups")]);
       await eventually(() => one.logged(/^node 2 from .* refuses/).length > 0, "node 2 calls");
-      assert.not.ok(one.verdicts.includes("2 groups"));
+      assert.not.ok(one.answers.includes("2 groups"));
     });
   });
 });

@@ -20,6 +20,7 @@ export const FAST: TransportTiming = {
   probeMs: 400,
   tickMs: 40,
   silentTicks: 40,
+  saveTicks: 5,
   firstRetryMs: 5,
   retryMs: 20,
   retryMsMax: 80,
@@ -53,7 +54,7 @@ export class TestNode {
   readonly bodies: Uint8Array[] = [];
   readonly lines: string[] = [];
   /** Results of handshakes: `2 accepted`, `2 unknown`, or the node and the code of its refusal. */
-  readonly verdicts: string[] = [];
+  readonly answers: string[] = [];
   onBody: (from: NodeId, body: Uint8Array) => void = () => undefined;
   onDisconnected: (id: NodeId) => void = () => undefined;
 
@@ -97,8 +98,8 @@ export class TestNode {
         warn: (line) => void this.lines.push(line),
       },
       timing: { ...FAST, ...options.timing },
-      onVerdict: (peer, verdict) => {
-        this.verdicts.push(`${peer} ${verdict.kind === "refused" ? verdict.code : verdict.kind}`);
+      onAnswer: (peer, answer) => {
+        this.answers.push(`${peer} ${answer.kind === "refused" ? answer.code : answer.kind}`);
       },
     });
   }

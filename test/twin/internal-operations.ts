@@ -5,7 +5,7 @@ export const INTERNAL_KINDS = [
   ...(["element-pop", "element-put-back", "script-exists", "guard", "move-step"] as const),
   ...(["lock-give-up", "lock-requests", "lock-ticket-slot", "lock-session-clear"] as const),
   ...(["map-change", "map-read", "placement-change", "cluster-nodes"] as const),
-  "new-node-id" as const,
+  ...(["new-node-id", "member-directory"] as const),
   ...(["split-change", "split-seal", "split-found"] as const),
   "leader-preference" as const,
   "backup-done" as const,

@@ -402,6 +402,20 @@ function nodeIds(log: Recorder): void {
   }
 }
 
+/** Only the first directory of a node is recorded, and only its removal changes the record. */
+function memberDirectories(log: Recorder): void {
+  const records = [
+    [2, "aa", false],
+    [2, "bb", true],
+    [3, "cc", false],
+    [2, "aa", true],
+    [2, "aa", false],
+  ] as const;
+  for (const [node, id, isRemoved] of records) {
+    log.run({ kind: "member-directory", node, id, isRemoved });
+  }
+}
+
 /** A restore, and a move that carries the hold to the second group. */
 function recovery(log: Recorder): void {
   for (const operation of recoveryEntry.operations) log.run(operation);
@@ -489,6 +503,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "split-tls", level: 9, run: (log) => split(log, "split-start-tls") },
   { name: "history", level: 7, run: history },
   { name: "node-ids", level: 8, run: nodeIds },
+  { name: "member-directories", level: 9, run: memberDirectories },
   { name: "backup", level: 8, run: backup },
   { name: "recovery", level: 8, run: recovery },
   { name: "abandon", level: 8, run: abandon },

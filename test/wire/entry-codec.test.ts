@@ -21,6 +21,7 @@ import { truncations } from "./damage.ts";
 import {
   internalEntry,
   backupEntry,
+  directoryEntry,
   nodeIdEntry,
   recoveryEntry,
   abandonEntry,
@@ -412,6 +413,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(nodeIdEntry), bytes);
   });
 
+  test("the record of a member's data directory has its golden bytes", () => {
+    const bytes = golden("log-v2/member-directory", () => encodeEntry(directoryEntry));
+
+    assert.equal(decodeEntry(bytes), directoryEntry);
+    assert.equal(encodeEntry(directoryEntry), bytes);
+  });
+
   test("the record of a backup has its golden bytes", () => {
     const bytes = golden("log-v2/backup-done", () => encodeEntry(backupEntry));
 
@@ -459,6 +467,7 @@ suite("wire/entry-codec", (test) => {
     assert.equal(
       kindsOf(
         goldenEntry,
+        directoryEntry,
         lockEntry,
         commandEntry,
         transactionEntry,

@@ -147,6 +147,11 @@ export const nodeIdEntry: Entry = {
   operations: [{ kind: "new-node-id", requestId: "a1", above: 200, members: [1, 2, 130] }],
 };
 
+export const directoryEntry: Entry = {
+  ...internalEntry,
+  operations: [{ kind: "member-directory", node: 130, id: "00ff", isRemoved: true }],
+};
+
 export const backupEntry: Entry = {
   ...internalEntry,
   operations: [{ kind: "backup-done", wallMs: 1_800_000_000_000 }],

@@ -341,7 +341,12 @@ suite("wire/peer-codec", (test) => {
     const named = golden("peer-v1/clients", () => encode(...withClients));
     assert.equal(decodePeerBody(named), withClients);
     assert.equal(encode(...withClients), named);
+    const logEnd = [{ kind: "log-end", logEnd: 2 ** 40 + 1 }] as const;
+    const ended = golden("peer-v1/log-end", () => encode(...logEnd));
+    assert.equal(decodePeerBody(ended), logEnd);
+    assert.equal(encode(...logEnd), ended);
     const all = [
+      ...logEnd,
       ...goldenBody,
       ...goldenQuestions,
       ...goldenOfLevel2,

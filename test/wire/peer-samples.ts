@@ -101,6 +101,7 @@ const peerFields: { readonly [Kind in PeerMessage["kind"]]: Fields } = {
   "snapshot-chunk": { group, transfer: sequence, appliedSlot: slot, rows, last: fc.boolean() },
   "snapshot-ack": { group, transfer: sequence, index: counted },
   admin: { id: sequence, args: fc.array(text, { maxLength: 4 }) },
+  "log-end": { logEnd: sequence },
   "client-admin": { id: sequence, args: fc.array(text, { maxLength: 4 }), client: text },
   "admin-reply": { id: sequence, reply },
   publish: { channel: text, message: text },

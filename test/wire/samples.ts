@@ -245,6 +245,7 @@ const fields: {
     ),
     note: recordOf({ action: text, reason: text }),
   },
+  "member-directory": { node: startFields.node, id: text, isRemoved: fc.boolean() },
   "new-node-id": { requestId: text, above: startFields.node, members: nodeList },
   "split-seal": { version: row, closed: fc.array(row, { maxLength: 3 }) },
   "split-found": { seed: text },

@@ -1,8 +1,9 @@
-/** The operation behind PAXOS.NEWID, see `machine/node-ids.ts`. */
+/** The operations on node IDs, see `machine/node-ids.ts` and `machine/member-directories.ts`. */
 import { FEATURES } from "../feature-level.ts";
+import { recordDirectory } from "../member-directories.ts";
 import { assignNodeId } from "../node-ids.ts";
 import { defineOperation } from "./definition.ts";
-import { listOf, node, text } from "./fields.ts";
+import { flag, listOf, node, text } from "./fields.ts";
 
 /** Returns a node ID that group 0 has given to no other request, or an error. */
 export const NEW_NODE_ID = defineOperation({
@@ -13,4 +14,15 @@ export const NEW_NODE_ID = defineOperation({
   level: FEATURES.newNodeIds,
   isWrite: true,
   apply: ({ documents }, request) => assignNodeId(documents, request),
+});
+
+/** Records the data directory of a member in group 0, or that the member was removed for good. */
+export const MEMBER_DIRECTORY = defineOperation({
+  kind: "member-directory",
+  code: 175,
+  fields: { node, id: text, isRemoved: flag },
+}).implement({
+  level: FEATURES.memberDirectories,
+  isWrite: true,
+  apply: ({ documents }, record) => recordDirectory(documents, record),
 });

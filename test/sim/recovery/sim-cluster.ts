@@ -102,16 +102,20 @@ export class SimCluster implements World, FaultyWorld {
     node.losePower();
   }
 
-  addNode(id: NodeId): SimNode {
-    const random = this.#random.split(`node ${id}`);
+  newDisk(random: Prng): SimDisk {
     const { diskUsMost, slowDiskOdds } = this.swarm;
-    const disk = new SimDisk({
+    return new SimDisk({
       groups: groupsMaxOf(this.swarm),
-      random: random.split("disk"),
+      random,
       timing: { leastUs: 50, mostUs: diskUsMost, slowOdds: slowDiskOdds, slowUs: 150_000 },
       witness: { durable: ignore, checkpointed: ignore, dropped: ignore },
       checkMeta: (meta) => decodeGroupMeta(meta) !== null,
     });
+  }
+
+  addNode(id: NodeId): SimNode {
+    const random = this.#random.split(`node ${id}`);
+    const disk = this.newDisk(random.split("disk"));
     const witness: NodeWitness = {
       ...{ created: ignore, restored: ignore, powerLost: ignore, event: ignore },
       ...{ proposed: ignore, effect: ignore, needsAllEvents: () => false },
@@ -132,7 +136,7 @@ export class SimCluster implements World, FaultyWorld {
   }
 
   boot(node: SimNode): void {
-    if (node.up || (node.retired && !node.isRevived)) return;
+    if (!node.mayBoot) return;
     try {
       node.boot();
       this.line("start", node.id, NONE, node.disk.boot, NONE);

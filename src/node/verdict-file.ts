@@ -1,0 +1,87 @@
+/** Stores a verdict in the data directory, and refuses every later start on that directory [V1]. */
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Configuration } from "../config/configuration.ts";
+import { syncFolder } from "../storage/rewrite.ts";
+import type { Verdict } from "../transport/verdict.ts";
+import type { Logger } from "./log.ts";
+import { StartError } from "./start-error.ts";
+
+/** Its presence is the verdict, so it works even if a full disk leaves it empty. Its text is for people only. */
+const VERDICT_FILE = "verdict.txt";
+
+/** Releases before 0.6.0 wrote the other two. */
+const VERDICT_FILES = [VERDICT_FILE, "emptied.txt", "duplicate.txt"];
+
+/** Throws a {@link StartError} if the data directory has a verdict. */
+export function checkNoVerdict(configuration: Configuration): void {
+  const path = VERDICT_FILES.map((name) => join(configuration.directory, name)).find(existsSync);
+  if (path === undefined) return;
+  const text = readText(path) || `To continue, ${replacement(configuration)}`;
+  throw new StartError(
+    "verdict",
+    `an earlier start wrote ${path}, so this node cannot start. ${text}`,
+  );
+}
+
+/** Returns the error with which the node must exit. The write is synchronous, so no request is served meanwhile. */
+export function storeVerdict(
+  configuration: Configuration,
+  verdict: Verdict,
+  log: Logger,
+): StartError {
+  const { directory } = configuration;
+  const message = explain(configuration, verdict);
+  try {
+    writeFileSync(join(directory, VERDICT_FILE), `${message}\n`, { mode: 0o600, flush: true });
+    syncFolder(directory);
+  } catch (thrown) {
+    log.error({ err: thrown }, `cannot write ${VERDICT_FILE}: do not restart this node`);
+  }
+  return new StartError("verdict", message);
+}
+
+function explain(configuration: Configuration, { kind, peer, reason }: Verdict): string {
+  const { directory, nodeId, join: joins } = configuration;
+  const replace = replacement(configuration);
+  switch (kind) {
+    case "removed":
+      return `node ${nodeId} has been removed from its cluster, as node ${peer} reports. Disable its service and delete ${directory}. To use this machine again, ${addition(configuration)}`;
+    case "emptied": {
+      const reuse = joins
+        ? " If this is a new node, delete the directory and choose an unused --node-id, because the id of a removed node cannot be reused."
+        : "";
+      return `node ${nodeId} has lost its data: node ${peer} belongs to an existing cluster that knew node ${nodeId} before the data directory ${directory} was created.${reuse} Serving could grant a lock twice. If this is the original directory of this node, keep it: the other node belongs to a second or an earlier cluster, so stop that node and delete ${VERDICT_FILE}. If the original directory is elsewhere, mount it or correct --dir. If it is lost, ${replace}`;
+    }
+    case "rolled-back": {
+      // The rest of the refusal is a remedy that does not know this node's options.
+      const [evidence] = reason.split(": ");
+      return `the data directory ${directory} is an old copy or snapshot: node ${peer} reports that ${evidence}. Serving could grant a lock twice. If the current directory is elsewhere, use that one. Otherwise ${replace}`;
+    }
+    case "replaced":
+      return `the cluster of node ${nodeId} has been replaced: ${reason}. Both clusters would grant the same locks. Disable this node's service, point its clients at the new cluster, and delete ${directory} when you no longer need it`;
+    case "duplicate":
+      return `${reason}: ${directory}. The copy lacks the newer votes of the running node, so serving could grant a lock twice. Delete the copy. To move a node, stop it first, and then copy its directory`;
+  }
+}
+
+/** The steps that replace this node, as the end of a sentence. */
+export function replacement(configuration: Configuration): string {
+  const removal =
+    configuration.autoJoin === "" ? ", and remove the old id with PAXOS.REMOVENODE" : "";
+  return `replace the node: delete ${configuration.directory}, ${addition(configuration)}${removal}`;
+}
+
+function addition({ autoJoin }: Configuration): string {
+  return autoJoin === ""
+    ? "start it with a new --node-id and --join yes, add it with PAXOS.ADDNODE"
+    : "start it with an empty directory and --bootstrap no, so that it joins under a new id";
+}
+
+function readText(path: string): string {
+  try {
+    return readFileSync(path, "utf8").trim();
+  } catch {
+    return "";
+  }
+}

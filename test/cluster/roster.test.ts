@@ -1,0 +1,89 @@
+/** The roster in group 0, and the gate that keeps restarted nodes out of placed groups. */
+import * as assert from "uvu/assert";
+import type { NodeId } from "../../src/base/ids.ts";
+import { OK } from "../../src/base/reply.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { setNx } from "../replica/world.ts";
+import { suite } from "../support/suite.ts";
+import { placedWorld, restart } from "./placed-world.ts";
+
+/** Lists the roster as `1 2 -3`, where a minus sign marks a removed node. */
+function rosterAt({ core }: TestNode): string {
+  const entries = [...core.catalog.roster.directories].sort(([one], [other]) => one - other);
+  return entries.map(([node, { isRemoved }]) => (isRemoved ? -node : node)).join(" ");
+}
+
+function awaitRoster(world: ClusterWorld, roster: string, at: readonly NodeId[]): void {
+  world.until(`the roster is ${roster}`, () =>
+    at.every((id) => rosterAt(world.node(id)) === roster),
+  );
+}
+
+suite("cluster/roster", (test) => {
+  test("an idle cluster records all data directories, and a restarted node knows them at once", () => {
+    const world = ClusterWorld.ready({ hasDirectories: true });
+    awaitRoster(world, "1 2 3", [1, 2, 3]);
+    world.pass(20);
+    const node = world.follower(0);
+    restart(node);
+    assert.equal(node.core.catalog.roster.directories.get(1), {
+      id: "directory 1",
+      isRemoved: false,
+    });
+  });
+
+  test("nothing is recorded while an upgrade is held", () => {
+    const held = FEATURES.memberDirectories - 1;
+    const world = ClusterWorld.ready({ hasDirectories: true, heldLevels: { 2: held } });
+    assert.is(world.answered(world.node(1).write(0, setNx("lock", "owner", 1_000))), OK);
+    world.pass(2_000);
+    assert.is(rosterAt(world.node(1)), "");
+    assert.is(world.answered(world.node(1).admin("paxos.upgrade", "confirm")), OK);
+    awaitRoster(world, "1 2 3", [1, 2, 3]);
+  });
+
+  test("a new node is recorded before it votes", () => {
+    const world = ClusterWorld.ready({ hasDirectories: true });
+    world.join(4);
+    assert.is(world.answered(world.node(1).admin("paxos.addnode", "4", "node-4:7000")), OK);
+    const leader = world.leader(0);
+    world.until("node 4 votes", () =>
+      leader.core.members.some(({ id, voter }) => id === 4 && voter),
+    );
+    assert.is(rosterAt(leader), "1 2 3 4");
+  });
+
+  test("a removal is recorded one request timeout later, and the ID cannot be added again", () => {
+    const world = ClusterWorld.ready({ hasDirectories: true, nodes: 4, groups: 2 });
+    awaitRoster(world, "1 2 3 4", [1]);
+    const first = world.node(1);
+    assert.is(world.answered(first.admin("paxos.removenode", "4")), OK);
+    const again = world.answered(first.admin("paxos.addnode", "4", "node-4:7000"));
+    assert.match(textOf(again), "node 4 has been removed, and its id cannot be used again");
+    world.pass(first.core.timings.requestTimeoutMs - 500);
+    assert.is(rosterAt(first), "1 2 3 4");
+    awaitRoster(world, "1 2 3 -4", [1, 2, 3]);
+  });
+
+  test("a node that was added but never reached can be removed and added again", () => {
+    const world = ClusterWorld.ready({ hasDirectories: true });
+    for (const command of ["paxos.addnode", "paxos.removenode", "paxos.addnode"]) {
+      const args = command === "paxos.addnode" ? ["4", "node-4:7000"] : ["4"];
+      assert.is(world.answered(world.node(1).admin(command, ...args)), OK);
+    }
+  });
+
+  test("restarted hosts of a placed group elect no leader until they reach the leader of group 0", () => {
+    const world = placedWorld();
+    for (const host of [4, 5, 6]) {
+      for (const voter of [1, 2, 3]) world.cut(host, voter);
+      restart(world.node(host));
+    }
+    world.pass(10_000);
+    assert.not.ok(world.up.some((node) => node.leads(1)));
+    world.heal();
+    world.until("group 1 has a leader", () => world.up.some((node) => node.leads(1)));
+  });
+});

@@ -1,0 +1,146 @@
+/** A node that was rolled back, removed or replaced stores that verdict, exits, and refuses every later start. */
+import { cpSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import * as assert from "uvu/assert";
+import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
+import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
+import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
+import { suite } from "../support/suite.ts";
+import { eventually } from "../transport/support.ts";
+
+const VERDICT_EXIT_CODE = 78;
+const LIMIT_MS = 60_000;
+
+/** Runs a stopped node of a cluster of three until it exits. */
+function run(cluster: PaxlockCluster, id: number): ReturnType<typeof runPaxlock> {
+  const peers = [1, 2, 3].map((each) => `${each}=${cluster.peerAddress(each)}`).join(",");
+  return runPaxlock([
+    ...["serve", "--node-id", String(id), "--port", String(cluster.clientPort(id))],
+    ...["--dir", cluster.directory(id), "--peers", peers],
+  ]);
+}
+
+/** With all of its peers stopped, only the stored verdict can stop the node. */
+async function assertFinal(cluster: PaxlockCluster, id: number, verdict: RegExp): Promise<void> {
+  assert.match(readFileSync(join(cluster.directory(id), "verdict.txt"), "utf8"), verdict);
+  await Promise.all(cluster.ids.map((each) => cluster.node(each).destroy()));
+  const { code, stderr } = await run(cluster, id);
+  assert.is(code, VERDICT_EXIT_CODE);
+  assert.match(stderr, "an earlier start wrote");
+  assert.match(stderr, verdict);
+}
+
+async function assertStops(cluster: PaxlockCluster, id: number, verdict: RegExp): Promise<void> {
+  const { code, stderr } = await run(cluster, id);
+  assert.is(code, VERDICT_EXIT_CODE, stderr);
+  assert.match(stderr, verdict);
+}
+
+/** Returns the function that reverts the data directory to the copy. */
+function copyDirectory(directory: string): () => void {
+  const copy = `${directory}-snapshot`;
+  cpSync(directory, copy, { recursive: true, filter: (path) => !path.endsWith(".sock") });
+  return () => {
+    rmSync(directory, { recursive: true });
+    cpSync(copy, directory, { recursive: true });
+  };
+}
+
+async function call(cluster: PaxlockCluster, id: number, ...words: string[]): Promise<unknown> {
+  const client = await cluster.node(id).client();
+  try {
+    return await client.call(...words);
+  } finally {
+    client.close();
+  }
+}
+
+const untilLedBy = (cluster: PaxlockCluster, ids: readonly number[]): Promise<unknown> =>
+  cluster.until(`one of ${ids.join(", ")} leads`, ({ groups }) =>
+    groups.every(({ leader }) => ids.includes(leader)) ? null : "not yet",
+  );
+
+suite(
+  "cluster/verdicts",
+  (test) => {
+    test("a copy from before a restart is stopped by a peer that missed all later writes", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        await cluster.node(3).stop();
+        const revert = copyDirectory(cluster.directory(3));
+        await cluster.node(3).restart();
+        await cluster.untilWell();
+        await cluster.node(1).stop();
+        await untilLedBy(cluster, [2, 3]);
+        assert.is(await call(cluster, 2, "SET", "money", "paid"), "OK");
+        await Promise.all([cluster.node(2).kill(), cluster.node(3).kill()]);
+        revert();
+
+        await cluster.node(1).restart();
+        const verdict = /old copy or snapshot.*node 3 has boot counter 2.*--join yes/;
+        await assertStops(cluster, 3, verdict);
+        await cluster.node(2).restart();
+        await untilLedBy(cluster, [1, 2]);
+        assert.is(await call(cluster, 1, "GET", "money"), "paid");
+        await assertFinal(cluster, 3, verdict);
+      });
+    });
+
+    test("a snapshot of a running node is stopped, also by restarted peers and after its verdict is deleted", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        await cluster.node(1).stop();
+        await untilLedBy(cluster, [2, 3]);
+        cluster.node(3).signal("SIGSTOP");
+        const revert = copyDirectory(cluster.directory(3));
+        cluster.node(3).signal("SIGCONT");
+        await untilLedBy(cluster, [2, 3]);
+        for (const key of ["a", "b", "c", "d"]) {
+          assert.is(await call(cluster, 2, "SET", key, "paid"), "OK");
+        }
+        await cluster.node(3).kill();
+        revert();
+        await cluster.node(2).restart();
+
+        const verdict = /the log of node 3 ends at write \d+, but the node has acknowledged/;
+        await assertStops(cluster, 3, verdict);
+        rmSync(join(cluster.directory(3), "verdict.txt"));
+        await assertStops(cluster, 3, verdict);
+        await assertFinal(cluster, 3, verdict);
+      });
+    });
+
+    test("a removed node stops by itself", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        // The removal waits until the directories are recorded, but only once the cluster has the feature level.
+        assert.is(await call(cluster, 1, "PAXOS.UPGRADE", "CONFIRM"), "OK");
+        assert.is(await call(cluster, 3, "PAXOS.REMOVENODE", "3"), "OK");
+        const node = cluster.node(3);
+        await eventually(() => node.exit !== null, "the removed node exits", LIMIT_MS);
+        assert.is(node.exit?.code, VERDICT_EXIT_CODE);
+        assert.is(await call(cluster, 1, "SET", "lock", "alice", "NX"), "OK");
+        await assertFinal(cluster, 3, /node 3 has been removed from its cluster/);
+      });
+    });
+
+    test("the nodes of a restored cluster stop when they find its successor at a peer's address", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        await cluster.node(1).stop();
+        await untilLedBy(cluster, [2, 3]);
+        const file = `${cluster.directory(2)}.backup`;
+        const backup = await runPaxlock(["backup", file, "--port", String(cluster.clientPort(2))]);
+        assert.is(backup.code, 0, backup.stderr);
+        await Promise.all([cluster.node(2).kill(), cluster.node(3).kill()]);
+
+        const args = ["--node-id", "1", "--peers", `1=${cluster.peerAddress(1)}`];
+        const restoring = [...args, "--cluster-id", "new", "--bootstrap", "restore"];
+        await withPaxlock({ args: restoring }, async ({ port }) => {
+          const restore = await runPaxlock(["restore", file, "--hold", "1s", "--port", `${port}`]);
+          assert.is(restore.code, 0, restore.stderr);
+          const verdict = /has been replaced: cluster "paxlock" was restored into cluster "new"/;
+          await Promise.all([2, 3].map((id) => assertStops(cluster, id, verdict)));
+        });
+        await assertFinal(cluster, 2, /has been replaced/);
+      });
+    });
+  },
+  { timeoutMs: 180_000 },
+);

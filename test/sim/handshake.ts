@@ -1,0 +1,136 @@
+/**
+ * The handshake state of one simulated process. The production `Admission` makes every decision; this class gives it the
+ * identities and the disk that a `PeerTransport` would.
+ */
+import type { NodeId } from "../../src/base/ids.ts";
+import type { Lineage } from "../../src/base/lineage.ts";
+import { Admission } from "../../src/transport/admission.ts";
+import type { Identity, Refusal } from "../../src/transport/handshake.ts";
+import { splitRoleOf } from "../../src/transport/handshake.ts";
+import { DEFAULT_TIMING } from "../../src/transport/timing.ts";
+import type { PeerAnswer } from "../../src/transport/verdict.ts";
+import type { SimDisk } from "./disk.ts";
+
+export interface HandshakeOptions {
+  readonly id: NodeId;
+  readonly clusterId: string;
+  readonly session: string;
+  readonly disk: SimDisk;
+  readonly isFounder: boolean;
+  /** The highest that its release knows, and the highest in its groups. */
+  readonly featureLevel: number;
+  readonly levelInUse: () => number;
+  /** True until the `BootstrapCheck` of a node on an empty disk has passed. */
+  readonly isEmpty: () => boolean;
+  readonly onAnswer: (peer: NodeId, answer: PeerAnswer) => void;
+  /** See `WrongDisk.mayLink`. */
+  readonly mayLink: (peer: NodeId) => boolean;
+}
+
+const MEMBER = { address: "member", link: null };
+
+export class SimHandshake {
+  readonly options: HandshakeOptions;
+  readonly admission: Admission;
+  peers: ReadonlySet<NodeId> = new Set();
+  /** Null until the process has carried out a split. */
+  lineage: Lineage | null = null;
+  readonly #checksMembers: boolean;
+  readonly #removed = new Set<NodeId>();
+  /** The simulator's own record of the log ends that the senders of delivered bodies had. */
+  readonly #witnessed: Map<NodeId, number>;
+  readonly #start: Pick<Identity, "incarnation" | "boot" | "logEnd">;
+
+  /** Without `checksMembers`, nodes that are not members get a link too. */
+  constructor(options: HandshakeOptions, checksMembers: boolean) {
+    const { disk } = options;
+    this.options = options;
+    this.#checksMembers = checksMembers;
+    this.#witnessed = new Map(disk.witnessed);
+    this.#start = { incarnation: disk.incarnation, boot: disk.boot, logEnd: disk.logEnd };
+    const isMember = (node: NodeId): boolean =>
+      this.peers.has(node) || (!checksMembers && splitRoleOf(this.lineage, node) !== "foreign");
+    this.admission = new Admission(
+      {
+        acquaintances: {
+          get: (node) => disk.peers.get(node),
+          remember: (node, start, done) => {
+            disk.peers.set(node, start);
+            done(null);
+          },
+        },
+        peer: (node) => (isMember(node) ? MEMBER : undefined),
+        removed: this.#removed,
+        self: () => this.identity,
+        lineage: () => this.lineage,
+        levelInUse: options.levelInUse,
+      },
+      DEFAULT_TIMING,
+    );
+  }
+
+  get isEmpty(): boolean {
+    return this.options.isEmpty();
+  }
+
+  get identity(): Identity {
+    const { id: node, clusterId, session, featureLevel, isFounder } = this.options;
+    const { incarnation, boot, logEnd = 0 } = this.#start;
+    return {
+      ...{ node, clusterId: this.lineage?.clusterId ?? clusterId, incarnation, boot, logEnd },
+      ...{ session: `${clusterId}/${session}`, groups: 1, leaseMs: 1, release: "sim" },
+      ...{ featureLevel, initialMembers: isFounder ? "founders" : "", isEmpty: this.isEmpty },
+    };
+  }
+
+  setPeers(peers: ReadonlySet<NodeId>): void {
+    if (this.#checksMembers) for (const id of this.peers) this.#removed.add(id);
+    for (const id of peers) this.#removed.delete(id);
+    this.peers = peers;
+  }
+
+  directoryOf(node: NodeId): string | null {
+    const { id, disk } = this.options;
+    return (node === id ? disk : disk.peers.get(node))?.incarnation ?? null;
+  }
+
+  /** Returns why this node rejects `other`, or null. */
+  judge({ identity }: SimHandshake): Refusal | null {
+    let result: Refusal | null = null;
+    const call = { expected: identity.node, called: identity.node };
+    this.admission.judge(identity, call, (refusal) => (result = refusal));
+    return result;
+  }
+
+  /** Call this when both nodes have accepted each other. */
+  mayLink(other: SimHandshake): boolean {
+    if (this.isEmpty || other.isEmpty || this.admission.isPaused || other.admission.isPaused)
+      return false;
+    return this.options.mayLink(other.options.id);
+  }
+
+  /** Records a node to which this one has a link. */
+  link({ identity }: SimHandshake): void {
+    const call = { expected: identity.node, called: identity.node };
+    this.admission.check(identity, call, () => undefined);
+  }
+
+  received(from: NodeId, logEnd: number): void {
+    if (logEnd > this.witnessedEndOf(from) && this.options.disk.peers.has(from))
+      this.#witnessed.set(from, logEnd);
+  }
+
+  linkLost(): void {
+    this.admission.saveLogEnds();
+    for (const [node, logEnd] of this.#witnessed) this.options.disk.witnessed.set(node, logEnd);
+  }
+
+  /** Returns how far this node has seen the log of `node` come, without asking the code under test. */
+  witnessedEndOf(node: NodeId): number {
+    return this.#witnessed.get(node) ?? 0;
+  }
+}
+
+export function answerOf(refusal: Refusal | null): PeerAnswer {
+  return refusal === null ? { kind: "accepted" } : { kind: "refused", ...refusal };
+}

@@ -1,0 +1,159 @@
+/** The verdicts that peers deliver in the handshake, and the cases in which they must not. */
+import * as assert from "uvu/assert";
+import type { NodeId } from "../../src/base/ids.ts";
+import type { Roster } from "../../src/base/roster.ts";
+import type { FolderStart } from "../../src/transport/admission.ts";
+import type { Identity } from "../../src/transport/handshake.ts";
+import { verdictOf } from "../../src/transport/verdict.ts";
+import { suite } from "../support/suite.ts";
+import type { NodeOptions, TestNode } from "./support.ts";
+import { allLinked, eventually, linkAll, withNodes } from "./support.ts";
+
+const knowing = (id: NodeId, start: Partial<FolderStart>): Map<NodeId, FolderStart> =>
+  new Map([[id, { incarnation: `folder ${id}`, boot: 1, session: "earlier", ...start }]]);
+
+const listing = (id: NodeId, directory: string, isRemoved = false): Roster => ({
+  directories: new Map([[id, { id: directory, isRemoved }]]),
+  replaces: [],
+});
+
+const hears = (node: TestNode, answer: string): Promise<void> =>
+  eventually(() => node.answers.includes(answer), `node ${node.id} hears ${answer}`);
+
+/** Node 1 has the given identity, and dials node 2. */
+function withPair(
+  identity: Partial<Identity>,
+  peer: NodeOptions & { readonly roster?: Roster },
+  body: (one: TestNode, two: TestNode) => Promise<void>,
+): Promise<void> {
+  const options = [
+    { id: 1, announces: true, identity },
+    { id: 2, announces: true, ...peer },
+  ];
+  return withNodes(options, async (nodes) => {
+    const [one, two] = nodes as [TestNode, TestNode];
+    if (peer.roster !== undefined) two.transport.setRoster(peer.roster);
+    for (const node of [two, one]) node.start([one.address, two.address]);
+    await body(one, two);
+  });
+}
+
+const linked = (one: TestNode, two: TestNode): Promise<void> =>
+  eventually(() => allLinked([one, two]), "the nodes link");
+
+suite("transport/verdict", (test) => {
+  test("only final refusals are verdicts", () => {
+    const kindOf = (code: string): string | undefined =>
+      verdictOf(2, { kind: "refused", code, reason: "" })?.kind;
+    const final = ["retired", "incarnation", "older-state", "copy", "replaced", "duplicate"];
+    const kinds = ["removed", "emptied", "rolled-back", "rolled-back", "replaced", "duplicate"];
+    assert.equal(final.map(kindOf), kinds);
+    for (const code of ["removed", "unknown", "cluster", "split", "level", "constructor"]) {
+      assert.is(kindOf(code), undefined, code);
+    }
+  });
+
+  test("a node whose log ends too early is rejected, however often it has restarted", async () => {
+    const acquaintances = knowing(1, { logEnd: 50 });
+    await withPair({ boot: 99, logEnd: 49 }, { acquaintances }, async (one) => {
+      await hears(one, "2 older-state");
+      assert.equal([one.events, acquaintances.get(1)?.boot], [[], 1]);
+    });
+  });
+
+  test("a restarted node is accepted if its log is complete, or if its release sends no log end", async () => {
+    for (const identity of [{ logEnd: 50 }, { logEnd: 51 }, {}]) {
+      await withPair(
+        { boot: 2, ...identity },
+        { acquaintances: knowing(1, { logEnd: 50 }) },
+        linked,
+      );
+    }
+  });
+
+  test("a reported log end is stored periodically, when the link is lost, and at shutdown", async () => {
+    for (const occasion of ["tick", "lost link", "shutdown"]) {
+      const acquaintances = new Map<NodeId, FolderStart>();
+      const timing = { saveTicks: occasion === "tick" ? 1 : Infinity };
+      await withPair({ logEnd: 3 }, { acquaintances, timing }, async (one, two) => {
+        await linked(one, two);
+        for (const logEnd of [8, 7]) two.transport.sawLogEnd(1, logEnd);
+        if (occasion !== "tick") await (occasion === "shutdown" ? two : one).close();
+        await eventually(
+          () => acquaintances.get(1)?.logEnd === 8,
+          `it is stored at the ${occasion}`,
+        );
+      });
+    }
+  });
+
+  test("a node that has never met a member recognises its loss of data by the roster", async () => {
+    await withPair({ isEmpty: true }, { roster: listing(1, "lost") }, async (one) => {
+      await hears(one, "2 incarnation");
+    });
+  });
+
+  test("the roster overrules a node's own record of a wrong directory", async () => {
+    const acquaintances = knowing(1, { incarnation: "impostor", boot: 7, logEnd: 9 });
+    await withPair({ logEnd: 1 }, { acquaintances, roster: listing(1, "folder 1") }, linked);
+  });
+
+  test("a change of the roster closes the link to a removed node, which then gets the verdict", async () => {
+    await withPair({}, {}, async (one, two) => {
+      await linked(one, two);
+      two.transport.setRoster(listing(1, "folder 1"));
+      assert.ok(two.transport.isConnected(1));
+      two.transport.setRoster(listing(1, "folder 1", true));
+      await hears(one, "2 retired");
+      assert.not.ok(two.transport.isConnected(1));
+    });
+  });
+
+  test("a node of a restored cluster stops only the nodes of the cluster that it replaces", async () => {
+    const roster = { directories: new Map(), replaces: ["blue"] };
+    const successor = { roster, identity: { clusterId: "green" } };
+    await withPair({}, successor, (one) => hears(one, "2 replaced"));
+    await withPair({ clusterId: "red" }, successor, (one) => hears(one, "2 cluster"));
+  });
+
+  test("two clusters with the same ID do not stop each other when an address changes hands", async () => {
+    const options = [1, 2].map((id) => ({
+      id,
+      acquaintances: knowing(3 - id, { incarnation: "its own peer" }),
+    }));
+    await withNodes(options, async (nodes) => {
+      for (const node of nodes) node.start(nodes.map(({ address }) => address));
+      await eventually(
+        () => nodes.every((node) => node.logged(/refuses this node/).length > 0),
+        "both are refused",
+      );
+      for (const node of nodes) assert.equal(node.answers, []);
+    });
+  });
+
+  test("a restarted node makes no link with a peer that accepts it while another has a verdict", async () => {
+    const options = [
+      { id: 1, announces: true, identity: { boot: 2, logEnd: 1 } },
+      { id: 2 },
+      { id: 3, acquaintances: knowing(1, { logEnd: 2 }) },
+    ];
+    await withNodes(options, async (nodes) => {
+      const [one, two, three] = nodes as [TestNode, TestNode, TestNode];
+      await linkAll([two, three]);
+      const peers = nodes.map(({ address }) => address);
+      two.transport.setPeers(peers);
+      one.start(peers);
+      await hears(one, "3 older-state");
+      await eventually(() => two.logged(/node 1 .* has not replied/).length > 0, "node 2 gives up");
+      assert.equal(one.events, []);
+    });
+  });
+
+  test("a restarted node links with the other peers when one does not answer", async () => {
+    await withNodes([{ id: 1, identity: { boot: 2 } }, { id: 2 }, { id: 3 }], async (nodes) => {
+      const [one, two] = nodes as [TestNode, TestNode];
+      for (const node of [two, one]) node.start(nodes.map(({ address }) => address));
+      await linked(one, two);
+    });
+  });
+});
