@@ -59,7 +59,8 @@ export const USAGE = `npm run sim -- [flags]
                      up to nine nodes, as in an eighth of all runs
   --split            three of six or seven nodes split off, as in a few runs with placement
   --recovery=KIND    abandon: a group loses its majority and is abandoned; restore: the cluster is
-                     destroyed, and restored from a backup or from one survivor
+                     destroyed, and restored from a backup or from one survivor; mishaps: nodes are
+                     rolled back, emptied or removed, and restarted; any: the seed picks one
   --memory-limit     with --placement: a client fills the nodes up to their memory limit
   --busy             with --placement: the balancer moves slots by measured load
   --steady=N         instead of runs with faults: a cluster grows to N nodes under even load, and
@@ -203,7 +204,7 @@ class Reader {
       given.identities = true;
       this.#overrides.push("--identities");
     }
-    const recovery = this.#choice("recovery", ["abandon", "restore"], true);
+    const recovery = this.#choice("recovery", ["abandon", "restore", "mishaps", "any"], true);
     if (recovery !== null) given.recovery = recovery as Swarm["recovery"];
     const reads = this.#choice("reads", READ_MODES, true);
     if (reads !== null) given.reads = reads as Swarm["reads"];

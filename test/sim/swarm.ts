@@ -42,7 +42,7 @@ export interface Swarm {
   /** Three nodes split off with a tenant, see `split/split-run.ts`. */
   readonly split: boolean;
   /** Nodes are destroyed and their locks recovered, see `recovery/recovery-run.ts`. */
-  readonly recovery: "off" | "abandon" | "restore";
+  readonly recovery: "off" | "abandon" | "restore" | "mishaps" | "any";
   /** Nodes restart with an empty disk, see `empty-disks.ts`. */
   readonly emptyDisks: boolean;
   /** Redlock clients vote while members change, see `redlock-clients.ts`. */

@@ -20,6 +20,9 @@ const OPERATOR_INTERVAL_MS = 100;
 /** For this long, the disaster waits for a packet. */
 const AIM_MS = 500;
 
+/** For this long, clients use the lost nodes that come back. It is enough for an election and some grants. */
+const RETURN_MS = 700;
+
 export class Abandonment implements Disaster {
   readonly cluster: SimCluster;
   struckMs = Infinity;
@@ -28,6 +31,8 @@ export class Abandonment implements Disaster {
   /** The lost groups, and the arguments that the operator has found to be necessary for each. */
   readonly #lost = new Map<GroupId, { isEmpty: boolean; needsToken: boolean }>();
   #isCleaningUp = false;
+  /** True once the clients have stopped trying the nodes that came back. */
+  #isOver = false;
   /** The last error that the operator has received. */
   #error = "";
 
@@ -38,7 +43,7 @@ export class Abandonment implements Disaster {
   }
 
   get servers(): readonly SimNode[] {
-    return this.cluster.living;
+    return this.cluster.nodes.filter(({ retired, up }) => !retired || (up && !this.#isOver));
   }
 
   start(): void {
@@ -54,6 +59,7 @@ export class Abandonment implements Disaster {
       const replies = living.map(({ core }) => core?.slotRecovery.detail ?? "");
       return `the slots are not recovered: ${this.#error}; ${replies.join("")}`;
     }
+    if (!this.#isOver) return "the lost nodes are still in use";
     for (const node of living) {
       const kept = map.abandoned?.find(({ group }) => node.disk.state(group) !== undefined);
       if (kept !== undefined) return `node ${node.id} still stores group ${kept.group}`;
@@ -164,23 +170,28 @@ export class Abandonment implements Disaster {
     events.in(OPERATOR_INTERVAL_MS * 1000, () => this.#operate());
   }
 
-  /** The nodes that return may form a majority of a lost group, but no client connects to them. */
+  /**
+   * The lost nodes may come back before or after their removal, form a majority of a lost group, and have clients. They may
+   * also reach only one another.
+   */
   #cleanUp(): void {
     const { cluster } = this;
+    const { events, network, living, injector, tally } = cluster;
+    const lost = cluster.nodes.filter(({ retired }) => retired);
     this.#isCleaningUp = true;
-    const returns = this.#random.chance(1, 2);
-    for (const node of cluster.nodes.filter(({ retired }) => retired)) {
-      cluster.injector.runCommand(["PAXOS.REMOVENODE", String(node.id)]);
-      if (!returns || !this.#isKnownEverywhere()) continue;
-      cluster.tally.add("lost nodes restarted");
+    const returns = this.#random.chance(2, 3);
+    const removeMs = returns ? this.#random.pick([0, RETURN_MS]) : 0;
+    events.in(removeMs * 1000, () => {
+      for (const { id } of lost) injector.runCommand(["PAXOS.REMOVENODE", String(id)]);
+    });
+    events.in(returns ? RETURN_MS * 1000 : 0, () => (this.#isOver = true));
+    if (!returns) return;
+    const unreached = this.#random.chance(1, 2) ? living : [];
+    for (const node of lost) {
+      for (const { id } of unreached) network.cutForGood(node.id, id);
+      tally.add("lost nodes restarted");
       node.isRevived = true;
       cluster.boot(node);
     }
-  }
-
-  /** A node that has not heard of the abandonment would forward its clients' requests to a returning majority. */
-  #isKnownEverywhere(): boolean {
-    const { living, map } = this.cluster;
-    return living.every(({ core }) => core?.routes.abandoned.length === map.abandoned?.length);
   }
 }

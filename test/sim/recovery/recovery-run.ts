@@ -19,6 +19,7 @@ import { Trace } from "../trace.ts";
 import { Abandonment } from "./abandonment.ts";
 import type { Disaster } from "./disaster.ts";
 import { LeaseClient, RECOVERY_KEYS } from "./lease-clients.ts";
+import { Mishaps } from "./mishaps.ts";
 import { Restoration } from "./restoration.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
@@ -38,7 +39,9 @@ export class RecoveryRun {
   constructor(options: RunOptions) {
     const root = new Prng(options.seed);
     this.#root = root;
-    this.swarm = drawSwarm(root.split("swarm"), drawShape(root.split("shape"), options.given));
+    const kind = root.split("kind").pick(["abandon", "restore", "mishaps"] as const);
+    const given = { ...options.given, ...(options.given.recovery === "any" && { recovery: kind }) };
+    this.swarm = drawSwarm(root.split("swarm"), drawShape(root.split("shape"), given));
     this.trace = new Trace(options.trace, options.write);
     // The disaster decides which disks are lost.
     this.faults = planFaults(root.split("faults"), this.swarm).filter(
@@ -46,10 +49,10 @@ export class RecoveryRun {
     );
     const cluster = new SimCluster(this, this.swarm, root.split("cluster"));
     const random = root.split("disaster");
-    this.#disaster =
-      this.swarm.recovery === "abandon"
-        ? new Abandonment(cluster, random, this.locks)
-        : new Restoration(this, cluster, random, this.locks);
+    const { recovery } = this.swarm;
+    if (recovery === "abandon") this.#disaster = new Abandonment(cluster, random, this.locks);
+    else if (recovery === "mishaps") this.#disaster = new Mishaps(cluster, random);
+    else this.#disaster = new Restoration(this, cluster, random, this.locks);
   }
 
   get servers(): readonly SimNode[] {
@@ -130,6 +133,7 @@ function drawShape(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
     ...{ diskUsMost: random.pick([200, 2_000]), delayUsMost: random.pick([300, 2_000]) },
     ...{ checkpointBytes: random.pick([500, 2_000]), nodeBytesMax: 0, nodeCapacity: 0 },
     ...(random.chance(1, 4) ? { faults: [] } : {}),
+    ...(given.recovery === "mishaps" && { nodes: isPlaced ? 5 : random.pick([3, 3, 3, 5]) }),
     ...{ emptyDisks: false, redlock: false, split: false },
     ...given,
   };
