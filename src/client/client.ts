@@ -13,6 +13,7 @@ import { Election, type ElectionOptions } from "./election.ts";
 import { ClientClosedError } from "./errors.ts";
 import { HoldLedger } from "./hold-ledger.ts";
 import { Holding } from "./holding.ts";
+import { intervene, type InterveneOptions } from "./intervene.ts";
 import { HeldLock, HeldLockSet, type Lock, type LockSet, type LossSignal } from "./lock.ts";
 import { EventSubscription } from "./event-subscription.ts";
 import { NodeWatch } from "./node-watch.ts";
@@ -219,15 +220,15 @@ export class Client implements AsyncDisposable {
   // --- intervening --------------------------------------------------------------------------------
 
   /** Takes a lock away from whoever holds it; who waits is next. Returns from how many. */
-  async break(key: string, { reason = "" } = {}): Promise<number> {
-    const args = ["LOCK.BREAK", key, ...(reason === "" ? [] : ["REASON", reason])];
-    return readNumber("LOCK.BREAK", await this.#ask("breaking", args));
+  async break(key: string, options: InterveneOptions = {}): Promise<number> {
+    this.#checkOpen();
+    return intervene(this.#tools.requester, "LOCK.BREAK", key, options);
   }
 
   /** Asks whoever holds a lock to let go, which `revoked` of theirs tells. Returns how many. */
-  async revoke(key: string, { reason = "" } = {}): Promise<number> {
-    const args = ["LOCK.REVOKE", key, ...(reason === "" ? [] : ["REASON", reason])];
-    return readNumber("LOCK.REVOKE", await this.#ask("revoking", args));
+  async revoke(key: string, options: InterveneOptions = {}): Promise<number> {
+    this.#checkOpen();
+    return intervene(this.#tools.requester, "LOCK.REVOKE", key, options);
   }
 
   /** Sets options of a lock, at once and also for those who wait; 0 takes one away. */

@@ -44,3 +44,4 @@ export type { LockState, WatchOptions } from "./watch.ts";
 export function createClient(options: ClientOptions): Client {
   return new Client(options);
 }
+export type { InterveneOptions } from "./intervene.ts";

@@ -1,4 +1,6 @@
 /** `paxlock locks`, `info` and `break` against real nodes: what they show, ask and end with. */
+import { once } from "node:events";
+import { connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { Client } from "../../src/client/client.ts";
@@ -178,6 +180,45 @@ suite(
           const all = await runPaxlock(["locks", "--limit", "2", ...at]);
           assert.is(all.stderr, "");
         });
+      });
+    });
+
+    test("after a lost reply, a break spares the next holder", async () => {
+      await withPaxlock({}, async (node) => {
+        const redis = await node.client();
+        const proxy = createServer((from) => {
+          const to = connect(node.port, "127.0.0.1");
+          let isBreaking = false;
+          from.on("data", (bytes) => (isBreaking ||= /lock\.break/i.test(String(bytes)))).pipe(to);
+          to.on("data", (bytes) => (isBreaking ? from.destroy() : from.write(bytes)));
+          for (const socket of [from, to]) socket.on("error", () => undefined);
+          from.on("close", () => to.destroy());
+        });
+        const port = await freePort();
+        await once(proxy.listen(port, "127.0.0.1"), "listening");
+        const addresses = [`127.0.0.1:${port}`, `127.0.0.1:${node.port}`];
+        await redis.call("LOCK.ACQUIRE", "a", "stuck", 600_000);
+        for (const owner of ["first", "second"]) {
+          await redis.call("LOCK.ACQUIRE", "a", owner, 600_000, "ASYNC", "CLAIM", 600_000);
+        }
+        try {
+          const broken = await runPaxlock([
+            "break",
+            "a",
+            "--yes",
+            "--address",
+            addresses.join(","),
+          ]);
+          assert.equal([broken.code, await redis.call("GET", "a")], [0, "first"]);
+
+          await withClient(addresses, async (client) => {
+            const thrown = await client.break("a").catch((error: unknown) => error);
+            assert.match(String(thrown), "may have taken effect");
+          });
+          assert.is(await redis.call("GET", "a"), "second");
+        } finally {
+          proxy.close();
+        }
       });
     });
 

@@ -71,11 +71,23 @@ export async function getLock(name: LockName, signal: AbortSignal): Promise<Lock
 export async function intervene(
   verb: "break" | "revoke",
   name: LockName,
-  reason: string,
+  { token, reason }: { readonly token: string; readonly reason: string },
 ): Promise<void> {
-  await request(lockPath(name, `/${verb}`), {
-    method: "POST",
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify(reason === "" ? {} : { reason }),
-  });
+  const send = async (body: object): Promise<unknown> =>
+    request(lockPath(name, `/${verb}`), {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify(reason === "" ? body : { ...body, reason }),
+    });
+  try {
+    await send({ token });
+  } catch (thrown) {
+    if (!(thrown instanceof ApiError) || !thrown.message.startsWith("syntax error")) throw thrown;
+    // During an upgrade, the cluster cannot check the token.
+    const holders = (await getLock(name, AbortSignal.timeout(TIMEOUT_MS)))?.holders ?? [];
+    if (!holders.some((holder) => holder.token === token)) {
+      throw new ApiError(409, "NOTHELD", "the lock has been released or has changed hands");
+    }
+    await send({});
+  }
 }

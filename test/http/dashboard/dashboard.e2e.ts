@@ -288,6 +288,18 @@ suite(
             assert.is(await redis.call("EXISTS", "job"), 1);
             assert.is(await focused.textContent(), "Break");
             await press("Break");
+            await page.getByText(/^Held by thread-1 \(token/).waitFor();
+            const again = [
+              ["DEL", "job"],
+              ["SET", "job", "thread-1", ...LEASE],
+            ];
+            await redis.pipeline([["MULTI"], ...again, ["EXEC"]]);
+            await page.getByText("The lock has changed hands.").waitFor();
+            assert.ok(await button(page, "Break lock").isDisabled());
+            await press("Cancel");
+            await page.locator("dialog").waitFor({ state: "detached" });
+            await press("Break");
+            await page.getByText(/^Held by thread-1 \(token/).waitFor();
             await page.getByLabel("Reason").pressSequentially("it hangs");
             await press("Break lock");
             await page.getByText("No locks found.").waitFor();

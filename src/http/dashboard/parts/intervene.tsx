@@ -1,6 +1,6 @@
 /** The buttons that revoke and break a lock, and the dialog that confirms either. */
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { ApiError, getLock, intervene } from "../api.ts";
 import { brief, clientText, duration, plural, sentence } from "../model/format.ts";
 import { mayHaveTakenEffect } from "../model/outcome.ts";
@@ -61,10 +61,17 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
   const [reason, setReason] = useState("");
   const [isSending, setSending] = useState(false);
   const [failure, setFailure] = useState("");
+  // The request names the first holder that the dialog has shown, so that it cannot hit the next one.
+  const target = useRef<string | undefined>(undefined);
+  const holders = lock.data?.holders ?? [];
+  target.current ??= holders[0]?.token;
+  const token = target.current;
+  const isHeld = holders.some((holder) => holder.token === token);
   const send = async (close: () => void): Promise<void> => {
+    if (token === undefined) return;
     setSending(true);
     try {
-      await intervene(verb, name, reason);
+      await intervene(verb, name, { token, reason });
       close();
     } catch (thrown) {
       const error = thrown instanceof ApiError ? thrown : new ApiError(0, "", String(thrown));
@@ -86,6 +93,11 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
           <p class="note">
             {lock.data === undefined ? "Checking the current holder…" : holdersText(lock.data)}
           </p>
+          {!isHeld && holders.length > 0 && (
+            <p class="note critical" role="alert">
+              The lock has changed hands. To {verb} it anyway, open this dialog again.
+            </p>
+          )}
           <Staleness source={lock} />
           <p>{CONSEQUENCES[verb]}</p>
           <label class="field">
@@ -107,7 +119,11 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
             <button autofocus onClick={close}>
               Cancel
             </button>
-            <button class="danger solid" disabled={isSending} onClick={() => void send(close)}>
+            <button
+              class="danger solid"
+              disabled={isSending || !isHeld}
+              onClick={() => void send(close)}
+            >
               {sentence(verb)} lock
             </button>
           </div>
