@@ -12,6 +12,7 @@ import { isCutOff } from "./server-state.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
 import { totalKeys } from "./statistics.ts";
+import { visibleHistory } from "./visibility.ts";
 
 type Field = readonly [name: string, value: string | number];
 
@@ -89,8 +90,8 @@ function serverFields(server: ServerPort, session: Session): readonly Field[] {
   ];
 }
 
-function historyFields(server: ServerPort): readonly Field[] {
-  const { isOn, problem, bytes, sinks } = server.history();
+function historyFields(server: ServerPort, { access }: Session): readonly Field[] {
+  const { isOn, problem, bytes, sinks } = visibleHistory(server.history(), access);
   const fields: Field[] = [["history_enabled", Number(isOn)]];
   if (sinks.length > 0) fields.push(["history_buffer_bytes", bytes]);
   if (problem !== "") fields.push(["history_problem", problem]);

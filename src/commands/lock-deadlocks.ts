@@ -5,6 +5,8 @@ import type { LockEdge } from "../machine/locks/lock-views.ts";
 import type { LockPlan } from "./plan.ts";
 import { firstError } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
+import type { Viewer } from "./visibility.ts";
+import { maySeeLock } from "./visibility.ts";
 
 /**
  * Parses the reply to `lock-edges`. Each wait-for edge is an array of db, key, waiter, arrival, owner, holder,
@@ -26,15 +28,21 @@ export function edgesOf(reply: Reply): LockEdge[] {
   return edges;
 }
 
-function merge(edges: readonly Reply[], cycles: readonly Reply[]): Reply {
+function merge(edges: readonly Reply[], cycles: readonly Reply[], viewer: Viewer): Reply {
   const error = firstError(edges) ?? firstError(cycles);
   if (error !== null) return error;
-  const shown = edges.flatMap(edgesOf).slice(0, LOCK_EDGES_SHOWN_MAX);
+  const shown = edges
+    .flatMap(edgesOf)
+    .filter(({ db, key }) => maySeeLock(viewer, db, key))
+    .slice(0, LOCK_EDGES_SHOWN_MAX);
+  const deadlocks = newestFirst(cycles).filter((cycle) =>
+    maySeeLock(viewer, Number(fieldOf(cycle, "db")), String(fieldOf(cycle, "key"))),
+  );
   return {
     kind: "map",
     entries: [
       ["edges", shown.map(edgeMap)],
-      ["deadlocks", newestFirst(cycles)],
+      ["deadlocks", deadlocks],
     ],
   };
 }
@@ -54,7 +62,7 @@ function edgeMap({ db, key, owner, holder, token }: LockEdge): MapReply {
 }
 
 /** Sorts deadlocks by age, because the timestamps of different groups are not comparable. */
-function newestFirst(cycles: readonly Reply[]): Reply {
+function newestFirst(cycles: readonly Reply[]): Reply[] {
   const all: Reply[] = [];
   for (const reply of cycles) {
     if (Array.isArray(reply)) for (const cycle of reply as readonly Reply[]) all.push(cycle);
@@ -63,20 +71,23 @@ function newestFirst(cycles: readonly Reply[]): Reply {
 }
 
 function agoOf(cycle: Reply): number {
-  if (typeof cycle !== "object" || cycle === null || !("kind" in cycle)) return 0;
-  if (cycle.kind !== "map") return 0;
-  for (const [name, value] of cycle.entries) {
-    if (name === "ago-ms" && typeof value === "number") return value;
-  }
-  return 0;
+  return Number(fieldOf(cycle, "ago-ms"));
 }
 
-const PLAN: LockPlan = {
-  kind: "lock-deadlocks",
-  edges: { kind: "lock-edges", count: LOCK_EDGES_SHOWN_MAX, waiters: [] },
-  cycles: { kind: "lock-deadlocks" },
-  merge,
-};
+function fieldOf(cycle: Reply, field: string): Reply {
+  if (typeof cycle !== "object" || cycle === null || !("kind" in cycle)) return null;
+  if (cycle.kind !== "map") return null;
+  return cycle.entries.find(([name]) => name === field)?.[1] ?? null;
+}
+
+function planDeadlocks(_: readonly string[], session: Viewer): LockPlan {
+  return {
+    kind: "lock-deadlocks",
+    edges: { kind: "lock-edges", count: LOCK_EDGES_SHOWN_MAX, waiters: [] },
+    cycles: { kind: "lock-deadlocks" },
+    merge: (edges, cycles) => merge(edges, cycles, session),
+  };
+}
 
 export const lockDeadlocksSpec = {
   name: "lock.deadlocks",
@@ -88,5 +99,5 @@ export const lockDeadlocksSpec = {
   summary: "Returns a map that lists which owners are waiting for which, and the recent deadlocks",
   since: "0.1.0",
   complexity: "O(N) with N waiters, in all groups",
-  plan: () => PLAN,
+  plan: planDeadlocks,
 } as const satisfies CommandSpec;

@@ -17,6 +17,7 @@ import type { ServerPort } from "./server-port.ts";
 import type { Denial, Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
 import { keyAt, token } from "./spec.ts";
+import { HIDDEN_CAUSE } from "./visibility.ts";
 
 const OPTIONS = [
   ["key", 1],
@@ -172,7 +173,7 @@ function replyOf(result: HistoryResult, { mayReadAdmin }: HistoryQuestion): Repl
   if (result.kind === "ambiguous-cluster") return errors.historyAmbiguous(result.ids);
   if (result.kind !== "failed") return errors.HISTORY_UNAVAILABLE[result.kind];
   // The cause can name the database's address and user.
-  return errors.historyFailed(mayReadAdmin ? result.cause : "an administrator can see the cause");
+  return errors.historyFailed(mayReadAdmin ? result.cause : HIDDEN_CAUSE);
 }
 
 function planHistory(args: readonly string[], caller: Caller): Plan {

@@ -94,6 +94,8 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
     request.socket.once("close", gone);
     try {
       const call: Call = async (...args) => {
+        const denied = visits === undefined ? null : visitorProblem(request, args, node.server);
+        if (denied !== null) throw new ProblemError(denied);
         const said = await client.call(...args);
         if (isErrorReply(said)) throw new ProblemError(problemOf(said));
         return said;
@@ -137,6 +139,17 @@ function visitedDatabase(
   if (foreign !== null) return problemOf(foreign);
   const detail = `there is no tenant ${tenant}`;
   return server.tenants.database(tenant) ?? { status: 404, code: "NOTENANT", detail };
+}
+
+/** Changing the locks of another tenant needs the permission to change that tenant. */
+function visitorProblem(
+  request: FastifyRequest,
+  [command = ""]: readonly string[],
+  server: ServerPort,
+): Problem | null {
+  if (commandNamed(command)?.write === false) return null;
+  const { spec } = present(commandNamed("tenant|set"), "there is such a command");
+  return permissionProblem(request, { spec, args: ["tenant", "set"] }, server);
 }
 
 function isProblem(found: Json | Problem): found is Problem {

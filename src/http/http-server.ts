@@ -24,7 +24,7 @@ import { layoutRoute } from "./layout-route.ts";
 import { lockRoutes } from "./lock-routes.ts";
 import { Metrics } from "./metrics.ts";
 import { nodeRoutes } from "./node-routes.ts";
-import { foreignUserProblem, logIn, permissionProblem } from "./login.ts";
+import { foreignUserProblem, historyFor, logIn, permissionProblem } from "./login.ts";
 import { ProblemError, sendProblem, type Problem } from "./problem.ts";
 import { traceRequests } from "./request-traces.ts";
 import { userRoute } from "./user-route.ts";
@@ -244,9 +244,10 @@ export class HttpServer {
     routes.get(
       "/metrics",
       { schema: { summary: "Get Prometheus metrics", response: answers.metrics } },
-      async (_, reply) => {
-        if (this.#metrics === null) return sendProblem(reply, STARTING);
-        return reply.type(this.#metrics.contentType).send(await this.#metrics.text());
+      async (request, reply) => {
+        if (this.#metrics === null || this.#serving === null) return sendProblem(reply, STARTING);
+        const shown = historyFor(request, this.#serving.server);
+        return reply.type(this.#metrics.contentType).send(await this.#metrics.textFor(shown));
       },
     );
     return routes;

@@ -2,6 +2,7 @@
 import type { FastifyRequest } from "fastify";
 import { formatEndpoint } from "../base/address.ts";
 import { present } from "../base/assert.ts";
+import type { HistoryStatus } from "../base/history-sink.ts";
 import { DATABASES } from "../base/limits.ts";
 import type { User } from "../commands/acl-user.ts";
 import { DEFAULT_USER, defaultUser, findUser } from "../commands/acl-user.ts";
@@ -9,6 +10,7 @@ import { notPermitted } from "../commands/error-replies.ts";
 import type { Refusal, ServerPort } from "../commands/server-port.ts";
 import type { CommandSpec } from "../commands/spec.ts";
 import { commandNamed } from "../commands/table.ts";
+import { visibleHistory } from "../commands/visibility.ts";
 import { problemOf, type Problem } from "./problem.ts";
 
 type Credentials = readonly [name: string, password: string];
@@ -67,6 +69,11 @@ export function selectableDatabases(request: FastifyRequest, server: ServerPort)
   return Array.from({ length: DATABASES }, (_, db) => db).filter(
     (db) => db === 0 || access?.denial(spec, ["select", String(db)]) === null,
   );
+}
+
+/** Returns the status of the history as the user may see it. */
+export function historyFor(request: FastifyRequest, server: ServerPort): HistoryStatus {
+  return visibleHistory(server.history(), findUser(userOf(request), server)?.bounds ?? null);
 }
 
 /** The request has no session yet, so this writes the CLIENT INFO fields that client libraries parse. */

@@ -5,7 +5,7 @@
  * with the first scrape. Labels are limited to groups, nodes, databases, tenants and known command names, which
  * keeps cardinality low.
  */
-import type { SinkStatus } from "../base/history-sink.ts";
+import type { HistoryStatus, SinkStatus } from "../base/history-sink.ts";
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
 import { crc32c } from "../base/crc32c.ts";
 import type { GroupId } from "../base/ids.ts";
@@ -380,6 +380,17 @@ export class Metrics {
 
   get contentType(): string {
     return this.#registry.contentType;
+  }
+
+  /** Renders the metrics, with the sinks named as in `shown`. */
+  async textFor(shown: HistoryStatus): Promise<string> {
+    const label = ({ name }: SinkStatus): string => `sink=${JSON.stringify(name)}`;
+    let text = await this.text();
+    for (const [index, sink] of this.#source.server.history().sinks.entries()) {
+      const { name } = shown.sinks[index] ?? { name: "" };
+      if (name !== sink.name) text = text.replaceAll(label(sink), label({ ...sink, name }));
+    }
+    return text;
   }
 
   async text(): Promise<string> {

@@ -6,7 +6,7 @@ import { totalKeys } from "../commands/statistics.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
 import * as answers from "./answers.ts";
 import { STARTING, type ServingNode } from "./command-client.ts";
-import { userOf } from "./login.ts";
+import { historyFor, userOf } from "./login.ts";
 import { problemOf, sendProblem } from "./problem.ts";
 
 /** Registers the routes; `serving` is null until the node serves. */
@@ -50,7 +50,7 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
         response: answers.activity,
       },
     },
-    async (_, reply) => {
+    async (request, reply) => {
       const node = serving();
       if (node === null) return sendProblem(reply, STARTING);
       const { server } = node;
@@ -72,7 +72,7 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
         })),
         stateBytes: state,
         stateBytesMax: stateMax,
-        history: server.history(),
+        history: historyFor(request, server),
       };
     },
   );

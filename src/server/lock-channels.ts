@@ -3,6 +3,8 @@
  * channel subscribes to the events of its key, and a pattern to those of all keys.
  */
 import { LOCK_CHANNEL_PREFIX } from "../commands/pubsub.ts";
+import type { Viewer } from "../commands/visibility.ts";
+import { maySeeLock } from "../commands/visibility.ts";
 import type { EventFilter, EventSource } from "../group/subscriptions.ts";
 import type { LockEvent } from "../machine/events.ts";
 import { LOCK_KINDS } from "../machine/events.ts";
@@ -29,7 +31,8 @@ export class LockChannels implements Audience {
   constructor(pubsub: PubSub, source: EventSource) {
     this.#source = source;
     this.#publish = (events) => {
-      for (const event of events) pubsub.deliverMade(lockChannel(event), event, lockMessage);
+      for (const event of events)
+        pubsub.deliverMade(lockChannel(event), event, lockMessage, maySee);
     };
     pubsub.watch(this);
   }
@@ -53,6 +56,11 @@ function filterFor(kind: SubscriptionKind, name: string): EventFilter<LockEvent[
   if (kind === "shardChannel" || key === undefined) return null;
   // A tenant sees its database as number 0.
   return { kinds: LOCK_KINDS, about: { db: ownerOf(name) || Number(db), key } };
+}
+
+/** Permissions are checked for each event, so that a change applies to open subscriptions. */
+function maySee(viewer: Viewer, { db, key }: LockEvent): boolean {
+  return maySeeLock(viewer, db, key);
 }
 
 export function lockChannel({ db, key }: LockEvent): string {

@@ -1,12 +1,13 @@
 /** The part of a connection that `LockPlans` uses. `Connection` implements it, and so does the simulator without sockets. */
 import type { Reply } from "../base/reply.ts";
+import type { Viewer } from "../commands/visibility.ts";
 import type { LockSession } from "../router/lock-session.ts";
 import type { RoutedSink } from "../router/lane.ts";
 import type { Blocker } from "./connection.ts";
 import type { Frame } from "./pubsub.ts";
 
 export interface LockConnection {
-  readonly session: {
+  readonly session: Viewer & {
     readonly address: string;
     readonly name: string;
     /** True while a command blocks the connection. */

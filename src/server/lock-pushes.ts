@@ -6,6 +6,7 @@
  *
  * A client that deletes another client's lock looks like a holder that releases its own, so no `lock-lost` is sent.
  */
+import { maySeeLock } from "../commands/visibility.ts";
 import type { EventSource } from "../group/subscriptions.ts";
 import { shownDatabase } from "../machine/namespace.ts";
 import type { LockSession } from "../router/lock-session.ts";
@@ -36,6 +37,8 @@ export class LockPushes {
     const stop = this.#source.subscribe({ kinds: KINDS, about: { session: id } }, (events) => {
       if (connection.session.protocol !== 3) return;
       for (const { key, owner, token, kind, reason, db } of events) {
+        // The session may have been taken over from another user.
+        if (!maySeeLock(connection.session, db, key)) continue;
         const name = kind === "revoked" ? "lock-revoked" : "lock-lost";
         connection.push(new Frame([name, key, owner, token, kind, reason, shownDatabase(db)]));
       }

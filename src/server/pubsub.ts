@@ -19,6 +19,7 @@ import type { SubscriptionPlan } from "../commands/plan.ts";
 import { matchesChannel } from "../commands/pubsub.ts";
 import type { Subscriptions } from "../commands/server-port.ts";
 import type { ListenerKind } from "../commands/session.ts";
+import type { Viewer } from "../commands/visibility.ts";
 import { notifiedKey } from "../machine/keyspace/key-events.ts";
 import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
 import type { Protocol } from "../resp/encoder.ts";
@@ -51,8 +52,7 @@ export class Frame implements Message {
 /** The parts of a connection that Pub/Sub needs. */
 export interface Subscriber {
   /** The connection's subscription counts, which `PubSub` maintains. */
-  readonly session: {
-    readonly db: number;
+  readonly session: Viewer & {
     readonly listener?: ListenerKind;
     channels: number;
     patterns: number;
@@ -208,12 +208,17 @@ export class PubSub implements Subscriptions {
     return send(subscribers, new Frame(["smessage", bareName(channel), message]));
   }
 
-  /** Like {@link deliver}, but builds the message from `subject` only if the channel has a subscriber. */
+  /**
+   * Like {@link deliver}, but builds the message from `subject` only if the channel has a subscriber. Skips the
+   * subscribers that `maySee` rejects.
+   */
   deliverMade<Subject>(
     channel: string,
     subject: Subject,
     make: (subject: Subject) => string,
+    maySee?: (viewer: Viewer, subject: Subject) => boolean,
   ): number {
+    const accepts = maySee && ((viewer: Viewer): boolean => maySee(viewer, subject));
     let message: string | null = null;
     let receivers = 0;
     const owner = ownerOf(channel);
@@ -222,13 +227,13 @@ export class PubSub implements Subscriptions {
     if (subscribers !== undefined) {
       message = make(subject);
       const frame = new Frame(["message", shown, message]);
-      receivers += send(this.#recipients(subscribers, channel, message), frame);
+      receivers += send(this.#recipients(subscribers, channel, message), frame, accepts);
     }
     for (const [pattern, listeners] of this.#patterns) {
       if (ownerOf(pattern) !== owner || !matchesChannel(bareName(pattern), shown)) continue;
       message ??= make(subject);
       const frame = new Frame(["pmessage", bareName(pattern), shown, message]);
-      receivers += send(this.#recipients(listeners, channel, message), frame);
+      receivers += send(this.#recipients(listeners, channel, message), frame, accepts);
     }
     return receivers;
   }
@@ -378,7 +383,13 @@ function confirmation(
   return { kind: "push", items: [verb, name === null ? null : bareName(name), left] };
 }
 
-function send(subscribers: ReadonlySet<Subscriber>, frame: Frame): number {
-  for (const subscriber of subscribers) subscriber.push(frame);
+function send(
+  subscribers: ReadonlySet<Subscriber>,
+  frame: Frame,
+  accepts?: (viewer: Viewer) => boolean,
+): number {
+  for (const subscriber of subscribers) {
+    if (accepts === undefined || accepts(subscriber.session)) subscriber.push(frame);
+  }
   return subscribers.size;
 }

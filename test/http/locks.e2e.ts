@@ -189,6 +189,48 @@ suite(
         for (const closed of [path, "/v1/tenants"]) {
           assert.is((await ask(closed, { headers })).status, 403, closed);
         }
+
+        await redis.call("ACL", "SETUSER", "reader", "+tenant|get");
+        await ask(path, { method: "POST", body });
+        assert.is((await ask(path, { headers })).status, 200);
+        for (const [method, target, sent] of [
+          ["DELETE", `${path}&owner=its`, undefined],
+          ["POST", path, body],
+          ["PATCH", path, body],
+          ["POST", "/v1/locks/job/break?tenant=orders", {}],
+          ["PATCH", "/v1/locks/job/options?tenant=orders", { maxttl: 1 }],
+          ["GET", "/v1/tickets/0-1?tenant=orders", undefined],
+        ] as const) {
+          assert.is((await ask(target, { method, headers, body: sent })).status, 403, target);
+        }
+      });
+    });
+
+    test("a late numbered request is rejected, and a break with an old token spares the holder", async () => {
+      const port = await freePort();
+      await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
+        const ask = asking(port);
+        const path = "/v1/locks/job";
+        const numbered = (sequenceNumber: number) => ({
+          owner: "me",
+          ttlMs: 60_000,
+          sequenceId: "x",
+          sequenceNumber,
+        });
+        const { token } = (await ask(path, { method: "POST", body: numbered(2) })).body;
+        assert.is((await ask(path, { method: "PATCH", body: numbered(4) })).status, 200);
+        assert.is((await ask(path, { method: "PATCH", body: numbered(3) })).body["title"], "STALE");
+        const withdrawal = `${path}?owner=me&withdraw=true&sequenceId=x`;
+        assert.is((await ask(withdrawal, { method: "DELETE" })).status, 400);
+        assert.is((await ask(`${withdrawal}&sequenceNumber=5`, { method: "DELETE" })).status, 200);
+        const late = await ask(path, { method: "POST", body: numbered(1) });
+        assert.equal([late.status, late.body["title"]], [409, "STALE"]);
+
+        const redis = await paxlock.client();
+        const [next] = (await redis.call("LOCK.ACQUIRE", "job", "next", 60_000)) as string[];
+        assert.is((await ask(`${path}/break`, { method: "POST", body: { token } })).status, 409);
+        const broken = await ask(`${path}/break`, { method: "POST", body: { token: next } });
+        assert.equal(broken.body, { holders: 1 });
       });
     });
 

@@ -47,7 +47,7 @@ function sessionCommands({ core }: TestNode): (id: string | null) => Answer {
   const plans = new LockPlans({ core });
   let answer = new Answer();
   const connection: LockConnection = {
-    session: { address: "client", name: "", blocked: false, protocol: 2, lockSession: null },
+    session: { address: "client", name: "", blocked: false, protocol: 2, lockSession: null, db: 0 },
     onGone: null,
     reply: (reply) => {
       answer.resolve(reply);

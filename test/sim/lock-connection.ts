@@ -55,7 +55,7 @@ export class SimConnection implements LockConnection {
     this.#context = { lane: new Lane(), client };
     const lockSession: LockSession | null = null;
     // Odd ones hear of what they lose.
-    const about = { address: `client:${id}`, name: "", blocked: false };
+    const about = { address: `client:${id}`, name: "", blocked: false, db: 0 };
     this.session = { ...about, protocol: id % 2 === 0 ? 2 : 3, lockSession };
   }
 
