@@ -745,7 +745,7 @@ export const KEPT_RECORDS_MEMORY_SHARE = 0.25;
  */
 export const LOCK_TICKETS_KEPT_MAX = 100_000;
 
-/** Length of the ID that names an acquisition in `SEQ`. */
+/** Length of the ID that names an acquisition in `SEQ`. It is stored with each of the acquisition's locks. */
 export const SEQUENCE_ID_BYTES_MAX = 64;
 
 /**

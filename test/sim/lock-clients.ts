@@ -12,7 +12,7 @@ import { isError } from "../../src/base/reply.ts";
 import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { NOBODY } from "../../src/commands/lock-acquire-options.ts";
 import { ticketText } from "../../src/commands/lock-ticket.ts";
-import type { LockMode } from "../../src/machine/locks/lock-operation.ts";
+import type { LockMode, Sequence } from "../../src/machine/locks/lock-operation.ts";
 import { ticketId } from "../../src/machine/locks/ticket-id.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { EventQueue } from "./event-queue.ts";
@@ -88,8 +88,8 @@ const LIMITS = { "sem:0": 2, "sem:1": 5 } as const;
 
 /** Errors that say something about the lock: answers like any other. */
 const ABOUT_LOCK =
-  /^(?:WRONGTYPE|LIMITDIFFERS|QUEUEFULL|DEADLOCK|ERR the owner|ERR more permits) ?/;
-const REFUSED = /^(?:TRYAGAIN|CLUSTERDOWN|MISCONF|WRONGCLUSTER) /;
+  /^(?:WRONGTYPE|LIMITDIFFERS|QUEUEFULL|DEADLOCK|STALE|ERR the owner|ERR more permits) ?/;
+const REFUSED = /^(?:TRYAGAIN|CLUSTERDOWN|MISCONF|WRONGCLUSTER|ERR syntax error: SEQ needs) /;
 const UNKNOWN = /^UNKNOWN /;
 
 /** What a client does next when its call has ended. */
@@ -110,6 +110,9 @@ interface Wish {
   readonly reentrant?: boolean;
   readonly bind?: boolean;
   readonly delayMs?: number;
+  /** Takes the number for each attempt. */
+  readonly nextNumber?: () => Sequence;
+  readonly token?: string;
 }
 
 export class LockClients {
@@ -418,6 +421,10 @@ class LockClient {
         this.#crossed();
         return;
       }
+      if (this.#all.swarm.numbered && this.#random.chance(2, 3)) {
+        this.#numbered(this.#pick(SHARED));
+        return;
+      }
       const drawn = this.#random.below(100);
       if (drawn < 24) this.#single(this.#pick(MIXED), {});
       else if (drawn < 28) this.#plain(this.#random.pick(TOGETHER));
@@ -474,7 +481,7 @@ class LockClient {
       const isLeft = call.outcome === "unknown" && this.#silent !== 0;
       // How often it holds a reentrant lock then, it could not tell; and old clients know of no owner that
       // is granted the same again.
-      if (!isLeft || reentrant || isMixed(key)) next(call);
+      if (!isLeft || (reentrant && what.nextNumber === undefined) || isMixed(key)) next(call);
       else this.#acquire(key, { ...what, ttlMs }, next);
     };
     this.#ask(
@@ -498,6 +505,8 @@ class LockClient {
           data: "",
           async: false,
           claimMs: 0,
+          ...(what.nextNumber && { sequence: what.nextNumber() }),
+          ...(what.token !== undefined && { token: what.token }),
         },
       },
       told,
@@ -598,6 +607,62 @@ class LockClient {
         }
         this.#hold(key, owner, granted?.token ?? "");
       });
+    });
+  }
+
+  /** One numbered acquisition. Before each step, an attempt may get stuck, and arrive after a later step. */
+  #numbered(key: string): void {
+    const owner = this.#owner();
+    const mode = this.#random.chance(1, 2) ? "shared" : "exclusive";
+    const reentrant = mode === "exclusive" && this.#random.chance(1, 2);
+    const hold = { db: 0, key, owner, token: "" };
+    let number = 0;
+    const nextNumber = (): Sequence => ({ id: owner, number: (number += 1) });
+    type Attempt = (take: () => Sequence, next: Next) => void;
+    const stuck: ((next: Next) => void)[] = [];
+    const step = (attempt: Attempt, next: Next): void => {
+      if (this.#random.chance(1, 3)) {
+        const late = nextNumber();
+        stuck.push((then) => attempt(() => late, then));
+      }
+      attempt(nextNumber, (call) => {
+        const arrives = this.#random.chance(1, 2) ? stuck.shift() : undefined;
+        if (arrives === undefined || this.#all.stopped) next(call);
+        else arrives(() => next(call));
+      });
+    };
+    const acquire =
+      (wish: Wish): Attempt =>
+      (take, next) =>
+        this.#acquire(key, { owner, waitMs: this.#waitMs(), ...wish, nextNumber: take }, next);
+    const renew: Attempt = (take, next) => {
+      const operation = {
+        kind: "lock-renew",
+        ...hold,
+        ttlMs: this.#ttlMs(),
+        sequence: take(),
+      } as const;
+      this.#ask({ kind: "operation", operation }, next);
+    };
+    const end = (withdraw: boolean): void => {
+      const release: Attempt = (take, next) => {
+        const operation = {
+          kind: "lock-release",
+          ...hold,
+          all: false,
+          withdraw,
+          sequence: take(),
+        } as const;
+        this.#ask({ kind: "operation", operation }, next);
+      };
+      step(release, () => this.think());
+    };
+    step(acquire({ mode, reentrant }), (call) => {
+      const [grant] = grantsOf(call);
+      const other = mode === "shared" ? "exclusive" : "shared";
+      if (grant === undefined) end(true);
+      else if (reentrant || this.#random.chance(1, 2)) step(renew, () => end(false));
+      else step(acquire({ mode: other, token: grant.token }), () => end(this.#random.chance(1, 2)));
     });
   }
 

@@ -479,6 +479,20 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ["--lock-clients=12"],
   },
   {
+    title: "a release forgets that an earlier request is still under way",
+    file: "machine/locks/sequence-table.ts",
+    find: "if (record.isActive || record.deadlineMs !== 0) this.#list(record);",
+    replace: "if (record.isActive) this.#list(record);",
+    flags: ["--numbered", "--lock-clients=6", "--clients=1", "--ticks=1500"],
+  },
+  {
+    title: "the numbers of requests stay behind when their slot moves",
+    file: "machine/moves/take-out.ts",
+    find: "...tickets, ...sequences, ...elementWaiters",
+    replace: "...tickets, ...elementWaiters",
+    flags: [...MOVES, "--numbered", "--lock-clients=6"],
+  },
+  {
     title: "SET NX passes those who wait",
     file: "machine/locks/lock-table.ts",
     find: "return lock !== null && (this.isDelayed(lock) || this.hasWaiters(lock));",

@@ -68,6 +68,7 @@ export const USAGE = `npm run sim -- [flags]
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
   --collections      clients keep locks in hashes and sorted sets
+  --numbered         lock clients number their requests, and some arrive late
   --preference       an operator changes the leader preference, and handovers last
   --history          nodes export their history to two sinks that fail
   --addresses        an operator changes the addresses of members
@@ -120,6 +121,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         scripts: { type: "boolean" },
         tenant: { type: "boolean" },
         collections: { type: "boolean" },
+        numbered: { type: "boolean" },
         preference: { type: "boolean" },
         history: { type: "boolean" },
         addresses: { type: "boolean" },
@@ -182,6 +184,7 @@ class Reader {
       "addresses",
       "preference",
       "collections",
+      "numbered",
       "short",
     ] as const) {
       if (this.#values[flag] !== true) continue;

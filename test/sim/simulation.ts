@@ -37,6 +37,7 @@ import { LockDeadlocks } from "./checkers/lock-deadlocks.ts";
 import { LockDelivered } from "./checkers/lock-delivered.ts";
 import type { DeadlockTerms } from "./checkers/lock-deadlocks.ts";
 import { LockList } from "./checkers/lock-list.ts";
+import { LockOrder } from "./checkers/lock-order.ts";
 import { LockQueue } from "./checkers/lock-queue.ts";
 import { LockRefused } from "./checkers/lock-refused.ts";
 import { LockTold } from "./checkers/lock-told.ts";
@@ -230,6 +231,7 @@ export class Simulation implements World, FaultyWorld {
       new LockDelivered(twins),
       new LockTold(swarm.driftPpm),
       new LockRefused(twins),
+      new LockOrder(tally),
       new LockWatch(twins),
       new LockBound(twins, swarm.driftPpm),
       this.#lockAnswers,

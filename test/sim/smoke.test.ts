@@ -169,6 +169,14 @@ suite(
       assert.ok(tally.of("rows moved") > 0);
     });
 
+    test("late numbered requests are rejected through crashes and slot moves", () => {
+      const given = { numbered: true, moves: true, groups: 2, nodes: 3, cycles: false };
+      const load = { clients: 1, lockClients: 6, ticks: 1_500 };
+      const { tally } = passed("numbered", { ...given, ...load, faults: ["crash", "handover"] });
+      assert.ok(tally.of("late requests rejected") > 5);
+      assert.ok(tally.of("rows moved") > 0);
+    });
+
     test("Redlock clients exclude each other while nodes are added and replaced", () => {
       const given = { redlock: true, ticks: 4_000, clients: 1, groups: 2, nodes: 3, thinkMs: 30 };
       const { tally } = passed("votes", { ...given, faults: ["clock"], lockClients: 0 });

@@ -65,6 +65,8 @@ export interface Swarm {
   readonly preference: boolean;
   /** Clients keep locks in hashes and sorted sets, see `collection-clients.ts`. */
   readonly collections: boolean;
+  /** Lock clients also send numbered requests, some of them late. */
+  readonly numbered: boolean;
   /** The client with a database of its own also sends scripts that use keys which they do not declare. */
   readonly scripts: boolean;
   /** The run is small, for many of them: see {@link shortened}. */
@@ -315,6 +317,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     addresses: false,
     preference: false,
     collections: false,
+    numbered: false,
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),
     aftermathMs: 1_500,

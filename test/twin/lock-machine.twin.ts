@@ -36,8 +36,10 @@ import type {
 import { REFUSED, WRONG_TYPE } from "./lock-state.twin.ts";
 import { LockStoreTwin } from "./lock-store.twin.ts";
 import { LockStringsTwin } from "./lock-strings.twin.ts";
+import { NumberedTwin } from "./numbered.twin.ts";
 
 type Of<Kind extends Operation["kind"]> = Extract<Operation, { kind: Kind }>;
+type Numberable = Of<"lock-acquire" | "lock-acquire-all" | "lock-renew" | "lock-release">;
 
 const TICKET_KEPT_MS = 60_000;
 const BREAK_KEPT_MS = 3_600_000;
@@ -49,6 +51,7 @@ export class LockMachineTwin {
   readonly freed = new Set<string>();
   readonly #store = new LockStoreTwin(this.touched);
   readonly #strings = new LockStringsTwin(this.#store);
+  readonly #numbered = new NumberedTwin(this.#store);
   /** Inside a script nobody waits. */
   #scripted = false;
   #appliedMs = 0;
@@ -99,7 +102,8 @@ export class LockMachineTwin {
 
   /** One operation of the entry. */
   run(operation: Operation): Expected {
-    const reply = this.#run(operation);
+    const isNumbered = "sequence" in operation && "owner" in operation;
+    const reply = isNumbered ? this.#inOrder(operation) : this.#run(operation);
     if ("key" in operation) this.touched.add(operation.key);
     if ("keys" in operation) for (const name of operation.keys) this.touched.add(name);
     this.#settle();
@@ -213,6 +217,7 @@ export class LockMachineTwin {
 
   /** Drops what says nothing any more. */
   #forget(): void {
+    this.#numbered.forget();
     const state = this.#store.state;
     const held = state.keys.map(({ key }) => key);
     const names = new Set([...held, ...state.waiters.flatMap(({ keys }) => keys)]);
@@ -269,6 +274,7 @@ export class LockMachineTwin {
       }
       const [had] = waiter.keys.map((name) => this.#heldToken(waiter.claim, name));
       const replies = waiter.keys.map((name) => this.#grant(waiter, name));
+      this.#noteGrants(waiter.claim, waiter.keys);
       this.#store.leave(waiter);
       const ticket = this.#store.ticketOf(waiter.id);
       if (waiter.async && ticket?.state === "pending") {
@@ -443,8 +449,11 @@ export class LockMachineTwin {
     } else if (!late && claim.session !== "" && own.session !== "" && !isSame) {
       this.#moveTo(claim, own);
     }
-    if (!claim.reentrant) return own;
-    own.holds += 1;
+    if (!claim.reentrant) {
+      this.#store.relyOn(key, own, idOf(claim));
+      return own;
+    }
+    if (!this.#numbered.has(claim, key.key, own.token)) own.holds += 1;
     const delays = [own.delayMs, delayMs];
     if (delays.includes(0) && delays.some((ms) => ms !== 0)) {
       delays.push(this.#store.lockOf(claim.db, key.key)?.delayMs ?? 0);
@@ -537,6 +546,74 @@ export class LockMachineTwin {
     this.#answer(waiter, reply);
   }
 
+  // --- numbered requests ---
+
+  #inOrder(operation: Numberable): Expected {
+    const keys = "keys" in operation ? operation.keys : [operation.key];
+    const { sequence } = operation;
+    if (sequence === undefined) return this.#run(operation);
+    if (!this.#numbered.admit(operation, keys, sequence)) return { kind: "refusal", code: "STALE" };
+    if (operation.kind === "lock-renew") return this.#renew(operation);
+    const older = keys.flatMap((key) =>
+      this.#numbered.waitersOf(this.#numbered.find(operation, key)),
+    );
+    const endOlder = (): void => {
+      for (const one of older) {
+        if (this.#store.state.waiters.includes(one)) this.#dismiss(one, null, "cancelled");
+      }
+    };
+    if (operation.kind === "lock-release") {
+      endOlder();
+      if (operation.withdraw !== true) return this.#releaseOnce(operation);
+      return this.#withdrawHolds(operation) || older.length > 0 ? 1 : 0;
+    }
+    const { db, owner } = operation;
+    const isNamedWrongly =
+      "token" in operation &&
+      this.#holder(db, operation.key, owner, operation.token ?? "") === undefined;
+    const reply = isNamedWrongly ? null : this.#run(operation);
+    endOlder();
+    const isQueued = this.#store.state.waiters.some(({ claim }) => claim === operation);
+    const isTicket = typeof reply === "object" && reply !== null && "waiter" in reply;
+    if (Array.isArray(reply) || (isTicket && !isQueued)) this.#noteGrants(operation, keys);
+    return reply;
+  }
+
+  #noteGrants(claim: Acquisition, keys: readonly string[]): void {
+    for (const key of keys) {
+      const holder = this.#holder(claim.db, key, claim.owner, "");
+      if (holder === undefined) throw new Error("it is held");
+      this.#numbered.granted(claim, key, holder, claim.reentrant || isOf(claim, holder));
+    }
+  }
+
+  #releaseOnce(operation: Of<"lock-release">): Expected {
+    const holds = this.#numbered.find(operation, operation.key)?.holds ?? [];
+    const hold = holds.findLast(({ token }) => ["", String(token)].includes(operation.token));
+    if (hold === undefined) return 0;
+    holds.splice(holds.indexOf(hold), 1);
+    return this.#release({ ...operation, token: String(hold.token) });
+  }
+
+  #withdrawHolds(operation: Of<"lock-release">): boolean {
+    const { db, key: name, owner, token: kept } = operation;
+    const holds = this.#numbered.find(operation, name)?.holds ?? [];
+    const given = holds.splice(holds.findIndex(({ token }) => String(token) === kept) + 1);
+    let isReleased = false;
+    for (const { token } of given.filter(({ isOwn }) => isOwn).reverse()) {
+      const [key, holder] = [
+        this.#store.find(db, name),
+        this.#holder(db, name, owner, String(token)),
+      ];
+      if (key === undefined || holder === undefined) continue;
+      isReleased = true;
+      if (holder.holds === 1 && key.holders.includes(holder))
+        this.#store.endRight(key, holder, "released");
+      else this.#release({ ...operation, token: String(token), all: false });
+    }
+    return isReleased;
+  }
+
   // --- LOCK.ACQUIRE, LOCK.ACQUIREALL ---
 
   #acquire(operation: Of<"lock-acquire">): Expected {
@@ -549,10 +626,13 @@ export class LockMachineTwin {
     const own = key?.holders.find((holder) => holder.owner === owner);
     const reader = own === undefined ? null : this.#store.readerOf(own);
     const knows = [own?.session, reader?.session].includes(operation.session);
+    const namesHold =
+      operation.token !== undefined &&
+      (operation.token === String(own?.token) ||
+        this.#numbered.has(operation, name, own?.token ?? 0));
+    const mayDowngrade = operation.sequence === undefined ? reader === null || knows : namesHold;
     const alsoReads =
-      key?.mode === "exclusive" &&
-      mode === "shared" &&
-      (operation.reentrant || (reader !== null && !knows));
+      key?.mode === "exclusive" && mode === "shared" && (operation.reentrant || !mayDowngrade);
     const isOwn = own !== undefined && (key?.mode === mode || alsoReads);
     if ((!isOwn || operation.reentrant) && this.#isTooLong(operation, name)) return OVER_MAX_TTL;
     const modes = [key?.mode, ...this.#store.queue(db, name).map(({ claim }) => claim.mode)];
@@ -580,6 +660,7 @@ export class LockMachineTwin {
 
   /** Exclusive becomes shared, with the token it has. */
   #downgrade(operation: Of<"lock-acquire">, key: TwinKey, own: TwinHolder): Expected {
+    this.#store.relyOn(key, own, idOf(operation));
     key.mode = "shared";
     own.request = 0;
     own.deadlineMs = this.#leaseEnd(operation, key.key);
@@ -878,7 +959,7 @@ export class LockMachineTwin {
     return 1;
   }
 
-  #renew({ db, key: name, owner, ttlMs, token: wanted }: Of<"lock-renew">): Expected {
+  #renew({ db, key: name, owner, ttlMs, token: wanted, sequence }: Of<"lock-renew">): Expected {
     const key = this.#store.find(db, name);
     const holder = this.#holder(db, name, owner, wanted);
     if (key === undefined || holder === undefined) return null;
@@ -894,6 +975,7 @@ export class LockMachineTwin {
     }
     if (holder.ticket !== 0) this.#store.endTicket(holder.ticket, "claimed");
     holder.ticket = 0;
+    this.#store.relyOn(key, holder, sequence?.id);
     this.#isForGood(holder, { db, ttlMs }, name);
     if (reader === null || wanted !== "") holder.request = 0;
     this.#store.tell("renewed", key, holder);
@@ -913,9 +995,11 @@ export class LockMachineTwin {
     return OK;
   }
 
-  #break({ db, key: name, reason, address, kind }: Of<"lock-break" | "lock-revoke">): Expected {
+  #break(operation: Of<"lock-break" | "lock-revoke">): Expected {
+    const { db, key: name, reason, address, kind, token: named } = operation;
     const key = this.#store.findLock(db, name);
     if (key === undefined) return 0;
+    if (named !== undefined && !key.holders.some((one) => String(one.token) === named)) return 0;
     const count = key.holders.length;
     const note = { reason, by: address, atMs: this.#store.nowMs };
     if (kind === "lock-revoke") {
@@ -1496,6 +1580,12 @@ function isOf(
   const { session, node, boot, request } = one;
   if (request === 0 || request !== asked.request) return false;
   return session === asked.session && node === asked.node && boot === asked.boot;
+}
+
+function idOf(
+  claim: Pick<Acquisition, "owner"> & Pick<Numberable, "sequence">,
+): string | undefined {
+  return claim.sequence?.id;
 }
 
 function token(holder: TwinHolder): Expected {

@@ -65,6 +65,11 @@ class Choices {
   chance(inOf: number): boolean {
     return this.below(inOf) === inOf - 1;
   }
+
+  /** A second series of choices, for an operation that needs more than its bytes. */
+  reversed(): Choices {
+    return new Choices(this.#bytes.toReversed());
+  }
 }
 
 type Maker = (world: World, choices: Choices) => Operation;
@@ -320,6 +325,39 @@ function setOptions(_: World, choices: Choices): Operation {
   };
 }
 
+function renew(world: World, choices: Choices): Operation {
+  const { where, owner } = someHolder(world, choices);
+  const ttlMs = choices.pick([...LEASES_MS, 0]);
+  return { kind: "lock-renew", ...where, owner, ttlMs, token: someToken(world, choices, where) };
+}
+
+/** A request of a new or known acquisition. Its number is usually the next one, and sometimes late or ahead. */
+function numbered(world: World, choices: Choices): Operation {
+  const more = choices.reversed();
+  const known = more.pick([...world.twin.state.acquisitions.slice(-4), undefined]);
+  const makers = [acquire("exclusive"), acquire("shared"), again, acquire("permits"), acquireAll];
+  const drawn = more.pick([...makers, release, release, renew])(world, choices);
+  const number = Math.max(1, (known?.number ?? 0) + more.pick([1, 1, 1, 1, 2, 0, -1]));
+  const sequence = { id: known?.id ?? `id ${world.requests % 3}`, number };
+  const owner = known === undefined ? {} : { owner: known.owner };
+  if (drawn.kind === "lock-acquire-all")
+    return { ...drawn, ...owner, provisional: false, sequence };
+  if (drawn.kind !== "lock-acquire" && drawn.kind !== "lock-release" && drawn.kind !== "lock-renew")
+    return drawn;
+  const { db, key: name } = known ?? drawn;
+  const operation = { ...drawn, ...owner, db, key: name, sequence };
+  const token = someToken(world, more, operation);
+  if (operation.kind === "lock-acquire" && token === "") return operation;
+  if (operation.kind !== "lock-release" || more.chance(2)) return { ...operation, token };
+  return { ...operation, token, all: false, withdraw: true };
+}
+
+function breakByToken(world: World, choices: Choices): Operation {
+  const { where } = someHolder(world, choices);
+  const token = someToken(world, choices, where) || "0";
+  return { ...breakOrRevoke(world, choices), ...where, token } as Operation;
+}
+
 function breakOrRevoke(_: World, choices: Choices): Operation {
   const kind = choices.pick(["lock-break", "lock-revoke"] as const);
   const reason = choices.pick(["", "because"]);
@@ -340,11 +378,7 @@ const MAKERS: readonly Maker[] = [
   release,
   release,
   release,
-  (world, choices) => {
-    const { where, owner } = someHolder(world, choices);
-    const ttlMs = choices.pick([...LEASES_MS, 0]);
-    return { kind: "lock-renew", ...where, owner, ttlMs, token: someToken(world, choices, where) };
-  },
+  renew,
   again,
   again,
   setOptions,
@@ -457,6 +491,8 @@ const MAKERS: readonly Maker[] = [
           : { kind: "dbsize", db: 0, pick: 0 };
     }
   },
+  ...Array.from({ length: 10 }, () => numbered),
+  breakByToken,
 ];
 
 export const MAKER_COUNT = MAKERS.length;

@@ -161,6 +161,19 @@ export interface TwinTicket {
   endedMs: number;
 }
 
+/** What the numbered requests with one ID have done to one key. */
+export interface TwinAcquisition {
+  db: number;
+  key: string;
+  owner: string;
+  id: string;
+  number: number;
+  /** Until when a skipped request is expected; 0 for none. */
+  keptUntilMs: number;
+  /** Oldest first. `isOwn` is false if another request relies on the hold. */
+  holds: { readonly token: number; isOwn: boolean }[];
+}
+
 export interface TwinState {
   tokens: number;
   rows: number;
@@ -170,6 +183,7 @@ export interface TwinState {
   locks: TwinLock[];
   sessions: TwinSession[];
   tickets: TwinTicket[];
+  acquisitions: TwinAcquisition[];
   /** The highest number of a look for deadlocks. */
   look: number;
 }

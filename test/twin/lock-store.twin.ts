@@ -35,6 +35,7 @@ export class LockStoreTwin {
     locks: [],
     sessions: [],
     tickets: [],
+    acquisitions: [],
     look: 0,
   };
   nowMs = 0;
@@ -140,6 +141,16 @@ export class LockStoreTwin {
     return ends.some((ms) => ms !== 0 && this.nowMs > ms) ? null : reader;
   }
 
+  /** A request uses the owner's only hold, so no acquisition other than `id` may withdraw it. */
+  relyOn({ db, key, holders }: TwinKey, { owner, holds }: TwinHolder, id?: string): void {
+    if (holds !== 1) return;
+    const token = holders.find((one) => one.owner === owner)?.token;
+    for (const one of this.state.acquisitions) {
+      if (one.db !== db || one.key !== key || one.id === id) continue;
+      for (const hold of one.holds) if (hold.token === token) hold.isOwn = false;
+    }
+  }
+
   /** When a lease ends that begins now; MAXTTL may make it shorter. */
   leaseEnd(db: number, name: string, ttlMs: number): number {
     const most = this.lockOf(db, name)?.maxTtlMs ?? 0;
@@ -229,6 +240,7 @@ export class LockStoreTwin {
     const value = staysCounter ? COUNTER + text : text;
     if (found?.mode === "exclusive" && holder?.owner === value && !regrant) {
       holder.deadlineMs = deadlineMs;
+      if (!holder.provisional) this.relyOn(found, holder);
       if (!holder.provisional && !isNxRequest(holder)) {
         // Whoever is told that it has the lock may rely on it.
         if (holder.ticket !== 0) this.endTicket(holder.ticket, "claimed");

@@ -129,6 +129,7 @@ export class LockNotifier {
    * downgrade. The history needs these to give every token one end.
    */
   recordOfHolder(kind: LockEventKind, holder: Holder, reason = ""): void {
+    if (isEnding(kind)) this.#sequences.touch(holder.db, holder.key, holder.owner);
     this.#recordOnly(kind, holder, holder, reason);
   }
 

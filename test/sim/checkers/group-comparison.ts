@@ -33,7 +33,7 @@ export class GroupComparison extends Comparison {
       const ticket = ticketId(this.group, operation.ticket);
       return this.translate({ ...operation, ticket }, "twin");
     }
-    if (!("token" in operation) || operation.token === "") return operation;
+    if (!("token" in operation) || !operation.token) return operation;
     const holders = twin.find(operation.db, operation.key)?.holders ?? [];
     for (const { token } of holders.flatMap((one) => [one, one.reader ?? one])) {
       const own = this.translate(

@@ -31,6 +31,7 @@ export function takeOutOf(twin: LockMachineTwin, slots: KeySlots): LockMachineTw
   // The rounding must not bring back a delay that is over.
   for (const lock of to.locks) if (lock.delayUntilMs < twin.nowMs) lock.delayUntilMs = 0;
   [to.tickets, from.tickets] = parted(from.tickets, leaves);
+  [to.acquisitions, from.acquisitions] = parted(from.acquisitions, leaves);
   [to.waiters, from.waiters] = parted(from.waiters, ({ claim, keys }) =>
     keys.some((key) => leaves({ db: claim.db, key })),
   );
@@ -51,6 +52,7 @@ export function putInto(twin: LockMachineTwin, packet: LockMachineTwin): void {
   to.keys.push(...from.keys);
   to.locks.push(...from.locks);
   to.tickets.push(...from.tickets);
+  to.acquisitions.push(...from.acquisitions);
   to.waiters.push(...from.waiters);
   for (const holder of to.keys.flatMap((key) => key.holders)) showLongest(to, holder);
   for (const { key } of [...from.keys, ...from.locks]) twin.touched.add(key);
@@ -66,7 +68,8 @@ function withReader(holder: TwinHolder): TwinHolder[] {
   return holder.reader === null ? [holder] : [holder, holder.reader];
 }
 
-function shiftTimes({ keys, waiters, locks, sessions, tickets }: TwinState, byMs: number): void {
+function shiftTimes(state: TwinState, byMs: number): void {
+  const { keys, waiters, locks, sessions, tickets, acquisitions } = state;
   // 0 is no end.
   const end = (ms: number): number => (ms === 0 ? 0 : Math.max(1, ms + byMs));
   for (const holder of keys.flatMap((key) => key.holders).flatMap(withReader)) {
@@ -84,6 +87,7 @@ function shiftTimes({ keys, waiters, locks, sessions, tickets }: TwinState, byMs
     if (lock.lastBreak !== null) lock.lastBreak.atMs = Math.max(0, lock.lastBreak.atMs + byMs);
   }
   for (const session of sessions) session.endsMs = end(session.endsMs);
+  for (const one of acquisitions) one.keptUntilMs = end(one.keptUntilMs);
   for (const ticket of tickets) {
     ticket.claimUntilMs = end(ticket.claimUntilMs);
     ticket.endedMs = end(ticket.endedMs);
