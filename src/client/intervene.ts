@@ -29,7 +29,7 @@ export async function intervene(
       return readNumber(command, reply) || Number(doubt && command === "LOCK.BREAK");
     } catch (thrown) {
       const isUnsupported =
-        thrown instanceof RefusedError && thrown.message.includes("ERR syntax error");
+        thrown instanceof RefusedError && thrown.message.includes("syntax error");
       if (!isUnsupported) throw thrown;
     }
     // A cluster before 0.6.0 cannot check the token itself.

@@ -399,6 +399,12 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
   [`lock.session resume ${SESSION.toUpperCase()}`, notSession(SESSION.toUpperCase())],
   ["lock.session resume", SYNTAX],
   [`lock.session ${SESSION}`, SYNTAX],
+  ["lock.acquire k o 1 seq x", SYNTAX],
+  ["lock.acquire k o 1 token 1", "ERR TOKEN requires SEQ in this command"],
+  [`lock.renew k o 1 seq ${"x".repeat(65)} 1`, "ERR the ID of SEQ must have 1 to 64 bytes"],
+  ["lock.release k o withdraw", "ERR WITHDRAW requires SEQ in this command"],
+  ["lock.release k o withdraw all seq x 1", SYNTAX],
+  ["lock.release k o keep 1 seq x 1", SYNTAX],
   ["lock.deadlocks x", arity("lock.deadlocks")],
   ["lock.help x", arity("lock.help")],
 ];

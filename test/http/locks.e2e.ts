@@ -227,6 +227,9 @@ suite(
         assert.equal([late.status, late.body["title"]], [409, "STALE"]);
 
         const redis = await paxlock.client();
+        const release = ["LOCK.RELEASE", "job", "me", "SEQ", "x", 6];
+        const replies = await redis.pipeline([["MULTI"], release, ["EXEC"]]);
+        assert.match(JSON.stringify(replies), "not allowed inside a transaction");
         const [next] = (await redis.call("LOCK.ACQUIRE", "job", "next", 60_000)) as string[];
         assert.is((await ask(`${path}/break`, { method: "POST", body: { token } })).status, 409);
         const broken = await ask(`${path}/break`, { method: "POST", body: { token: next } });

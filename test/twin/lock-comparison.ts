@@ -29,7 +29,7 @@ export class Comparison {
 
   /** The same operation with the tokens and tickets of the side that it is for. */
   translate(operation: Operation, side: Side = "machine"): Operation {
-    if ("token" in operation && operation.token !== undefined) {
+    if ("token" in operation) {
       const { token } = operation;
       return { ...operation, token: token === "" ? "" : this.#tokens.of(token, side) };
     }
