@@ -3,6 +3,7 @@ import type { Option } from "../config/options.ts";
 import { environmentName, OPTIONS, SECTIONS } from "../config/options.ts";
 import { describeBounds, describeDefault, describeUnit } from "../config/values.ts";
 import {
+  ABANDON_COMMAND,
   BACKUP_COMMAND,
   BREAK_COMMAND,
   EXEC_COMMAND,
@@ -44,6 +45,7 @@ export const COMMANDS: ReadonlyMap<string, string> = new Map([
   ["import", "Moves live locks from Redis: paxlock import redis://old-host:6379."],
   ["split", "Splits a cluster in two: some nodes leave with some tenants."],
   ["restore", "Loads a backup, or a survivor's data directory, into a new cluster."],
+  ["abandon", "Gives up a group that has lost its majority, and recovers its hash slots."],
   ["help", "Explains a command and its options: paxlock help serve."],
 ]);
 
@@ -169,6 +171,17 @@ export const PAGES: readonly Page[] = [
       "You can repeat the command, for example after an interruption. It never overwrites a key in Paxlock, and never brings back a lock that was released there. To import into a tenant, log in to Paxlock as one of its users.",
       WHERE,
       "Exit codes: 0 the import is complete, or the dry run found no problem; 1 writes cannot be blocked, some keys cannot be copied, or you declined; 2 invalid option; 69 Redis or Paxlock is unreachable; 130 interrupted. If the copy fails or is interrupted, Redis keeps rejecting writes.",
+    ],
+  },
+  {
+    command: ABANDON_COMMAND,
+    does: "gives up a group that has lost its majority, and recovers its hash slots.",
+    usage: "paxlock abandon GROUP [--hold time] [--empty] [--dry-run] [--yes]",
+    paragraphs: [
+      "Use it if the hosts of a group other than 0 are lost for good, and have stopped. The group's hash slots are loaded into another group from the newest surviving replica. Recent writes may be lost, and all lock sessions end. The slots stay closed during the hold, and their fencing tokens jump ahead.",
+      "The command shows its plan and asks for confirmation. It then waits until the slots are loaded. You can interrupt it and run it again, also with a longer --hold.",
+      WHERE,
+      "Exit codes: 0 the slots are loaded, or --dry-run succeeded; 1 the command was rejected or not confirmed; 2 invalid option; 69 no reply for 30 seconds; 124 the recovery has made no progress for 30 seconds; 130 interrupted.",
     ],
   },
   {

@@ -68,6 +68,23 @@ export interface AbandonProgress {
   readonly detail: string;
 }
 
+/** See `AbandonPlan`. */
+export interface PlannedAbandonment {
+  readonly group: number;
+  /** `abandon`, or for a repeated command `continue`, `lengthen` or `none`. */
+  readonly action: string;
+  readonly cluster: string;
+  readonly hosts: readonly number[];
+  readonly unreachable: readonly number[];
+  readonly survivor: number | null;
+  readonly target: number | null;
+  readonly holdMs: number;
+  readonly tokensAbove: string;
+  readonly headroomYears: number;
+  readonly lost: string;
+  readonly warnings: readonly string[];
+}
+
 export interface Layout {
   /** By their number. */
   readonly groups: readonly GroupSlots[];
@@ -166,7 +183,25 @@ export function readSplit(reply: ClientReply): SplitProgress {
   };
 }
 
-function readAbandoned(reply: ClientReply): readonly AbandonProgress[] {
+/** Reads the reply to PAXOS.ABANDON with DRYRUN. */
+export function readAbandonPlan(reply: ClientReply): PlannedAbandonment {
+  const fields = fieldsOf(reply);
+  const optional = (name: string): number | null => fields.get(name) as number | null;
+  return {
+    ...{ group: Number(fields.get("group")), action: textOf(fields.get("action")) },
+    cluster: textOf(fields.get("cluster")),
+    hosts: listOf(fields.get("hosts")).map(Number),
+    unreachable: listOf(fields.get("unreachable")).map(Number),
+    ...{ survivor: optional("survivor"), target: optional("target") },
+    holdMs: Number(fields.get("hold-ms")),
+    tokensAbove: textOf(fields.get("tokens-above")),
+    headroomYears: Number(fields.get("headroom-years")),
+    lost: textOf(fields.get("lost")),
+    warnings: listOf(fields.get("warnings")).map(textOf),
+  };
+}
+
+export function readAbandoned(reply: ClientReply): readonly AbandonProgress[] {
   return listOf(reply)
     .map(fieldsOf)
     .map((fields) => ({

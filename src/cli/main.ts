@@ -26,6 +26,7 @@ const LOADERS = new Map<string, () => Promise<Run>>([
   ["history", async () => (await import("./history.ts")).history],
   ["tenants", async () => (await import("./tenants.ts")).tenants],
   ["split", async () => (await import("./split.ts")).split],
+  ["abandon", async () => (await import("./abandon.ts")).abandon],
   ["backup", async () => (await import("./backup/backup.ts")).backup],
   ["restore", async () => (await import("./restore/restore.ts")).restore],
   ["move", async () => (await import("./move.ts")).move],

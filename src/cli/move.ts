@@ -4,7 +4,6 @@
  * Exits with 0 when all slots have moved, and with 1 if the move is rejected, fails or is cancelled. If no
  * node responds (exit code 69) or the user presses Ctrl-C (130), the cluster continues the move.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { GROUPS_MAX } from "../base/limits.ts";
 import { toBytes } from "../config/values.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
@@ -17,10 +16,9 @@ import type { NodeAddress } from "./node-client.ts";
 import { NodeUnreachable } from "./node-client.ts";
 import { MOVE_COMMAND } from "./own-commands.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
-import { PatientClient, RETRY_LIMIT_MS, TRANSIENT_ERROR } from "./patient-client.ts";
+import { follow, PatientClient, TRANSIENT_ERROR } from "./patient-client.ts";
 import { Screen } from "./screen.ts";
 import { addressOf } from "./target.ts";
-import { stopSignal, unlessStopped } from "./unless-stopped.ts";
 
 const POLL_MS = 100;
 /** The interval between progress lines when the output is not updated in place. */
@@ -101,22 +99,12 @@ class MoveFollower {
   }
 
   async #follow(id: number, wanted: "done" | "cancelled"): Promise<void> {
-    const stop = stopSignal();
-    const goesOn = `move ${id} continues: use paxlock move --follow ${id} to watch it, or --cancel ${id} to stop it`;
-    let heardMs = performance.now();
-    while (!stop.aborted) {
-      const answer = await unlessStopped(this.#client.call("PAXOS.MOVES"), stop);
-      if (answer === null) break;
-      if (typeof answer !== "string") {
-        if (this.#report(answer.reply, { id, wanted })) return;
-        heardMs = performance.now();
-      } else if (performance.now() - heardMs > RETRY_LIMIT_MS) {
-        complain(`${answer}; ${goesOn}`, EXIT.unavailable);
-        return;
-      }
-      await sleep(POLL_MS, null, { signal: stop }).catch(() => null);
-    }
-    complain(goesOn, EXIT.interrupted);
+    const hint = `move ${id} continues: use paxlock move --follow ${id} to watch it, or --cancel ${id} to stop it`;
+    const step = async (): Promise<boolean | string> => {
+      const answer = await this.#client.call("PAXOS.MOVES");
+      return typeof answer === "string" ? answer : this.#report(answer.reply, { id, wanted });
+    };
+    await follow(step, { pollMs: POLL_MS, hint, interrupted: hint });
   }
 
   /** Prints a PAXOS.MOVES reply. Returns true if there is nothing more to wait for. */

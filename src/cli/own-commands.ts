@@ -534,6 +534,37 @@ export const IMPORT_COMMAND = {
   ],
 } as const satisfies OwnCommand;
 
+export const ABANDON_COMMAND = {
+  name: "abandon",
+  operands: ["GROUP"],
+  options: [
+    {
+      name: "hold",
+      placeholder: "time",
+      meaning:
+        "How long the recovered hash slots stay closed: the longest lease that any client uses. Required unless every client belongs to a tenant with a LEASE limit.",
+    },
+    {
+      name: "empty",
+      meaning: "Gives up the keys of the group instead of loading a surviving replica.",
+    },
+    {
+      name: "tokens-above",
+      placeholder: "token",
+      meaning:
+        "Highest fencing token that any client has received. Needed only if the command asks for it.",
+    },
+    { name: "force-hold", meaning: "Accepts a hold that is shorter than a known lease." },
+    {
+      name: "force-tokens",
+      meaning: "Accepts a --tokens-above that is higher than the floor for today.",
+    },
+    { name: "dry-run", meaning: "Shows the plan and changes nothing." },
+    { name: "yes", meaning: "Skips the confirmation. Required without a terminal." },
+    ...NODE_OPTIONS,
+  ],
+} as const satisfies OwnCommand;
+
 export const BACKUP_COMMAND = {
   name: "backup",
   operands: ["FILE"],

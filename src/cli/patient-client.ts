@@ -1,8 +1,11 @@
 /** A connection for commands that follow long work in the cluster. It reconnects, and tells transient failures from replies. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ClientReply } from "../resp/reply-parser.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
+import { complain, EXIT } from "./complain.ts";
 import type { NodeAddress } from "./node-client.ts";
 import { NodeClient, NodeUnreachable, rotated } from "./node-client.ts";
+import { stopSignal, unlessStopped } from "./unless-stopped.ts";
 
 /** The reply timeout. It exceeds a node's default request timeout, so that the node's own error arrives first. */
 const REPLY_TIMEOUT_MS = 10_000;
@@ -10,6 +13,35 @@ const REPLY_TIMEOUT_MS = 10_000;
 export const RETRY_LIMIT_MS = 30_000;
 /** Matches transient errors, after which the request is retried. */
 export const TRANSIENT_ERROR = /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) /;
+
+interface Following {
+  readonly pollMs: number;
+  /** Tells the user how to continue. */
+  readonly hint: string;
+  /** The message after Ctrl-C. */
+  readonly interrupted?: string;
+}
+
+/** Repeats `step` until it returns true, or the user interrupts it, or it returns transient failures for too long. */
+export async function follow(
+  step: () => Promise<boolean | string>,
+  { pollMs, hint, interrupted = `interrupted; ${hint}` }: Following,
+): Promise<void> {
+  const stop = stopSignal();
+  let heardMs = performance.now();
+  while (!stop.aborted) {
+    const outcome = await unlessStopped(step(), stop);
+    if (outcome === null) break;
+    if (outcome === true) return;
+    if (outcome === false) heardMs = performance.now();
+    else if (performance.now() - heardMs > RETRY_LIMIT_MS) {
+      complain(`${outcome}; ${hint}`, EXIT.unavailable);
+      return;
+    }
+    await sleep(pollMs, null, { signal: stop }).catch(() => null);
+  }
+  complain(interrupted, EXIT.interrupted);
+}
 
 export class PatientClient {
   #address: NodeAddress;

@@ -3,7 +3,6 @@
  *
  * The command keeps no state. It asks for the stage and sends the step that follows, so it can be run again at any time.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { NODE_ID_MAX } from "../base/limits.ts";
 import { toBytes } from "../config/values.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
@@ -15,11 +14,10 @@ import type { NodeAddress } from "./node-client.ts";
 import { NodeUnreachable } from "./node-client.ts";
 import { SPLIT_COMMAND } from "./own-commands.ts";
 import { splitOptions } from "./own-options.ts";
-import { PatientClient, RETRY_LIMIT_MS, TRANSIENT_ERROR } from "./patient-client.ts";
+import { follow, PatientClient, TRANSIENT_ERROR } from "./patient-client.ts";
 import { mayProceed, showPlan } from "./plan.ts";
 import { progressLines, splitPlan } from "./split-text.ts";
 import { addressOf } from "./target.ts";
-import { stopSignal, unlessStopped } from "./unless-stopped.ts";
 
 const POLL_MS = 200;
 
@@ -86,7 +84,8 @@ class SplitDriver {
   async run(order: Order): Promise<void> {
     const connection = await this.client.connect();
     if (order.kind !== "cancel" && order.kind !== "dry-run") {
-      return this.#drive(order.words, order.kind === "force");
+      const step = (): Promise<boolean | string> => this.#step(order.words, order.kind === "force");
+      return follow(step, { pollMs: POLL_MS, hint: HOW_TO_GO_ON });
     }
     const words = order.kind === "cancel" ? ["CANCEL"] : ["CHECK", ...order.words];
     const reply = await connection.call("PAXOS.SPLIT", ...words);
@@ -98,23 +97,6 @@ class SplitDriver {
       if (isReversible(progress)) showPlan(splitPlan(progress, this.#isForced));
       this.#show(progress);
     }
-  }
-
-  async #drive(words: readonly string[], force: boolean): Promise<void> {
-    const stop = stopSignal();
-    let heardMs = performance.now();
-    while (!stop.aborted) {
-      const outcome = await unlessStopped(this.#step(words, force), stop);
-      if (outcome === null) break;
-      if (outcome === true) return;
-      if (outcome === false) heardMs = performance.now();
-      else if (performance.now() - heardMs > RETRY_LIMIT_MS) {
-        complain(`${outcome}; ${HOW_TO_GO_ON}`, EXIT.unavailable);
-        return;
-      }
-      await sleep(POLL_MS, null, { signal: stop }).catch(() => null);
-    }
-    complain(`interrupted; ${HOW_TO_GO_ON}`, EXIT.interrupted);
   }
 
   /** Returns whether the command is over, or the description of a transient failure. */

@@ -1,5 +1,5 @@
 /** PAXOS.ABANDON and its reply. `cluster/abandon/` executes the command on the leader of group 0. */
-import type { GroupId, Millis } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
 import type { ErrorReply, MapReply } from "../base/reply.ts";
 import type { AbandonedGroup } from "../machine/cluster-map.ts";
@@ -11,7 +11,7 @@ import type { CommandSpec } from "./spec.ts";
 import { token } from "./spec.ts";
 
 /** A hold cannot be shortened, so a longer one is taken for a mistake in the unit. */
-const HOLD_MS_MAX = 30 * 24 * 3_600_000;
+export const HOLD_MS_MAX = 30 * 24 * 3_600_000;
 
 export interface AbandonRequest {
   readonly kind: "abandon";
@@ -20,6 +20,30 @@ export interface AbandonRequest {
   readonly isEmpty: boolean;
   readonly holdMs: Millis | null;
   readonly tokensAbove: bigint | null;
+  /** Accepts a hold that is known to be too short. */
+  readonly forcesHold: boolean;
+  /** Accepts a token that is ahead of the clock. */
+  readonly forcesTokens: boolean;
+  readonly isDryRun: boolean;
+}
+
+/** What the command does if it is not a dry run. */
+export interface AbandonPlan {
+  readonly cluster: string;
+  /** The group's record after the command. */
+  readonly record: AbandonedGroup;
+  /** False if the group has been abandoned before. */
+  readonly isNew: boolean;
+  /** True if slots that have been loaded get a longer hold. */
+  readonly lengthens: boolean;
+  /** The voters of the group. Empty unless {@link isNew}. */
+  readonly hosts: readonly NodeId[];
+  /** All nodes of the cluster that cannot be reached. */
+  readonly unreachable: readonly NodeId[];
+  /** The group that would take the slots now. */
+  readonly target: GroupId | null;
+  /** The risks, and the checks that could not be made. */
+  readonly warnings: readonly string[];
 }
 
 /** Returns null for the command without arguments. `args[0]` is the command name. */
@@ -31,6 +55,9 @@ export function parseAbandon(args: readonly string[]): AbandonRequest | ErrorRep
     ["empty", 0],
     ["hold", 1],
     ["tokensabove", 1],
+    ["forcehold", 0],
+    ["forcetokens", 0],
+    ["dryrun", 0],
   ]);
   if ("kind" in given) return given;
   const [hold, above] = [given.get("hold"), given.get("tokensabove")];
@@ -38,7 +65,37 @@ export function parseAbandon(args: readonly string[]): AbandonRequest | ErrorRep
   if (holdMs !== null && typeof holdMs !== "number") return holdMs;
   if (above !== undefined && !/^\d{1,20}$/.test(above)) return errors.NOT_AN_INTEGER;
   const tokensAbove = above === undefined ? null : BigInt(above);
-  return { kind: "abandon", group, isEmpty: given.has("empty"), holdMs, tokensAbove };
+  return {
+    ...{ kind: "abandon", group, isEmpty: given.has("empty"), holdMs, tokensAbove },
+    ...{ forcesHold: given.has("forcehold"), forcesTokens: given.has("forcetokens") },
+    isDryRun: given.has("dryrun"),
+  };
+}
+
+/** `years` is the time for which later recoveries can keep tokens below 2^53. */
+export function abandonPlanReply(
+  { cluster, record, isNew, lengthens, hosts, unreachable, target, warnings }: AbandonPlan,
+  { tokensAbove, years }: { readonly tokensAbove: string; readonly years: number },
+): MapReply {
+  const { group, stage, survivor, holdMs } = record;
+  const repeated = lengthens ? "lengthen" : stage === "done" ? "none" : "continue";
+  return {
+    kind: "map",
+    entries: [
+      ["group", group],
+      ["action", isNew ? "abandon" : repeated],
+      ["cluster", cluster],
+      ["hosts", hosts],
+      ["unreachable", unreachable],
+      ["survivor", survivor === 0 ? null : survivor],
+      ["target", stage === "done" ? null : target],
+      ["hold-ms", holdMs],
+      ["tokens-above", tokensAbove],
+      ["headroom-years", years],
+      ["lost", lossText(record)],
+      ["warnings", warnings],
+    ],
+  };
 }
 
 export function abandonReply(
@@ -71,7 +128,7 @@ function lossText({ survivor, survivorIndex, knownIndex }: AbandonedGroup): stri
 
 /** Names the hold with its unit, because `HOLD 60` may have been meant as seconds. */
 function holdWarning({ holdMs }: AbandonedGroup): string {
-  return `A lost lock can be granted twice if its lease is longer than the hold of ${holdMs} milliseconds: stop the owners of such locks`;
+  return `A lost lock can be granted twice if its lease is longer than the hold of ${holdMs} milliseconds: lengthen the hold, or stop the owners of such locks`;
 }
 
 export const abandonSpec: CommandSpec = {
@@ -84,12 +141,15 @@ export const abandonSpec: CommandSpec = {
   complexity: "O(N) in the number of nodes and groups; the keys are loaded afterwards",
   level: FEATURES.abandon,
   summary:
-    "Gives up a group that has lost its majority for good, and loads its hash slots into another group: from the newest surviving replica or, with EMPTY, without keys. The slots stay closed for HOLD milliseconds, and their fencing tokens jump ahead. Without arguments, lists the abandoned groups and their progress",
+    "Gives up a group that has lost its majority for good, and loads its hash slots into another group: from the newest surviving replica or, with EMPTY, without keys. The slots stay closed for HOLD milliseconds, and their fencing tokens jump ahead. A hold that is known to be too short needs FORCEHOLD, and a token that is ahead of the clock needs FORCETOKENS. Repeat the command to lengthen the hold. DRYRUN returns the plan and changes nothing. Without arguments, lists the abandoned groups and their progress",
   arguments: [
     { name: "group", type: "integer", optional: true },
     token("EMPTY", { optional: true }),
     { name: "milliseconds", type: "integer", token: "HOLD", optional: true },
     { name: "token", type: "integer", token: "TOKENSABOVE", optional: true },
+    token("FORCEHOLD", { optional: true }),
+    token("FORCETOKENS", { optional: true }),
+    token("DRYRUN", { optional: true }),
   ],
   plan: (args) => {
     const request = parseAbandon(args);

@@ -147,7 +147,7 @@ export class NodeCore implements NodeContext {
   readonly restartGate: RestartGate;
   readonly slotRecovery: SlotRecovery;
   readonly #abandoned: AbandonedReplicas;
-  readonly #counterMarks = new CounterMarks(this);
+  readonly #counterMarks = new CounterMarks(this, (args, sink) => this.admin.request(args, sink));
   readonly #forwardLoad = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,

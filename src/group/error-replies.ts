@@ -258,6 +258,12 @@ export const ABANDON_UNDECIDED = errorReply(
 
 export const ABANDONED_GROUP = errorReply("ERR the group of this command was abandoned");
 
+export function holdNotLengthened(group: number): ErrorReply {
+  return errorReply(
+    `TRYAGAIN group ${group} has not accepted the longer hold; repeat the command when it has a leader or has been abandoned`,
+  );
+}
+
 export function abandonUnsupported(level: number): ErrorReply {
   return errorReply(
     `ERR PAXOS.ABANDON needs feature level ${level}; upgrade all nodes and confirm the upgrade or, if nodes are lost for good, build a new cluster with paxlock restore`,

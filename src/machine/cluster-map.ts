@@ -150,8 +150,10 @@ export interface AbandonedGroup {
     readonly nextRow: number;
     readonly lockVersion: number;
   };
-  /** It is 0 until the stage is `done`. */
+  /** It is 0 until the stage is `done`. A longer hold moves it. */
   readonly endedMs: WallMillis;
+  /** The slots that were lost, see `KeySlots.text`. Absent until loading begins, and if it began below level 9. */
+  readonly slots?: string;
 }
 
 export interface ClusterMap {

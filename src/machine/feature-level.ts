@@ -168,6 +168,8 @@ export const FEATURES = {
   splitTlsAddresses: 9,
   /** A restore needs an unused cluster, can be cancelled, and records the clusters that it replaces. A hold can be lengthened. */
   guardedRestore: 9,
+  /** The record of an abandoned group lists its recovered slots, so that their hold can be lengthened. */
+  longerAbandonHold: 9,
 } as const;
 
 /** The highest feature level that this build supports. */

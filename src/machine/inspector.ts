@@ -3,6 +3,7 @@ import type { OutboxView } from "../base/history-sink.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { KeySlot, KeySlots } from "../base/key-slots.ts";
 import { countersOf } from "./abandon/counter-mark.ts";
+import { longestLease } from "./abandon/longest-lease.ts";
 import type { SlotCopy } from "./abandon/slot-copy.ts";
 import { copySlots } from "./abandon/slot-copy.ts";
 import type { ClusterNodes } from "./cluster-nodes.ts";
@@ -12,6 +13,7 @@ import type { Database } from "./keyspace/database.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { votesMaxOf } from "./keyspace/redlock-votes.ts";
 import { strandedHolds } from "./legacy/provisional-holds.ts";
+import { formatToken } from "./locks/format-token.ts";
 import type { SessionView } from "./locks/lock-views.ts";
 import { slotOfTicket } from "./locks/tickets.ts";
 import type { OwnerVisitor, WaiterVisitor } from "./locks/wait-parties.ts";
@@ -134,6 +136,16 @@ export class Inspector {
 
   get counters(): CounterFloor {
     return countersOf(this.#keyspace);
+  }
+
+  /** No token of this group is higher. */
+  get lastToken(): string {
+    const { tokenEpoch, tokenCounter } = this.#keyspace;
+    return tokenCounter === 0 ? "0" : formatToken(tokenEpoch, tokenCounter);
+  }
+
+  longestLease(): Millis {
+    return longestLease(this.#keyspace);
   }
 
   copySlots(wanted: KeySlots): SlotCopy {

@@ -12,7 +12,7 @@ const RECORDED: ReadonlyMap<string, (args: readonly string[]) => boolean> = new 
   ...["addnode", "handover", "move", "cancel", "groups", "replicas", "balance"].map(
     (name) => [`paxos.${name}`, (args: readonly string[]) => args.length > 1] as const,
   ),
-  ["paxos.abandon", (args) => args.length > 1],
+  ["paxos.abandon", (args) => args.length > 1 && !args.some((word) => /^dryrun$/i.test(word))],
   ["paxos.prefer", (args) => args.length > 1],
   ["paxos.upgrade", () => true],
   ["paxos.updatenode", () => true],

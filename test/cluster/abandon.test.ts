@@ -1,136 +1,20 @@
 /** PAXOS.ABANDON in virtual time. Nodes 1 to 3 host groups 0 and 2, and nodes 4 to 6 host group 1. */
 import * as assert from "uvu/assert";
-import { groupOfKey } from "../../src/base/hash-slot.ts";
-import type { GroupId, NodeId } from "../../src/base/ids.ts";
+import type { GroupId } from "../../src/base/ids.ts";
 import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
-import type { MapReply, Reply } from "../../src/base/reply.ts";
+import type { Reply } from "../../src/base/reply.ts";
 import { isError, OK } from "../../src/base/reply.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { isWrite } from "../../src/machine/operations/table.ts";
-import type { ClusterOptions, ClusterWorld } from "../replica/cluster-world.ts";
 import { textOf } from "../replica/cluster-world.ts";
 import { acquire, LockAnswer, LockClient } from "../replica/lock-world.ts";
-import { Answer, get, setNx } from "../replica/world.ts";
+import { Answer, get } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
+import { HOLD, keysOf, LEADERLESS_MS, LIVE, LOCK, LOST, put, Scene } from "./abandon-scene.ts";
 import { Sinks } from "./history-sinks.ts";
-import { edit, placedWorld, restart, settle } from "./placed-world.ts";
+import { edit, restart, settle } from "./placed-world.ts";
 import { SPLIT, SplitWorld } from "./split-world.ts";
-
-const HOLD = "HOLD 1000";
-
-/** A group counts as leaderless after an election timeout and three leases of 600 ms. */
-const LEADERLESS_MS = 3_600;
-
-/** Returns keys whose initial owner is the group. */
-function keysOf(group: GroupId, count: number): string[] {
-  const keys = Array.from({ length: 5 * count + 20 }, (_, index) => `key-${index}`);
-  return keys.filter((key) => groupOfKey(key, 3) === group).slice(0, count);
-}
-
-const [LOST = "", LOCK = ""] = keysOf(1, 2);
-const [LIVE = ""] = keysOf(2, 1);
-
-function put(key: string, value = "kept"): Operation {
-  return { ...setNx(key, value), expireMode: "none", expireMs: 0 };
-}
-
-class Scene {
-  readonly world: ClusterWorld;
-
-  constructor(options: ClusterOptions = {}) {
-    this.world = placedWorld({ groups: 3, ...options });
-    const { clock } = this.world;
-    clock.wallMs = () => clock.wall + clock.monotonic;
-    for (const key of [LOST, LIVE]) assert.is(this.run(put(key)), OK);
-    this.world.pass(300);
-  }
-
-  /** Sends an operation through the router of node 1. */
-  send(operation: Operation): Answer {
-    const { router, routes } = this.world.node(1).core;
-    const answer = new Answer();
-    const method = isWrite(operation) ? "write" : "read";
-    router.send(routes.groupOfOperation(operation), operation, method, answer);
-    return answer;
-  }
-
-  run(operation: Operation): Reply {
-    return this.world.answered(this.send(operation));
-  }
-
-  token(key: string, owner: string): bigint {
-    const reply = this.run(acquire(key, owner, { ttlMs: 1_000, waitMs: 0 }));
-    assert.ok(Array.isArray(reply), textOf(reply));
-    return BigInt((reply as string[])[0] ?? "");
-  }
-
-  kill(...nodes: readonly NodeId[]): void {
-    for (const id of nodes) this.world.node(id).kill();
-  }
-
-  /** Kills nodes, and waits until the others have noticed. */
-  lose(...nodes: readonly NodeId[]): void {
-    this.kill(...nodes);
-    this.world.pass(LEADERLESS_MS);
-  }
-
-  admin(line: string, node: NodeId = 2): Reply {
-    return this.world.answered(this.world.node(node).admin(...line.split(" ")), 60_000);
-  }
-
-  abandon(words: string): Readonly<Record<string, Reply>> {
-    const reply = this.admin(`paxos.abandon ${words}`);
-    assert.not.ok(isError(reply), textOf(reply));
-    return Object.fromEntries((reply as MapReply).entries);
-  }
-
-  assertRefused(words: string, reason: RegExp): void {
-    assert.match(textOf(this.admin(`paxos.abandon ${words}`)), reason);
-  }
-
-  get progress(): string {
-    return textOf(this.admin("paxos.abandon"));
-  }
-
-  awaitSlots(): void {
-    const isWhole = (): boolean =>
-      this.world.up.every(
-        ({ core: { routes } }) =>
-          routes.isWhole && routes.map.abandoned?.every(({ stage }) => stage === "done") === true,
-      );
-    this.world.until("every slot has one owner", isWhole);
-  }
-
-  recover(words = `1 ${HOLD}`): void {
-    this.abandon(words);
-    this.awaitSlots();
-    this.world.pass(2_100);
-  }
-
-  /** Starts the transfer of a key's slot. */
-  leave(key: string, from: GroupId, to: GroupId): void {
-    const slots = KeySlots.of([keySlot(0, key)]).text;
-    const step = moveOperation({ step: "leave", slots, to, move: 0, groups: 3 });
-    this.world.answered(this.world.leader(from).write(from, step));
-  }
-
-  /** Drops the writes of one kind of step that any node sends to a group. */
-  block(group: GroupId, step: string): () => void {
-    let isBlocked = true;
-    for (const { core } of this.world.up) {
-      const client = core.group(group);
-      const write = client.write.bind(client);
-      client.write = (operation, sink) => {
-        const isStep = operation.kind === "move-step" && operation.step.step === step;
-        if (isBlocked && isStep) sink.resolve(null);
-        else write(operation, sink);
-      };
-    }
-    return () => void (isBlocked = false);
-  }
-}
 
 suite("cluster/abandon", (test) => {
   test("only a group other than 0 that has no leader and no reachable majority can be abandoned", () => {
@@ -186,9 +70,10 @@ suite("cluster/abandon", (test) => {
     assert.ok(scene.token(LOCK, "new") > BigInt(reply["tokens-above"] as string));
     assert.is(world.node(4).disk.groups[1]?.checkpoint, null);
     assert.is(scene.abandon(`1 ${HOLD}`)["state"], "recovered");
-    for (const words of ["HOLD 1001", `TOKENSABOVE ${2 ** 53 - 2 ** 47}`]) {
-      scene.assertRefused(`1 ${words}`, /already been loaded with HOLD 1000 .* cannot be raised/);
-    }
+    scene.assertRefused(
+      `1 TOKENSABOVE ${2 ** 53 - 2 ** 45}`,
+      /already been loaded with TOKENSABOVE .* cannot be raised/,
+    );
     for (const node of world.up) restart(node);
     assert.is(scene.run(get(LOST)), "kept");
   });
@@ -445,7 +330,7 @@ suite("cluster/abandon", (test) => {
       { kind: "abandon-seal", round: 0, groups: [] },
       {
         ...{ kind: "abandon-load", round: 0, slots: "", records: [], replacesPacket: 0 },
-        ...{ groups: 2, tenants: [], holdMs: 70_000, floor },
+        ...{ groups: 2, tenants: [], holdMs: 7_000_000, floor },
       },
     ];
     for (const step of steps) world.answered(world.leader(0).write(0, step));
@@ -454,7 +339,7 @@ suite("cluster/abandon", (test) => {
     for (const name of ["a", "b", "c"]) split.record(1, `tenant set ${name} note lease 2000`);
     world.pass(LEADERLESS_MS);
 
-    assert.match(textOf(split.admin(1, "paxos.abandon 1")), /"hold-ms",6\d{4}\b/);
+    assert.match(textOf(split.admin(1, "paxos.abandon 1")), /"hold-ms",699\d{4}\b/);
   });
 
   test("[R2] the floor exceeds the counters of live groups even if another group does not reply", () => {
@@ -493,7 +378,12 @@ suite("cluster/abandon", (test) => {
     for (const name of ["a", "c"]) split.record(1, `tenant set ${name} note lease 2000`);
     world.pass(LEADERLESS_MS);
 
-    assert.match(textOf(split.admin(1, "paxos.abandon 1")), /"hold-ms",2000/);
+    // The locks are older than the limits.
+    assert.match(textOf(split.admin(1, "paxos.abandon 1 DRYRUN")), /"hold-ms",3600000\b/);
+    split.record(1, "tenant set c note lease 7200000");
+    assert.match(textOf(split.admin(1, "paxos.abandon 1 DRYRUN")), /"hold-ms",7200000\b/);
+    assert.match(textOf(split.admin(1, "paxos.abandon 1 HOLD 3600000")), /hold is too short/);
+    assert.match(textOf(split.admin(1, "paxos.abandon 1 HOLD 2000 FORCEHOLD")), /"hold-ms",2000/);
     world.pass(1_000);
 
     assert.equal([keys("a"), keys("b")], [4, 0]);

@@ -434,6 +434,35 @@ function abandon(log: Recorder): void {
   log.run(asking("a", "a", asker(1)));
 }
 
+function longerAbandonHold(log: Recorder): void {
+  const hosts = [4, 5, 6].map((id) => ({ id, address: `host:${id}` }));
+  log.run(placementOperation({ kind: "replicas", count: 3, hosts: [[1, 2, 3]] }));
+  log.run(placementOperation({ kind: "open", hosts }));
+  const floor = { tokenCounter: 2 ** 40, nextRow: 0, lockVersion: 0 };
+  const start = {
+    kind: "start",
+    group: 1,
+    survivor: 0,
+    survivorIndex: 0,
+    knownIndex: 0,
+    floor,
+  } as const;
+  for (const edit of [
+    { ...start, holdMs: 1_000 },
+    { kind: "lost", round: 1, groups: 2, slots: "0:0-9" },
+    { ...start, holdMs: 2_000 },
+    { kind: "hold", group: 1, holdMs: 2_000, groups: 1 },
+    { kind: "hold", group: 1, holdMs: 2_000, groups: 2 },
+    { ...start, holdMs: 2_000 },
+    { kind: "lost", round: 2, groups: 2, slots: "0:5-19" },
+    { kind: "finish", round: 2 },
+    { kind: "hold", group: 1, holdMs: 3_000, groups: 2 },
+  ] as const) {
+    log.run({ kind: "abandon-change", edit });
+  }
+  log.run({ kind: "map-read" });
+}
+
 function placement(log: Recorder): void {
   const note = { action: "replace node 3", reason: "it is unreachable" };
   const { text: slots } = slotOf("a");
@@ -507,6 +536,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "backup", level: 8, run: backup },
   { name: "recovery", level: 8, run: recovery },
   { name: "abandon", level: 8, run: abandon },
+  { name: "longer-abandon-hold", level: 9, run: longerAbandonHold },
   { name: "leader-preference", level: 8, run: leaderPreference },
   { name: "numbered-requests", level: 9, run: numberedRequests },
 ];

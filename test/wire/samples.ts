@@ -296,6 +296,8 @@ const fields: {
       recordOf({ kind: tag("round") }),
       recordOf({ kind: tag("load"), round: row, groups: row }),
       recordOf({ kind: tag("finish"), round: row }),
+      recordOf({ kind: tag("lost"), round: row, groups: row, slots: text }),
+      recordOf({ kind: tag("hold"), group: row, holdMs: row, groups: row }),
     ),
   },
   "abandon-seal": { round: row, groups: fc.array(row, { maxLength: 3 }) },

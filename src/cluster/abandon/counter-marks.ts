@@ -1,13 +1,16 @@
 /** Records the counter mark periodically, on the leader of group 0. See `machine/abandon/counter-mark.ts`. */
-import type { GroupId } from "../../base/ids.ts";
+import type { GroupId, WallMillis } from "../../base/ids.ts";
 import type { Group } from "../../group/group.ts";
 import { hasLeader } from "../../group/group.ts";
 import { IGNORE_REPLY } from "../../group/request.ts";
-import { highestCounters } from "../../machine/abandon/counter-mark.ts";
+import { decodeCounterMark, highestCounters } from "../../machine/abandon/counter-mark.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { CounterFloor } from "../../machine/recovery/fields.ts";
 import { ownGroups } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { AskNode } from "../split/survey.ts";
+import { agreedOffset } from "./clocks.ts";
+import { askSurvivor } from "./survivors.ts";
 
 /**
  * A new leader makes its first mark after this fraction of the interval, and then doubles the delay. Groups that are
@@ -39,16 +42,18 @@ export function readCounters(
 
 export class CounterMarks {
   readonly #context: NodeContext;
+  readonly #ask: AskNode;
   /** The tick of the next mark, and the fraction of the interval before it. Null unless this node makes the marks. */
   #next: { readonly tick: number; readonly fraction: number } | null = null;
 
-  constructor(context: NodeContext) {
+  constructor(context: NodeContext, ask: AskNode) {
     this.#context = context;
+    this.#ask = ask;
   }
 
   /** Call this periodically. */
   run(): void {
-    const { routes, groups, tick, timings, clock } = this.#context;
+    const { routes, tick, timings } = this.#context;
     const first = this.#context.group(0);
     const isUsed = routes.map.placement !== undefined && first.summary.level >= FEATURES.abandon;
     if (!isUsed || first.hosted?.leads !== true) {
@@ -60,7 +65,34 @@ export class CounterMarks {
     this.#next ??= after(FIRST_MARK_FRACTION);
     if (tick < this.#next.tick) return;
     this.#next = after(Math.min(1, 2 * this.#next.fraction));
-    const wallMs = clock.wallMs();
+    this.#readTime((wallMs) => this.#mark(wallMs));
+  }
+
+  /** If the voters of group 0 disagree, the mark keeps its time. Counters only rise, so an earlier time is safe. */
+  #readTime(done: (wallMs: WallMillis) => void): void {
+    const { clock, catalog } = this.#context;
+    const voters = this.#context.group(0).summary.members.filter(({ voter }) => voter);
+    const offsetsMs: number[] = [];
+    let pending = voters.length;
+    for (const { id: node } of voters) {
+      askSurvivor(this.#context, this.#ask, { node, group: 0 }, (report) => {
+        // A node of an older release reports no time, and is taken to agree.
+        if (report !== null) offsetsMs.push(report.clockOffsetMs ?? 0);
+        pending -= 1;
+        if (pending > 0) return;
+        const offsetMs = offsetsMs.length < 2 ? null : agreedOffset(offsetsMs);
+        done(
+          offsetMs === null
+            ? decodeCounterMark(catalog.counterMark).wallMs
+            : clock.wallMs() + offsetMs,
+        );
+      });
+    }
+  }
+
+  #mark(wallMs: WallMillis): void {
+    const { routes, groups } = this.#context;
+    const first = this.#context.group(0);
     readCounters(groups, (counters) => {
       const silent = ownGroups(routes.map).filter((group) => !counters.has(group));
       const highest = highestCounters([...counters.values()]);

@@ -16,6 +16,7 @@ import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import type { Group } from "../../group/group.ts";
 import { highestCounters } from "../../machine/abandon/counter-mark.ts";
+import type { AbandonEdit } from "../../machine/abandon/records.ts";
 import { unrecoveredGroups } from "../../machine/abandon/records.ts";
 import type { SurveyReport } from "../../machine/abandon/steps.ts";
 import { surveyReportOf } from "../../machine/abandon/steps.ts";
@@ -107,7 +108,7 @@ export class RecoveryRound {
       this.#survey(null, 1);
       return;
     }
-    askSurvivor(this.#ask, survivor, (report) => {
+    askSurvivor(this.#context, this.#ask, survivor, (report) => {
       if (report?.replica === "stopped") {
         this.#reports.push(report);
         this.#examine(others);
@@ -157,7 +158,11 @@ export class RecoveryRound {
   #beginLoading(survey: Survey): void {
     const owned = [...survey.values()].reduce((all, { slots }) => all.union(slots), KeySlots.NONE);
     this.#lost = ownSlots(this.#map).without(owned);
-    const edit = { kind: "load", round: this.#round, groups: foundedGroups(this.#map) } as const;
+    const load = { round: this.#round, groups: foundedGroups(this.#map) };
+    const edit: AbandonEdit =
+      this.#context.group(0).summary.level >= FEATURES.longerAbandonHold
+        ? { kind: "lost", ...load, slots: this.#lost.text }
+        : { kind: "load", ...load };
     this.#write(0, { kind: "abandon-change", edit }, () => this.#settlePackets([...survey]));
   }
 
@@ -214,7 +219,7 @@ export class RecoveryRound {
     const { first } = this.#tooLarge;
     if (first !== undefined) {
       this.#done(
-        `hash slot ${first % HASH_SLOTS} has more keys than a packet takes; to give up its keys, repeat PAXOS.ABANDON with EMPTY`,
+        `hash slot ${first % HASH_SLOTS} has more keys than a packet takes; to give up its keys, repeat paxlock abandon with --empty`,
       );
       return;
     }
@@ -266,5 +271,5 @@ export class RecoveryRound {
 }
 
 function unreadable({ node, group }: Survivor): string {
-  return `the replica on node ${node} cannot be read; start that node, or repeat PAXOS.ABANDON ${group} to choose another source`;
+  return `the replica on node ${node} cannot be read; start that node, or repeat paxlock abandon ${group} to choose another source`;
 }

@@ -1,5 +1,5 @@
 /** The requests with which the leader of group 0 examines and reads the surviving replicas of a lost group. */
-import type { GroupId, NodeId, Slot } from "../../base/ids.ts";
+import type { GroupId, Millis, NodeId, Slot, WallMillis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import { findGroup, hasLeader } from "../../group/group.ts";
@@ -20,6 +20,8 @@ export interface SurvivingReplica {
   readonly state: {
     readonly counters: CounterFloor;
     readonly ownership: { readonly facts: OwnershipFacts };
+    readonly lastToken: string;
+    longestLease(): Millis;
     copySlots(wanted: KeySlots): SlotCopy;
   };
 }
@@ -28,7 +30,7 @@ export interface Survivors {
   find(group: GroupId): SurvivingReplica | null;
 }
 
-/** What one node knows about a group. */
+/** What one node knows about a group. Releases before 0.6.0 omit the optional fields. */
 export interface SurvivorReport {
   readonly node: NodeId;
   readonly hasLeader: boolean;
@@ -40,6 +42,13 @@ export interface SurvivorReport {
   readonly counters: CounterFloor | null;
   /** By source group, the number of the latest packet, if the replica has accepted it. */
   readonly taken: Readonly<Record<GroupId, number>>;
+  /** The last token of the replica. */
+  readonly token?: string | undefined;
+  /** The longest lease in the replica and in the groups that the node leads. Present only while the group seems lost. */
+  readonly leaseMs?: Millis | undefined;
+  readonly wallMs?: WallMillis;
+  /** How far the node's clock is ahead of the clock of the node that has asked. */
+  readonly clockOffsetMs?: Millis;
 }
 
 export function survivorReply(
@@ -58,6 +67,7 @@ export function survivorReply(
   const summaries = group === undefined ? [] : [group.summary, group.leaderSummary];
   const [newest] = summaries.sort((a, b) => b.chosenSlot - a.chosenSlot);
   const verdicts = Object.entries(replica?.state.ownership.facts.verdicts ?? {});
+  const seemsLost = id !== 0 && group !== undefined && !hasLeader(group);
   const report: SurvivorReport = {
     node: context.self,
     hasLeader: group !== undefined && hasLeader(group),
@@ -69,19 +79,31 @@ export function survivorReply(
     taken: Object.fromEntries(
       verdicts.filter(([, { isTaken }]) => isTaken).map(([from, { number }]) => [from, number]),
     ),
+    token: replica?.state.lastToken,
+    leaseMs: seemsLost ? longestLeaseAt(context, survivors, id) : undefined,
+    wallMs: context.clock.wallMs(),
   };
   return JSON.stringify(report);
 }
 
+/** Keys are spread by their hash, so the lost group may have granted any lease that another group has. */
+function longestLeaseAt({ hosted }: NodeContext, survivors: Survivors, lost: GroupId): Millis {
+  const scanned = hosted.filter(({ id, isLeader }) => id === lost || isLeader);
+  return Math.max(0, ...scanned.map(({ id }) => survivors.find(id)?.state.longestLease() ?? 0));
+}
+
 /** `done` receives null if the node does not reply. */
 export function askSurvivor(
+  { clock }: NodeContext,
   ask: AskNode,
   { node, group }: { readonly node: NodeId; readonly group: GroupId },
   done: (report: SurvivorReport | null) => void,
 ): void {
   ask([SURVIVOR, String(node), String(group)], {
     resolve: (reply) => {
-      done(typeof reply === "string" ? (JSON.parse(reply) as SurvivorReport) : null);
+      const report = typeof reply === "string" ? (JSON.parse(reply) as SurvivorReport) : null;
+      if (report?.wallMs === undefined) done(report);
+      else done({ ...report, clockOffsetMs: report.wallMs - clock.wallMs() });
     },
   });
 }

@@ -6,10 +6,12 @@
  * [A1] An abandoned group never serves again, and its id is never reused.
  */
 import type { GroupId, WallMillis } from "../../base/ids.ts";
+import { KeySlots } from "../../base/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { AbandonedGroup, ClusterMap, Move } from "../cluster-map.ts";
 import { foundedGroups } from "../cluster-map.ts";
 import { mapRefusal } from "../error-replies.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { storedMap } from "../moves/map-operations.ts";
 import type { OperationOf } from "../operation.ts";
@@ -18,9 +20,15 @@ import { SPLIT_IN_PROGRESS } from "../split/rules.ts";
 import { ownGroups } from "../split/sides.ts";
 import { highestCounters, raiseCounterMark } from "./counter-mark.ts";
 
-type AbandonEdit = OperationOf<"abandon-change">["edit"];
+export type AbandonEdit = OperationOf<"abandon-change">["edit"];
 
 type Start = Extract<AbandonEdit, { kind: "start" }>;
+
+const GROUP_CREATED = "a group was created at the same time";
+
+export function abandonedRecord(map: ClusterMap, group: GroupId): AbandonedGroup | undefined {
+  return map.abandoned?.find((record) => record.group === group);
+}
 
 /** Returns the abandoned groups whose slots have not all been recovered yet. */
 export function unrecoveredGroups({ abandoned = [] }: ClusterMap): readonly AbandonedGroup[] {
@@ -53,20 +61,47 @@ function edited(keyspace: Keyspace, map: ClusterMap, edit: AbandonEdit): Cluster
   const { recoveryRound = 0, abandoned = [] } = map;
   if (edit.kind === "start") return abandonError(map, edit.group) ?? started(keyspace, map, edit);
   if (edit.kind === "round") return { ...map, recoveryRound: recoveryRound + 1 };
+  if (edit.kind === "hold") {
+    // A new group may have received slots before their hold was lengthened.
+    if (edit.groups !== foundedGroups(map)) return `${GROUP_CREATED}; repeat the command`;
+    return { ...map, abandoned: abandoned.map((record) => lengthened(record, edit, keyspace)) };
+  }
   if (edit.round !== recoveryRound) return "another round of the recovery has begun";
   // A group that the survey has missed may own some of the slots that seem to be lost.
-  if (edit.kind === "load" && edit.groups !== foundedGroups(map)) {
-    return "a group was created at the same time";
-  }
+  if (edit.kind !== "finish" && edit.groups !== foundedGroups(map)) return GROUP_CREATED;
   // Not earlier: the floor of a second group that was lost at the same time would then jump twice as far [R2].
-  if (edit.kind === "load") {
+  if (edit.kind !== "finish") {
     raiseCounterMark(keyspace, highestCounters(unrecoveredGroups(map).map(({ floor }) => floor)));
   }
   const change: Partial<AbandonedGroup> =
-    edit.kind === "load" ? { stage: "loading" } : { stage: "done", endedMs: keyspace.wallMs };
+    edit.kind !== "finish" ? { stage: "loading" } : { stage: "done", endedMs: keyspace.wallMs };
   const advance = (record: AbandonedGroup): AbandonedGroup =>
-    record.stage === "done" ? record : { ...record, ...change };
+    record.stage === "done"
+      ? record
+      : { ...(edit.kind === "lost" ? withSlots(record, edit.slots) : record), ...change };
   return { ...map, abandoned: abandoned.map(advance) };
+}
+
+/** A later round finds only the slots that are still lost. A list that would lack the earlier ones is not begun. */
+function withSlots(record: AbandonedGroup, lost: string): AbandonedGroup {
+  const known = record.stage === "surveying" ? "" : record.slots;
+  if (known === undefined) return record;
+  return { ...record, slots: new KeySlots(known).union(new KeySlots(lost)).text };
+}
+
+function lengthened(
+  record: AbandonedGroup,
+  { group, holdMs }: Extract<AbandonEdit, { kind: "hold" }>,
+  { wallMs }: Keyspace,
+): AbandonedGroup {
+  if (record.group !== group || record.holdMs >= holdMs) return record;
+  return { ...record, holdMs, endedMs: record.stage === "done" ? wallMs : 0 };
+}
+
+/** Slots keep the terms that they were loaded with, so the record must not claim stricter ones. */
+function isTooLate({ holdMs, floor }: Start, before: AbandonedGroup | undefined): boolean {
+  if (before === undefined || before.stage === "surveying") return false;
+  return holdMs > before.holdMs || floor.tokenCounter > before.floor.tokenCounter;
 }
 
 /** A repeated start changes the survivor, but never lowers the hold or the floor. It also ends the current round. */
@@ -77,13 +112,17 @@ function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap |
   const note = { action: `abandon group ${group}`, reason: "PAXOS.ABANDON" };
   const noted = changedPlacement(map, { expected: null, edit: { kind: "note" }, note }, wallMs);
   if (typeof noted === "string" || noted.placement === undefined) return noted;
-  const before = abandoned.find((record) => record.group === group);
+  const before = abandonedRecord(map, group);
+  if (keyspace.level >= FEATURES.longerAbandonHold && isTooLate(edit, before)) {
+    return "another command has begun to load the hash slots; repeat this one";
+  }
   const record: AbandonedGroup = {
     ...{ group, stage: before?.stage ?? "surveying", survivor, survivorIndex },
     knownIndex: Math.max(knownIndex, before?.knownIndex ?? 0),
     holdMs: Math.max(edit.holdMs, before?.holdMs ?? 0),
     floor: highestCounters([edit.floor, before?.floor ?? edit.floor]),
     endedMs: 0,
+    ...(before?.slots === undefined ? {} : { slots: before.slots }),
   };
   if (before === undefined) {
     history.recordUntracked(null, `group ${group} was abandoned, and its last events are missing`);

@@ -27,10 +27,15 @@ export const ABANDON_CHANGE = defineOperation({
       /** `groups` is the number of groups that had been created when the survey began. */
       load: { round: varint, groups: varint },
       finish: { round: varint },
+      /** Like `load`, and also records the slots that are lost. */
+      lost: { round: varint, groups: varint, slots: text },
+      /** Records a longer hold, which the first `groups` groups have accepted. */
+      hold: { group: varint, holdMs: varint, groups: varint },
     }),
   },
 }).implement({
-  level,
+  level: ({ edit }) =>
+    edit.kind === "lost" || edit.kind === "hold" ? FEATURES.longerAbandonHold : level,
   isWrite: true,
   apply: (keyspace, { edit }) => changeAbandoned(keyspace, edit),
 });

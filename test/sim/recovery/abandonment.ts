@@ -4,15 +4,14 @@
  */
 import type { GroupId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { isError } from "../../../src/base/reply.ts";
 import { unrecoveredGroups } from "../../../src/machine/abandon/records.ts";
 import { hostsOf } from "../../../src/machine/placement.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
 import type { RecoveredLocks } from "../checkers/recovered-locks.ts";
 import { Operator } from "../operator.ts";
 import type { SimNode } from "../sim-node.ts";
+import { AbandonOperator } from "./abandon-operator.ts";
 import type { Disaster } from "./disaster.ts";
-import { LEASE_MS_MAX } from "./lease-clients.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
 const OPERATOR_INTERVAL_MS = 100;
@@ -28,18 +27,21 @@ export class Abandonment implements Disaster {
   struckMs = Infinity;
   readonly #random: Prng;
   readonly #locks: RecoveredLocks;
-  /** The lost groups, and the arguments that the operator has found to be necessary for each. */
-  readonly #lost = new Map<GroupId, { isEmpty: boolean; needsToken: boolean }>();
+  readonly #operator: AbandonOperator;
+  readonly #lost = new Set<GroupId>();
   #isCleaningUp = false;
   /** True once the clients have stopped trying the nodes that came back. */
   #isOver = false;
-  /** The last error that the operator has received. */
-  #error = "";
 
   constructor(cluster: SimCluster, random: Prng, locks: RecoveredLocks) {
     this.cluster = cluster;
     this.#random = random;
     this.#locks = locks;
+    this.#operator = new AbandonOperator(cluster, random.split("operator"), locks);
+  }
+
+  get stoppedUntilMs(): number {
+    return this.#operator.stoppedUntilMs;
   }
 
   get servers(): readonly SimNode[] {
@@ -48,6 +50,7 @@ export class Abandonment implements Disaster {
 
   start(): void {
     const { events, swarm } = this.cluster;
+    this.#operator.start();
     const atMs = this.#random.between(swarm.ticks / 4, swarm.ticks / 2);
     events.in(atMs * 1000, () => this.#aim(swarm.moves ? atMs + AIM_MS : 0));
   }
@@ -55,9 +58,10 @@ export class Abandonment implements Disaster {
   unrest(): string | null {
     const { map, living, injector } = this.cluster;
     if (this.struckMs === Infinity) return "no group could be destroyed";
+    this.#operator.checkRecords(this.#lost);
     if (!this.#isCleaningUp) {
       const replies = living.map(({ core }) => core?.slotRecovery.detail ?? "");
-      return `the slots are not recovered: ${this.#error}; ${replies.join("")}`;
+      return `the slots are not recovered: ${this.#operator.error}; ${replies.join("")}`;
     }
     if (!this.#isOver) return "the lost nodes are still in use";
     for (const node of living) {
@@ -114,8 +118,7 @@ export class Abandonment implements Disaster {
   /** A group can also be created on nodes whose loss has not been noticed yet. */
   #noteLostGroups(): void {
     for (const group of ownGroups(this.cluster.map)) {
-      if (this.#lost.has(group) || !this.#hasLostMajority(group)) continue;
-      this.#lost.set(group, { isEmpty: this.#random.chance(1, 6), needsToken: false });
+      if (this.#hasLostMajority(group)) this.#lost.add(group);
     }
   }
 
@@ -136,11 +139,10 @@ export class Abandonment implements Disaster {
   }
 
   #operate(): void {
-    const { events, map, living, tally } = this.cluster;
+    const { events, map, tally } = this.cluster;
     this.#noteLostGroups();
-    const open = [...this.#lost].filter(
-      ([group]) => map.abandoned?.find((record) => record.group === group)?.stage !== "done",
-    );
+    this.#operator.checkRecords(this.#lost);
+    const open = [...this.#lost].filter((group) => !this.#operator.isDone(group));
     if (open.length === 0) {
       for (const { survivor } of map.abandoned ?? []) {
         tally.add(survivor === 0 ? "groups abandoned empty" : "groups loaded from a survivor");
@@ -152,21 +154,8 @@ export class Abandonment implements Disaster {
     if (unrecoveredGroups(map).length > 0 && this.#random.chance(1, 3)) {
       if (this.#strike(ownGroups(map))) tally.add("groups lost during a recovery");
     }
-    for (const [group, needs] of open) {
-      const { survivor } = map.abandoned?.find((record) => record.group === group) ?? {};
-      if (survivor === 0 || living.some(({ id }) => id === survivor)) continue;
-      const args = ["PAXOS.ABANDON", String(group), "HOLD", String(LEASE_MS_MAX)];
-      if (needs.isEmpty) args.push("EMPTY");
-      if (needs.needsToken) args.push("TOKENSABOVE", String(this.#locks.highestToken));
-      this.#random.pick(living).admin(args, {
-        resolve: (reply) => {
-          if (!isError(reply)) return;
-          this.#error = reply.text;
-          needs.isEmpty ||= reply.text.includes("add EMPTY");
-          needs.needsToken ||= reply.text.includes("TOKENSABOVE");
-        },
-      });
-    }
+    for (const group of open) this.#operator.abandon(group);
+    this.#operator.makeMistake(this.#lost);
     events.in(OPERATOR_INTERVAL_MS * 1000, () => this.#operate());
   }
 

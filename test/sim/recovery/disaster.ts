@@ -9,6 +9,8 @@ export interface Disaster {
   readonly servers: readonly SimNode[];
   /** The true time of the latest disaster, or Infinity before the first. */
   readonly struckMs: number;
+  /** The operator has stopped the clients until this true time, so they use no lock that they have requested earlier. */
+  readonly stoppedUntilMs?: number;
   start(): void;
   /** Returns the reason why the recovery is not complete, or null. */
   unrest(): string | null;

@@ -29,6 +29,8 @@ export interface ClientWorld {
   readonly isEnding: boolean;
   /** The nodes that accept clients now. */
   readonly servers: readonly SimNode[];
+  /** See `Disaster.stoppedUntilMs`. */
+  readonly stoppedUntilMs: number;
 }
 
 export class LeaseClient {
@@ -55,6 +57,7 @@ export class LeaseClient {
   #acquire(): void {
     const { swarm, events, locks, tally } = this.#world;
     const random = this.#random;
+    if (events.nowMs < this.#world.stoppedUntilMs) return this.start();
     this.#requests += 1;
     const owner = `client-${this.#id}-${this.#requests}`;
     const keys = [...new Set([random.pick(RECOVERY_KEYS), random.pick(RECOVERY_KEYS)])];
@@ -66,7 +69,9 @@ export class LeaseClient {
     if (isBound) terms.push("BIND");
     const askedMs = events.nowMs;
     this.#send(acquiring(keys, terms), (reply) => {
-      if (!Array.isArray(reply)) {
+      const isStopped = askedMs < this.#world.stoppedUntilMs;
+      if (isStopped) this.#disconnect();
+      if (isStopped || !Array.isArray(reply)) {
         this.start();
         return;
       }

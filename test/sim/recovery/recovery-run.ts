@@ -59,6 +59,10 @@ export class RecoveryRun {
     return this.#disaster.servers;
   }
 
+  get stoppedUntilMs(): number {
+    return this.#disaster.stoppedUntilMs ?? 0;
+  }
+
   run(): Tally {
     const { swarm, events } = this;
     const disaster = this.#disaster;

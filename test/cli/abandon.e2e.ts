@@ -1,0 +1,151 @@
+/** What an operator does when a group is lost: a partial backup and its restore, and `paxlock abandon`. */
+import { join } from "node:path";
+import * as assert from "uvu/assert";
+import { groupOfKey } from "../../src/base/hash-slot.ts";
+import { eventually, textOf } from "../support/moves.ts";
+import { Paxlock, runPaxlock } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
+import { RespClient } from "../support/resp-client.ts";
+import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { answerOnTerminal } from "../support/terminal.ts";
+
+const IDS = [1, 2, 3, 4, 5, 6];
+
+async function call({ port }: Paxlock, line: string): Promise<string> {
+  const client = await RespClient.connect({ port });
+  return textOf(await client.call(...line.split(" ")).finally(() => client.close()));
+}
+
+function at({ port }: Paxlock): string[] {
+  return ["--port", String(port)];
+}
+
+/** Nodes 4 to 6 host group 1, which has all hash slots and a lock with a lease of five minutes. */
+async function startCluster(scratch: string, nodes: Paxlock[]): Promise<Paxlock> {
+  const peers = await Promise.all(IDS.map(async (id) => `${id}=127.0.0.1:${await freePort()}`));
+  for (const id of IDS) {
+    const args = ["--node-id", String(id), "--peers", peers.join(), "--groups", "2"];
+    nodes.push(await Paxlock.start({ args, directory: join(scratch, `${id}`) }, scratch));
+  }
+  const first = nodes[0] as Paxlock;
+  for (const line of [
+    "PAXOS.REPLICAS 3",
+    "PAXOS.BALANCE OFF",
+    `SET ${LOST} owner PX 300000`,
+    `SET ${LIVE} kept`,
+  ]) {
+    await eventually(line, async () => ((await call(first, line)) === "OK" ? true : null));
+  }
+  await eventually("group 1 has left nodes 1 to 3", async () => {
+    const infos = await Promise.all(nodes.slice(0, 3).map((node) => call(node, "INFO paxlock")));
+    return infos.every((info) => /hosted_groups:1\b/.test(info)) ? true : null;
+  });
+  return first;
+}
+
+const [LIVE = "", LOST = ""] = [0, 1].map((group) =>
+  ["a", "b", "c", "d"].find((key) => groupOfKey(key, 2) === group),
+);
+
+suite(
+  "cli/abandon",
+  (test) => {
+    test("invalid options and a missing confirmation are rejected before any node is contacted", async () => {
+      const port = ["--port", String(await freePort())];
+      for (const [args, message] of [
+        [["one", "--yes"], '"one" is not a group number'],
+        [["1", "--hold", "60", "--yes"], "--hold needs a unit"],
+        [["1", "--tokens-above", "x", "--yes"], "is not a fencing token"],
+        [["1", "--hold", "60s"], "add --yes to abandon the group"],
+      ] as const) {
+        const { code, stderr } = await runPaxlock(["abandon", ...args, ...port]);
+        assert.is(code, 2);
+        assert.match(stderr, message);
+      }
+    });
+
+    test("a lost group is left out of a backup, and is abandoned only after its plan is confirmed", async () => {
+      await withTemporaryDirectory(async (scratch) => {
+        const nodes: Paxlock[] = [];
+        try {
+          const first = await startCluster(scratch, nodes);
+          const abandon = (line: string): string[] => [
+            "abandon",
+            "1",
+            ...line.split(" "),
+            ...at(first),
+          ];
+          assert.match(
+            (await runPaxlock(abandon("--hold 5m --yes"))).stderr,
+            "group 1 has a leader",
+          );
+          const token = BigInt(await call(first, `LOCK.TOKEN ${LOST}`));
+          for (const node of nodes.slice(4)) await node.kill();
+
+          const dryRun = await eventually("the group is lost", async () => {
+            const result = await runPaxlock(abandon("--hold 5m --dry-run"));
+            return result.code === 0 ? result : null;
+          });
+          assert.match(
+            dryRun.stderr,
+            /Hosts: +4, 5 \(lost\), 6 \(lost\)\n.*replica on node 4.*closed for 5m.*Could not confirm/s,
+          );
+          const short = await runPaxlock(abandon("--hold 1s --yes"));
+          assert.is(short.code, 1);
+          assert.match(short.stderr, "use --hold 5m or more, or add --force-hold");
+          assert.match(
+            await answerOnTerminal(abandon("--hold 5m"), "n"),
+            /Plan:.*nothing was changed/s,
+          );
+
+          const file = join(scratch, "backup");
+          const lacks = "it lacks group 1 and the keys of 8,192 hash slots";
+          const backup = await runPaxlock(["backup", "--partial", file, ...at(first)]);
+          assert.is(backup.code, 0, backup.stderr);
+          assert.match(backup.stderr, lacks);
+          assert.match((await runPaxlock(["backup", "--verify", file])).stdout, lacks);
+          assert.not.match(await call(first, "INFO persistence"), /last_backup_time:[1-9]/);
+
+          const done = await runPaxlock(abandon("--hold 1s --force-hold --yes"));
+          assert.is(done.code, 0, done.stderr);
+          assert.match(done.stdout, /Group 1 is abandoned\..*paxlock member remove 5 6\n$/s);
+          await eventually("the hold ends", async () =>
+            (await call(first, `GET ${LOST}`)) === "owner" ? true : null,
+          );
+          const abandoned = BigInt(await call(first, `LOCK.TOKEN ${LOST}`));
+          assert.ok(abandoned > token);
+          assert.match(
+            await answerOnTerminal(abandon("--hold 5m"), "y"),
+            /lengthen the hold.*stay closed/s,
+          );
+          assert.match(await call(first, `GET ${LOST}`), "TRYAGAIN");
+          assert.is(await call(first, `GET ${LIVE}`), "kept");
+
+          for (const node of nodes) await node.kill();
+          const args = ["--bootstrap", "restore", "--cluster-id", "second"];
+          const second = await Paxlock.start({ args, directory: join(scratch, "second") }, scratch);
+          nodes.push(second);
+          const restore = await runPaxlock([
+            "restore",
+            file,
+            "--hold",
+            "1s",
+            "--old-cluster-stopped",
+            ...at(second),
+          ]);
+          assert.is(restore.code, 0, restore.stderr);
+          assert.match(restore.stdout, /all keys of the hash slots that were in groups? 1/);
+          await eventually("the hold ends", async () =>
+            (await call(second, `SET ${LOST} next NX`)) === "OK" ? true : null,
+          );
+          assert.ok(BigInt(await call(second, `LOCK.TOKEN ${LOST}`)) > abandoned);
+          assert.is(await call(second, `GET ${LIVE}`), "kept");
+        } finally {
+          await Promise.all(nodes.map((node) => node.kill()));
+        }
+      });
+    });
+  },
+  { timeoutMs: 180_000 },
+);
