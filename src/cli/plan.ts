@@ -13,7 +13,8 @@ export function showPlan(rows: readonly PlanRow[]): void {
 
 /** Returns false if the operator declines, and sets the exit code. Without a terminal, nobody is asked. */
 export async function mayProceed(question: string): Promise<boolean> {
-  if (!process.stdin.isTTY || !process.stdout.isTTY || (await confirm(question))) return true;
+  const { stdin, stderr } = process;
+  if (!stdin.isTTY || !stderr.isTTY || (await confirm(question, stderr))) return true;
   complain("not confirmed; nothing was changed", EXIT.failed);
   return false;
 }
