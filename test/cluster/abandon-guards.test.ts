@@ -133,6 +133,42 @@ suite(
       assert.ok(isHeld(scene, LOST));
     });
 
+    test("[A5] if the recovered slots were not recorded, a longer hold must be forced, and closes all slots", () => {
+      const scene = new Scene();
+      scene.lose(5, 6);
+      const group = scene.world.leader(0).core.group(0);
+      const write = group.write.bind(group);
+      group.write = (operation, sink) => {
+        if (operation.kind === "abandon-change" && operation.edit.kind === "lost") {
+          const { round, groups } = operation.edit;
+          write({ ...operation, edit: { kind: "load", round, groups } }, sink);
+        } else write(operation, sink);
+      };
+      scene.recover();
+
+      scene.assertRefused("1 HOLD 5000", /add FORCEHOLD to close all hash slots/);
+      scene.abandon("1 HOLD 5000 FORCEHOLD");
+
+      assert.ok(isHeld(scene, LOST) && isHeld(scene, LIVE));
+    });
+
+    test("[A5] a hold can be lengthened at every moment of the recovery", () => {
+      for (let delayMs = 0; delayMs <= 80; delayMs += 20) {
+        const scene = new Scene();
+        scene.lose(4, 5, 6);
+        scene.abandon(`1 EMPTY ${HOLD}`);
+        scene.world.pass(delayMs);
+
+        // A command that has lost a race with the recovery asks to be repeated.
+        if (textOf(scene.admin("paxos.abandon 1 HOLD 4000")).includes("repeat"))
+          scene.abandon("1 HOLD 4000");
+        scene.awaitSlots();
+        scene.world.pass(3_500);
+
+        assert.ok(isHeld(scene, LOST), `after ${delayMs} ms`);
+      }
+    });
+
     test("below feature level 9, a hold cannot be lengthened, and no slots are recorded", () => {
       const scene = new Scene({ featureLevel: 8 });
       scene.lose(5, 6);

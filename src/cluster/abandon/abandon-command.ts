@@ -9,7 +9,7 @@ import { abandonPlanReply, abandonReply } from "../../commands/paxos-abandon.ts"
 import * as errors from "../../group/error-replies.ts";
 import type { ReplySink } from "../../group/request.ts";
 import type { AbandonEdit } from "../../machine/abandon/records.ts";
-import { abandonedRecord, abandonError } from "../../machine/abandon/records.ts";
+import { abandonedRecord, abandonError, isStricter } from "../../machine/abandon/records.ts";
 import type { AbandonedGroup } from "../../machine/cluster-map.ts";
 import { foundedGroups } from "../../machine/cluster-map.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
@@ -107,8 +107,14 @@ export class AbandonCommand {
       sink.resolve(record === undefined ? errors.CHANGE_UNFINISHED : this.#describe(record));
     };
     const terms = { group, survivor, survivorIndex, knownIndex, holdMs, floor };
+    // The recovery may finish at any moment, and then rejects the edit.
+    const failed = (error: Reply): void => {
+      const record = abandonedRecord(this.#context.routes.map, group);
+      if (record?.stage === "done" && !isStricter(planned, record)) reply();
+      else sink.resolve(error);
+    };
     if (planned.stage === "done") reply();
-    else this.#edit({ kind: "start", ...terms }, sink, reply);
+    else this.#edit({ kind: "start", ...terms }, { resolve: failed }, reply);
   }
 
   /**

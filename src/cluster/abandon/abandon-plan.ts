@@ -127,7 +127,7 @@ class Planner {
       reports.filter(({ lastIndex }) => lastIndex > 0),
       ({ lastIndex }) => [-lastIndex],
     );
-    if (newest === undefined && !isEmpty) {
+    if (newest === undefined && !isEmpty && this.#before?.survivor !== 0) {
       return `no reachable node has a replica of group ${group}; start a node that has one, or add EMPTY to give up its keys`;
     }
     if (newest !== undefined && isEmpty) {

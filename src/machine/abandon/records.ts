@@ -24,6 +24,8 @@ export type AbandonEdit = OperationOf<"abandon-change">["edit"];
 
 type Start = Extract<AbandonEdit, { kind: "start" }>;
 
+type Terms = Pick<AbandonedGroup, "holdMs" | "floor">;
+
 const GROUP_CREATED = "a group was created at the same time";
 
 export function abandonedRecord(map: ClusterMap, group: GroupId): AbandonedGroup | undefined {
@@ -98,9 +100,7 @@ function lengthened(
   return { ...record, holdMs, endedMs: record.stage === "done" ? wallMs : 0 };
 }
 
-/** Slots keep the terms that they were loaded with, so the record must not claim stricter ones. */
-function isTooLate({ holdMs, floor }: Start, before: AbandonedGroup | undefined): boolean {
-  if (before === undefined || before.stage === "surveying") return false;
+export function isStricter({ holdMs, floor }: Terms, before: Terms): boolean {
   return holdMs > before.holdMs || floor.tokenCounter > before.floor.tokenCounter;
 }
 
@@ -113,7 +113,9 @@ function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap |
   const noted = changedPlacement(map, { expected: null, edit: { kind: "note" }, note }, wallMs);
   if (typeof noted === "string" || noted.placement === undefined) return noted;
   const before = abandonedRecord(map, group);
-  if (keyspace.level >= FEATURES.longerAbandonHold && isTooLate(edit, before)) {
+  // Slots keep the terms that they were loaded with, so the record must not claim stricter ones.
+  const isTooLate = before?.stage === "loading" && isStricter(edit, before);
+  if (isTooLate && keyspace.level >= FEATURES.longerAbandonHold) {
     return "another command has begun to load the hash slots; repeat this one";
   }
   const record: AbandonedGroup = {
