@@ -9,7 +9,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { hashSlot } from "../src/base/hash-slot.ts";
-import type { RawReply } from "../src/client/connection.ts";
+import type { RawReply } from "../src/client/link.ts";
 import { readRoutes } from "../src/client/replies.ts";
 import { eventually, move, openGroups, taken, textOf } from "../test/support/moves.ts";
 import { PaxlockCluster } from "../test/support/paxlock-cluster.ts";

@@ -5,13 +5,14 @@
  * for lock events. Its timers and connections keep the process alive until {@link Client.close} is called.
  */
 import { setMaxListeners } from "node:events";
-import { acquire } from "./acquisition.ts";
+import { Acquisition } from "./acquisition.ts";
 import type { Tools } from "./tools.ts";
 import { Dialer } from "./dialer.ts";
-import { BOOTTIME, type Clock } from "./clock.ts";
+import { pause, waitAtMost } from "./clock.ts";
+import { NODE_PLATFORM, type Platform } from "./platform.ts";
 import { Election, type ElectionOptions } from "./election.ts";
 import { ClientClosedError } from "./errors.ts";
-import { HoldLedger } from "./hold-ledger.ts";
+import { OwnerLedger } from "./owner-ledger.ts";
 import { Holding } from "./holding.ts";
 import { intervene, type InterveneOptions } from "./intervene.ts";
 import { HeldLock, HeldLockSet, type Lock, type LockSet, type LossSignal } from "./lock.ts";
@@ -25,7 +26,7 @@ import {
   type ClientOptions,
 } from "./options.ts";
 import { DATABASE_MAX } from "./options.ts";
-import type { RawReply } from "./connection.ts";
+import type { RawReply } from "./link.ts";
 import {
   readList,
   readNumber,
@@ -42,72 +43,72 @@ import { runWhileHeld } from "./run-while-held.ts";
 import { WaitLines } from "./wait-line.ts";
 import { watch, type LockState, type WatchOptions } from "./watch.ts";
 
-/** Which locks to list. */
+/** The options of `client.list()`. */
 export interface ListOptions {
-  /** Only keys that match this glob pattern. @default all */
+  /** Lists only keys that match this glob pattern. @default all keys */
   readonly match?: string;
-  /** Only locks that this owner holds or waits for, or one of these by `which`. @default all */
+  /** Lists only locks that this owner holds or waits for. @default all owners */
   readonly owner?: string;
-  /** Only locks that are held, or that are waited for; with `owner`, by that owner. @default "all" */
+  /** Lists only held locks, or only locks with waiters. With `owner`, this refers to that owner. @default "all" */
   readonly which?: "all" | "held" | "queued";
-  /** How many locks the cluster looks at in one step. @default 1000 */
+  /** How many locks the cluster examines per request. @default 1000 */
   readonly count?: number;
 }
 
 const LIST_COUNT = 1000;
 const QUEUE_COUNT = 100;
 
-/** Made by `createClient`. */
+/** A client for one Paxlock cluster. Create it with `createClient`. */
 export class Client implements AsyncDisposable {
   readonly #tools: Tools;
-  readonly #background = new Set<Promise<unknown>>();
   readonly #abort = new AbortController();
   #closing: Promise<void> | null = null;
 
-  /** `clock` is for tests. */
-  constructor(options: ClientOptions, clock: Clock = BOOTTIME) {
+  /** `replaced` is for tests. */
+  constructor(options: ClientOptions, replaced: Partial<Platform> = {}) {
+    const platform = { ...NODE_PLATFORM, ...replaced };
+    const { clock, randomId } = platform;
     const settings = clientSettings(options);
-    // As many listen as there are requests that wait.
+    // Every pending request adds a listener.
     setMaxListeners(0, this.#abort.signal);
-    const dialer = new Dialer(settings, clock);
+    const dialer = new Dialer(settings, platform);
     const requester = new Requester(dialer);
     this.#tools = {
       settings,
       clock,
+      randomId,
       dialer,
       requester,
       lines: new WaitLines(dialer),
-      nodes: new NodeWatch(settings, requester),
+      nodes: new NodeWatch(dialer, requester),
       events: new EventSubscription(dialer),
-      ledger: new HoldLedger(),
+      ledger: new OwnerLedger(clock, settings.requestTimeoutMs),
+      server: { unnumberedUntilMs: -Infinity },
       holdings: new Set(),
       closing: this.#abort.signal,
-      background: (work) => this.#inBackground(work),
     };
   }
 
   // --- acquiring ----------------------------------------------------------------------------------
 
   /**
-   * Acquires a lock and keeps it until it is released.
+   * Acquires a lock, and renews it until it is released. A request that fails is withdrawn.
    *
-   * @throws NotAcquiredError when somebody else has it and `waitMs` is over; DeadlockError,
-   * QueueFullError, WrongModeError, LimitDiffersError, RefusedError, UnavailableError. Then nothing is
-   * held, and nothing waits.
+   * @throws NotAcquiredError if another owner still holds the lock after `waitMs`. Also DeadlockError, QueueFullError,
+   * WrongModeError, LimitDiffersError, RefusedError and UnavailableError.
    */
   async acquire(key: string, options: AcquireOptions = {}): Promise<Lock> {
     return new HeldLock(await this.#hold([key], options));
   }
 
-  /** As {@link acquire} with mode `shared`: held together with other readers, never with a writer. */
+  /** Like {@link acquire}, but in shared mode: other readers may hold the lock too, but no writer. */
   async shared(key: string, options: Omit<AcquireOptions, "mode"> = {}): Promise<Lock> {
     return this.acquire(key, { ...options, mode: "shared" });
   }
 
   /**
-   * Acquires all of the keys or none, exclusive or shared. Cannot end in a deadlock with others that do
-   * so, too. The loss of one is the loss of all: release them then as well, for the others are held until
-   * their leases end.
+   * Acquires all keys or none. Such requests never deadlock with each other. If one key is lost, the whole set counts
+   * as lost; release it anyway, or the other keys stay locked until their leases expire.
    */
   async acquireAll(
     keys: readonly string[],
@@ -117,12 +118,12 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Acquires the lock, works under it, releases it. The work has to end when `signal` is aborted; it is
-   * waited for in any case.
+   * Acquires a lock, runs `work` and releases the lock. The work must stop when `signal` is aborted; this method always
+   * waits for it.
    *
-   * @returns what the work returned, also when the release then fails: the lock ends with its lease.
-   * @throws what the work throws, whatever else happens; LockLostError when the lock was not held until
-   * the end of the work, whose result is then lost; what {@link acquire} throws.
+   * @returns The result of the work, even if the release cannot be confirmed.
+   * @throws The error of the work, or LockLostError if the lock was not held until the work ended. Also the errors of
+   * {@link acquire}.
    */
   async withLock<T>(
     key: string,
@@ -134,7 +135,7 @@ export class Client implements AsyncDisposable {
     return runWhileHeld(holding, async () => work(lock, lock.signal));
   }
 
-  /** As {@link withLock} under all of the keys. */
+  /** Like {@link withLock}, for several keys. */
   async withLocks<T>(
     keys: readonly string[],
     options: Omit<AcquireOptions, "reentrant">,
@@ -145,34 +146,31 @@ export class Client implements AsyncDisposable {
     return runWhileHeld(holding, async () => work(locks, locks.signal));
   }
 
-  /** A lock that up to `limit` may hold at once; all its users give the same limit. */
+  /** Returns a semaphore with `limit` permits. All users of the key must pass the same limit. */
   semaphore(key: string, limit: number): Semaphore {
     return new Semaphore(this, key, whole("limit", limit, { min: 1 }));
   }
 
-  /** An election over `key`, to stand for and to look at. */
+  /** Returns a leader election on `key`, which this process can join or observe. */
   elect(key: string, options: ElectionOptions): Election {
     return new Election(this.#tools, key, options, async (terms) => this.#hold([key], terms));
   }
 
-  // --- looking ------------------------------------------------------------------------------------
+  // --- inspecting ---------------------------------------------------------------------------------
 
-  /** The state of a lock; null when nobody holds it or waits for it. */
+  /** Returns the state of a lock, or null if it has no holder or waiter. */
   async info(key: string): Promise<LockInfo | null> {
     this.#checkOpen();
     return this.#tools.requester.info(key);
   }
 
-  /** The first who wait for a lock, in the order in which they get it. `count` is 100 by default. */
+  /** Returns the first `count` waiters of a lock, in queue order. The default `count` is 100. */
   async queue(key: string, { count = QUEUE_COUNT } = {}): Promise<LockWaiter[]> {
     const args = ["LOCK.QUEUE", key, "COUNT", String(whole("count", count, { min: 1 }))];
     return readQueue(await this.#ask("inspecting", args));
   }
 
-  /**
-   * All locks of the database. A lock that exists from the first step to the last is not missed, but may come
-   * twice.
-   */
+  /** Lists the locks of the database. A lock that exists throughout the iteration is returned at least once. */
   async *list(options: ListOptions = {}): AsyncGenerator<LockEntry, void> {
     const { match, owner, which = "all", count = LIST_COUNT } = options;
     const filters = [
@@ -199,39 +197,39 @@ export class Client implements AsyncDisposable {
       .filter((db) => db <= DATABASE_MAX);
   }
 
-  /** Each state of a lock, the present one first, without end; ends by the signal, by throwing. */
+  /** Yields the current state of a lock, and then each new state. The iteration ends only by throwing. */
   watch(key: string, options: WatchOptions = {}): AsyncGenerator<LockState, never> {
     this.#checkOpen();
     return watch(this.#tools, key, options);
   }
 
-  /** True when a token is that of a present holder: for what a lock protects. */
+  /** Returns true if the fencing token belongs to a current holder of the lock. */
   async check(key: string, token: bigint): Promise<boolean> {
     const args = ["LOCK.CHECK", key, String(token)];
     return readNumber("LOCK.CHECK", await this.#ask("checking", args)) === 1;
   }
 
-  /** The options of a lock. */
+  /** Returns the options of a lock. */
   async options(key: string): Promise<LockOptions> {
     const reply = await this.#ask("inspecting", ["LOCK.GETOPTIONS", key]);
     return readOptions("LOCK.GETOPTIONS", reply);
   }
 
-  // --- intervening --------------------------------------------------------------------------------
+  // --- administering ------------------------------------------------------------------------------
 
-  /** Takes a lock away from whoever holds it; who waits is next. Returns from how many. */
+  /** Removes all holders of a lock, so that the next waiter gets it. Returns the number of holders. */
   async break(key: string, options: InterveneOptions = {}): Promise<number> {
     this.#checkOpen();
     return intervene(this.#tools.requester, "LOCK.BREAK", key, options);
   }
 
-  /** Asks whoever holds a lock to let go, which `revoked` of theirs tells. Returns how many. */
+  /** Asks the holders of a lock to release it, which aborts their `revoked` signals. Returns their number. */
   async revoke(key: string, options: InterveneOptions = {}): Promise<number> {
     this.#checkOpen();
     return intervene(this.#tools.requester, "LOCK.REVOKE", key, options);
   }
 
-  /** Sets options of a lock, at once and also for those who wait; 0 takes one away. */
+  /** Sets options of a lock. They apply immediately, also to its waiters. The value 0 removes an option. */
   async setOptions(key: string, options: Partial<LockOptions>): Promise<void> {
     const { limit, policy, maxTtlMs, delayMs, maxWaiters } = options;
     const numbers = { LIMIT: limit, MAXTTL: maxTtlMs, DELAY: delayMs, MAXWAITERS: maxWaiters };
@@ -243,12 +241,11 @@ export class Client implements AsyncDisposable {
     await this.#ask("setting options of", args);
   }
 
-  // --- the end ------------------------------------------------------------------------------------
+  // --- closing ------------------------------------------------------------------------------------
 
   /**
-   * Ends everything: signals of held locks are aborted with `client-closed`, the locks released, waits
-   * withdrawn and rejected with `ClientClosedError`, connections closed. Nothing of the client keeps
-   * the process alive afterwards.
+   * Releases all locks, cancels all waits and closes the connections, so that the process can exit. The signals of held
+   * locks are aborted with the reason `client-closed`, and pending requests reject with `ClientClosedError`.
    */
   async close(): Promise<void> {
     this.#closing ??= this.#closeAll();
@@ -260,12 +257,12 @@ export class Client implements AsyncDisposable {
   }
 
   async #closeAll(): Promise<void> {
-    const { holdings, lines, dialer } = this.#tools;
+    const { holdings, lines, dialer, ledger, clock, settings } = this.#tools;
     this.#abort.abort(new ClientClosedError());
     await Promise.allSettled([...holdings].map(async (holding) => holding.closeDown()));
-    // Withdrawals begin when the waits have heard of it.
-    await new Promise((resolve) => setImmediate(resolve));
-    while (this.#background.size > 0) await Promise.allSettled(this.#background);
+    // Let the aborted requests start their withdrawals.
+    await pause(clock, 1);
+    await waitAtMost(clock, settings.attemptTimeoutMs, ledger.idle());
     lines.close();
     dialer.close();
   }
@@ -277,35 +274,13 @@ export class Client implements AsyncDisposable {
   ): Promise<Holding> {
     if (keys.length === 0) throw new TypeError("acquireAll needs at least one key");
     this.#checkOpen();
-    const request = { keys, together, settings: acquireSettings(options) };
-    const answered = this.#tools.ledger.ask(request.settings.owner, keys);
-    let holding: Holding;
-    try {
-      holding = new Holding(this.#tools, request, await acquire(this.#tools, request));
-    } finally {
-      // The ledger counts it in the same step in which the request ends.
-      answered();
-    }
-    try {
-      this.#checkOpen();
-      await holding.proven();
-      options.signal?.throwIfAborted();
-      return holding;
-    } catch (thrown) {
-      this.#inBackground(holding.release());
-      throw thrown;
-    }
+    const settings = acquireSettings(options, this.#tools.randomId);
+    return Holding.acquire(new Acquisition(this.#tools, keys, settings, together));
   }
 
   async #ask(verb: string, args: readonly string[], options?: RequestOptions): Promise<RawReply> {
     this.#checkOpen();
     return (await this.#tools.requester.send(verb, args, options)).reply;
-  }
-
-  #inBackground(work: Promise<unknown>): void {
-    const settled = work.catch(() => undefined);
-    this.#background.add(settled);
-    void settled.then(() => this.#background.delete(settled));
   }
 
   #checkOpen(): void {

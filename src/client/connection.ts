@@ -1,57 +1,19 @@
-/**
- * One ioredis connection to one node.
- *
- * Automatic reconnection, retries and the offline queue are disabled, because only the lock client can decide
- * whether a request is safe to send again.
- */
-import { Redis } from "ioredis";
+/** One connection to one node. Adds timeouts to a link, and converts its errors to `ServerError` and `NoAnswer`. */
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
-import { errorMessage } from "../base/error-message.ts";
-import { whenAborted, within } from "./clock.ts";
+import { within, type Clock } from "./clock.ts";
+import { NoAnswer, ServerError } from "./failures.ts";
+import type { Link, RawReply } from "./link.ts";
 import type { ClientSettings } from "./options.ts";
+import type { Platform } from "./platform.ts";
+import { unlessAborted, whenAborted } from "./signals.ts";
 
-/** A reply as RESP2 has it; a map is a list of names and values. */
-export type RawReply = null | number | string | readonly RawReply[];
-
-/** How long a node may take to close its side, in ms: one that is frozen never does. */
-const DISCONNECT_MS = 100;
 const CLOSED = "the client is closed";
 
-/** An error that the server answered with. */
-export class ServerError extends Error {
-  override readonly name = "ServerError";
-  /** The first word, such as `CLUSTERDOWN`. */
-  readonly code: string;
-  /** True for WRONGCLUSTER while another configured address may belong to the right cluster. */
-  readonly isMisdirected: boolean;
-
-  constructor(message: string, isMisdirected = false) {
-    super(message);
-    this.isMisdirected = isMisdirected;
-    this.code = message.split(" ", 1)[0] ?? "";
-  }
-}
-
-/** No answer: not connected, cut off, or silent for too long. */
-export class NoAnswer extends Error {
-  override readonly name = "NoAnswer";
-  /** True when the request may have reached the node, so that it may have had its effect. */
-  readonly sent: boolean;
-
-  constructor(message: string, sent: boolean) {
-    super(message);
-    this.sent = sent;
-  }
-}
-
-/**
- * Gets the answer to a request that was given up; it rejects when there is to be none. The connection
- * lasts until then, unless the client is closed.
- */
-export type Late = (answer: Promise<RawReply>) => void;
-
 interface OpenOptions {
+  readonly platform: Platform;
+  /** Closes the connection at any time. */
   readonly closed: AbortSignal;
+  /** Closes the connection only while it is being opened. */
   readonly giveUp: AbortSignal | undefined;
   /** Called when the node replies WRONGCLUSTER. Returns {@link ServerError.isMisdirected}. */
   readonly onWrongCluster: () => boolean;
@@ -59,170 +21,101 @@ interface OpenOptions {
 
 export class Connection {
   readonly endpoint: Endpoint;
+  /** Receives the messages of subscribed channels. */
+  onMessage: ((channel: string, message: string) => void) | undefined;
   readonly #onWrongCluster: OpenOptions["onWrongCluster"];
-  readonly #redis: Redis;
+  readonly #clock: Clock;
+  readonly #link: Link;
   readonly #ended = new AbortController();
-  /** Reject the requests on the way. */
-  readonly #calls = new Set<(thrown: NoAnswer) => void>();
-  /** Requests on the way whose answers are of interest however late they come. */
-  #awaited = 0;
-  #isOpen = true;
-  #isDisconnecting = false;
+  /** Rejects the requests in flight. */
+  readonly #rejections = new Set<() => void>();
   #failure = "the node closed the connection";
 
-  private constructor(endpoint: Endpoint, redis: Redis, { closed, onWrongCluster }: OpenOptions) {
+  private constructor(endpoint: Endpoint, settings: ClientSettings, options: OpenOptions) {
     this.endpoint = endpoint;
-    this.#onWrongCluster = onWrongCluster;
-    this.#redis = redis;
-    redis.on("error", (error: Error) => {
-      this.#failure = errorMessage(error);
+    this.#onWrongCluster = options.onWrongCluster;
+    this.#clock = options.platform.clock;
+    this.#link = options.platform.connect(endpoint, settings, {
+      failed: (reason) => {
+        if (this.isOpen) this.#failure = reason;
+      },
+      message: (channel, message) => this.onMessage?.(channel, message),
+      closed: () => this.close(this.#failure),
     });
-    const unlisten = whenAborted(closed, () => this.close(CLOSED));
-    redis.once("end", () => {
-      unlisten();
-      this.#isOpen = false;
-      this.#ended.abort();
-    });
+    whenAborted(
+      this.ended,
+      whenAborted(options.closed, () => this.close(CLOSED)),
+    );
   }
 
-  /**
-   * Connects and gives the password; rejects with {@link NoAnswer} or {@link ServerError}. `closed` ends
-   * the connection at any time; `giveUp` is of whoever it is for, and ends the connecting alone.
-   */
+  /** Connects and logs in. Rejects with `NoAnswer` or `ServerError`. */
   static async open(
     endpoint: Endpoint,
     settings: ClientSettings,
     options: OpenOptions,
   ): Promise<Connection> {
-    const { closed, giveUp } = options;
-    const { username, password, tls, db, name, connectTimeoutMs } = settings;
-    if (closed.aborted) throw new NoAnswer(`${formatEndpoint(endpoint)}: ${CLOSED}`, false);
-    const redis = new Redis({
-      host: endpoint.host,
-      port: endpoint.port,
-      db,
-      username,
-      password,
-      tls,
-      connectionName: name,
-      protocol: 2,
-      clientInfoTag: "paxlock",
-      connectTimeout: connectTimeoutMs,
-      disconnectTimeout: DISCONNECT_MS,
-      lazyConnect: true,
-      enableReadyCheck: false,
-      enableOfflineQueue: false,
-      autoResendUnfulfilledCommands: false,
-      retryStrategy: null,
-      maxRetriesPerRequest: 0,
-    });
-    const connection = new Connection(endpoint, redis, options);
-    // ioredis bounds the connecting, not the greeting behind it: a frozen node takes connections.
-    const timer = setTimeout(
-      () => connection.close(`no handshake reply within ${connectTimeoutMs} ms`),
-      connectTimeoutMs,
+    const { connectTimeoutMs } = settings;
+    if (options.closed.aborted) throw new NoAnswer(`${formatEndpoint(endpoint)}: ${CLOSED}`, false);
+    const connection = new Connection(endpoint, settings, options);
+    // A frozen node accepts connections, so the handshake needs a timeout too.
+    const cancel = options.platform.clock.after(connectTimeoutMs, () =>
+      connection.close(`no handshake reply within ${connectTimeoutMs} ms`),
     );
-    const unlisten = whenAborted(giveUp, () => connection.close(CLOSED));
+    const unlisten = whenAborted(options.giveUp, () => connection.close(CLOSED));
     try {
-      await redis.connect();
-      // ioredis stays in database 0 if its own SELECT fails.
-      if (db !== 0) await redis.select(db);
+      await unlessAborted(connection.#link.ready, connection.ended);
       return connection;
     } catch {
-      connection.close(connection.#failure);
       const failure = connection.#failure;
+      connection.close(failure);
       if (/^(NOAUTH|WRONGPASS|DENIED|NOPERM|ERR) /.test(failure)) throw new ServerError(failure);
-      throw new NoAnswer(`${formatEndpoint(endpoint)}: ${failure}`, false);
+      throw connection.#noAnswer(failure, false);
     } finally {
-      clearTimeout(timer);
+      cancel();
       unlisten();
     }
   }
 
   get isOpen(): boolean {
-    return this.#isOpen;
+    return !this.#ended.signal.aborted;
   }
 
-  /** Aborted when the connection has ended or was left, by whomever. */
+  /** Aborted when either side closes the connection. */
   get ended(): AbortSignal {
     return this.#ended.signal;
   }
 
-  /**
-   * Sends one command. Rejects with {@link ServerError}, or with {@link NoAnswer} when the connection
-   * ends first or `timeoutMs` pass; the answer may then still come, for `late` if that is given.
-   */
-  async call(args: readonly string[], timeoutMs: number, late?: Late): Promise<RawReply> {
-    const [command = "", ...rest] = args;
-    if (!this.#isOpen) throw this.#noAnswer(this.#failure, false);
-    const answer = this.#redis.call(command, rest) as Promise<RawReply>;
-    let giveUp = (_: NoAnswer): void => undefined;
-    const answered = new Promise<RawReply>((resolve, reject) => {
-      giveUp = reject;
-      answer.then(resolve, reject);
+  /** Sends one command. Rejects with `ServerError`, or with `NoAnswer` if the connection closes or the time is up. */
+  async call(args: readonly string[], timeoutMs: number): Promise<RawReply> {
+    if (!this.isOpen) throw this.#noAnswer(this.#failure, false);
+    let rejectCall = (): void => undefined;
+    const reply = new Promise<RawReply>((resolve, reject) => {
+      rejectCall = reject;
+      this.#link.call(args).then(resolve, reject);
     });
-    this.#calls.add(giveUp);
-    if (late !== undefined) {
-      this.#awaited += 1;
-      const settled = (): void => {
-        this.#awaited -= 1;
-        if (this.#awaited === 0 && !this.#isOpen) this.#disconnect();
-      };
-      answer.then(settled, settled);
-    }
-    const silence = () => this.#noAnswer(`no reply within ${Math.round(timeoutMs)} ms`, true);
+    this.#rejections.add(rejectCall);
+    const timeout = () => this.#noAnswer(`no reply within ${Math.round(timeoutMs)} ms`, true);
     try {
-      return await within(answered, timeoutMs, silence);
+      return await within(this.#clock, reply, timeoutMs, timeout);
     } catch (thrown) {
-      if (thrown instanceof NoAnswer) {
-        late?.(answer);
-        throw thrown;
+      if (thrown instanceof NoAnswer) throw thrown;
+      if (!(thrown instanceof Error) || thrown.name !== "ReplyError") {
+        throw this.#noAnswer(this.#failure, true);
       }
-      if (thrown instanceof Error && thrown.name === "ReplyError") {
-        const { message } = thrown;
-        throw new ServerError(
-          message,
-          message.startsWith("WRONGCLUSTER ") && this.#onWrongCluster(),
-        );
-      }
-      throw this.#noAnswer(this.#failure, true);
+      const { message } = thrown;
+      throw new ServerError(message, message.startsWith("WRONGCLUSTER ") && this.#onWrongCluster());
     } finally {
-      this.#calls.delete(giveUp);
+      this.#rejections.delete(rejectCall);
     }
   }
 
-  /** Calls `listener` with each message of the channels that it is subscribed to. */
-  onMessage(listener: (channel: string, message: string) => void): void {
-    this.#redis.on("message", listener);
-  }
-
-  /** Ends it at once; requests on the way get {@link NoAnswer} with this reason. */
+  /** Requests in flight reject with `NoAnswer` and this reason. A frozen node discards them when it resumes. */
   close(reason: string): void {
-    if (this.#isOpen) this.#failure = reason;
-    this.#isOpen = false;
-    this.#disconnect();
-  }
-
-  /**
-   * As {@link close} for whoever uses it, but late answers still come: a node that was frozen does what
-   * it was asked when it goes on, and what it grants then has to be given back. It ends with the last.
-   */
-  leave(reason: string): void {
-    if (this.#awaited === 0) this.close(reason);
-    if (!this.#isOpen) return;
+    if (!this.isOpen) return;
     this.#failure = reason;
-    this.#isOpen = false;
-    for (const giveUp of this.#calls) giveUp(this.#noAnswer(reason, true));
     this.#ended.abort();
-  }
-
-  #disconnect(): void {
-    // All who wait at a node that is frozen leave it, and each time would leave a timer behind.
-    if (this.#isDisconnecting) return;
-    this.#isDisconnecting = true;
-    // On a socket that is closed already ioredis starts a timer that nothing would call off.
-    const { status } = this.#redis;
-    if (status !== "end" && status !== "close") this.#redis.disconnect();
+    this.#link.close();
+    for (const reject of this.#rejections) reject();
   }
 
   #noAnswer(message: string, sent: boolean): NoAnswer {

@@ -3,32 +3,35 @@ import { setMaxListeners } from "node:events";
 import type { Endpoint } from "../base/address.ts";
 import type { Clock } from "./clock.ts";
 import { Connection } from "./connection.ts";
+import type { Failure } from "./failures.ts";
 import type { ClientSettings } from "./options.ts";
+import type { Platform } from "./platform.ts";
 import { RouteTable } from "./route-table.ts";
 
-/** How long a node that did not answer is left out while there are others. */
+/** How long a failed node is avoided while others are available. */
 const AVOIDED_MS = 2_000;
 
-/** Pauses between attempts, doubling: not to flood nodes that are starting or electing. */
+/** The pause doubles with each attempt, so that nodes are not flooded during a restart or an election. */
 const PAUSE_MS = { first: 20, max: 500 } as const;
 
 export class Dialer {
-  /** These two are also those of every part that connects through it. */
   readonly settings: ClientSettings;
   readonly clock: Clock;
-  /** A ring that begins with the preferred node. */
+  /** The preferred node comes first. */
   readonly #nodes: { readonly endpoint: Endpoint; avoidedUntilMs: number }[];
   /** The nodes that have replied WRONGCLUSTER. */
   readonly #foreign = new Set<Endpoint>();
+  readonly #platform: Platform;
   readonly routes = new RouteTable();
   readonly #end = new AbortController();
   readonly closed: AbortSignal = this.#end.signal;
 
-  constructor(settings: ClientSettings, clock: Clock) {
+  constructor(settings: ClientSettings, platform: Platform) {
     this.settings = settings;
-    this.clock = clock;
+    this.clock = platform.clock;
+    this.#platform = platform;
     this.#nodes = settings.endpoints.map((endpoint) => ({ endpoint, avoidedUntilMs: -Infinity }));
-    // Each connection listens.
+    // Every connection adds a listener.
     setMaxListeners(0, this.closed);
   }
 
@@ -48,7 +51,7 @@ export class Dialer {
     return usable.endpoint;
   }
 
-  /** The node did not answer, or could not do what any node can. */
+  /** Avoids a node that did not reply or could not serve a request. */
   failed(endpoint: Endpoint): void {
     this.routes.exclude(endpoint, this.clock.nowMs());
     const node = this.#nodes.find((each) => each.endpoint === endpoint);
@@ -56,17 +59,20 @@ export class Dialer {
     if (node === this.#nodes[0]) this.#rotate(1);
   }
 
-  /** How long to pause after a failed attempt: not at all until every node has been asked once. */
-  pauseMs(attempt: number): number {
+  /** Returns the pause before the next attempt. There is none until every node has been tried once. */
+  pauseMs(attempt: number, failure?: Failure): number {
+    if (failure?.retry === "now") return 0;
+    // The server's estimate can be too long, because the tenant's share of each node changes.
+    if (failure?.retry === "later") return Math.min(PAUSE_MS.max, failure.afterMs);
     const round = attempt + 1 - this.#nodes.length;
     return round < 0 ? 0 : Math.min(PAUSE_MS.max, PAUSE_MS.first * 2 ** Math.min(round, 10));
   }
 
-  /** As {@link Connection.open}. */
   async connect(endpoint: Endpoint, giveUp?: AbortSignal): Promise<Connection> {
     const onWrongCluster = (): boolean => this.#foreign.add(endpoint).size < this.#nodes.length;
     return Connection.open(endpoint, this.settings, {
       closed: this.closed,
+      platform: this.#platform,
       giveUp,
       onWrongCluster,
     });

@@ -4,71 +4,79 @@
  * A leader steps down by its own clock before its lease expires, so there are never two leaders at once.
  */
 import type { Tools } from "./tools.ts";
-import { signalByClock, whenAborted } from "./clock.ts";
+import { signalByClock, whenAborted } from "./signals.ts";
 import { LockLostError } from "./errors.ts";
 import type { Holding } from "./holding.ts";
 import type { LossSignal, RevokeSignal } from "./lock.ts";
-import { checkLease, randomOwner, whole, type AcquireOptions } from "./options.ts";
+import { checkLease, whole, type AcquireOptions } from "./options.ts";
 import type { LockInfo } from "./replies.ts";
 import { runWhileHeld } from "./run-while-held.ts";
+import { isTemporary } from "./failures.ts";
 import { watch } from "./watch.ts";
 
+/** The options of `client.elect()`. */
 export interface ElectionOptions {
-  /** The candidate's name, as others see it, such as a host name or an address. */
+  /** The candidate's name, such as a host name or an address. Observers see it. */
   readonly candidate: string;
-  /** Data that others see about the leader, such as where to reach it. @default "" */
+  /** Text that observers see about the leader, such as its address. @default "" */
   readonly data?: string;
-  /** The lease in ms: how long nobody leads when a leader dies. @default 10000 */
+  /** The lease in ms. If the leader crashes, there is no leader for up to this long. @default 10000 */
   readonly ttlMs?: number;
   /**
-   * How long before the end of the lease a leader that cannot renew it stops, in ms, at most a third
-   * of it. @default a tenth of ttlMs
+   * How long before its lease expires a leader steps down if it cannot renew, in ms. At most a third of `ttlMs`.
+   * @default a tenth of `ttlMs`
    */
   readonly stopMs?: number;
-  /** 0 to 9, the highest first, where the lock's policy is by priority. @default 0 */
+  /** From 0 to 9. Higher priorities go first if the lock's policy is `priority`. @default 0 */
   readonly priority?: number;
+  /**
+   * Makes `campaign`, `lead` and `observe` keep retrying while the cluster is unavailable, instead of throwing
+   * `UnavailableError` after `requestTimeoutMs`. A leader still steps down if it cannot renew its lease. @default false
+   */
+  readonly outlastOutages?: boolean;
 }
 
 /** The leader, as other processes see it. */
 export interface Leader {
   readonly candidate: string;
-  /** Larger than that of any leader before. */
+  /** Higher than the epoch of every earlier leader. */
   readonly epoch: bigint;
   readonly data: string;
 }
 
-/** Being the leader. `await using` resigns at the end of a block. */
+/** The leadership of this process. `await using` resigns at the end of the block. */
 export interface Leadership extends AsyncDisposable {
   readonly candidate: string;
-  /** The fencing token: larger than that of any leader before. Send it with whatever a leader does. */
+  /** The fencing token, which is higher than that of every earlier leader. Send it with each of the leader's writes. */
   readonly epoch: bigint;
-  /** Aborted with a `LockLostError` when this one leads no more, {@link resign} included. */
+  /** Aborted with a `LockLostError` when the leadership ends, including by {@link resign}. */
   readonly signal: LossSignal;
-  /** Aborted with a `RevokedError` when somebody asks the leader to step down; it leads until it does. */
+  /** Aborted with a `RevokedError` when another client asks the leader to resign. The leadership continues. */
   readonly revoked: RevokeSignal;
-  /** For how long it leads without a renewal, in ms; 0 when it leads no more. */
+  /** How long the leadership lasts without another renewal, in ms. It is 0 once it has ended. */
   readonly remainingMs: number;
-  /** Throws a `LockLostError` if it leads no more, by the clock. */
+  /** Throws a `LockLostError` if the leadership has ended. */
   throwIfLost(): void;
-  /** Stops leading: aborts the signal, then lets the next candidate lead. */
+  /** Aborts the signal, and then lets the next candidate lead. */
   resign(): Promise<void>;
 }
 
+/** The options of `election.campaign()` and `election.lead()`. */
 export interface CampaignOptions {
-  /** How long to stand, in ms. @default Infinity */
+  /** How long to wait for the leadership, in ms. @default Infinity */
   readonly waitMs?: number;
-  /** Ends the campaign, which then rejects with the reason of the signal. */
+  /** Cancels the campaign, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
-/** Acquires the key of the election and keeps it. */
+/** Acquires the election's key. */
 type Hold = (options: AcquireOptions) => Promise<Holding>;
 
-/** Between the candidate and what makes it unique in the owner of the lock. */
+/** The random suffix that makes a candidate's owner name unique. */
 const OWNER_TAIL = /:[0-9a-f]{32}$/;
 const TTL_MS = 10_000;
 
-/** An election that this process may stand for and look at. */
+/** A leader election that this process can join or observe. */
 export class Election {
   readonly key: string;
   readonly candidate: string;
@@ -91,9 +99,9 @@ export class Election {
   }
 
   /**
-   * Stands for election until it leads.
+   * Waits until this process is the leader.
    *
-   * @throws NotAcquiredError when `waitMs` is over and another leads.
+   * @throws NotAcquiredError if another candidate still leads after `waitMs`.
    */
   async campaign(options: CampaignOptions = {}): Promise<Leadership> {
     return this.#campaign(options);
@@ -101,56 +109,76 @@ export class Election {
 
   async #campaign({ waitMs = Infinity, signal }: CampaignOptions): Promise<HeldLeadership> {
     const { candidate, data = "", priority = 0 } = this.#options;
-    // Two processes of one name are two candidates; an owner would be one.
-    const owner = `${candidate}:${randomOwner()}`;
-    const options = { ...this.#lease, waitMs, owner, data, priority };
-    const holding = await this.#hold(signal === undefined ? options : { ...options, signal });
-    return new HeldLeadership(candidate, holding, this.#led);
+    const { clock, randomId } = this.#tools;
+    const endMs = clock.nowMs() + waitMs;
+    const options = { ...this.#lease, data, priority, ...(signal === undefined ? {} : { signal }) };
+    for (let leftMs = waitMs; ;) {
+      try {
+        // Two processes with the same name must be different owners.
+        const owner = `${candidate}:${randomId()}`;
+        const holding = await this.#hold({ ...options, owner, waitMs: leftMs });
+        return new HeldLeadership(candidate, holding, this.#led);
+      } catch (thrown) {
+        leftMs = Math.ceil(endMs - clock.nowMs());
+        if (leftMs <= 0 || !this.#mayRetry(thrown, signal)) throw thrown;
+      }
+    }
+  }
+
+  #mayRetry(thrown: unknown, signal: AbortSignal | undefined): boolean {
+    // A campaign fails with LockLostError if an outage begins just as the lock is granted.
+    const isOutage = isTemporary(thrown) || thrown instanceof LockLostError;
+    return isOutage && this.#options.outlastOutages === true && signal?.aborted !== true;
   }
 
   /**
-   * Stands for election, works as the leader, resigns. The work has to end when its signal is aborted.
+   * Waits for the leadership, runs `work` and resigns. The work must stop when its signal is aborted.
    *
-   * @throws LockLostError when it did not lead until the end of the work; what {@link campaign} throws;
-   * what the work throws.
+   * @throws The error of the work, or LockLostError if the leadership ended before the work did. Also the errors of
+   * {@link campaign}.
    */
   async lead<T>(
     work: (leadership: Leadership, signal: LossSignal) => Promise<T>,
     options: CampaignOptions = {},
   ): Promise<T> {
     const leadership = await this.#campaign(options);
-    const kept = {
+    const held = {
       keys: [this.key],
       isLeftAfterLoss: false,
       throwIfLost: () => leadership.throwIfLost(),
       release: async () => leadership.stepDown(),
     };
-    return runWhileHeld(kept, async () => work(leadership, leadership.signal));
+    return runWhileHeld(held, async () => work(leadership, leadership.signal));
   }
 
-  /** Resigns from whatever this election object leads. */
+  /** Resigns from any leadership that was won through this object. */
   async resign(): Promise<void> {
     await Promise.all([...this.#led].map(async (leadership) => leadership.resign()));
   }
 
   /**
-   * The current leader, then each new one; null while there is none. The iteration ends only by throwing: when
-   * `signal` is aborted, it throws the signal's reason.
+   * Yields the current leader and then each new one, or null while there is none. The iteration ends only by throwing;
+   * when `signal` is aborted, it throws the signal's reason.
    */
   async *observe({ signal }: { readonly signal?: AbortSignal } = {}): AsyncGenerator<
     Leader | null,
     never
   > {
     let last: bigint | null | undefined;
-    const states = watch(this.#tools, this.key, signal === undefined ? {} : { signal });
-    for await (const { info } of states) {
-      const leader = leaderOf(info);
-      const epoch = leader?.epoch ?? null;
-      if (epoch === last) continue;
-      last = epoch;
-      yield leader;
+    for (;;) {
+      try {
+        const states = watch(this.#tools, this.key, signal === undefined ? {} : { signal });
+        for await (const { info } of states) {
+          const leader = leaderOf(info);
+          const epoch = leader?.epoch ?? null;
+          if (epoch === last) continue;
+          last = epoch;
+          yield leader;
+        }
+      } catch (thrown) {
+        if (!this.#mayRetry(thrown, signal)) throw thrown;
+      }
     }
-    throw new TypeError("watching ends by throwing only");
   }
 }
 
@@ -162,7 +190,7 @@ class HeldLeadership implements Leadership {
   readonly signal: LossSignal;
   readonly #stop: (reason: unknown) => void;
 
-  /** It is in `led` until it leads no more. */
+  /** Adds itself to `led` until the leadership ends. */
   constructor(candidate: string, holding: Holding, led: Set<Leadership>) {
     this.candidate = candidate;
     this.epoch = holding.tokens[0] ?? 0n;
@@ -193,7 +221,7 @@ class HeldLeadership implements Leadership {
     await this.stepDown();
   }
 
-  /** As {@link resign}; false when it led no more. */
+  /** Like {@link resign}, but returns false if the leadership had already ended. */
   async stepDown(): Promise<boolean> {
     this.#stop(new LockLostError(this.#holding.keys, "resigned"));
     return this.#holding.release();
@@ -204,7 +232,6 @@ class HeldLeadership implements Leadership {
   }
 }
 
-/** The holder of the key as a leader; null for nobody. */
 function leaderOf(info: LockInfo | null): Leader | null {
   const holder = info?.holders[0];
   if (holder === undefined) return null;

@@ -18,7 +18,7 @@
  * rejects with the signal's reason.
  */
 
-/** A code of {@link PaxlockError}, for a `switch`. */
+/** The code of a {@link PaxlockError}. */
 export type PaxlockErrorCode =
   | "NOT_ACQUIRED"
   | "LOCK_LOST"
@@ -32,10 +32,10 @@ export type PaxlockErrorCode =
   | "TOO_MANY_WAITS"
   | "CLIENT_CLOSED";
 
-/** Every error that this client makes by itself. */
+/** The base class of the client's errors. */
 export class PaxlockError extends Error {
   override readonly name: string = "PaxlockError";
-  /** Stable; the message may change. */
+  /** The code is stable, while the message may change between versions. */
   readonly code: PaxlockErrorCode;
   /** The advice for the caller, in one sentence. */
   readonly advice: string;
@@ -51,11 +51,11 @@ export class PaxlockError extends Error {
   }
 }
 
-/** Somebody else holds the lock, and the time to wait is over. Nothing is held, nothing waits. */
+/** Another owner still held the lock when the wait ended. */
 export class NotAcquiredError extends PaxlockError {
   override readonly name = "NotAcquiredError";
   readonly keys: readonly string[];
-  /** How long was waited, in ms. */
+  /** How long the request waited, in ms. */
   readonly waitedMs: number;
 
   constructor(keys: readonly string[], waitedMs: number) {
@@ -69,13 +69,14 @@ export class NotAcquiredError extends PaxlockError {
 }
 
 /**
- * Why a lock is held no more.
+ * Why a lock was lost.
  *
- * `lease-over`: no renewal got through before the end of the lease by this process's own clock ·
- * `broken`: somebody took it away, by LOCK.BREAK or by writing over it · `not-holder`: the cluster
- * says that it is held no more, and no message has told why; somebody may have released it ·
- * `session-over`: a bound lock whose connection was away for longer than the session's grace ·
- * `client-closed`: `close()` of the client released it · `resigned`: the leader itself stepped down.
+ * - `lease-over`: no renewal succeeded before the lease expired.
+ * - `broken`: another client broke or overwrote the lock.
+ * - `not-holder`: the cluster no longer lists this holder, and no event gave the reason.
+ * - `session-over`: the session of a bound lock could not be confirmed within its grace period.
+ * - `client-closed`: `client.close()` released the lock.
+ * - `resigned`: the leader resigned.
  */
 export type LossReason =
   | "lease-over"
@@ -94,14 +95,14 @@ const LOSS_TEXT: Readonly<Record<LossReason, string>> = {
   resigned: "the leader resigned",
 };
 
-/** The lock is not held any more, or may not be: the reason of a lock's `signal`. */
+/** The lock is no longer held, or may not be. This is the reason of a lock's `signal`. */
 export class LockLostError extends PaxlockError {
   override readonly name = "LockLostError";
   readonly keys: readonly string[];
   readonly reason: LossReason;
-  /** The reason that was given for breaking the lock; empty for none. */
+  /** The reason that was given for breaking the lock, or an empty string. */
   readonly said: string;
-  /** For how long its lease had been over when that was noticed, in ms: while the machine was suspended, say. */
+  /** How late the expiry was noticed, in ms, for example because the machine was suspended. */
   readonly lateMs: number;
 
   constructor(keys: readonly string[], reason: LossReason, said = "", lateMs = 0) {
@@ -116,11 +117,13 @@ export class LockLostError extends PaxlockError {
   }
 }
 
-/** Somebody asks for the lock back, which is still held: the reason of a lock's `revoked`. */
+/**
+ * Another client requests the release of a lock that is still held. This is the reason of a lock's `revoked` signal.
+ */
 export class RevokedError extends PaxlockError {
   override readonly name = "RevokedError";
   readonly key: string;
-  /** The reason that was given for asking the lock back; empty for none. */
+  /** The reason that was given for the request, or an empty string. */
   readonly said: string;
 
   constructor(key: string, said: string) {
@@ -133,10 +136,10 @@ export class RevokedError extends PaxlockError {
   }
 }
 
-/** Owners waited for one another in a ring, and this wait was ended so that the others go on. */
+/** The request was rejected because owners were waiting for each other in a cycle. */
 export class DeadlockError extends PaxlockError {
   override readonly name = "DeadlockError";
-  /** The owners of the ring, this one first and last, as the cluster found them. */
+  /** The owners in the cycle, starting and ending with this one. */
   readonly cycle: readonly string[];
 
   constructor(keys: readonly string[], cycle: readonly string[]) {
@@ -149,7 +152,7 @@ export class DeadlockError extends PaxlockError {
   }
 }
 
-/** As many wait for the lock as its options, or the server's bounds, allow. */
+/** The lock's queue has reached its `maxWaiters` or the server's limit. */
 export class QueueFullError extends PaxlockError {
   override readonly name = "QueueFullError";
 
@@ -161,7 +164,7 @@ export class QueueFullError extends PaxlockError {
   }
 }
 
-/** The key is held or waited for in a mode that does not go with the one asked for. */
+/** The key is in use with an incompatible mode, or is not a lock. */
 export class WrongModeError extends PaxlockError {
   override readonly name = "WrongModeError";
 
@@ -185,7 +188,7 @@ export class LimitDiffersError extends PaxlockError {
   }
 }
 
-/** No node could be reached, or none had a majority behind it. It is not known who holds what. */
+/** No node responded, or none could reach a majority. The request may have taken effect. */
 export class UnavailableError extends PaxlockError {
   override readonly name = "UnavailableError";
 
@@ -198,10 +201,10 @@ export class UnavailableError extends PaxlockError {
   }
 }
 
-/** The server does not take the request: wrong password, wrong argument, a bound. */
+/** The server rejected the request, for example because of a wrong password, an invalid argument or a limit. */
 export class RefusedError extends PaxlockError {
   override readonly name = "RefusedError";
-  /** The first word of the server's answer, such as `NOAUTH`. */
+  /** The first word of the server's error, such as `NOAUTH`. */
   readonly serverCode: string;
 
   constructor(doing: string, said: string) {
@@ -213,10 +216,7 @@ export class RefusedError extends PaxlockError {
   }
 }
 
-/**
- * There is no place in the line for a connection to wait on, or none was free in time for a bound lock;
- * waits, bound locks and watches have one each. Nothing is held, nothing waits.
- */
+/** Too many requests are queued for a dedicated connection, or none became free in time for a bound lock. */
 export class TooManyWaitsError extends PaxlockError {
   override readonly name = "TooManyWaitsError";
 
@@ -228,7 +228,7 @@ export class TooManyWaitsError extends PaxlockError {
   }
 }
 
-/** The client was closed, before or meanwhile. */
+/** The client was closed before or during the request. */
 export class ClientClosedError extends PaxlockError {
   override readonly name = "ClientClosedError";
 
@@ -240,7 +240,7 @@ export class ClientClosedError extends PaxlockError {
   }
 }
 
-/** Keys as messages name them. */
+/** Formats keys for a message. */
 export function quoted(keys: readonly string[]): string {
   return keys.map((key) => JSON.stringify(key)).join(", ");
 }
@@ -252,6 +252,7 @@ function inBrackets(said: string): string {
 function adviceFor(said: string): string {
   if (/^(NOAUTH|WRONGPASS) /.test(said)) return "pass the correct password to createClient";
   if (said.startsWith("WRONGCLUSTER ")) return "list the nodes of that cluster in addresses";
+  if (/^QUOTA .* RATE\b/.test(said)) return "send fewer requests, or raise the tenant's RATE";
   if (said.startsWith("OOM ")) return "wait until locks are freed";
   return /unknown command/i.test(said)
     ? "check that addresses lists Paxlock nodes of this version"

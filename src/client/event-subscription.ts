@@ -7,23 +7,23 @@
  */
 import type { Dialer } from "./dialer.ts";
 import { pause } from "./clock.ts";
-import { NoAnswer, ServerError, type Connection } from "./connection.ts";
+import type { Connection } from "./connection.ts";
+import { classify } from "./failures.ts";
 import { readMessage, type LockMessage } from "./replies.ts";
 
-/** How long a connection is kept that nothing is followed on, for the next lock. */
+/** How long a connection without subscriptions is kept for the next lock. */
 const IDLE_MS = 10_000;
 
-/** Somebody who wants to hear of a key. */
-export interface Follower {
+export interface Subscriber {
   readonly key: string;
-  /** Messages come from now on; what was before has to be looked at. Again after each gap. */
-  readonly listening: () => void;
-  readonly heard: (message: LockMessage) => void;
+  /** Called when the subscription starts, and again after each reconnect. Earlier events were missed. */
+  readonly onSubscribed: () => void;
+  readonly onMessage: (message: LockMessage) => void;
 }
 
 interface Topic {
-  readonly followers: Set<Follower>;
-  isHeard: boolean;
+  readonly subscribers: Set<Subscriber>;
+  isSubscribed: boolean;
 }
 
 export class EventSubscription {
@@ -32,7 +32,7 @@ export class EventSubscription {
   readonly #topics = new Map<string, Topic>();
   /** The subscribed connection; null while there is none. */
   #connection: Connection | null = null;
-  /** When something was followed last. */
+  /** When there was last a subscriber. */
   #wantedMs = -Infinity;
   #isRunning = false;
 
@@ -40,72 +40,76 @@ export class EventSubscription {
     this.#dialer = dialer;
   }
 
-  /** Follows a key until the function that it returns is called. */
-  follow(follower: Follower): () => void {
-    const channel = `__lock@${this.#dialer.settings.db}__:${follower.key}`;
+  /** Subscribes to a key's events. Returns the unsubscribe function. */
+  subscribe(subscriber: Subscriber): () => void {
+    const channel = `__lock@${this.#dialer.settings.db}__:${subscriber.key}`;
     const known = this.#topics.get(channel);
-    const topic = known ?? { followers: new Set(), isHeard: false };
-    topic.followers.add(follower);
+    const topic = known ?? { subscribers: new Set(), isSubscribed: false };
+    topic.subscribers.add(subscriber);
     if (known === undefined) {
       this.#topics.set(channel, topic);
-      if (this.#connection !== null) void this.#subscribe(this.#connection, channel, topic);
+      if (this.#connection !== null) void this.#sendSubscribe(this.#connection, channel, topic);
       else if (!this.#isRunning) void this.#run();
-    } else if (topic.isHeard) follower.listening();
+    } else if (topic.isSubscribed) subscriber.onSubscribed();
     return () => {
-      if (!topic.followers.delete(follower) || topic.followers.size > 0) return;
+      if (!topic.subscribers.delete(subscriber) || topic.subscribers.size > 0) return;
       if (this.#topics.get(channel) === topic) this.#topics.delete(channel);
-      if (topic.isHeard) this.#unsubscribe(channel);
+      if (topic.isSubscribed) this.#unsubscribe(channel);
     };
   }
 
-  /** Stays connected for as long as anything is followed. */
+  /** Reconnects for as long as there are subscribers. */
   async #run(): Promise<void> {
     this.#isRunning = true;
     for (let attempt = 0; this.#isWanted(); attempt += 1) {
       const endpoint = this.#dialer.choose();
       try {
         const connection = await this.#dialer.connect(endpoint);
-        attempt = 0;
+        const openedMs = this.#dialer.clock.nowMs();
         await this.#listen(connection);
+        // A node that rejects every subscription must not cause a busy loop.
+        if (this.#dialer.clock.nowMs() - openedMs >= this.#dialer.settings.attemptTimeoutMs)
+          attempt = 0;
       } catch (thrown) {
-        // A password that is wrong, say, is for those to tell who ask for something.
-        if (thrown instanceof NoAnswer) this.#dialer.failed(endpoint);
+        // Errors such as a wrong password are reported by ordinary requests.
+        if (classify(thrown).retry === "elsewhere") this.#dialer.failed(endpoint);
       }
-      await pause(this.#dialer.pauseMs(attempt), this.#dialer.closed);
+      await pause(this.#dialer.clock, this.#dialer.pauseMs(attempt), this.#dialer.closed);
     }
     this.#isRunning = false;
   }
 
   async #listen(connection: Connection): Promise<void> {
-    connection.onMessage((channel, text) => {
+    connection.onMessage = (channel, text) => {
       const message = readMessage(text);
       if (message === null) return;
-      for (const { heard } of this.#topics.get(channel)?.followers ?? []) heard(message);
-    });
+      for (const { onMessage } of this.#topics.get(channel)?.subscribers ?? []) onMessage(message);
+    };
     this.#connection = connection;
     try {
       for (const [channel, topic] of this.#topics) {
-        void this.#subscribe(connection, channel, topic);
+        void this.#sendSubscribe(connection, channel, topic);
       }
-      await this.#untilAway(connection);
+      await this.#untilUnusable(connection);
     } finally {
       this.#connection = null;
-      for (const topic of this.#topics.values()) topic.isHeard = false;
+      for (const topic of this.#topics.values()) topic.isSubscribed = false;
       connection.close("there are no subscriptions left");
     }
   }
 
-  /** Ends when the connection has, when another node is in use by now, or nothing is followed. */
-  async #untilAway(connection: Connection): Promise<void> {
+  /** Resolves when the connection closes or is idle, or when the client switches to another node. */
+  async #untilUnusable(connection: Connection): Promise<void> {
     const { attemptTimeoutMs } = this.#dialer.settings;
-    // A node that is cut off from the others has no news and does not know it; requests find out.
+    // A partitioned node delivers no events, which only other requests can detect.
     while (connection.isOpen && this.#isKept() && this.#dialer.choose() === connection.endpoint) {
       try {
         await connection.call(["ping"], attemptTimeoutMs);
       } catch (thrown) {
-        if (thrown instanceof NoAnswer) connection.close(thrown.message);
+        const { retry, message } = classify(thrown);
+        if (retry === "elsewhere") connection.close(message);
       }
-      await pause(attemptTimeoutMs / 2, connection.ended);
+      await pause(this.#dialer.clock, attemptTimeoutMs / 2, connection.ended);
     }
   }
 
@@ -119,22 +123,26 @@ export class EventSubscription {
     return nowMs - this.#wantedMs < IDLE_MS;
   }
 
-  async #subscribe(connection: Connection, channel: string, topic: Topic): Promise<void> {
+  async #sendSubscribe(connection: Connection, channel: string, topic: Topic): Promise<void> {
     try {
       await connection.call(["subscribe", channel], this.#dialer.settings.attemptTimeoutMs);
     } catch (thrown) {
-      // Refused: renewals have to do. Silent: another connection may be better.
-      if (!(thrown instanceof ServerError)) connection.close("it does not reply");
+      const failure = classify(thrown);
+      if (failure.retry === "elsewhere") connection.close(failure.message);
+      // If the user may not subscribe, renewals detect a loss.
+      if (failure.retry !== "later") return;
+      await pause(this.#dialer.clock, this.#dialer.pauseMs(0, failure), connection.ended);
+      if (this.#topics.get(channel) === topic) void this.#sendSubscribe(connection, channel, topic);
       return;
     }
     if (this.#connection !== connection) return;
     if (this.#topics.get(channel) !== topic) {
-      // Left while it was being subscribed to; a topic that has come since asks by itself.
+      // The last subscriber left in the meantime. A newer topic sends its own SUBSCRIBE.
       if (!this.#topics.has(channel)) this.#unsubscribe(channel);
       return;
     }
-    topic.isHeard = true;
-    for (const { listening } of topic.followers) listening();
+    topic.isSubscribed = true;
+    for (const { onSubscribed } of topic.subscribers) onSubscribed();
   }
 
   #unsubscribe(channel: string): void {

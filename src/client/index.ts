@@ -26,7 +26,8 @@ export {
   WrongModeError,
 } from "./errors.ts";
 export type { LossReason, PaxlockErrorCode } from "./errors.ts";
-export type { UpgradeOptions } from "./holding.ts";
+export type { InterveneOptions } from "./intervene.ts";
+export type { UpgradeOptions } from "./mode-changes.ts";
 export type { Lock, LockSet, LossSignal, RevokeSignal, TypedSignal } from "./lock.ts";
 export type { AcquireOptions, ClientOptions, LockMode } from "./options.ts";
 export type {
@@ -40,8 +41,7 @@ export type {
 export type { PermitOptions, Semaphore } from "./semaphore.ts";
 export type { LockState, WatchOptions } from "./watch.ts";
 
-/** A client of one cluster. Connects with the first request; `close()` ends it. */
+/** Creates a client for one cluster. It connects on the first request. Call `close()` when you are done. */
 export function createClient(options: ClientOptions): Client {
   return new Client(options);
 }
-export type { InterveneOptions } from "./intervene.ts";

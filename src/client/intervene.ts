@@ -36,9 +36,7 @@ export async function intervene(
     const holders = (await requester.info(key))?.holders ?? [];
     if (!holders.some((holder) => holder.token === token)) return 0;
   }
-  const { reply } = await requester.send(verb, args, {
-    beforeRepeat: async () => ({ reply: null, sentMs: 0, doubt: true }),
-  });
+  const { reply } = await requester.send(verb, args, { atMostOnce: true });
   if (reply !== null) return readNumber(command, reply);
   const said =
     "the reply was lost and the request may have taken effect, so check the holder first";

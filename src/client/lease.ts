@@ -8,46 +8,44 @@
  * Renewal starts after a third of the lease and is retried until the local deadline. At that deadline the
  * lock is reported as lost, before the cluster can grant it to another client.
  */
-import { Alarm, oneAtATime, pause, type Clock } from "./clock.ts";
+import { Alarm, pause, type Clock } from "./clock.ts";
+import { oneAtATime } from "./one-at-a-time.ts";
 import { LockLostError, RefusedError, type LossReason } from "./errors.ts";
 
-/** Beside the drift, which grows with the lease: what timers and rounding may take. */
+/** Allows for timer inaccuracy and rounding, in addition to clock drift. */
 const MARGIN_MS = 2;
 
-/** When a lease ends, counted safely; `Infinity` for one without end. */
-export function countedEndMs({ sentMs, remainingMs }: LeaseSpan, driftRatio: number): number {
+/** Returns the time until which a lease can be relied on, or `Infinity` if it never expires. */
+export function localDeadlineMs({ sentMs, remainingMs }: LeaseSpan, driftRatio: number): number {
   if (remainingMs === Infinity) return Infinity;
   return sentMs + remainingMs - remainingMs * driftRatio - MARGIN_MS;
 }
 
-/** The lease that a grant or a renewal gave. */
+/** The lease of a grant or renewal. */
 export interface LeaseSpan {
-  /** Before the request was sent that was answered. */
+  /** The time just before the answered request was sent. */
   readonly sentMs: number;
-  /** The time that was left when the cluster answered, in ms; `Infinity` for a lease without end. */
+  /** The remaining lease that the server reported, or `Infinity` if it never expires. */
   readonly remainingMs: number;
 }
 
 export interface LeaseOptions {
   readonly keys: readonly string[];
   readonly ttlMs: number;
-  /** True when it is renewed by itself. */
+  /** True if the lease is renewed automatically. */
   readonly renews: boolean;
   readonly driftRatio: number;
-  /**
-   * How long before the counted end renewing stops and the lock counts as lost, in ms: time to stop
-   * whatever it protects.
-   */
+  /** How much earlier the lock counts as lost, so that the program has time to stop. */
   readonly stopMs: number;
-  /** Renews at the cluster within `withinMs`; null when it is held no more. */
+  /** Sends a renewal. Returns null if the lock is no longer held. */
   readonly renew: (ttlMs: number, withinMs: number) => Promise<LeaseSpan | null>;
-  /** The longest lease, in ms, that the cluster gives at present; `Infinity` without a bound. */
+  /** Returns the lock's MAXTTL, or `Infinity` if it has none. */
   readonly longest: (withinMs: number) => Promise<number>;
-  /** Called once, when it is lost; never after {@link Lease.stop}. */
+  /** Called once when the lock is lost, but never after {@link Lease.stop}. */
   readonly lost: (error: LockLostError) => void;
 }
 
-/** The longest part of what is left that one failed attempt to renew is followed by a pause of. */
+/** The pause after a failed renewal is at most the remaining lease divided by this. */
 const RETRY_PART = 20;
 
 export class Lease {
@@ -56,35 +54,44 @@ export class Lease {
   readonly #renewal: Alarm;
   readonly #end: Alarm;
   #ttlMs: number;
+  /** The lease of the last renewal that was sent. */
+  #requestedMs: number;
+  /** The shortest lease requested during a mode change, or null outside one. */
+  #overlap: { ttlMs: number } | null = null;
   #endMs = -Infinity;
   #state: "held" | "stopped" | LockLostError = "held";
-  /** Renewals one after the other, so that an earlier one never undoes a later one. */
+  /** Only one renewal is in progress at a time. */
   readonly #inTurn = oneAtATime();
 
   constructor(clock: Clock, options: LeaseOptions, granted: LeaseSpan) {
     this.#clock = clock;
     this.#options = options;
     this.#ttlMs = options.ttlMs;
-    this.#renewal = new Alarm(clock, () => this.#renewByItself());
+    this.#requestedMs = options.ttlMs;
+    this.#renewal = new Alarm(clock, () => this.#renewAutomatically());
     this.#end = new Alarm(clock, () => this.lose("lease-over"));
     this.replace(granted);
   }
 
-  /** The time for which the lock is surely held from now on, in ms; 0 once it is lost or released. */
+  /** Returns 0 once the lock is lost or released. */
   remainingMs(): number {
     if (this.#state !== "held") return 0;
     return Math.max(0, this.#endMs - this.#clock.nowMs());
   }
 
-  /** The lease that a renewal asks for, in ms. */
+  /** Null unless the lock was lost. */
+  get loss(): LockLostError | null {
+    return typeof this.#state === "string" ? null : this.#state;
+  }
+
+  /** The lease that renewals request. */
   get ttlMs(): number {
     return this.#ttlMs;
   }
 
   /**
-   * Renews now, for `ttlMs` from now on, by default for what it is renewed for; a lease that is refused
-   * changes nothing. Rejects with `LockLostError` when it is lost, with a `TypeError` when it has been
-   * given back.
+   * Renews immediately. If that succeeds, later renewals also use `ttlMs`. Rejects with `LockLostError` if the lock is
+   * lost, and with `TypeError` if it was released.
    */
   async renew(ttlMs?: number): Promise<void> {
     await this.#inTurn(async () => {
@@ -93,7 +100,7 @@ export class Lease {
       try {
         await this.#renewOnce(leaseMs);
       } catch (thrown) {
-        // Some of the keys may have it: all go back to the lease there was.
+        // Some keys may have received the new lease, so restore the previous one on all.
         if (this.#state === "held" && this.#options.renews) this.#renewal.set(this.#clock.nowMs());
         throw thrown;
       }
@@ -102,32 +109,49 @@ export class Lease {
     });
   }
 
-  /** Tells of the loss if it is over, by the clock and not by whether a timer has had its turn. */
+  /** Reports the loss if the deadline has passed, even if its timer has not fired yet. */
   check(): void {
     if (this.#state === "held" && this.#clock.nowMs() >= this.#endMs) this.lose("lease-over");
   }
 
-  /** Throws if it is lost, by the clock. */
   throwIfLost(): void {
     this.check();
     if (typeof this.#state !== "string") throw this.#state;
   }
 
-  /** No renewal is sent from now on, and nobody is told of a loss any more. */
+  /** Stops renewing the lease and reporting its loss. */
   stop(): void {
     if (this.#state === "held") this.#state = "stopped";
     this.#renewal.clear();
     this.#end.clear();
   }
 
-  /** The lease of a new grant or a renewal replaces the present one. */
   replace(granted: LeaseSpan): void {
     if (this.#state !== "held") return;
-    this.#endAt(this.#countedEnd(granted));
-    if (this.#options.renews) this.#renewal.set(granted.sentMs + granted.remainingMs / 3);
+    const remainingMs = Math.min(granted.remainingMs, this.#overlap?.ttlMs ?? Infinity);
+    this.#endAt(this.#deadlineOf({ sentMs: granted.sentMs, remainingMs }));
+    if (this.#options.renews) this.#renewal.set(granted.sentMs + remainingMs / 3);
   }
 
-  /** It is lost, whoever found out, for what somebody `said`. */
+  /**
+   * Runs a mode change, which also sets a new lease. The server may apply it before or after a concurrent renewal, so
+   * only the shortest of their leases can be relied on.
+   */
+  async duringModeChange(change: () => Promise<void>): Promise<void> {
+    const shortestMs = Math.min(this.#ttlMs, this.#requestedMs, this.#overlap?.ttlMs ?? Infinity);
+    const overlap = { ttlMs: shortestMs };
+    this.#overlap = overlap;
+    try {
+      await change();
+    } finally {
+      void this.#inTurn(async () => {
+        if (this.#overlap === overlap) this.#overlap = null;
+        return Promise.resolve();
+      });
+    }
+  }
+
+  /** Reports the loss. `said` is the reason that was given for a break. */
   lose(reason: LossReason, said = ""): void {
     if (this.#state !== "held") return;
     this.stop();
@@ -142,10 +166,10 @@ export class Lease {
     if (this.#state === "stopped") throw new TypeError("the lock has been released");
   }
 
-  #renewByItself(): void {
+  #renewAutomatically(): void {
     void this.#inTurn(async () => {
       for (;;) {
-        // The end is told before anything is sent: a machine may wake up with this.
+        // After a suspend, report an expired lease before sending anything.
         this.check();
         if (this.#state !== "held") return;
         const leftMs = this.#endMs - this.#clock.nowMs();
@@ -154,14 +178,13 @@ export class Lease {
           return;
         } catch (thrown) {
           if (thrown instanceof RefusedError && (await this.#isShortened())) continue;
-          // Another node may do it, or this one in a moment; the end of the lease ends the trying.
-          await pause(Math.min(leftMs / RETRY_PART, 250));
+          await pause(this.#clock, Math.min(leftMs / RETRY_PART, 250));
         }
       }
     });
   }
 
-  /** True when leases have become shorter than this one since it was granted; then it goes by that. */
+  /** Lowers the requested lease if the lock's MAXTTL has fallen below it. Returns true if it did. */
   async #isShortened(): Promise<boolean> {
     try {
       const longestMs = await this.#options.longest(this.#endMs - this.#clock.nowMs());
@@ -175,7 +198,7 @@ export class Lease {
 
   async #renewOnce(ttlMs: number): Promise<void> {
     const span = await this.#ask(ttlMs);
-    // Released, or lost by the clock, while the answer was on its way.
+    // The lock may have been released or lost in the meantime.
     if (this.#state !== "held") return;
     if (span === null) {
       this.lose("not-holder");
@@ -185,21 +208,20 @@ export class Lease {
     this.replace(span);
   }
 
-  /**
-   * Asks for a lease. A shorter one may be in force before that is known, so it counts from now on;
-   * where it is refused, there is still the longer one.
-   */
+  /** Sends a renewal. A shorter lease may take effect before the reply arrives, so it counts immediately. */
   async #ask(ttlMs: number): Promise<LeaseSpan | null> {
     const [nowMs, beforeMs] = [this.#clock.nowMs(), this.#endMs];
+    this.#requestedMs = ttlMs;
+    if (this.#overlap !== null) this.#overlap.ttlMs = Math.min(this.#overlap.ttlMs, ttlMs);
     const asked = { sentMs: nowMs, remainingMs: ttlMs === 0 ? Infinity : ttlMs };
-    this.#endAt(Math.min(beforeMs, this.#countedEnd(asked)));
+    this.#endAt(Math.min(beforeMs, this.#deadlineOf(asked)));
     try {
       return await this.#options.renew(ttlMs, this.#endMs - nowMs);
     } catch (thrown) {
-      // Of several keys one may have been refused, and another have it.
+      // With several keys, only some of the renewals may have been rejected.
       const isRefused = thrown instanceof RefusedError && this.#options.keys.length === 1;
       if (isRefused && this.#state === "held") this.#endAt(beforeMs);
-      // Without an answer until its end it is lost, which says more.
+      // The loss is more important than the reason why the renewal failed.
       this.throwIfLost();
       throw thrown;
     }
@@ -210,7 +232,7 @@ export class Lease {
     this.#end.set(endMs);
   }
 
-  #countedEnd(span: LeaseSpan): number {
-    return countedEndMs(span, this.#options.driftRatio) - this.#options.stopMs;
+  #deadlineOf(span: LeaseSpan): number {
+    return localDeadlineMs(span, this.#options.driftRatio) - this.#options.stopMs;
   }
 }

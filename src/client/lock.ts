@@ -1,108 +1,104 @@
 /** The public interfaces of held locks. */
 import type { LockLostError, RevokedError } from "./errors.ts";
-import type { Holding, UpgradeOptions } from "./holding.ts";
+import type { Holding } from "./holding.ts";
+import type { UpgradeOptions } from "./mode-changes.ts";
 import type { LockMode } from "./options.ts";
 
-/** A signal that is aborted with a reason of a kind of its own. */
+/** An `AbortSignal` with a typed reason. */
 export interface TypedSignal<Reason extends Error> extends AbortSignal {
-  /** Undefined until it is aborted. */
+  /** Undefined until the signal is aborted. */
   readonly reason: Reason | undefined;
 }
 
-/** Tells of a loss: its reason is a `LockLostError`. */
+/** Aborted with a `LockLostError` when a lock is lost. */
 export type LossSignal = TypedSignal<LockLostError>;
 
-/** Tells that a lock is asked for back: its reason is a `RevokedError`. */
+/** Aborted with a `RevokedError` when another client requests a lock's release. */
 export type RevokeSignal = TypedSignal<RevokedError>;
 
-/**
- * Something held under a lease that is renewed by itself until {@link release}. `await using` releases
- * it at the end of a block.
- */
+/** One or several locks that the client renews until {@link release} is called. Supports `await using`. */
 interface Held extends AsyncDisposable {
   readonly owner: string;
   /**
-   * Aborted with a `LockLostError` when it is held no more, or cannot be known to be. The end of a lease
-   * is decided by this process's own clock, and so before the cluster gives it to another; that
-   * somebody broke it is told by a message, at once, or comes to light with the next renewal. Hand
-   * it to whatever works under the lock. `aborted` is right also when the event loop was held up or the
-   * machine suspended. It is not aborted by {@link release}.
+   * Aborted with a `LockLostError` when the lock is lost or can no longer be confirmed. Pass it to the protected work.
+   *
+   * An expiry is reported by this process's own clock, before the cluster can grant the lock to another owner.
+   * `aborted` is correct even after a blocked event loop or a suspend. A break is reported immediately, or at the next
+   * renewal if its notification is missed. {@link release} does not abort the signal.
    */
   readonly signal: LossSignal;
   /**
-   * Aborted with a `RevokedError` when somebody asks for it back, by LOCK.REVOKE or `client.revoke()`,
-   * the first time. It is held nevertheless, until {@link release}. A hint: who asks while this process
-   * is reconnecting, or while several share the lock, may not be heard.
+   * Aborted with a `RevokedError` when another client requests the release with `LOCK.REVOKE` or `client.revoke()`. The
+   * lock stays held. The request may be missed while this client reconnects, or if the lock is shared.
    */
   readonly revoked: RevokeSignal;
   /**
-   * For how long it may still be counted on without a renewal, in ms; 0 when it is lost or released,
-   * `Infinity` for a lease without end.
+   * How long the lock can be relied on without another renewal, in ms. It is 0 after a loss or release, and `Infinity`
+   * if the lock never expires.
    */
   readonly remainingMs: number;
-  /** Throws a `LockLostError` if it is lost, by the clock: for just before something irrevocable. */
+  /** Throws a `LockLostError` if the lock is lost. Call it just before a step that cannot be undone. */
   throwIfLost(): void;
   /**
-   * Renews it now.
+   * Renews the lease immediately.
    *
-   * @param ttlMs - the lease from now on, in ms; shortens as well. Default: the one it has.
-   * @throws LockLostError when it is held no more; a lease that is over is never revived. RangeError and
-   * RefusedError for a lease that it cannot have: it keeps the one it has. TypeError once it is released.
+   * @param ttlMs - The new lease in ms, which may be shorter. Later renewals use it too. Defaults to the current one.
+   * @throws LockLostError if the lock is lost; an expired lease is never revived. RangeError or RefusedError if the
+   * lease is not allowed, which leaves the current one in place. TypeError after the release.
    */
   renew(ttlMs?: number): Promise<void>;
   /**
-   * Gives it back and stops renewing for good.
+   * Releases the lock and stops renewing it.
    *
-   * @returns false when it was held no more: somebody else may have had it meanwhile.
-   * @throws UnavailableError when the cluster could not be told; the lease then ends by itself.
+   * @returns False if the lock was no longer held, so another owner may have held it in the meantime.
+   * @throws UnavailableError if the release was not confirmed in time, in which case the client keeps retrying until it
+   * is closed. RefusedError if the server rejected it. In both cases, the lock is freed when its lease expires, and the
+   * session of a bound lock is closed.
    */
   release(): Promise<boolean>;
 }
 
-/** A lock that is held. */
+/** A held lock. */
 export interface Lock extends Held {
   readonly key: string;
   /**
-   * The fencing token: larger than that of any grant of this key before it. Send it with each write to
-   * what the lock protects, and let that refuse a token smaller than one it has seen. Another one
-   * after {@link upgrade}.
+   * The fencing token, which is higher than that of every earlier grant of this key. Send it with each write to the
+   * protected resource, which should reject tokens lower than one it has seen. {@link upgrade} changes it.
    */
   readonly token: bigint;
-  /** How it is held at present. */
+  /** The current mode. */
   readonly mode: LockMode;
   /**
-   * Goes from sharing it to having it alone, without letting go in between: as soon as the others that
-   * share it are gone, before all who wait. It is renewed meanwhile, and then has a new {@link token}.
-   * Does nothing where it is held exclusively already.
+   * Converts a shared lock to an exclusive one without releasing it. The upgrade waits for the other readers, goes
+   * ahead of all waiters, and gets a new {@link token}. Does nothing if the lock is already exclusive.
    *
-   * When it rejects, the lock is shared as before, or `signal` tells that it is lost. Its token may be a
-   * new one where the wait was ended just when it was granted.
+   * If the upgrade fails, the lock stays shared, unless `signal` reports its loss. With a server older than 0.6.0, a
+   * failed upgrade may still change the token.
    *
-   * @throws NotAcquiredError when others still share it after `waitMs`; DeadlockError at once when
-   * another that shares it waits for the same, for then one of the two has to release it;
-   * LockLostError when it was lost before the grant; UnavailableError, RefusedError. TypeError for permits, for
-   * a bound lock, and once it is released.
+   * @throws NotAcquiredError if other readers remain after `waitMs`. DeadlockError if another reader is also upgrading;
+   * one of the two must then release the lock. LockLostError if the lock was lost before the grant. TypeError for
+   * permits, for a bound lock and after the release. Also UnavailableError and RefusedError.
    */
   upgrade(options?: UpgradeOptions): Promise<void>;
   /**
-   * Goes from having it alone to sharing it, at once and with the same token: what was written can be
-   * read without anybody else writing in between. Does nothing where it is shared already.
+   * Converts an exclusive lock to a shared one with the same token, so that no writer can come in between. Does nothing
+   * if the lock is already shared.
    *
-   * @throws LockLostError when it is held no more; RefusedError when it is held several times;
-   * UnavailableError when the cluster could not be told: it then counts as shared. TypeError for
-   * permits, for a bound lock, and once it is released.
+   * @throws LockLostError if the lock is lost. RefusedError if the owner holds it several times. UnavailableError if
+   * the downgrade was not confirmed; the lock then counts as shared. TypeError for permits, for a bound lock and after
+   * the release.
    */
   downgrade(): Promise<void>;
 }
 
-/** Several locks that were acquired together; the loss of one is the loss of all. */
+/** Several locks that were acquired together. If one is lost, all count as lost. */
 export interface LockSet extends Held {
   readonly keys: readonly string[];
   /** The fencing token of each key. */
   readonly tokens: ReadonlyMap<string, bigint>;
 }
 
-class Face implements Held {
+class HeldBase implements Held {
   readonly #holding: Holding;
 
   constructor(holding: Holding) {
@@ -142,8 +138,7 @@ class Face implements Held {
   }
 }
 
-/** One key, as users see it. */
-export class HeldLock extends Face implements Lock {
+export class HeldLock extends HeldBase implements Lock {
   readonly key: string;
   readonly #holding: Holding;
 
@@ -158,20 +153,19 @@ export class HeldLock extends Face implements Lock {
   }
 
   get mode(): LockMode {
-    return this.#holding.mode;
+    return this.#holding.modes.mode;
   }
 
   async upgrade(options: UpgradeOptions = {}): Promise<void> {
-    await this.#holding.upgrade(options);
+    await this.#holding.modes.upgrade(options);
   }
 
   async downgrade(): Promise<void> {
-    await this.#holding.downgrade();
+    await this.#holding.modes.downgrade();
   }
 }
 
-/** Several keys, as users see them. */
-export class HeldLockSet extends Face implements LockSet {
+export class HeldLockSet extends HeldBase implements LockSet {
   readonly keys: readonly string[];
   readonly tokens: ReadonlyMap<string, bigint>;
 

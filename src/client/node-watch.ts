@@ -6,70 +6,73 @@
  */
 import type { Endpoint } from "../base/address.ts";
 import { pause } from "./clock.ts";
-import type { ClientSettings } from "./options.ts";
+import type { Dialer } from "./dialer.ts";
+import { classify } from "./failures.ts";
 import type { Requester } from "./requester.ts";
 import type { WaitLine } from "./wait-line.ts";
 
 interface Watched {
-  /** The lines that wait at the node, each with a key that it waits for: reading it takes a majority. */
-  readonly keys: Map<WaitLine, string>;
+  readonly lines: Set<WaitLine>;
   readonly stop: AbortController;
 }
 
-/** Times in a row that a node cannot read a key before it counts as cut off: an election is shorter. */
-const CUT_OFF_AFTER = 2;
+/** A node counts as partitioned after this many failed reads in a row. An election takes less time. */
+const FAILED_READS_MAX = 2;
 
 export class NodeWatch {
-  readonly #settings: ClientSettings;
+  readonly #dialer: Dialer;
   readonly #requester: Requester;
   readonly #nodes = new Map<Endpoint, Watched>();
 
-  constructor(settings: ClientSettings, requester: Requester) {
-    this.#settings = settings;
+  constructor(dialer: Dialer, requester: Requester) {
+    this.#dialer = dialer;
     this.#requester = requester;
   }
 
-  /** The answer that `line` waits for; the line is dropped when its node is frozen, gone or cut off. */
-  async during<T>(line: WaitLine, key: string, answer: Promise<T>): Promise<T> {
+  /** Waits for `reply`. Disconnects the line if its node is frozen, down or partitioned. */
+  async during<T>(line: WaitLine, reply: Promise<T>): Promise<T> {
     const { endpoint } = line;
-    if (endpoint === null) return answer;
+    if (endpoint === null) return reply;
     let watched = this.#nodes.get(endpoint);
     if (watched === undefined) {
-      watched = { keys: new Map(), stop: new AbortController() };
+      watched = { lines: new Set(), stop: new AbortController() };
       this.#nodes.set(endpoint, watched);
       void this.#run(endpoint, watched);
     }
-    const { keys } = watched;
-    keys.set(line, key);
-    return answer.finally(() => {
-      if (keys.delete(line) && keys.size === 0) this.#leave(endpoint, "");
+    const { lines } = watched;
+    lines.add(line);
+    return reply.finally(() => {
+      if (lines.delete(line) && lines.size === 0) this.#leave(endpoint, "");
     });
   }
 
-  async #run(endpoint: Endpoint, { keys, stop }: Watched): Promise<void> {
-    const { attemptTimeoutMs } = this.#settings;
-    let cutOff = 0;
-    for (;;) {
-      await pause(attemptTimeoutMs / 2, stop.signal);
+  async #run(endpoint: Endpoint, { lines, stop }: Watched): Promise<void> {
+    const { clock, settings } = this.#dialer;
+    const fails = async (...args: string[]): Promise<boolean> =>
+      this.#requester.probe(endpoint, args).then(
+        () => false,
+        (thrown: unknown) => classify(thrown).retry !== "later",
+      );
+    for (let failedReads = 0; ;) {
+      await pause(clock, settings.attemptTimeoutMs / 2, stop.signal);
+      const [line] = lines;
+      if (line === undefined) return;
+      // A read needs a majority.
+      const [isDown, isCutOff] = await Promise.all([fails("PING"), fails("LOCK.TOKEN", line.key)]);
+      failedReads = isCutOff ? failedReads + 1 : 0;
       if (stop.signal.aborted) return;
-      const [key = ""] = keys.values();
-      const [pulse, read] = await Promise.allSettled([
-        this.#requester.probe(endpoint, ["PING"]),
-        this.#requester.probe(endpoint, ["LOCK.TOKEN", key]),
-      ]);
-      cutOff = read.status === "fulfilled" ? 0 : cutOff + 1;
-      if (pulse.status === "rejected") this.#leave(endpoint, "does not reply");
-      else if (cutOff >= CUT_OFF_AFTER) this.#leave(endpoint, "is cut off from the other nodes");
+      if (isDown) this.#leave(endpoint, "does not reply");
+      else if (failedReads >= FAILED_READS_MAX) this.#leave(endpoint, "is cut off from the others");
     }
   }
 
-  /** Watches the node no more, and drops the lines that still wait there. */
-  #leave(endpoint: Endpoint, why: string): void {
+  /** Stops watching the node, and disconnects the lines that still wait there. */
+  #leave(endpoint: Endpoint, reason: string): void {
     const watched = this.#nodes.get(endpoint);
     if (watched === undefined) return;
     this.#nodes.delete(endpoint);
     watched.stop.abort();
-    for (const line of watched.keys.keys()) line.drop(why);
-    watched.keys.clear();
+    for (const line of watched.lines) line.failOver(reason);
+    watched.lines.clear();
   }
 }

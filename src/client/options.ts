@@ -1,150 +1,142 @@
 /** Declares and validates the client's options, including their units, limits and defaults. */
-import { randomBytes } from "node:crypto";
 import type { ConnectionOptions } from "node:tls";
 import type { Endpoint } from "../base/address.ts";
-import { manyMayListen } from "./clock.ts";
+import { manyMayListen } from "./signals.ts";
 import { parseNodeAddress, type Credentials } from "./node-address.ts";
 
-/** Where the cluster is and how patient the client is with it. */
+/** The options of `createClient`. */
 export interface ClientOptions {
   /**
-   * `host:port` of one or more nodes of one cluster, an IPv6 host in brackets. The first that answers
-   * is used, the others when it does not. All nodes are equal: any of them does. A URL such as
-   * `redis://user:password@host:6379` gives user and password, too, where the options below do not.
+   * One or more nodes of a cluster, as `host:port` with IPv6 hosts in brackets. Any node serves any request; the client
+   * uses the first one that responds. A URL such as `redis://user:password@host:6379` also provides defaults for
+   * `username` and `password`.
    *
-   * If the cluster uses placement, list every node: a busy client then sends each request to a listed
-   * node that hosts its key, which saves a hop. The client never connects to any other address.
+   * If the cluster uses placement, list every node: a busy client then sends each request to a listed node that hosts
+   * its key, which saves a hop. The client never connects to any other address.
    */
   readonly addresses: readonly string[];
-  /** @default none is sent */
+  /** @default none */
   readonly password?: string;
   /** Sent with the password. @default the default user */
   readonly username?: string;
-  /** `true`, or options of `tls.connect`, where the nodes speak TLS, or a proxy in front of them. @default false */
+  /** `true` or the options of `tls.connect`, if the nodes or their proxy use TLS. @default false */
   readonly tls?: boolean | ConnectionOptions;
-  /** Database, 0 to 15. @default 0 */
+  /** The database, from 0 to 15. @default 0 */
   readonly db?: number;
-  /** The client's name in `CLIENT LIST`, and in the locks that it holds. @default none */
+  /** The client's name in `CLIENT LIST`, in its locks and in the lock history. @default none */
   readonly name?: string;
   /**
-   * How long a request that does not wait for a lock is tried on one node after the other, in ms.
-   * @default 10000
+   * How long to retry a request across nodes, in ms. A request that waits for a lock fails if no node can serve it for
+   * this long. @default 10000
    */
   readonly requestTimeoutMs?: number;
   /**
-   * Silence of a node, in ms, after which the next one is asked. Renewals go on sooner where the
-   * lease is short. @default 2000
+   * How long to wait for one node before trying the next, in ms. Renewals of short leases switch sooner. @default 2000
    */
   readonly attemptTimeoutMs?: number;
   /** How long to try to connect to one node, in ms. @default 2000 */
   readonly connectTimeoutMs?: number;
   /**
-   * Connections for requests that wait: each wait, watch and bound lock has one to itself, since a
-   * blocked connection blocks whatever is sent behind. More stand in line for one, and ask now and
-   * then whether their lock is free. An owner that holds something does not stand in line: it gets a
-   * connection beyond this number, since those who wait may wait for what it holds. @default 64
+   * The maximum number of dedicated connections. Each waiting request, watch and bound lock needs one. Further requests
+   * queue in the client and poll their lock. An owner that already holds a lock may exceed this limit, because the
+   * other requests may be waiting for that lock. @default 64
    */
   readonly maxWaitConnections?: number;
-  /** Requests in line for a connection to wait on; one more is refused. @default 1024 */
+  /** The maximum number of requests that queue for a dedicated connection. @default 1024 */
   readonly maxQueuedWaits?: number;
   /**
-   * The servers' `--session-grace` in ms: how long a bound lock outlives its connection. A smaller
-   * number here is safe, a larger one is not. @default 1000
+   * The servers' `--session-grace` in ms: how long a bound lock outlives its connection. A lower value is safe, but a
+   * higher one is not. @default 1000
    */
   readonly sessionGraceMs?: number;
   /**
-   * How far the clocks of this machine and the servers' may drift apart, as a part of the time: a
-   * lease counts as over so much before its end. @default 0.01
+   * The maximum clock drift between this machine and the servers, as a fraction. The client shortens each lease by this
+   * fraction. @default 0.01
    */
   readonly driftRatio?: number;
 }
 
-/** Alone, together with other readers, or some of several permits. */
+/** The mode of a lock: one writer, several readers, or permits of a semaphore. */
 export type LockMode =
   | "exclusive"
   | "shared"
   | {
-      /** How many to take. */
+      /** The number of permits to acquire. */
       readonly permits: number;
-      /** How many there are; the same for all users of the key. */
+      /** The total number of permits. All users of the key must pass the same limit. */
       readonly limit: number;
     };
 
-/** How a lock is asked for and kept. */
+/** The options of a lock request. */
 export interface AcquireOptions {
   /**
-   * The lease in ms, at least 10. It is renewed after a third of it for as long as the lock is held, so
-   * it is only how long others have to wait if this process dies. With {@link bind} 0 is no end.
-   * @default 10000
+   * The lease in ms, at least 10. The client renews it after a third of this time, so it only determines how long
+   * others wait if this process crashes. With {@link bind}, 0 means that the lock never expires. @default 10000
    */
   readonly ttlMs?: number;
-  /**
-   * How long to wait in the lock's queue, in ms; 0 asks once, `Infinity` waits for ever. @default 0
-   */
+  /** How long to wait in the lock's queue, in ms. 0 does not wait, and `Infinity` is allowed. @default 0 */
   readonly waitMs?: number;
   /**
-   * The owner's name. An owner that asks again gets the grant it already has, so set a name only where several
-   * requests come from one holder: for `reentrant`, or so that a deadlock is found when a holder waits for another
-   * lock. Use a name in one client only: each client keeps its own count of what an owner holds.
-   * @default 128 random bits as 32 hex digits
+   * The owner's name. An owner that asks again receives its existing grant, so set a name only if one task makes
+   * several requests: for `reentrant`, or so that deadlocks between nested locks are detected. Never use one name in
+   * several clients.
+   * @default 128 random bits as 32 hexadecimal digits
    */
   readonly owner?: string;
   /** @default "exclusive" */
   readonly mode?: LockMode;
-  /** 0 to 9, the highest first, where the lock's policy is by priority. @default 0 */
+  /** From 0 to 9. Higher priorities go first if the lock's policy is `priority`. @default 0 */
   readonly priority?: number;
   /**
-   * Count how often this owner acquired it; it is free after as many releases, so release what was
-   * lost as well. Not with {@link bind}. @default false
+   * Counts the owner's acquisitions, and frees the lock after as many releases. Release lost holds too. Cannot be
+   * combined with {@link bind}. @default false
    */
   readonly reentrant?: boolean;
   /**
-   * Free it when the connection is gone for longer than the session's grace. Not with
-   * {@link reentrant}: each bound lock has a connection of its own, and the holds of an owner end
-   * together. @default false
+   * Frees the lock if its connection is down for longer than the session's grace period. Cannot be combined with {@link
+   * reentrant}. @default false
    */
   readonly bind?: boolean;
-  /** Nobody gets it for so many ms after an unclean end. @default that of the lock's options */
+  /** How long nobody can acquire the lock after its lease or session has expired, in ms. @default the lock's option */
   readonly delayMs?: number;
-  /** Shown to those who look. @default "" */
+  /** Text that is shown with the holder or waiter when the lock is inspected. @default "" */
   readonly data?: string;
-  /** True when the lease is renewed by itself; else it ends after ttlMs. @default true */
+  /** Renews the lease automatically. If false, the lock expires after `ttlMs`. @default true */
   readonly renew?: boolean;
   /**
-   * How long before the end of its lease the lock counts as lost when it cannot be renewed, in ms, at
-   * most a third of ttlMs: time to stop whatever works under it. @default 0
+   * How long before its lease expires the lock counts as lost if it cannot be renewed, in ms. This gives the work time
+   * to stop. At most a third of `ttlMs`. @default 0
    */
   readonly stopMs?: number;
-  /** Ends the wait: the request is withdrawn and the promise rejects with the signal's reason. */
+  /** Cancels the request, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
-/** The options of a client, all of them there. */
+/** The options of a client, with defaults filled in. */
 export interface ClientSettings
-  extends Required<Omit<ClientOptions, "addresses" | keyof Greeting>>, Greeting {
+  extends Required<Omit<ClientOptions, "addresses" | keyof Login>>, Login {
   readonly endpoints: readonly Endpoint[];
 }
 
 /** The options that have no default. */
-interface Greeting {
+interface Login {
   readonly username: string | undefined;
   readonly password: string | undefined;
   readonly tls: ConnectionOptions | undefined;
   readonly name: string | undefined;
 }
 
-/** The options of an acquisition, all of them there. */
+/** The options of a lock request, with defaults filled in. */
 export interface AcquireSettings extends Required<Omit<AcquireOptions, "signal">> {
   readonly signal: AbortSignal | undefined;
 }
 
-/** A lease below this is over before a renewal has gone round. */
+/** A shorter lease would expire before a renewal could complete. */
 const TTL_MS_MIN = 10;
-/** Times on the wire are whole milliseconds; the servers' longest is 2^52. */
+/** The longest time that the server accepts. */
 const MS_MAX = 2 ** 52;
 export const DATABASE_MAX = 15;
 const PRIORITY_MAX = 9;
-const OWNER_BYTES = 16;
 
 /** Checks the options of a client and fills in the defaults. */
 export function clientSettings(options: ClientOptions): ClientSettings {
@@ -172,7 +164,7 @@ export function clientSettings(options: ClientOptions): ClientSettings {
 }
 
 /** Checks the options of an acquisition and fills in the defaults. */
-export function acquireSettings(options: AcquireOptions): AcquireSettings {
+export function acquireSettings(options: AcquireOptions, randomId: () => string): AcquireSettings {
   const bind = options.bind ?? false;
   const reentrant = options.reentrant ?? false;
   if (bind && reentrant) {
@@ -188,7 +180,7 @@ export function acquireSettings(options: AcquireOptions): AcquireSettings {
   return {
     ttlMs,
     waitMs,
-    owner: options.owner ?? randomOwner(),
+    owner: options.owner ?? randomId(),
     mode: checkedMode(options.mode ?? "exclusive"),
     priority: whole("priority", options.priority ?? 0, { min: 0, max: PRIORITY_MAX }),
     reentrant,
@@ -201,18 +193,13 @@ export function acquireSettings(options: AcquireOptions): AcquireSettings {
   };
 }
 
-/** Checks a lease, at first and when it is to be another one. */
+/** Checks the lease of a request or renewal. */
 export function checkLease(ttlMs: number, bind: boolean, stopMs: number): void {
   if (!(bind && ttlMs === 0)) whole("ttlMs", ttlMs, { min: TTL_MS_MIN });
   whole("stopMs", stopMs, { min: 0, max: Math.floor(ttlMs / 3) });
 }
 
-/** An owner that nobody else has: 128 random bits. */
-export function randomOwner(): string {
-  return randomBytes(OWNER_BYTES).toString("hex");
-}
-
-/** A whole number within bounds, else a `RangeError` that names the option. */
+/** Returns `value` if it is an integer in the range. Otherwise throws a `RangeError` that names the option. */
 export function whole(
   name: string,
   value: number,

@@ -1,47 +1,49 @@
-/** Sends LOCK.RENEW for one or more keys, and finds the longest lease that the server allows. */
-import { readGrant, readOptions } from "./replies.ts";
+/** Sends LOCK.RENEW for the keys of an acquisition, and finds the longest lease that the server allows. */
+import type { Acquisition } from "./acquisition.ts";
 import type { LeaseSpan } from "./lease.ts";
+import { readGrant, readOptions } from "./replies.ts";
 import type { RequestOptions } from "./requester.ts";
 import type { Tools } from "./tools.ts";
 
 interface Renewal {
-  readonly keys: readonly string[];
-  /** Null for whichever the owner has. */
+  /** Null renews the owner's hold whatever its token. */
   readonly tokens: readonly bigint[] | null;
-  readonly owner: string;
   readonly ttlMs: number;
+  readonly withinMs: number;
+  readonly signal: AbortSignal;
 }
 
-/** The longest lease, in ms, that all of the keys can have at present; `Infinity` without a bound. */
+/** Returns the lowest MAXTTL of the keys, or `Infinity` if they have none. */
 export async function longestLease(
-  tools: Tools,
-  keys: readonly string[],
+  { tools, keys }: Acquisition,
   withinMs: number,
 ): Promise<number> {
   const times = hurried(tools, withinMs);
-  const bounds = keys.map(async (key) => {
+  const limits = keys.map(async (key) => {
     const { reply } = await tools.requester.send("inspecting", ["LOCK.GETOPTIONS", key], times);
     return readOptions("LOCK.GETOPTIONS", reply).maxTtlMs || Infinity;
   });
-  return Math.min(...(await Promise.all(bounds)));
+  return Math.min(...(await Promise.all(limits)));
 }
 
-/** Renews every key; null when one of them is held no more. */
+/** Renews every key. Returns null if one of them is no longer held. */
 export async function renewAll(
-  tools: Tools,
-  { keys, tokens, owner, ttlMs }: Renewal,
-  withinMs: number,
+  acquisition: Acquisition,
+  { tokens, ttlMs, withinMs, signal }: Renewal,
 ): Promise<LeaseSpan | null> {
-  const times = hurried(tools, withinMs);
-  const spans = await Promise.all(
-    keys.map(async (key, index) => {
-      const args = ["LOCK.RENEW", key, owner, String(ttlMs)];
-      if (tokens !== null) args.push("TOKEN", String(tokens[index] ?? ""));
-      const { reply, sentMs } = await tools.requester.send("renewing", args, times);
-      const renewed = readGrant("LOCK.RENEW", reply);
-      return renewed === null ? null : { sentMs, remainingMs: renewed.remainingMs };
-    }),
-  );
+  const { tools, keys, owner } = acquisition;
+  const renewals = keys.map(async (key, index) => {
+    const args = ["LOCK.RENEW", key, owner, String(ttlMs)];
+    if (tokens !== null) args.push("TOKEN", String(tokens[index] ?? ""));
+    const options = { ...hurried(tools, withinMs), keys: [key], signal };
+    const command = acquisition.command([key], args);
+    const { reply, sentMs } = await tools.requester.send("renewing", command, options);
+    const renewed = readGrant("LOCK.RENEW", reply);
+    return renewed === null ? null : { sentMs, remainingMs: renewed.remainingMs };
+  });
+  // If one key fails, the retries for another must not continue into the next renewal.
+  await Promise.allSettled(renewals);
+  const spans = await Promise.all(renewals);
   if (!spans.every((span) => span !== null)) return null;
   return {
     sentMs: Math.min(...spans.map((span) => span.sentMs)),
@@ -49,7 +51,7 @@ export async function renewAll(
   };
 }
 
-/** Three nodes can be asked before the time is over, whatever the first two do. */
+/** Shortens the attempts so that three nodes can be tried within `timeoutMs`. */
 function hurried({ settings }: Tools, timeoutMs: number): RequestOptions {
   return { timeoutMs, attemptMs: Math.min(settings.attemptTimeoutMs, Math.max(10, timeoutMs / 3)) };
 }

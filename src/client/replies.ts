@@ -1,22 +1,22 @@
 /** Parses the replies to LOCK.* commands into the client's types. Unknown fields are ignored. */
-import type { RawReply } from "./connection.ts";
+import type { RawReply } from "./link.ts";
 
-/** One who holds a lock. */
+/** A holder of a lock. */
 export interface LockHolder {
   readonly owner: string;
-  /** The fencing token of the grant: larger than that of any grant of this key before it. */
+  /** The fencing token, which is higher than that of every earlier grant of this key. */
   readonly token: bigint;
-  /** How often the owner acquired it; 1 where it is not reentrant. */
+  /** The hold count, which exceeds 1 only for reentrant locks. */
   readonly holds: number;
-  /** How many permits; 1 in other modes. */
+  /** The number of permits, or 1 in other modes. */
   readonly permits: number;
-  /** The time left of the lease, in ms; -1 for a lease without end. */
+  /** The remaining lease in ms, or -1 if it never expires. */
   readonly remainingMs: number;
-  /** For how long it has been held, in ms. */
+  /** How long the lock has been held, in ms. */
   readonly sinceMs: number;
-  /** The session of the connection; empty where it belongs to none. */
+  /** The session of the connection, or an empty string. */
   readonly session: string;
-  /** The address that the holder came from; empty where it is not known. */
+  /** The holder's address; empty if it is not known. */
   readonly address: string;
   /** The `CLIENT SETNAME` name of that connection, or an empty string. */
   readonly clientName: string;
@@ -26,13 +26,13 @@ export interface LockHolder {
   readonly data: string;
 }
 
-/** A lock was broken, or its holder asked to let go. */
+/** A break or revocation of a lock. */
 export interface LockIntervention {
-  /** Why, as whoever did it said; empty for nothing. */
+  /** The reason that was given, or an empty string. */
   readonly reason: string;
   /** How long ago, in ms. */
   readonly agoMs: number;
-  /** The address of whoever did it; empty where it is not known. */
+  /** The address of the client that requested it; empty if it is not known. */
   readonly by: string;
   /** The `CLIENT SETNAME` name of that connection, or an empty string. */
   readonly byClientName: string;
@@ -40,48 +40,48 @@ export interface LockIntervention {
   readonly byUser: string;
 }
 
-/** The state of a lock that somebody holds, waits for, or has options. */
+/** The state of a lock that has holders, waiters or options. */
 export interface LockInfo {
-  /** `free` where nobody holds it and nobody waits: after a break, or with options. */
+  /** `free` if the lock has no holder or waiter, but has options or was recently broken. */
   readonly mode: "exclusive" | "shared" | "permits" | "free";
-  /** How many permits there are; 0 in other modes. */
+  /** The total number of permits, or 0 in other modes. */
   readonly limit: number;
   readonly holders: readonly LockHolder[];
-  /** How many wait. */
+  /** The number of waiters. */
   readonly waiters: number;
-  /** For how long nobody gets it yet after an unclean end, in ms; 0 for none. */
+  /** The remaining delay before the lock can be granted again after an expiry, in ms. */
   readonly delayMs: number;
-  /** The last time that its holder was asked to let go; null for never. */
+  /** The last revocation, or null. */
   readonly revoke: LockIntervention | null;
-  /** The last time it was broken, for an hour; null for none. */
+  /** The last break within the past hour, or null. */
   readonly lastBreak: LockIntervention | null;
   readonly options: LockOptions;
 }
 
-/** Options of one lock; 0 stands for the default. */
+/** The options of a lock. The value 0 means the default. */
 export interface LockOptions {
-  /** How many permits there are, whatever those who ask say. */
+  /** The total number of permits, which overrides the requests' limit. */
   readonly limit: number;
-  /** In which order those who wait get it. */
+  /** The order in which waiters are served. */
   readonly policy: "fifo" | "priority";
   /** The longest lease, in ms. */
   readonly maxTtlMs: number;
-  /** For how long nobody gets it after an unclean end, in ms. */
+  /** How long nobody can acquire the lock after a lease or session has expired, in ms. */
   readonly delayMs: number;
-  /** How many may wait. */
+  /** The maximum number of waiters. */
   readonly maxWaiters: number;
 }
 
-/** One who waits for a lock. */
+/** A queued request. */
 export interface LockWaiter {
   readonly owner: string;
   readonly mode: "exclusive" | "shared" | "permits";
   readonly permits: number;
   readonly priority: number;
-  /** 1 for the next. */
+  /** The position in the queue, starting at 1. */
   readonly position: number;
   readonly waitedMs: number;
-  /** How long it still waits, in ms. */
+  /** The time until the request times out, in ms. */
   readonly remainingMs: number;
   readonly session: string;
   readonly address: string;
@@ -91,24 +91,24 @@ export interface LockWaiter {
   readonly user: string;
   /** The text that the waiter gave as `data`. */
   readonly data: string;
-  /** The ticket it stands for; empty for a waiting connection. */
+  /** The ticket of an asynchronous request, or an empty string. */
   readonly ticket: string;
 }
 
-/** One lock of a list. */
+/** A lock in the result of `client.list()`. */
 export interface LockEntry extends LockInfo {
   readonly key: string;
 }
 
-/** The answer to a request that was granted. */
+/** The reply to a granted request. */
 export interface GrantReply {
-  /** In the order of the keys asked for. */
+  /** In the order of the requested keys. */
   readonly tokens: readonly bigint[];
-  /** `Infinity` for a lease without end. */
+  /** `Infinity` if the lease never expires. */
   readonly remainingMs: number;
 }
 
-/** An answer that is not one of this version's. */
+/** A reply that this version cannot parse. */
 class UnreadableReply extends Error {
   override readonly name = "UnreadableReply";
 
@@ -153,7 +153,7 @@ export function readInfo(command: string, reply: RawReply): LockInfo | null {
   };
 }
 
-/** The map of LOCK.GETOPTIONS; nil stands for none. */
+/** The map of LOCK.GETOPTIONS. Nil means that no option is set. */
 export function readOptions(command: string, reply: RawReply): LockOptions {
   const fields = list(reply) === null ? new Map<string, RawReply>() : map(command, reply);
   return {
@@ -213,17 +213,17 @@ export function readWatch(
   return { version: mark("LOCK.WATCH", version), info: readInfo("LOCK.WATCH", info ?? null) };
 }
 
-/** Something that happened to a lock, as its channel tells it. */
+/** An event from a lock's channel. */
 export interface LockMessage {
   /** `acquired`, `queued`, `renewed`, `released`, `expired`, `broken`, `revoked`, `lost`. */
   readonly event: string;
-  /** The holder's; null where it is about one who waits. */
+  /** The holder's token, or null for an event about a waiter. */
   readonly token: bigint | null;
-  /** The reason that was given; empty for none. */
+  /** The reason that was given, or an empty string. */
   readonly reason: string;
 }
 
-/** A message of a lock's channel; null for what is none. */
+/** Parses a message from a lock's channel. Returns null if it is not an event. */
 export function readMessage(text: string): LockMessage | null {
   let parsed: unknown;
   try {
@@ -237,7 +237,7 @@ export function readMessage(text: string): LockMessage | null {
   return {
     event,
     token: typeof token === "string" && isToken(token) ? BigInt(token) : null,
-    // Its characters stand for bytes, which were sent as UTF-8.
+    // Each character is one byte of UTF-8 text.
     reason: typeof reason === "string" ? Buffer.from(reason, "latin1").toString() : "",
   };
 }
@@ -274,13 +274,13 @@ export function readRoutes(reply: RawReply): Routes {
   };
 }
 
-/** A number where there must be one. */
+/** Parses a reply that must be a number. */
 export function readNumber(command: string, reply: RawReply | undefined): number {
   if (typeof reply === "number") return reply;
   throw new UnreadableReply(command);
 }
 
-/** A map by its names: RESP2 has it as a list of names and values. */
+/** Parses a map, which RESP2 encodes as a list of names and values. */
 function map(command: string, reply: RawReply): ReadonlyMap<string, RawReply> {
   const parts = list(reply);
   if (parts === null || parts.length % 2 !== 0) throw new UnreadableReply(command);
@@ -333,7 +333,7 @@ function readToken(command: string, reply: RawReply | undefined): bigint {
   throw new UnreadableReply(command);
 }
 
-/** A cursor or a version where there must be one. */
+/** Parses a cursor or a version. */
 function mark(command: string, reply: RawReply | undefined): string {
   if (typeof reply === "string" || typeof reply === "number") return String(reply);
   throw new UnreadableReply(command);

@@ -1,51 +1,44 @@
-/**
- * Sends non-blocking requests over one shared connection per node, trying each node in turn until one
- * succeeds.
- *
- * Retrying is safe: an owner that repeats a request receives its existing grant, and fencing tokens
- * distinguish old requests from new ones.
- */
+/** Sends non-blocking requests over one shared connection per node, and retries them until one node replies. */
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
+import { pause, within } from "./clock.ts";
+import type { Connection } from "./connection.ts";
 import type { Dialer } from "./dialer.ts";
-import { pause, whenAborted, within } from "./clock.ts";
-import { NoAnswer, type Connection, type Late, type RawReply } from "./connection.ts";
-import { ClientClosedError, quoted, UnavailableError } from "./errors.ts";
-import { canPass, mayHaveHappened, refusal } from "./refusals.ts";
-import { RouteRefresher } from "./route-refresher.ts";
+import { ClientClosedError, quoted } from "./errors.ts";
+import { classify, finalError, NoAnswer, timeoutError } from "./failures.ts";
+import type { RawReply } from "./link.ts";
 import { readInfo, type LockInfo } from "./replies.ts";
+import { RouteRefresher } from "./route-refresher.ts";
+import { whenAborted } from "./signals.ts";
 
-/** A reply, and what is known about when the request took effect. */
+/** Makes one attempt with `call`. Used for requests whose arguments differ between attempts. */
+export type Command = (call: (args: readonly string[]) => Promise<RawReply>) => Promise<RawReply>;
+
 export interface Answer {
   readonly reply: RawReply;
-  /** By this process's clock, before the request that was answered was sent. */
+  /** The time just before the answered attempt was sent. */
   readonly sentMs: number;
-  /** True when an earlier attempt may have had its effect, too. */
+  /** True if an unanswered attempt may have taken effect. */
   readonly doubt: boolean;
 }
 
 export interface RequestOptions {
-  /** The keys that errors name. @default the command's first argument */
+  /** The keys to name in errors. The first one selects the node. @default the command's first argument */
   readonly keys?: readonly string[];
-  /** How long to try at all. @default `requestTimeoutMs` */
+  /** How long to retry. @default `requestTimeoutMs` */
   readonly timeoutMs?: number;
   /** How long to wait for one node. @default `attemptTimeoutMs` */
   readonly attemptMs?: number;
-  /** No attempt is made once it is aborted, with its reason; one that is on its way is waited for. */
+  /** Prevents further attempts, but does not interrupt the current one. */
   readonly signal?: AbortSignal | undefined;
-  /**
-   * A check before the request is sent again although it may have taken effect. If it returns an answer, that ends
-   * the request; null lets it be sent again. @default send it again
-   */
-  readonly beforeRepeat?: (() => Promise<Answer | null>) | undefined;
-  /** Gets what a node may still answer of which the answer was not waited for. @default ignored */
-  readonly late?: Late | undefined;
+  /** Returns nil instead of repeating an attempt that may have taken effect. @default false */
+  readonly atMostOnce?: boolean;
 }
 
 export class Requester {
   readonly #dialer: Dialer;
   readonly #connections = new Map<Endpoint, Promise<Connection>>();
-  /** Since when a connection has answered nothing, of those that have missed an answer. */
-  readonly #silentSinceMs = new Map<Connection, number>();
+  /** For each connection with a timed-out request, the time since which it has not replied. */
+  readonly #silentSinceMs = new WeakMap<Connection, number>();
   readonly #refresher: RouteRefresher;
 
   constructor(dialer: Dialer) {
@@ -53,90 +46,96 @@ export class Requester {
     this.#refresher = new RouteRefresher(dialer, async (endpoint) => this.#open(endpoint));
   }
 
-  /**
-   * The answer of the first node that gives one. Rejects with an error of {@link refusal} when the
-   * cluster refuses, with `UnavailableError` when the time is over. Errors name the request by
-   * `verb`, such as `renewing`, and its keys.
-   */
-  async send(verb: string, args: readonly string[], options: RequestOptions = {}): Promise<Answer> {
-    const { clock, settings } = this.#dialer;
-    const {
-      keys = args.slice(1, 2),
-      attemptMs = settings.attemptTimeoutMs,
-      signal,
-      late,
-    } = options;
+  /** Returns the first reply. Errors describe the request by its keys and by `verb`, such as `renewing`. */
+  async send(
+    verb: string,
+    request: readonly string[] | Command,
+    options: RequestOptions = {},
+  ): Promise<Answer> {
+    const dialer = this.#dialer;
+    const { clock, settings } = dialer;
+    const { attemptMs = settings.attemptTimeoutMs, signal } = options;
+    const keys = options.keys ?? (typeof request === "function" ? [] : request.slice(1, 2));
+    const command: Command = async (call) => {
+      // Opening the connection may have taken a while.
+      signal?.throwIfAborted();
+      return typeof request === "function" ? request(call) : call(request);
+    };
     const endMs = clock.nowMs() + (options.timeoutMs ?? settings.requestTimeoutMs);
     this.#refresher.countRequest();
     let doubt = false;
-    let said = "no node was tried";
+    let last = classify(new NoAnswer("no node was tried", false));
     for (let attempt = 0; ; attempt += 1) {
-      if (this.#dialer.closed.aborted) throw new ClientClosedError();
-      const leftMs = endMs - clock.nowMs();
-      if (leftMs <= 0) throw new UnavailableError(`${verb} ${quoted(keys)}`, { said });
-      if (doubt) {
-        const found = (await options.beforeRepeat?.()) ?? null;
-        if (found !== null) return { ...found, doubt };
-      }
+      if (dialer.closed.aborted) throw new ClientClosedError();
       signal?.throwIfAborted();
-      const endpoint = this.#dialer.choose(keys[0]);
+      const leftMs = endMs - clock.nowMs();
+      if (leftMs <= 0) throw timeoutError(last, `${verb} ${quoted(keys)}`, doubt);
+      const endpoint = dialer.choose(keys[0]);
       try {
-        return { ...(await this.#ask(endpoint, args, Math.min(attemptMs, leftMs), late)), doubt };
+        return { ...(await this.#attempt(endpoint, command, Math.min(attemptMs, leftMs))), doubt };
       } catch (thrown) {
-        if (!canPass(thrown)) throw refusal(thrown, `${verb} ${quoted(keys)}`, keys);
-        this.#dialer.failed(endpoint);
-        doubt ||= mayHaveHappened(thrown);
+        const failure = classify(thrown);
+        if (failure.retry === "never") throw finalError(thrown, `${verb} ${quoted(keys)}`, keys);
+        if (failure.retry === "elsewhere") dialer.failed(endpoint);
+        doubt ||= failure.mayHaveRun;
+        if (doubt && options.atMostOnce === true) return { reply: null, sentMs: -Infinity, doubt };
         // A last attempt that the deadline cut short must not hide why the earlier ones failed.
         const isCutShort = thrown instanceof NoAnswer && clock.nowMs() >= endMs - 1;
-        if (attempt === 0 || !isCutShort) said = thrown.message;
+        if (attempt === 0 || !isCutShort) last = failure;
+        const pauseMs = Math.min(
+          dialer.pauseMs(attempt, failure),
+          attemptMs,
+          endMs - clock.nowMs(),
+        );
+        await pause(clock, pauseMs, signal ?? dialer.closed);
       }
-      await pause(Math.min(this.#dialer.pauseMs(attempt), endMs - clock.nowMs()), signal);
-      signal?.throwIfAborted();
     }
   }
 
-  /** The state of a lock; null when nobody holds it or waits for it. */
+  /** Returns the state of a lock, or null if it has no holder or waiter. */
   async info(key: string, options?: RequestOptions): Promise<LockInfo | null> {
     const { reply } = await this.send("inspecting", ["LOCK.INFO", key], options);
     return readInfo("LOCK.INFO", reply);
   }
 
-  /** Asks one node, for the time of one attempt; for those who wait there. */
+  /** Makes one attempt at the given node. Rejects with `NoAnswer` or `ServerError`. */
   async probe(endpoint: Endpoint, args: readonly string[]): Promise<RawReply> {
-    return (await this.#ask(endpoint, args, this.#dialer.settings.attemptTimeoutMs)).reply;
+    const { attemptTimeoutMs } = this.#dialer.settings;
+    return (await this.#attempt(endpoint, async (call) => call(args), attemptTimeoutMs)).reply;
   }
 
-  async #ask(
+  async #attempt(
     endpoint: Endpoint,
-    args: readonly string[],
+    command: Command,
     timeoutMs: number,
-    late?: Late,
   ): Promise<Omit<Answer, "doubt">> {
-    const startMs = this.#dialer.clock.nowMs();
-    const connection = await within(this.#open(endpoint), timeoutMs, () => {
+    const { clock } = this.#dialer;
+    const endMs = clock.nowMs() + timeoutMs;
+    const connection = await within(clock, this.#open(endpoint), timeoutMs, () => {
       const text = `${formatEndpoint(endpoint)}: no connection within ${Math.round(timeoutMs)} ms`;
       return new NoAnswer(text, false);
     });
-    const sentMs = this.#dialer.clock.nowMs();
-    const leftMs = Math.max(1, timeoutMs - (sentMs - startMs));
+    const sentMs = clock.nowMs();
     try {
-      const reply = await connection.call(args, leftMs, late);
+      const reply = await command(async (args) =>
+        connection.call(args, Math.max(1, endMs - clock.nowMs())),
+      );
       this.#silentSinceMs.delete(connection);
       return { reply, sentMs };
     } catch (thrown) {
-      if (thrown instanceof NoAnswer) this.#silent(connection, sentMs);
+      if (thrown instanceof NoAnswer) this.#closeIfSilent(connection, endMs - timeoutMs);
+      else this.#silentSinceMs.delete(connection);
       throw thrown;
     }
   }
 
-  /** A node that has been silent for long is not asked on this connection again. */
-  #silent(connection: Connection, sinceMs: number): void {
-    const firstMs = this.#silentSinceMs.get(connection) ?? sinceMs;
-    this.#silentSinceMs.set(connection, firstMs);
+  #closeIfSilent(connection: Connection, askedMs: number): void {
     const { clock, settings } = this.#dialer;
-    if (connection.isOpen && clock.nowMs() - firstMs < settings.attemptTimeoutMs) return;
-    this.#silentSinceMs.delete(connection);
-    connection.leave(`no reply within ${settings.attemptTimeoutMs} ms`);
+    const sinceMs = this.#silentSinceMs.get(connection) ?? askedMs;
+    this.#silentSinceMs.set(connection, sinceMs);
+    // A timer may fire slightly early.
+    if (clock.nowMs() - sinceMs < settings.attemptTimeoutMs - 2) return;
+    connection.close(`no reply within ${settings.attemptTimeoutMs} ms`);
   }
 
   #open(endpoint: Endpoint): Promise<Connection> {

@@ -7,7 +7,7 @@
 import type { Endpoint } from "../base/address.ts";
 import type { Connection } from "./connection.ts";
 import type { Dialer } from "./dialer.ts";
-import { canPass } from "./refusals.ts";
+import { classify } from "./failures.ts";
 import { readRoutes, type Routes } from "./replies.ts";
 
 /** The minimum number of requests between two refreshes. */
@@ -48,13 +48,14 @@ export class RouteRefresher {
     try {
       routes.replace(await this.#ask(current));
     } catch (thrown) {
-      if (!canPass(thrown)) {
+      const { retry } = classify(thrown);
+      if (retry === "never") {
         // The server is too old, or the user lacks the permission.
         routes.replace({ cluster: "", routes: [] });
         return INTERVAL_MS.rejected;
       }
       // If the current node hosts none of the client's keys, no request would notice that it has failed.
-      if (!routes.isEmpty) this.#dialer.failed(current);
+      if (retry === "elsewhere" && !routes.isEmpty) this.#dialer.failed(current);
       return INTERVAL_MS.routed;
     }
     if (routes.isEmpty) return INTERVAL_MS.placementOff;

@@ -1,46 +1,37 @@
 /** Runs a callback while a lock is held, and returns its result only if the lock was held until the end. */
 import { LockLostError } from "./errors.ts";
 
-/** A lock, several locks or a leadership, and how to release it. */
-export interface Kept {
-  /** The keys that the error of a loss names. */
+/** A lock, several locks or a leadership. */
+export interface Releasable {
   readonly keys: readonly string[];
-  /** True when something of it may still be held after a loss: another hold of its owner, another key. */
+  /** True if a loss may leave something to release: a reentrant hold, or the other keys of a set. */
   readonly isLeftAfterLoss: boolean;
-  /** Throws a `LockLostError` if it is lost. */
   throwIfLost(): void;
-  /** False when it was held no more. */
+  /** Returns false if the lock was no longer held. */
   release(): Promise<boolean>;
 }
 
 /**
- * Does `work` and releases; the answer is that of the work, also when the release fails.
+ * Runs `work`, releases the lock and returns the work's result, even if the release fails.
  *
- * @throws LockLostError when it was not held until the end of the work; what the work throws.
+ * @throws The work's error, or LockLostError if the lock was not held until the work ended.
  */
-export async function runWhileHeld<T>(kept: Kept, work: () => Promise<T>): Promise<T> {
+export async function runWhileHeld<T>(lock: Releasable, work: () => Promise<T>): Promise<T> {
+  // A failed release does not invalidate finished work, and must not hide the error of failed work.
+  const release = async (): Promise<boolean> => lock.release().catch(() => true);
   let result: T;
   try {
     result = await work();
   } catch (thrown) {
-    await released(kept);
+    await release();
     throw thrown;
   }
   try {
-    kept.throwIfLost();
+    lock.throwIfLost();
   } catch (lost) {
-    // Only now has whoever worked under it stopped.
-    if (kept.isLeftAfterLoss) await released(kept);
+    if (lock.isLeftAfterLoss) await release();
     throw lost;
   }
-  if (!(await released(kept))) throw new LockLostError(kept.keys, "not-holder");
+  if (!(await release())) throw new LockLostError(lock.keys, "not-holder");
   return result;
-}
-
-/**
- * True when it was held until now. That it could not be released is no harm to work that is done, and says
- * less than the error of work that failed: it ends with its lease.
- */
-async function released(kept: Kept): Promise<boolean> {
-  return kept.release().catch(() => true);
 }

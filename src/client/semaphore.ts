@@ -2,9 +2,9 @@
 import type { Lock, LossSignal } from "./lock.ts";
 import type { AcquireOptions } from "./options.ts";
 
-/** How permits are asked for. */
+/** The options of a request for permits. */
 export interface PermitOptions extends Omit<AcquireOptions, "mode" | "reentrant"> {
-  /** How many at once, up to the limit. @default 1 */
+  /** The number of permits to acquire, up to the limit. @default 1 */
   readonly permits?: number;
 }
 
@@ -18,10 +18,10 @@ interface Acquirer {
   ): Promise<T>;
 }
 
-/** Made by `client.semaphore(key, limit)`. */
+/** A semaphore. Create it with `client.semaphore(key, limit)`. */
 export class Semaphore {
   readonly key: string;
-  /** How many permits there are. */
+  /** The total number of permits. */
   readonly limit: number;
   readonly #client: Acquirer;
 
@@ -31,12 +31,12 @@ export class Semaphore {
     this.limit = limit;
   }
 
-  /** Acquires permits; otherwise as `client.acquire`. */
+  /** Like `client.acquire`, for permits. */
   async acquire({ permits = 1, ...options }: PermitOptions = {}): Promise<Lock> {
     return this.#client.acquire(this.key, { ...options, mode: { permits, limit: this.limit } });
   }
 
-  /** Works while holding permits; otherwise as `client.withLock`. */
+  /** Like `client.withLock`, for permits. */
   async withPermits<T>(
     { permits = 1, ...options }: PermitOptions,
     work: (lock: Lock, signal: LossSignal) => Promise<T>,

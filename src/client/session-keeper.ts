@@ -1,149 +1,173 @@
 /**
- * Keeps the session of a session-bound lock alive, and resumes it on another node if the connection breaks.
+ * Keeps the session of a bound lock alive, and resumes it on another node if the connection breaks.
  *
- * The client treats the session like a lease: after a successful request, the session is valid for its grace
- * period, counted from the time that request was sent.
+ * The client treats the session like a lease: after a reply, the session is valid for its grace period, counted from
+ * the time that the request was sent.
  *
- * A partitioned node keeps responding even though the other nodes expire its sessions after
- * `--session-timeout`. The client therefore also sends requests that need a quorum, and switches to another
- * node when those stop succeeding.
+ * A partitioned node keeps responding even though the other nodes expire its sessions after `--session-timeout`. The
+ * client therefore also sends requests that need a majority, and switches to another node when those stop succeeding.
  */
 import type { Endpoint } from "../base/address.ts";
-import type { Tools } from "./tools.ts";
-import { Alarm, LinkedAbort, pause, whenAborted } from "./clock.ts";
+import type { Acquisition } from "./acquisition.ts";
+import { Alarm, pause } from "./clock.ts";
 import type { LossReason } from "./errors.ts";
-import { countedEndMs } from "./lease.ts";
-import { canPass } from "./refusals.ts";
+import { classify } from "./failures.ts";
+import { localDeadlineMs } from "./lease.ts";
+import type { RawReply } from "./link.ts";
+import { LinkedAbort, whenAborted } from "./signals.ts";
+import type { Tools } from "./tools.ts";
 import type { WaitLine } from "./wait-line.ts";
 
-interface Kept {
+interface Session {
   readonly line: WaitLine;
-  readonly held: readonly { readonly key: string; readonly token: bigint }[];
+  /** When the request that confirmed the grant was sent. */
+  readonly sentMs: number;
   readonly lost: (reason: LossReason) => void;
 }
 
+const RETRY_MS = 20;
+
 export class SessionKeeper {
+  /** Resolves when the session has been confirmed for the first time, or is lost. */
+  readonly confirmed: Promise<void>;
   readonly #tools: Tools;
-  readonly #kept: Kept;
+  readonly #acquisition: Acquisition;
+  readonly #session: Session;
   readonly #stop = new AbortController();
   readonly #end: Alarm;
-  /** Settles when the session has shown that it lives, or when it is lost. */
-  readonly proven: Promise<void>;
   #endMs: number;
-  /** When the node was last known to reach the others. */
-  #reachedMs: number;
-  /** The node that is being asked for that. */
-  #asked: Endpoint | null = null;
+  /** When the session's node was last known to reach a majority. */
+  #majorityMs: number;
+  /** The node whose last majority check has failed or is still in flight. */
+  #suspect: Endpoint | null = null;
+  #checking: Endpoint | null = null;
 
-  constructor(tools: Tools, kept: Kept) {
-    this.#tools = tools;
-    this.#kept = kept;
-    this.#end = new Alarm(tools.clock, () => this.#lose("session-over"));
-    this.#reachedMs = tools.clock.nowMs();
-    this.#endMs = this.#reachedMs + tools.settings.sessionGraceMs;
+  constructor(acquisition: Acquisition, session: Session) {
+    const { clock, settings } = acquisition.tools;
+    this.#tools = acquisition.tools;
+    this.#acquisition = acquisition;
+    this.#session = session;
+    this.#majorityMs = session.sentMs;
+    // Until the first confirmation, this is only a timeout: the program has not received the lock yet.
+    this.#endMs = clock.nowMs() + settings.sessionGraceMs;
+    this.#end = new Alarm(clock, () => this.#lose("session-over"));
     this.#end.set(this.#endMs);
-    this.proven = new Promise((resolve) => {
+    this.confirmed = new Promise((resolve) => {
       whenAborted(this.#stop.signal, resolve);
       void this.#run(resolve);
     });
   }
 
-  /** The time until the session's grace ends by this process's clock, in ms. */
   remainingMs(): number {
     return Math.max(0, this.#endMs - this.#tools.clock.nowMs());
   }
 
-  /** Tells of the loss if the grace is over, by the clock and not by whether a timer has had its turn. */
+  /** Reports the loss if the grace period is over, even if its timer has not fired yet. */
   check(): void {
     if (this.remainingMs() === 0) this.#lose("session-over");
   }
 
+  /** Returns the line to the pool. Call it only after the release of the lock is confirmed. */
   stop(): void {
+    if (this.#stop.signal.aborted) return;
     this.#stop.abort();
     this.#end.clear();
+    this.#tools.lines.give(this.#session.line);
   }
 
-  async #run(prove: () => void): Promise<void> {
-    const { settings } = this.#tools;
-    const { line } = this.#kept;
-    const restMs = Math.min(settings.sessionGraceMs, settings.attemptTimeoutMs) / 3;
-    let broken: AbortSignal | undefined;
+  /** Closes the line, so that the cluster frees the lock after the grace period. */
+  endSession(): void {
+    if (!this.#stop.signal.aborted) this.#session.line.close();
+    this.stop();
+  }
+
+  async #run(onConfirmed: () => void): Promise<void> {
+    const { clock, dialer, settings } = this.#tools;
+    const { line } = this.#session;
+    const intervalMs = Math.min(settings.sessionGraceMs, settings.attemptTimeoutMs) / 3;
     while (!this.#stop.signal.aborted) {
-      const isAlive = await this.#showLife();
-      if (isAlive) prove();
-      // A connection that breaks is come back from at once; after an attempt that failed there is a pause.
-      if (isAlive) broken = line.disconnected;
-      else if (broken?.aborted === true) broken = undefined;
-      const wake = new LinkedAbort(this.#stop.signal, broken);
-      await pause(isAlive && line.endpoint !== null ? restMs : Math.min(restMs, 20), wake.signal);
+      let pauseMs = intervalMs;
+      try {
+        await this.#keepAlive();
+        onConfirmed();
+      } catch (thrown) {
+        const failure = classify(thrown);
+        if (failure.retry === "never") this.#lose("session-over");
+        // Trying the next node is urgent, so there is no backoff.
+        pauseMs = Math.min(intervalMs, Math.max(RETRY_MS, dialer.pauseMs(0, failure)));
+      }
+      const wake = new LinkedAbort(this.#stop.signal, line.disconnected);
+      await pause(clock, pauseMs, wake.signal);
       wake.unlink();
     }
   }
 
-  /** One round: connected, in the session, still the holder. */
-  async #showLife(): Promise<boolean> {
+  async #keepAlive(): Promise<void> {
     const { clock, settings } = this.#tools;
-    const { line, held } = this.#kept;
-    try {
-      const how = await line.connect();
-      if (how === "new") {
-        this.#lose("session-over");
-        return false;
-      }
-      const sentMs = clock.nowMs();
-      const timeoutMs = Math.max(settings.sessionGraceMs / 3, 10);
-      if (how === "same") {
-        if (sentMs - this.#reachedMs >= settings.attemptTimeoutMs) {
-          line.turnAway("is cut off from the other nodes");
-          return false;
-        }
-        void this.#reach();
-        await line.call(["PING"], timeoutMs);
-      } else {
-        for (const { key, token } of held) {
-          const current = await line.call(["LOCK.CHECK", key, String(token)], this.remainingMs());
-          if (current === 1) continue;
-          this.#lose("not-holder");
-          return false;
-        }
-        this.#reachedMs = sentMs;
-      }
-      const span = { sentMs, remainingMs: settings.sessionGraceMs };
-      this.#endMs = Math.max(this.#endMs, countedEndMs(span, settings.driftRatio));
-      if (!this.#stop.signal.aborted) this.#end.set(this.#endMs);
-      return true;
-    } catch (thrown) {
-      if (!canPass(thrown)) this.#lose("session-over");
-      return false;
+    const { line } = this.#session;
+    const isStale = (): boolean => clock.nowMs() - this.#majorityMs >= settings.attemptTimeoutMs;
+    if (isStale() && line.endpoint === this.#suspect) line.failOver("is cut off from the others");
+    const how = await line.connect();
+    if (how === "new") this.#lose("session-over");
+    if (this.#stop.signal.aborted) return;
+    if (how === "resumed") [this.#majorityMs, this.#suspect] = [-Infinity, null];
+    const sentMs = clock.nowMs();
+    if (isStale()) {
+      await this.#checkTokens(async (args) => line.call(args, this.remainingMs()));
+      this.#majorityMs = sentMs;
+    } else {
+      void this.#checkMajority();
+      await line
+        .call(["PING"], Math.max(settings.sessionGraceMs / 3, 10))
+        .catch((thrown: unknown) => {
+          // A rate limit error also proves that the connection is open.
+          if (classify(thrown).retry !== "later") throw thrown;
+        });
     }
+    if (this.#isStopped()) return;
+    const span = { sentMs, remainingMs: settings.sessionGraceMs };
+    this.#endMs = localDeadlineMs(span, settings.driftRatio);
+    this.#end.set(this.#endMs);
   }
 
-  /** Checks the tokens, which also shows that the node reaches a majority. Uses another connection, as it may be slow. */
-  async #reach(): Promise<void> {
+  /** Uses the shared connection, because a slow reply must not delay the keep-alive. */
+  async #checkMajority(): Promise<void> {
     const { clock, requester } = this.#tools;
-    const { line, held } = this.#kept;
+    const { line } = this.#session;
     const { endpoint } = line;
-    if (endpoint === null || endpoint === this.#asked) return;
-    this.#asked = endpoint;
+    if (endpoint === null || endpoint === this.#checking) return;
+    this.#checking = this.#suspect = endpoint;
     const sentMs = clock.nowMs();
+    let isSuspect = false;
     try {
-      const replies = await Promise.all(
-        held.map(({ key, token }) => requester.probe(endpoint, ["LOCK.CHECK", key, String(token)])),
-      );
-      // A lock without a lease has no renewal that would reveal a missed break.
-      if (replies.includes(0)) this.#lose("not-holder");
-      if (endpoint === line.endpoint) this.#reachedMs = Math.max(this.#reachedMs, sentMs);
-    } catch {
-      // The time since it last did decides.
-    } finally {
-      if (this.#asked === endpoint) this.#asked = null;
+      await this.#checkTokens(async (args) => requester.probe(endpoint, args));
+      if (endpoint === line.endpoint) this.#majorityMs = Math.max(this.#majorityMs, sentMs);
+    } catch (thrown) {
+      isSuspect = classify(thrown).retry !== "later";
     }
+    if (this.#checking === endpoint) this.#checking = null;
+    if (this.#suspect === endpoint && !isSuspect) this.#suspect = null;
+  }
+
+  /** A lock without a lease has no renewal that would reveal a missed break. */
+  async #checkTokens(call: (args: readonly string[]) => Promise<RawReply>): Promise<void> {
+    const acquisition = this.#acquisition;
+    const replies = await Promise.all(
+      acquisition.keys.map(async (key) =>
+        call(["LOCK.CHECK", key, String(acquisition.token(key))]),
+      ),
+    );
+    if (replies.includes(0)) this.#lose("not-holder");
+  }
+
+  #isStopped(): boolean {
+    return this.#stop.signal.aborted;
   }
 
   #lose(reason: LossReason): void {
-    if (this.#stop.signal.aborted) return;
-    this.stop();
+    if (this.#isStopped()) return;
     this.#endMs = -Infinity;
-    this.#kept.lost(reason);
+    this.endSession();
+    this.#session.lost(reason);
   }
 }

@@ -5,135 +5,115 @@
  * Each also has a session, which preserves the request's queue position and any bound lock after a switch to
  * another node.
  */
-import { formatEndpoint, type Endpoint } from "../base/address.ts";
+import type { Endpoint } from "../base/address.ts";
+import type { Connection } from "./connection.ts";
 import type { Dialer } from "./dialer.ts";
-import { whenAborted } from "./clock.ts";
-import { NoAnswer, type Connection, type Late, type RawReply } from "./connection.ts";
 import { ClientClosedError, TooManyWaitsError } from "./errors.ts";
-import { canPass } from "./refusals.ts";
+import { classify, NoAnswer } from "./failures.ts";
+import type { RawReply } from "./link.ts";
+import { whenAborted } from "./signals.ts";
 
-/** Idle connections that are kept for the next waits. */
+/** The maximum number of idle lines in the pool. */
 const IDLE_MAX = 8;
 
-/** A place to wait: a session, and the connection that it has at present. */
+/** A line is a session together with its current connection. */
 export class WaitLine {
-  readonly #dialer: Dialer;
-  #connection: Connection | null = null;
-  #session: string | null = null;
-  /** The node's own number of the connection. */
-  #clientId = "";
-  #isConnecting = false;
-  readonly #end = new AbortController();
   /** The key that the line is used for. A new connection goes to one of its hosts. */
   key = "";
+  readonly #dialer: Dialer;
+  readonly #end = new AbortController();
+  #connection: Connection | null = null;
+  #session: string | null = null;
+  /** The number of calls that are in flight, or that may still run on a node that the line has left. */
+  #unanswered = 0;
 
   constructor(dialer: Dialer) {
     this.#dialer = dialer;
   }
 
-  /** The node it is connected to; null while it is not. */
+  /** The connected node, or null. */
   get endpoint(): Endpoint | null {
     return this.#connection?.isOpen === true ? this.#connection.endpoint : null;
   }
 
-  /** The node's number of the present connection, for `CLIENT UNBLOCK` on another. */
-  get clientId(): string {
-    return this.#clientId;
+  /** Aborted when the current connection closes. Undefined if the line is not connected. */
+  get disconnected(): AbortSignal | undefined {
+    return this.endpoint === null ? undefined : this.#connection?.ended;
   }
 
-  /** Aborted when the present connection has ended. */
-  get disconnected(): AbortSignal | undefined {
-    return this.#connection?.ended;
+  /** True if the line is connected, and no earlier request can block it or bind a lock to its session. */
+  get isReusable(): boolean {
+    return this.endpoint !== null && this.#unanswered === 0;
   }
 
   /**
-   * Connects if it is not, with the session it had. Tells whether it was connected, came back with
-   * that session, or had to take a new one. Rejects with `NoAnswer` or `ServerError`; the next try
-   * asks another node.
+   * Connects if necessary, and resumes the previous session. Returns `new` if there was none to resume. Rejects with
+   * `NoAnswer` or `ServerError`.
    */
   async connect(): Promise<"same" | "resumed" | "new"> {
-    if (this.#hasEnded()) throw new ClientClosedError();
-    if (this.#connection?.isOpen === true) return "same";
+    const { signal } = this.#end;
+    signal.throwIfAborted();
+    if (this.endpoint !== null) return "same";
     const endpoint = this.#dialer.choose(this.key);
-    let connection: Connection | null = null;
-    this.#isConnecting = true;
     try {
-      connection = await this.#dialer.connect(endpoint, this.#end.signal);
-      this.#connection = connection;
-      if (this.#hasEnded()) throw new ClientClosedError();
-      return await this.#enterSession(connection);
+      this.#connection = await this.#dialer.connect(endpoint, signal);
+      signal.throwIfAborted();
+      return await this.#enterSession();
     } catch (thrown) {
-      connection?.close("it has no session");
-      if (this.#hasEnded()) throw new ClientClosedError();
-      if (canPass(thrown)) this.#dialer.failed(endpoint);
-      // The unanswered request was about the session: the caller's own request has not been sent.
+      this.#connection?.close("it has no session");
+      signal.throwIfAborted();
+      if (classify(thrown).retry === "elsewhere") this.#dialer.failed(endpoint);
+      // The caller's own request has not been sent.
       throw thrown instanceof NoAnswer ? new NoAnswer(thrown.message, false) : thrown;
-    } finally {
-      this.#isConnecting = false;
     }
   }
 
-  /** Sends one request; rejects with `NoAnswer` or `ServerError`. Only one at a time may wait. */
-  async call(args: readonly string[], timeoutMs: number, late?: Late): Promise<RawReply> {
+  /** Sends one request. Rejects with `NoAnswer` or `ServerError`, and disconnects if the node has failed. */
+  async call(args: readonly string[], timeoutMs: number): Promise<RawReply> {
     const connection = this.#connection;
     if (connection === null) throw new NoAnswer("there is no connection", false);
+    this.#unanswered += 1;
     try {
-      return await connection.call(args, timeoutMs, late);
+      const reply = await connection.call(args, timeoutMs);
+      this.#unanswered -= 1;
+      return reply;
     } catch (thrown) {
-      // A request that is still waiting may block the next one on this connection.
-      if (thrown instanceof NoAnswer) {
-        connection.leave(thrown.message);
+      const { retry, message } = classify(thrown);
+      if (retry !== "elsewhere") this.#unanswered -= 1;
+      else if (!this.#end.signal.aborted) {
+        connection.close(message);
         this.#dialer.failed(connection.endpoint);
       }
       throw thrown;
     }
   }
 
-  /**
-   * Leaves the connection, and cuts it unless a late answer is waited for, so that the node withdraws
-   * what waits; the session may go on elsewhere.
-   */
-  drop(reason: string): void {
-    const endpoint = this.endpoint;
-    this.#connection?.leave(`${endpoint === null ? "" : formatEndpoint(endpoint)} ${reason}`);
-  }
-
-  /** The node cannot serve at present, or is no member: the next request goes to another one. */
-  turnAway(reason: string): void {
+  /** Disconnects from a failed node. The next {@link connect} resumes the session on another one. */
+  failOver(reason: string): void {
     const { endpoint } = this;
-    this.drop(reason);
+    this.#connection?.close(reason);
     if (endpoint !== null) this.#dialer.failed(endpoint);
   }
 
-  /** True when a connection is being made, for whoever had the line until now. */
-  get isConnecting(): boolean {
-    return this.#isConnecting;
-  }
-
+  /** Disconnects for good. The session ends after its grace period. */
   close(): void {
-    this.#end.abort();
-    this.drop("the client is closed");
+    this.#end.abort(new ClientClosedError());
+    this.#connection?.close("the client is closed");
   }
 
-  #hasEnded(): boolean {
-    return this.#end.signal.aborted;
-  }
-
-  async #enterSession(connection: Connection): Promise<"resumed" | "new"> {
+  async #enterSession(): Promise<"resumed" | "new"> {
     const call = async (...args: string[]) =>
-      connection.call(args, this.#dialer.settings.attemptTimeoutMs);
-    // A refusal says that nothing of the session is left to go on with.
-    const gone = async (thrown: unknown) => (canPass(thrown) ? Promise.reject(thrown) : null);
-    const before = this.#session;
-    const [id, went] = await Promise.all([
-      call("CLIENT", "ID"),
-      before === null ? call("LOCK.SESSION") : call("LOCK.SESSION", "RESUME", before).catch(gone),
-    ]);
-    this.#clientId = typeof id === "number" ? String(id) : "";
-    const session = went ?? (await call("LOCK.SESSION"));
+      this.call(["LOCK.SESSION", ...args], this.#dialer.settings.attemptTimeoutMs);
+    if (this.#session !== null) {
+      const resumed = await call("RESUME", this.#session).catch((thrown: unknown) => {
+        if (classify(thrown).retry !== "never") throw thrown;
+      });
+      if (resumed === this.#session) return "resumed";
+    }
+    const session = await call();
     if (typeof session !== "string") throw new NoAnswer("LOCK.SESSION returned no session", false);
     this.#session = session;
-    return went !== null && session === before ? "resumed" : "new";
+    return "new";
   }
 }
 
@@ -143,7 +123,7 @@ interface Waiting {
   readonly reject: (reason: Error) => void;
 }
 
-/** All lines of a client; who finds none free stands in line for one. */
+/** The pool of lines. Requests queue for a line when all are in use. */
 export class WaitLines {
   readonly #dialer: Dialer;
   readonly #idle: WaitLine[] = [];
@@ -155,26 +135,23 @@ export class WaitLines {
     this.#dialer = dialer;
   }
 
-  /** A line of one's own; null when as many are in use as there may be. */
+  /** Returns a line, or null if `maxWaitConnections` are in use. */
   free(key: string): WaitLine | null {
     return this.#used.size < this.#dialer.settings.maxWaitConnections ? this.extra(key) : null;
   }
 
-  /** A line of one's own, however many are in use. */
+  /** Returns a line even if `maxWaitConnections` are in use. */
   extra(key: string): WaitLine {
     if (this.#isClosed) throw new ClientClosedError();
     const idle = this.#takeIdle(key);
-    // One that has lost its connection would come back with a session that nobody needs.
+    // A disconnected line would needlessly resume its old session.
     const line = idle?.endpoint ? idle : new WaitLine(this.#dialer);
     line.key = key;
     this.#used.add(line);
     return line;
   }
 
-  /**
-   * A line of one's own, as soon as there is one. Rejects with `TooManyWaitsError`,
-   * `ClientClosedError`, or the reason of `signal`.
-   */
+  /** Waits for a line. Rejects with `TooManyWaitsError`, `ClientClosedError` or the signal's reason. */
   async take(key: string, signal: AbortSignal | undefined): Promise<WaitLine> {
     signal?.throwIfAborted();
     const line = this.free(key);
@@ -192,22 +169,19 @@ export class WaitLines {
     }).finally(unlisten);
   }
 
-  /** How many are in use. */
   get used(): number {
     return this.#used.size;
   }
 
-  /** How many stand in line for one. */
   get waiting(): number {
     return this.#waiting.size;
   }
 
-  /** Takes a line back; the next in line gets it. */
+  /** Returns a line to the pool, or closes it if it cannot be reused. */
   give(line: WaitLine): void {
     if (!this.#used.delete(line)) return;
     const [next] = this.#used.size < this.#dialer.settings.maxWaitConnections ? this.#waiting : [];
-    const isReady = line.endpoint !== null && !line.isConnecting;
-    const isKept = !this.#isClosed && isReady && this.#idle.length < IDLE_MAX;
+    const isKept = !this.#isClosed && line.isReusable && this.#idle.length < IDLE_MAX;
     if (isKept) this.#idle.push(line);
     else line.close();
     if (next === undefined || this.#isClosed) return;

@@ -1,75 +1,50 @@
 /** Watches a lock and yields its state whenever it changes. A slow consumer may skip intermediate states. */
-import type { Tools } from "./tools.ts";
-import { manyMayListen, pause, unlessAborted } from "./clock.ts";
-import { NoAnswer, type RawReply } from "./connection.ts";
-import { ClientClosedError, UnavailableError } from "./errors.ts";
-import { canPass, refusal } from "./refusals.ts";
+import { sendBlocking } from "./blocking-request.ts";
 import { readWatch, type LockInfo } from "./replies.ts";
+import { LinkedAbort, manyMayListen } from "./signals.ts";
+import type { Tools } from "./tools.ts";
 
-/** A state of a lock. */
+/** One state of a watched lock. */
 export interface LockState {
-  /** Rises with each change; what {@link WatchOptions.after} takes. */
+  /** Increases with each change. Pass it as {@link WatchOptions.after} to continue watching. */
   readonly version: string;
-  /** Null when nobody holds the lock or waits for it. */
+  /** Null if the lock has no holder or waiter. */
   readonly info: LockInfo | null;
 }
 
+/** The options of `client.watch()`. */
 export interface WatchOptions {
-  /** Ends the iteration, which then throws the reason of the signal. */
+  /** Ends the iteration, which then throws the signal's reason. */
   readonly signal?: AbortSignal;
-  /** Only what is newer than this version. @default the present state first */
+  /** Yields only states that are newer than this version. @default start with the current state */
   readonly after?: string;
 }
 
-/** How long one request waits for a change; then it is sent again. */
+/** How long one request waits for a change before it is sent again. */
 const ROUND_MS = 30_000;
 
-/** The states of `key`, newest last, without end; several changes at once may be one. */
 export async function* watch(
   tools: Tools,
   key: string,
   { signal, after = "0" }: WatchOptions,
 ): AsyncGenerator<LockState, never> {
-  const { clock, dialer, lines, nodes, settings } = tools;
-  const line = await lines.take(key, manyMayListen(signal));
-  const doing = `watching ${JSON.stringify(key)}`;
-  /** One answer, from whatever node gives it. */
-  const ask = async (version: string): Promise<RawReply> => {
-    const args = ["LOCK.WATCH", key, version, "WAIT", String(ROUND_MS)];
-    let heardMs = clock.nowMs();
-    for (let attempt = 0; ; attempt += 1) {
-      signal?.throwIfAborted();
-      try {
-        await unlessAborted(line.connect(), signal);
-        heardMs = clock.nowMs();
-        const answer = line.call(args, ROUND_MS + settings.requestTimeoutMs);
-        return await nodes.during(line, key, unlessAborted(answer, signal));
-      } catch (thrown) {
-        if (!canPass(thrown)) throw refusal(thrown, doing, [key]);
-        if (dialer.closed.aborted) throw new ClientClosedError();
-        if (!(thrown instanceof NoAnswer) && thrown.isMisdirected) line.turnAway(thrown.message);
-        if (thrown instanceof NoAnswer && thrown.sent) heardMs = clock.nowMs();
-        if (clock.nowMs() - heardMs >= settings.requestTimeoutMs) {
-          throw new UnavailableError(doing, { said: thrown.message });
-        }
-      }
-      await pause(dialer.pauseMs(attempt), signal);
-    }
-  };
-  let version = after;
-  let isIdle = true;
+  const line = await tools.lines.take(key, manyMayListen(signal));
+  const stop = new LinkedAbort(signal, tools.closing);
   try {
-    for (;;) {
-      isIdle = false;
-      const state = readWatch(await ask(version));
-      isIdle = true;
+    for (let version = after; ;) {
+      const args = ["LOCK.WATCH", key, version, "WAIT", String(ROUND_MS)];
+      const { reply } = await sendBlocking(tools, line, {
+        ...{ verb: "watching", keys: [key], endMs: Infinity, roundMs: ROUND_MS },
+        command: () => async (call) => call(args),
+        signal: stop.signal,
+      });
+      const state = readWatch(reply);
       if (state === null) continue;
       ({ version } = state);
       yield state;
     }
   } finally {
-    // A request that still waits would block whatever is sent behind it.
-    if (!isIdle) line.drop("is no longer used for watching");
-    lines.give(line);
+    stop.unlink();
+    tools.lines.give(line);
   }
 }

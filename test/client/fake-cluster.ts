@@ -3,8 +3,8 @@
  * real nodes cannot be made to show at will: an answer that is lost, late or never given, a node that
  * is silent and keeps its connections, a clock that stands elsewhere.
  *
- * Knows what the client sends about locks that one holds, shared with nobody or exclusively, no more;
- * what real nodes do is for `client.e2e.ts`.
+ * It supports only locks with one holder, and rejects numbered requests like a server older than 0.6.0. Numbered
+ * requests are tested by `client.e2e.ts` and by the simulator.
  */
 import type { AddressInfo, Server, Socket } from "node:net";
 import { createServer } from "node:net";
@@ -112,6 +112,11 @@ export class FakeCluster {
   /** How many connections are open. */
   get connections(): number {
     return this.#links.size;
+  }
+
+  /** The number of open connections that have a session. */
+  get sessions(): number {
+    return [...this.#links].filter(({ session }) => session !== "").length;
   }
 
   get addresses(): string[] {
@@ -231,8 +236,9 @@ export class FakeCluster {
 
   #receive(link: Link, args: readonly string[]): void {
     const seen = { node: link.node, args, atMs: performance.now() };
-    this.seen.push(seen);
-    const fate = this.fate(seen);
+    const isNumbered = args.includes("SEQ");
+    if (!isNumbered) this.seen.push(seen);
+    const fate = isNumbered ? { error: "ERR syntax error" } : this.fate(seen);
     const before = link.answered;
     let answered = (): void => undefined;
     link.answered = new Promise<void>((resolve) => {
@@ -266,7 +272,10 @@ export class FakeCluster {
       });
     };
     if (typeof fate === "object" && "doneAfterMs" in fate) setTimeout(execute, fate.doneAfterMs);
-    else this.#unlessFrozen(link.node, execute);
+    else {
+      // Like a real node, it discards the requests of a client that disconnected while it was frozen.
+      this.#unlessFrozen(link.node, () => link.socket.destroyed || execute());
+    }
   }
 
   #execute(link: Link, args: readonly string[], answer: (reply: Reply) => void): void {

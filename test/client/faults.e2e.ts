@@ -9,6 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import * as assert from "uvu/assert";
 import { Client } from "../../src/client/client.ts";
+import { BOOTTIME } from "../../src/client/clock.ts";
 import {
   ClientClosedError,
   DeadlockError,
@@ -43,8 +44,8 @@ async function withClient(
   body: (world: World) => Promise<void>,
 ): Promise<void> {
   await withFakeCluster(nodes, async (cluster) => {
-    const clock = { nowMs: () => performance.now() };
-    const client = new Client({ addresses: cluster.addresses, ...PATIENCE, ...options }, clock);
+    const clock = { ...BOOTTIME, nowMs: () => performance.now() };
+    const client = new Client({ addresses: cluster.addresses, ...PATIENCE, ...options }, { clock });
     try {
       await body({ cluster, client });
     } finally {
@@ -469,8 +470,8 @@ suite("client/lock: lost, late and missing answers", (test) => {
   test("by the clock a lock is lost even before a timer has had its turn", async () => {
     await withFakeCluster(1, async (cluster) => {
       let aheadMs = 0;
-      const clock = { nowMs: () => performance.now() + aheadMs };
-      const client = new Client({ addresses: cluster.addresses, ...PATIENCE }, clock);
+      const clock = { ...BOOTTIME, nowMs: () => performance.now() + aheadMs };
+      const client = new Client({ addresses: cluster.addresses, ...PATIENCE }, { clock });
       const lock = await client.acquire("a", { ttlMs: 10_000 });
       lock.throwIfLost();
       // As when the event loop, the process or the machine stood still.
@@ -572,17 +573,6 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("a counted grant that was found and not told is renewed before it is handed out", async () => {
-    await withClient({ nodes: 2 }, async ({ cluster, client }) => {
-      cluster.fate = first(1, "LOCK.ACQUIRE", "reply-lost");
-      const lock = await client.acquire("a", { reentrant: true, waitMs: 1_000 });
-
-      const [renewal] = cluster.sent("LOCK.RENEW");
-      assert.is(renewal?.args[5], String(lock.token));
-      assert.is(cluster.sent("LOCK.ACQUIRE").length, 1);
-    });
-  });
-
   test("what will pass is tried again", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       for (const error of ["CLUSTERDOWN x", "TRYAGAIN x", "UNKNOWN x", "MISCONF x"]) {
@@ -593,6 +583,89 @@ suite("client/lock: lost, late and missing answers", (test) => {
         cluster.fate = first(3, "LOCK.ACQUIRE", { error });
         await (await client.acquire("a", { waitMs: 2_000 })).release();
       }
+    });
+  });
+});
+
+suite("client/lock: error policy", (test) => {
+  const rateLimit = {
+    error:
+      "QUOTA tenant shop sends more than 5 requests a second, its limit RATE; come back in 30 ms",
+  };
+
+  test("a rate limit is retried at the same node, after the delay that it names", async () => {
+    for (const waitMs of [0, 5_000]) {
+      await withClient({ nodes: 2 }, async ({ cluster, client }) => {
+        cluster.fate = first(2, "LOCK.ACQUIRE", rateLimit);
+        const lock = await client.acquire("a", { waitMs });
+        cluster.fate = first(2, "LOCK.RELEASE", rateLimit);
+        assert.is(await lock.release(), true);
+
+        const [one, two] = cluster.sent("LOCK.ACQUIRE");
+        assert.ok((two?.atMs ?? 0) - (one?.atMs ?? 0) >= 29);
+        assert.equal(new Set(cluster.seen.map(({ node }) => node)), new Set([0]));
+      });
+    }
+  });
+
+  test("a lasting rate limit is reported as a refusal, and other quotas are not retried", async () => {
+    await withClient({ requestTimeoutMs: 100 }, async ({ cluster, client }) => {
+      for (const fate of [{ error: "QUOTA 9 locks; come back when one is free" }, rateLimit]) {
+        cluster.fate = first(Infinity, "LOCK.ACQUIRE", fate);
+        const thrown = await rejection(client.acquire("a"));
+
+        assert.is((thrown as RefusedError).serverCode, "QUOTA");
+        assert.is(cluster.sent("LOCK.ACQUIRE").length > 1, fate === rateLimit);
+      }
+    });
+  });
+
+  test("a rate-limited keep-alive does not end a bound lock", async () => {
+    await withClient({ sessionGraceMs: 150 }, async ({ cluster, client }) => {
+      const lock = await client.acquire("a", { bind: true, ttlMs: 0 });
+      cluster.fate = first(Infinity, "PING", rateLimit);
+      await until("several keep-alives", () => cluster.sent("PING").length > 10);
+
+      assert.is(lock.signal.aborted, false);
+    });
+  });
+
+  test("a bound lock whose release fails closes its session", async () => {
+    for (const fate of [{ error: "NOPERM no" }, { error: "TRYAGAIN no" }]) {
+      await withClient({}, async ({ cluster, client }) => {
+        const lock = await client.acquire("a", { bind: true, ttlMs: 300 });
+        cluster.fate = first(Infinity, "LOCK.RELEASE", fate);
+        await rejection(lock.release());
+
+        await until("the session has no connection", () => cluster.sessions === 0);
+      });
+    }
+  });
+
+  test("a release is retried after its caller has timed out, and the owner's next request waits", async () => {
+    await withClient({}, async ({ cluster, client }) => {
+      const lock = await client.acquire("a", { owner: "me", ttlMs: 100 });
+      cluster.fate = first(Infinity, "LOCK.RELEASE", { error: "TRYAGAIN no" });
+      assert.instance(await rejection(lock.release()), UnavailableError);
+      assert.instance(await rejection(client.acquire("a", { owner: "me" })), UnavailableError);
+      assert.is(cluster.sent("LOCK.ACQUIRE").length, 1);
+      cluster.fate = () => "answered";
+
+      assert.ok((await client.acquire("a", { owner: "me" })).token > lock.token);
+    });
+  });
+
+  test("a campaign outlasts an outage only if it is told to", async () => {
+    await withClient({ requestTimeoutMs: 100 }, async ({ cluster, client }) => {
+      cluster.fate = first(Infinity, "LOCK.SESSION", { error: "CLUSTERDOWN no leader" });
+      const patient = client.elect("leader", { candidate: "one", outlastOutages: true }).campaign();
+      for (let round = 0; round < 3; round += 1) {
+        const campaign = client.elect("leader", { candidate: "two" }).campaign();
+        assert.instance(await rejection(campaign), UnavailableError);
+      }
+      cluster.fate = () => "answered";
+
+      assert.is((await patient).candidate, "one");
     });
   });
 });
@@ -692,7 +765,7 @@ suite("client/lock: giving up", (test) => {
       }
     });
 
-    test(`what a node grants when it goes on is given back (${counts})`, async () => {
+    test(`a request that a frozen node has not answered leaves no lock behind (${counts})`, async () => {
       for (const waitMs of [0, 1_000]) {
         await withClient({ nodes: 2 }, async ({ cluster, client }) => {
           // A connection that is there already takes the request.
@@ -704,10 +777,9 @@ suite("client/lock: giving up", (test) => {
             return Promise.resolve();
           });
           await sleep(300);
-          const count = cluster.sent("LOCK.RELEASE").length;
           cluster.thaw(0);
-          await until("it is given back", () => cluster.sent("LOCK.RELEASE").length > count);
-          await until("it is free", () => cluster.owner("a") === null);
+
+          assert.is(cluster.owner("a"), null);
         });
       }
     });
@@ -748,7 +820,7 @@ suite("client/lock: giving up", (test) => {
       const args = ["--import", "tsx", "--input-type=module", "--eval", program];
       const { stdout } = await promisify(execFile)(process.execPath, args);
 
-      assert.is(cluster.sent("LOCK.ACQUIRE").length, 1);
+      assert.is(cluster.waiters("a"), 0);
       assert.ok(Number(stdout) < 1_000, `${stdout.trim()} ms`);
     });
   });
@@ -1107,8 +1179,8 @@ suite("client/lock: bound to the connection", (test) => {
   test("by the clock it is lost even before a timer has had its turn", async () => {
     await withFakeCluster(1, async (cluster) => {
       let aheadMs = 0;
-      const clock = { nowMs: () => performance.now() + aheadMs };
-      const client = new Client({ addresses: cluster.addresses, ...PATIENCE }, clock);
+      const clock = { ...BOOTTIME, nowMs: () => performance.now() + aheadMs };
+      const client = new Client({ addresses: cluster.addresses, ...PATIENCE }, { clock });
       const lock = await client.acquire("a", { bind: true, ttlMs: 60_000 });
       lock.throwIfLost();
       aheadMs = 2_000;

@@ -35,7 +35,7 @@ async function withScene(listed: number, body: (scene: Scene) => Promise<void>):
   await withFakeCluster(4, async (cluster) => {
     let aheadMs = 0;
     const clock = { ...BOOTTIME, nowMs: () => BOOTTIME.nowMs() + aheadMs };
-    const client = new Client({ addresses: cluster.addresses.slice(0, listed) }, clock);
+    const client = new Client({ addresses: cluster.addresses.slice(0, listed) }, { clock });
     const nodesFor: Scene["nodesFor"] = async (key, options) => {
       const start = cluster.seen.length;
       await (await client.acquire(key, options)).release();

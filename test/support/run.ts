@@ -80,6 +80,7 @@ const MOSTLY_WAITING = new Set([
   "test/cli/exec.e2e.ts",
   "test/client/client.e2e.ts",
   "test/client/faults.e2e.ts",
+  "test/client/rolling-restart.e2e.ts",
   "test/cluster/late-requests.e2e.ts",
   "test/cluster/lock-queue.e2e.ts",
   "test/server/tracking.e2e.ts",

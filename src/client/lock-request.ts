@@ -1,0 +1,219 @@
+/**
+ * One request for a lock or an upgrade, with all of its attempts.
+ *
+ * - A request that does not wait uses the shared connection.
+ * - A request that waits, or binds the lock to a session, uses a dedicated connection.
+ * - If all dedicated connections are in use, the request polls until one becomes free.
+ *
+ * The client knows only that a lock was granted some time after the request was sent. If much of the lease may have
+ * passed, the client renews the lock before returning it.
+ */
+import { acquireCommand } from "./acquire-command.ts";
+import type { Acquisition } from "./acquisition.ts";
+import { sendBlocking } from "./blocking-request.ts";
+import { pause } from "./clock.ts";
+import { NotAcquiredError, RefusedError, TooManyWaitsError } from "./errors.ts";
+import { classify, isTemporary } from "./failures.ts";
+import type { LeaseSpan } from "./lease.ts";
+import type { AcquireSettings } from "./options.ts";
+import { longestLease, renewAll } from "./renewal.ts";
+import { readGrant, readGrants } from "./replies.ts";
+import type { Answer, Command } from "./requester.ts";
+import { LinkedAbort, unlessAborted } from "./signals.ts";
+import type { Tools } from "./tools.ts";
+import type { WaitLine } from "./wait-line.ts";
+
+export interface Granted extends LeaseSpan {
+  /** In the order of the keys. */
+  readonly tokens: readonly bigint[];
+  /** The line whose session holds a bound lock, or null. */
+  readonly line: WaitLine | null;
+}
+
+/** The longest wait of one attempt. A longer wait takes several attempts. */
+const WAIT_MS_MAX = 24 * 60 * 60 * 1000;
+
+/** The server's timeout may come early by this many ms, or by this fraction of the wait. */
+const EARLY = { ms: 20, ratio: 0.02 } as const;
+
+/** The minimum interval between the polls of one request, and between those of all requests together. */
+const POLL_MS = { each: 100, together: 10 } as const;
+
+export class LockRequest {
+  /** The number of attempts that were granted, or may have been granted or queued. */
+  openAttempts = 0;
+  /** True once an attempt may have joined the lock's queue. */
+  mayBeQueued = false;
+  /** Resolves when the last attempt has ended and {@link openAttempts} is final. */
+  lastAttempt: Promise<unknown> = Promise.resolve();
+  readonly #tools: Tools;
+  readonly #acquisition: Acquisition;
+  readonly #settings: AcquireSettings;
+  readonly #onDenied: () => Promise<void>;
+  readonly #stop: LinkedAbort;
+  readonly #startMs: number;
+  readonly #endMs: number;
+
+  /** `onDenied` is called after each attempt that returns no grant, and may end the request by throwing. */
+  constructor(
+    acquisition: Acquisition,
+    settings: AcquireSettings,
+    onDenied = async (): Promise<void> => Promise.resolve(),
+  ) {
+    this.#tools = acquisition.tools;
+    this.#acquisition = acquisition;
+    this.#settings = settings;
+    this.#onDenied = onDenied;
+    this.#stop = new LinkedAbort(settings.signal, this.#tools.closing);
+    this.#startMs = this.#tools.clock.nowMs();
+    this.#endMs = this.#startMs + settings.waitMs;
+  }
+
+  /** Returns the grant. If it throws, the caller must withdraw the {@link openAttempts}. */
+  async run(): Promise<Granted> {
+    const { ledger, lines, settings } = this.#tools;
+    const { waitMs, bind } = this.#settings;
+    try {
+      await ledger.enter(this.#acquisition, this.#stop.signal);
+      if (waitMs === 0 && !bind)
+        return (await this.#ask(settings.requestTimeoutMs)) ?? this.#deny();
+      const found = lines.free(this.#acquisition.keys[0] ?? "") ?? (await this.#pollUntilLine());
+      return "tokens" in found ? found : await this.#wait(found);
+    } finally {
+      this.#stop.unlink();
+    }
+  }
+
+  /** Requests the lock without waiting. Returns null if it is not available. */
+  async #ask(timeoutMs: number): Promise<Granted | null> {
+    const { signal } = this.#stop;
+    const options = { keys: this.#acquisition.keys, timeoutMs, signal };
+    const answer = this.#tools.requester.send("acquiring", this.#command(0), options);
+    const granted = await this.#confirm(await unlessAborted(answer, signal));
+    if (granted === null) await this.#onDenied();
+    return granted;
+  }
+
+  /** Waits for a free line, and meanwhile polls the lock. A poll never overtakes a queued request. */
+  async #pollUntilLine(): Promise<WaitLine | Granted> {
+    const { clock, lines, holdings, settings } = this.#tools;
+    const { keys, owner } = this.#acquisition;
+    const { bind } = this.#settings;
+    const [key = ""] = keys;
+    const stop = new LinkedAbort(this.#stop.signal);
+    let next: Promise<WaitLine> | null = null;
+    try {
+      for (;;) {
+        const timeoutMs = Math.max(this.#endMs - clock.nowMs(), settings.attemptTimeoutMs);
+        const granted = bind
+          ? null
+          : await this.#ask(Math.min(timeoutMs, settings.requestTimeoutMs));
+        if (granted !== null) return granted;
+        // The requests that use the lines may be waiting for a lock of this owner.
+        if ([...holdings].some((holding) => holding.owner === owner)) return lines.extra(key);
+        const leftMs = this.#endMs - clock.nowMs();
+        if (leftMs <= 0 && bind) throw new TooManyWaitsError(lines.used);
+        if (leftMs <= 0) this.#deny();
+        next ??= lines.take(key, stop.signal);
+        const pauseMs = Math.min(leftMs, Math.max(POLL_MS.each, POLL_MS.together * lines.waiting));
+        const line = await Promise.race([next, pause(clock, pauseMs, stop.signal)]);
+        if (line === undefined) continue;
+        next = null;
+        return line;
+      }
+    } finally {
+      next?.then((line) => lines.give(line)).catch(() => undefined);
+      stop.end();
+    }
+  }
+
+  /** Waits in the lock's queue. Returns the line to the pool, unless its session holds the lock. */
+  async #wait(line: WaitLine): Promise<Granted> {
+    const { clock, dialer, lines } = this.#tools;
+    const { waitMs, bind } = this.#settings;
+    const { signal } = this.#stop;
+    const request = {
+      ...{ verb: "acquiring", keys: this.#acquisition.keys, roundMs: WAIT_MS_MAX, signal },
+      endMs: waitMs === 0 ? null : this.#endMs,
+      command: (forMs: number) => this.#command(forMs),
+    };
+    try {
+      for (let round = 0; ; round += 1) {
+        const answer = await sendBlocking(this.#tools, line, request);
+        const granted = await this.#confirm(answer).catch((thrown: unknown) => {
+          // Asking again returns the same grant, if it is still valid.
+          if (isTemporary(thrown) && clock.nowMs() < this.#endMs) return null;
+          throw thrown;
+        });
+        if (granted !== null && bind) return { ...granted, line };
+        if (granted !== null) {
+          lines.give(line);
+          return granted;
+        }
+        await this.#onDenied();
+        // A wait also ends early when its session expires, for example.
+        const leftMs = this.#endMs - clock.nowMs();
+        const askedMs = Math.min(WAIT_MS_MAX, this.#endMs - answer.sentMs);
+        if (leftMs <= Math.max(EARLY.ms, askedMs * EARLY.ratio)) this.#deny();
+        await pause(clock, Math.min(dialer.pauseMs(round), leftMs), signal);
+      }
+    } catch (thrown) {
+      // Ending the session frees a bound lock even if the withdrawal fails.
+      if (this.openAttempts > 0) line.close();
+      lines.give(line);
+      throw thrown;
+    }
+  }
+
+  #command(waitMs: number): Command {
+    const acquisition = this.#acquisition;
+    const command = acquireCommand(acquisition, { ...this.#settings, waitMs });
+    return async (call) => {
+      if (this.openAttempts === 0 && acquisition.tokens.length === 0) acquisition.restart();
+      this.openAttempts += 1;
+      this.mayBeQueued ||= waitMs > 0;
+      const attempt = command(call);
+      this.lastAttempt = attempt.then(
+        (reply) => {
+          if (reply === null) this.openAttempts -= 1;
+        },
+        (thrown: unknown) => {
+          // A stopping node returns an error, but leaves the request in the queue.
+          const { mayHaveRun, retry } = classify(thrown);
+          if (!mayHaveRun && !(waitMs > 0 && retry === "elsewhere")) this.openAttempts -= 1;
+        },
+      );
+      return attempt;
+    };
+  }
+
+  /** Returns the grant in a reply, renewed if necessary. Returns null if there is none, or if it has already ended. */
+  async #confirm({ reply, sentMs }: Omit<Answer, "doubt">): Promise<Granted | null> {
+    const acquisition = this.#acquisition;
+    const { keys, together } = acquisition;
+    const grant = together ? readGrants(reply, keys) : readGrant("LOCK.ACQUIRE", reply);
+    if (grant === null) return null;
+    const { tokens, remainingMs } = grant;
+    const { ttlMs } = this.#settings;
+    // An earlier attempt may have started the lease long ago.
+    const usedMs = this.openAttempts > 1 ? Math.max(0, ttlMs - remainingMs) : 0;
+    if (usedMs + this.#tools.clock.nowMs() - sentMs <= remainingMs / 3) {
+      return { tokens, remainingMs, sentMs, line: null };
+    }
+    const withinMs = Math.min(this.#tools.settings.requestTimeoutMs, ttlMs || remainingMs);
+    const renew = async (leaseMs: number) =>
+      renewAll(acquisition, { tokens, ttlMs: leaseMs, withinMs, signal: this.#stop.signal });
+    const span = await renew(ttlMs).catch(async (thrown: unknown) => {
+      if (!(thrown instanceof RefusedError) || isTemporary(thrown)) throw thrown;
+      // The lock's MAXTTL may have been lowered while the request waited.
+      const longestMs = await longestLease(acquisition, withinMs);
+      if (longestMs === Infinity) throw thrown;
+      return renew(longestMs);
+    });
+    return span === null ? null : { tokens, line: null, ...span };
+  }
+
+  #deny(): never {
+    throw new NotAcquiredError(this.#acquisition.keys, this.#tools.clock.nowMs() - this.#startMs);
+  }
+}

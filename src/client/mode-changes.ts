@@ -1,0 +1,219 @@
+/** Upgrades and downgrades a held lock, one change at a time. */
+import { acquireCommand } from "./acquire-command.ts";
+import type { Acquisition } from "./acquisition.ts";
+import { RefusedError } from "./errors.ts";
+import type { HoldWatch } from "./hold-watch.ts";
+import type { Lease } from "./lease.ts";
+import { LockRequest } from "./lock-request.ts";
+import { oneAtATime } from "./one-at-a-time.ts";
+import { whole, type AcquireSettings, type LockMode } from "./options.ts";
+import { withdraw } from "./release.ts";
+import { readGrant, readNumber } from "./replies.ts";
+import type { RequestOptions } from "./requester.ts";
+import { LinkedAbort, manyMayListen, unlessAborted } from "./signals.ts";
+import { releaseSurplus, untilAnswered } from "./unnumbered.ts";
+
+/** The options of `lock.upgrade()`. */
+export interface UpgradeOptions {
+  /** How long to wait for the other readers to release the lock, in ms. `Infinity` is allowed. @default 0 */
+  readonly waitMs?: number;
+  /** Cancels the wait. The promise then rejects with the signal's reason, and the lock stays shared. */
+  readonly signal?: AbortSignal;
+}
+
+interface Hold {
+  readonly lease: Lease;
+  readonly watch: HoldWatch;
+  /** Aborted when the lock is lost or released. */
+  readonly ended: AbortSignal;
+}
+
+export class ModeChanges {
+  /** The mode that the program may rely on. */
+  mode: LockMode;
+  readonly #acquisition: Acquisition;
+  readonly #key: string;
+  readonly #hold: Hold;
+  readonly #inTurn = oneAtATime();
+
+  constructor(acquisition: Acquisition, hold: Hold) {
+    this.mode = acquisition.settings.mode;
+    this.#acquisition = acquisition;
+    this.#key = acquisition.keys[0] ?? "";
+    this.#hold = hold;
+  }
+
+  async upgrade({ waitMs = 0, signal }: UpgradeOptions): Promise<void> {
+    if (waitMs !== Infinity) whole("waitMs", waitMs, { min: 0 });
+    const stop = new LinkedAbort(manyMayListen(signal), this.#hold.ended);
+    const change = this.#change("exclusive", stop.signal, async () =>
+      this.#upgrade({ ...this.#settings("exclusive"), waitMs, signal: stop.signal }),
+    );
+    await unlessAborted(change, stop.signal).finally(() => stop.unlink());
+  }
+
+  async downgrade(): Promise<void> {
+    const { ended, lease } = this.#hold;
+    await this.#change("shared", ended, async () => {
+      const { isNumbered, tools } = this.#acquisition;
+      // Without a token precondition, the request could downgrade a newer hold of the owner.
+      if (!isNumbered && tools.ledger.isShared(this.#acquisition, this.#key)) await this.#verify();
+      await lease.duringModeChange(async () => this.#downgrade({ signal: ended }));
+    });
+  }
+
+  /** Resolves when all changes so far have ended, and have queued their cleanups. */
+  async settled(): Promise<void> {
+    await this.#inTurn(async () => Promise.resolve());
+  }
+
+  async #change(to: LockMode, signal: AbortSignal, change: () => Promise<void>): Promise<void> {
+    await this.#inTurn(async () => {
+      this.#hold.lease.throwIfLost();
+      signal.throwIfAborted();
+      if (typeof this.mode !== "string") {
+        throw new TypeError("permits cannot change mode; release them and acquire the lock again");
+      }
+      if (this.#acquisition.settings.bind) {
+        throw new TypeError(
+          "a bound lock cannot change mode; acquire it without bind to allow that",
+        );
+      }
+      if (this.mode === to) return;
+      await this.#acquisition.tools.ledger.enter(this.#acquisition, signal);
+      await change();
+    });
+  }
+
+  async #upgrade(settings: AcquireSettings): Promise<void> {
+    const acquisition = this.#acquisition;
+    const { lease, watch } = this.#hold;
+    const verify = async (): Promise<void> => {
+      await this.#verify({ signal: settings.signal });
+      settings.signal?.throwIfAborted();
+    };
+    // Without a token precondition, the request could upgrade a newer hold of the owner.
+    if (!acquisition.isNumbered) await verify();
+    const request = new LockRequest(acquisition, settings, verify);
+    const { isUpgrading: wasUpgrading } = acquisition;
+    acquisition.isUpgrading = true;
+    watch.listen();
+    try {
+      await lease.duringModeChange(async () => {
+        const granted = await request.run();
+        lease.replace(granted);
+        // If the shared hold was broken during the wait, another writer may have held the lock since.
+        await verify();
+        this.mode = "exclusive";
+        this.#adopt(granted.tokens);
+      });
+    } catch (thrown) {
+      if (request.openAttempts === 0) acquisition.isUpgrading = wasUpgrading;
+      else void acquisition.tools.ledger.cleanUp(acquisition, async () => this.#undo(request));
+      throw thrown;
+    } finally {
+      // Events are not checked during an upgrade.
+      watch.look();
+    }
+  }
+
+  /** Cancels a failed upgrade, or returns to the shared mode if it was granted. */
+  async #undo(request: LockRequest): Promise<void> {
+    const acquisition = this.#acquisition;
+    await request.lastAttempt;
+    if (acquisition.isNumbered) await withdraw(acquisition);
+    else await this.#undoUnnumbered();
+    acquisition.isUpgrading = false;
+    this.#hold.watch.look();
+  }
+
+  async #undoUnnumbered(): Promise<void> {
+    const acquisition = this.#acquisition;
+    const { tools, keys } = acquisition;
+    const { lease } = this.#hold;
+    const options = untilAnswered(tools, keys);
+    // A request with a shorter wait replaces the queued one, and returns the grant if there was one.
+    const command = acquireCommand(acquisition, { ...this.#settings("exclusive"), waitMs: 1 });
+    const { reply } = await tools.requester.send("acquiring", command, options);
+    const grant = readGrant("LOCK.ACQUIRE", reply);
+    // After a local expiry the work may still be stopping, so the grant is left to expire.
+    if (grant === null || lease.loss?.reason === "lease-over") return;
+    if (await this.#isValid(options)) {
+      this.#adopt(grant.tokens);
+      await lease.duringModeChange(async () => this.#downgrade({}));
+    } else {
+      lease.lose("not-holder");
+      acquisition.isUpgrading = false;
+      await releaseSurplus(acquisition, this.#key, 1);
+    }
+  }
+
+  async #downgrade(options: RequestOptions): Promise<void> {
+    const acquisition = this.#acquisition;
+    const { tools, keys, owner, unanswered, isNumbered, suspendedToken } = acquisition;
+    const { lease } = this.#hold;
+    const before = this.mode;
+    // Readers may be admitted as soon as the request is sent.
+    this.mode = "shared";
+    try {
+      // An older server ignores a downgrade while the suspended hold exists. A re-entered lock cannot be downgraded,
+      // and still needs that protection against delayed shared requests.
+      if (
+        !isNumbered &&
+        suspendedToken !== null &&
+        !tools.ledger.isShared(acquisition, this.#key)
+      ) {
+        const args = ["LOCK.RELEASE", this.#key, owner, "TOKEN", String(suspendedToken)];
+        await tools.requester.send("releasing", args, options);
+        acquisition.suspendedToken = null;
+      }
+      const command = acquireCommand(acquisition, this.#settings("shared"));
+      const answer = await tools.requester.send("acquiring", command, { ...options, keys });
+      const grant = readGrant("LOCK.ACQUIRE", answer.reply);
+      if (grant?.tokens[0] === acquisition.token(this.#key)) {
+        acquisition.suspendedToken = null;
+        lease.replace({ sentMs: answer.sentMs, remainingMs: grant.remainingMs });
+        return;
+      }
+      lease.lose("not-holder");
+      // An older server treats the downgrade of a lost hold as a new request.
+      if (grant !== null) {
+        void tools.ledger.cleanUp(acquisition, async () =>
+          releaseSurplus(acquisition, this.#key, 1),
+        );
+      }
+    } catch (thrown) {
+      const hadNoEffect = thrown instanceof RefusedError && acquisition.unanswered <= unanswered;
+      if (hadNoEffect) this.mode = before;
+      throw thrown;
+    }
+    lease.throwIfLost();
+  }
+
+  #adopt(tokens: readonly bigint[]): void {
+    const acquisition = this.#acquisition;
+    const old = acquisition.token(this.#key);
+    // After a downgrade that never arrived, the server still has the exclusive hold, with the same token.
+    if (tokens[0] !== old) acquisition.suspendedToken = old;
+    acquisition.tokens = tokens;
+    acquisition.isUpgrading = false;
+  }
+
+  /** Reports the loss and throws unless the current token is valid. A true upgrade keeps the shared token valid. */
+  async #verify(options: RequestOptions = {}): Promise<void> {
+    if (!(await this.#isValid(options))) this.#hold.lease.lose("not-holder");
+    this.#hold.lease.throwIfLost();
+  }
+
+  async #isValid(options: RequestOptions): Promise<boolean> {
+    const args = ["LOCK.CHECK", this.#key, String(this.#acquisition.token(this.#key))];
+    const { reply } = await this.#acquisition.tools.requester.send("inspecting", args, options);
+    return readNumber("LOCK.CHECK", reply) === 1;
+  }
+
+  #settings(mode: LockMode): AcquireSettings {
+    // A mode change must not count as another hold.
+    const change = { mode, reentrant: false, waitMs: 0, signal: undefined };
+    return { ...this.#acquisition.settings, ...change, ttlMs: this.#hold.lease.ttlMs };
+  }
+}

@@ -1,0 +1,9 @@
+/** Returns a function that runs tasks in order. Each task starts when the previous one has settled. */
+export function oneAtATime(): (task: () => Promise<void>) => Promise<void> {
+  let last = Promise.resolve();
+  return async (task) => {
+    const turn = last.then(task);
+    last = turn.catch(() => undefined);
+    return turn;
+  };
+}

@@ -1,0 +1,68 @@
+/**
+ * Releases locks and withdraws requests. Both are retried until the cluster replies or the client is closed, even if
+ * the caller has stopped waiting.
+ */
+import type { Acquisition } from "./acquisition.ts";
+import type { LockRequest } from "./lock-request.ts";
+import { readNumber } from "./replies.ts";
+import { releaseSurplus, untilAnswered, withdrawUnnumbered } from "./unnumbered.ts";
+
+/**
+ * Releases the keys. Returns false if one was no longer held. `isLost` is true if the loss has been reported. Call it
+ * only inside `OwnerLedger.cleanUp`.
+ */
+export async function release(acquisition: Acquisition, isLost: boolean): Promise<boolean> {
+  const { tools, keys, owner, settings } = acquisition;
+  const { isNumbered, isUpgrading, suspendedToken } = acquisition;
+  const atMostOnce = settings.reentrant && !isNumbered;
+  const send = async (key: string, token: bigint) => {
+    const args = ["LOCK.RELEASE", key, owner, "TOKEN", String(token)];
+    const options = { keys: [key], timeoutMs: Infinity, atMostOnce };
+    return tools.requester.send("releasing", acquisition.command([key], args), options);
+  };
+  const releaseKey = async (key: string): Promise<boolean> => {
+    // The owner's newer acquisition may have received the same grant.
+    if (isLost && !settings.reentrant && tools.ledger.isShared(acquisition, key)) return false;
+    const { reply, doubt } = await send(key, acquisition.token(key));
+    const isReleased = readNumber("LOCK.RELEASE", reply ?? 0) > 0;
+    if (!isNumbered && (reply === null || isUpgrading)) await releaseSurplus(acquisition, key, 1);
+    // When an upgraded hold expires, the owner falls back to its shared hold if that has a longer lease.
+    else if (!isReleased && suspendedToken !== null) await send(key, suspendedToken);
+    // An unanswered attempt may have released the lock.
+    return isReleased || (doubt && !isLost);
+  };
+  tools.ledger.leave(acquisition);
+  return (await Promise.all(keys.map(releaseKey))).every(Boolean);
+}
+
+/** Removes whatever a failed request has left behind, in the background. */
+export function abandon(acquisition: Acquisition, request: LockRequest): void {
+  const { ledger } = acquisition.tools;
+  if (request.openAttempts === 0) {
+    ledger.leave(acquisition);
+    return;
+  }
+  void ledger.cleanUp(acquisition, async () => {
+    await request.lastAttempt;
+    ledger.leave(acquisition);
+    if (request.openAttempts > 0) await withdraw(acquisition);
+    if (!acquisition.isNumbered) await withdrawUnnumbered(acquisition, request);
+  });
+}
+
+/**
+ * Invalidates all attempts so far, cancels a queued one, and releases any grant whose token the acquisition does not
+ * have. Does nothing if the server does not support numbers.
+ */
+export async function withdraw(acquisition: Acquisition): Promise<void> {
+  const { tools, keys, owner, tokens } = acquisition;
+  if (!acquisition.isNumbered) return;
+  await Promise.all(
+    keys.map(async (key) => {
+      const keep = tokens.length === 0 ? [] : ["KEEP", String(acquisition.token(key))];
+      const args = ["LOCK.RELEASE", key, owner, "WITHDRAW", ...keep];
+      const command = acquisition.command([key], args, null);
+      await tools.requester.send("releasing", command, untilAnswered(tools, [key]));
+    }),
+  );
+}
