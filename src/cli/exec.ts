@@ -4,6 +4,7 @@
  * | event | result |
  * |---|---|
  * | the command exits | releases the lock and returns the command's exit code |
+ * | the release fails | prints a warning and returns the command's exit code |
  * | the lock is not acquired within `--wait` | exit code 73; the command never starts |
  * | no node responds | exit code 69; the command never starts |
  * | the lock is lost or cannot be renewed in time | SIGTERM, then SIGKILL after `--kill-after`; exit code 75 |
@@ -13,20 +14,21 @@
  * | `paxlock` is killed | a guard process terminates the command (`job-guard.ts`) |
  */
 import { constants, hostname } from "node:os";
+import { basename } from "node:path";
+import { IDENTITY_NAME_BYTES_MAX } from "../base/limits.ts";
 import type { Client } from "../client/client.ts";
-import { PaxlockError, UnavailableError } from "../client/errors.ts";
+import { PaxlockError } from "../client/errors.ts";
 import type { Lock } from "../client/lock.ts";
 import type { AcquireOptions, LockMode } from "../client/options.ts";
 import { quote } from "../config/values.ts";
 import { ChildCommand } from "./child-command.ts";
-import { withClient } from "./cluster-client.ts";
+import { messageOf, withClient } from "./cluster-client.ts";
 import { complain, EXIT, UsageError, warn } from "./complain.ts";
 import { ExecSignals, suspendSelf } from "./exec-signals.ts";
 import { EXEC_COMMAND, EXEC_MS } from "./own-commands.ts";
 import { ownDuration, ownNumber, splitOptions, type SplitOptions } from "./own-options.ts";
 
 const PRIORITY_MAX = 9;
-const DATA_LENGTH_MAX = 200;
 const SIGNAL_BASE = 128;
 /** The time allowed, on a busy machine, for noticing a lost lock and for a killed process to exit. */
 const KILLING_MS = 200;
@@ -43,7 +45,7 @@ interface Request {
 export async function exec(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, EXEC_COMMAND);
   const request = readRequest(split);
-  await withClient(split, "paxlock-exec", async (client) => {
+  await withClient(split, clientName(request.command), async (client) => {
     const signals = new ExecSignals();
     const lock = await acquire(client, request, signals);
     if (lock !== null) await runUnder(lock, request, signals);
@@ -74,7 +76,7 @@ function readRequest({ own, operands, command }: SplitOptions): Request {
       stopMs,
       mode,
       priority,
-      data: own.get("data") ?? describeSelf(command),
+      data: own.get("data") ?? `${hostname()} ${process.pid}: ${programOf(command)}`,
       ...(owner === undefined ? {} : { owner }),
     },
   };
@@ -91,8 +93,15 @@ function readMode(own: ReadonlyMap<string, string>): LockMode {
   throw new UsageError(`--permits: ${quote(text)} is not n/m with n up to m, such as 1/3`);
 }
 
-function describeSelf(command: readonly string[]): string {
-  return `${hostname()} ${process.pid}: ${command.join(" ")}`.slice(0, DATA_LENGTH_MAX);
+/** The arguments are never stored, because they may contain secrets. */
+function programOf([program = ""]: readonly string[]): string {
+  return basename(program);
+}
+
+/** The lock history records a client's name, but not the lock's data. A name allows only printable ASCII. */
+function clientName(command: readonly string[]): string {
+  const name = `paxlock-exec:${hostname()}:${process.pid}:${programOf(command)}`;
+  return name.replace(/[^!-~]/g, "_").slice(0, IDENTITY_NAME_BYTES_MAX);
 }
 
 /** Acquires the lock. Returns null if a signal arrives first. */
@@ -154,8 +163,8 @@ async function runUnder(
     }
   } catch (thrown) {
     // A failed release is only a warning: the command ran under the lock, and the lease will expire.
-    if (!(thrown instanceof UnavailableError)) throw thrown;
-    warn(thrown.message);
+    if (!(thrown instanceof PaxlockError)) throw thrown;
+    warn(messageOf(thrown));
   }
 }
 

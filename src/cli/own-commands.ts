@@ -214,7 +214,7 @@ export const EXEC_COMMAND = {
       name: "data",
       placeholder: "text",
       meaning: "Description of the holder, shown by paxlock locks and paxlock info.",
-      default: "host, process id and the command",
+      default: "host, process id and program name",
     },
   ],
 } as const satisfies OwnCommand;

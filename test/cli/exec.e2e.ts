@@ -3,7 +3,7 @@
  * lost. The loss is shown with listeners that keep silent at a given moment, the rest with real nodes.
  */
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
-import { constants } from "node:os";
+import { constants, hostname } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
@@ -243,6 +243,29 @@ suite(
           permits: 2,
           deadlock: 1,
         });
+      });
+    });
+
+    test("a rejected release does not change the command's exit code", async () => {
+      await withFakeCluster(1, async (cluster) => {
+        cluster.fate = ({ args }) =>
+          args[0] === "LOCK.RELEASE" ? { error: "NOPERM no" } : "answered";
+        const { code, stderr } = await runExec(cluster, "a", "true");
+
+        assert.is(code, 0);
+        assert.match(stderr, 'releasing "a" was rejected');
+      });
+    });
+
+    test("the host, process ID and program are stored, but not the arguments", async () => {
+      await withFakeCluster(1, async (cluster) => {
+        const job = ["/bin/sh", "-c", "echo $PPID", "--password=secret"];
+        const pid = (await runExec(cluster, "a", "--", ...job)).stdout.trim();
+
+        const sent = cluster.seen.flatMap(({ args }) => args);
+        assert.ok(sent.includes(`paxlock-exec:${hostname()}:${pid}:sh`), sent.join(" "));
+        assert.ok(sent.includes(`${hostname()} ${pid}: sh`));
+        assert.not.match(sent.join(" "), "secret");
       });
     });
 
