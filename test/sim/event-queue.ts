@@ -67,21 +67,27 @@ export class EventQueue {
    * that event is then held up in its middle while the others go on.
    */
   runUntil(endUs: number): void {
-    let event = this.#agenda.peek();
-    while (event !== null && event.atUs <= endUs) {
-      this.#agenda.remove(event);
-      if (event.atUs > this.#nowUs) {
-        this.#nowUs = event.atUs;
-        this.#atOnce = 0;
-      }
-      this.#ran += 1;
-      this.#atOnce += 1;
-      if (this.#atOnce > AT_ONCE_MAX) {
-        throw new Livelock(`${AT_ONCE_MAX} events at ${this.nowMs} ms and no end`);
-      }
-      event.run();
-      event = this.#agenda.peek();
+    for (let next = this.#agenda.peek(); next !== null && next.atUs <= endUs;) {
+      this.step();
+      next = this.#agenda.peek();
     }
     if (endUs > this.#nowUs) this.#nowUs = endUs;
+  }
+
+  /** Runs the next event. */
+  step(): void {
+    const event = this.#agenda.peek();
+    if (event === null) throw new Livelock("no event is left");
+    this.#agenda.remove(event);
+    if (event.atUs > this.#nowUs) {
+      this.#nowUs = event.atUs;
+      this.#atOnce = 0;
+    }
+    this.#ran += 1;
+    this.#atOnce += 1;
+    if (this.#atOnce > AT_ONCE_MAX) {
+      throw new Livelock(`${AT_ONCE_MAX} events at ${this.nowMs} ms and no end`);
+    }
+    event.run();
   }
 }

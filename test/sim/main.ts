@@ -8,11 +8,11 @@ import { describeFault } from "./faults.ts";
 import type { Flags } from "./options.ts";
 import { readFlags, USAGE } from "./options.ts";
 import type { Failed, Passed } from "./outcome.ts";
-import { EXIT, minimise, runOnce } from "./outcome.ts";
+import { EXIT, minimise, runAny } from "./outcome.ts";
 import { SteadyCluster } from "./placement/steady-cluster.ts";
 import type { RunOptions } from "./simulation.ts";
 import { swarmLines } from "./swarm.ts";
-import { countLine, Tally } from "./tally.ts";
+import { countLine, OF_REAL_CLIENTS, Tally } from "./tally.ts";
 import { TRACE_HEADER } from "./trace.ts";
 
 /** Below so many runs a kind of event that did not happen is chance. */
@@ -49,7 +49,7 @@ function printFailure(failed: Failed, options: RunOptions, flags: Flags): void {
   print(`at ${failed.atMs.toFixed(3)} ms`, ...failed.nodes);
   print(TRACE_HEADER, ...failed.trace);
   print(`replay: ${replayLine(options.seed, flags.overrides)}`);
-  if (!flags.minimise) return;
+  if (!flags.minimise || options.given.realClients === true) return;
   const small = minimise(options, failed);
   print(`made smaller in ${small.tries} runs; what is left of ${failed.faults.length} faults:`);
   print(...small.faults.map((fault) => `  ${describeFault(fault)}`));
@@ -67,15 +67,15 @@ interface Failure {
   readonly reason: string;
 }
 
-function runSeed(options: RunOptions, flags: Flags): Passed | Failure {
-  const outcome = runOnce(options);
+async function runSeed(options: RunOptions, flags: Flags): Promise<Passed | Failure> {
+  const outcome = await runAny(options);
   if (outcome.kind === "failed") {
     print(...swarmLines(outcome.swarm));
     printFailure(outcome, options, flags);
     return outcome;
   }
   if (!flags.twice) return outcome;
-  const again = runOnce({ ...options, trace: "off" });
+  const again = await runAny({ ...options, trace: "off" });
   if (again.kind === "passed" && again.digest === outcome.digest) return outcome;
   const reason = `seed ${options.seed} ran differently the second time`;
   print(`FAILED ${reason}`, `replay: ${replayLine(options.seed, flags.overrides)} --twice`);
@@ -126,6 +126,9 @@ class Series {
 /** Lists the events that a series of this length should have had, but did not. */
 function missingIn({ runs, total }: Series, { given, overrides }: Flags): readonly string[] {
   if (overrides.length === 0) return runs < RUNS_TO_BE_VARIED ? [] : total.missing();
+  if (overrides.join() === "--real-clients" && runs >= RUNS_TO_BE_VARIED) {
+    return OF_REAL_CLIENTS.filter((kind) => total.of(kind) === 0);
+  }
   const isPlacementOnly =
     given.isPlaced === true && overrides.every((flag) => /^--(placement=|short$)/.test(flag));
   return isPlacementOnly && runs >= PLACED_RUNS_TO_BE_VARIED ? total.missingWithPlacement() : [];
@@ -155,7 +158,7 @@ function runSteady(seed: string, nodes: number, minutes: number): number {
   }
 }
 
-function main(args: readonly string[]): number {
+async function main(args: readonly string[]): Promise<number> {
   const flags = readFlags(args);
   if (typeof flags === "string") {
     print(flags === "" ? USAGE : `${flags}\n\n${USAGE}`);
@@ -176,7 +179,7 @@ function main(args: readonly string[]): number {
       trace: flags.trace,
       write: print,
     };
-    const outcome = runSeed(options, flags);
+    const outcome = await runSeed(options, flags);
     if (outcome.kind === "failed" && !flags.keepGoing) return outcome.exit;
     if (outcome.kind === "passed" && flags.runs === 1)
       print(...swarmLines(outcome.swarm), `digest ${outcome.digest}`);
@@ -189,4 +192,4 @@ function main(args: readonly string[]): number {
 // The simulator has thousands of warm functions and no hot loop, so aggressive inlining costs more than it saves.
 setFlagsFromString("--max-inlined-bytecode-size=100");
 setFlagsFromString("--max-inlined-bytecode-size-cumulative=200");
-process.exitCode = main(process.argv.slice(2));
+process.exitCode = await main(process.argv.slice(2));

@@ -63,7 +63,54 @@ const RESTORE = ["--recovery=restore", "--faults=none"] as const;
 /** Runs in which nodes are rolled back, emptied and removed. */
 const MISHAPS = ["--recovery=mishaps", "--faults=none"] as const;
 
+/** Runs in which programs use `paxlock/client`. */
+const CLIENTS = ["--real-clients"] as const;
+
 export const MUTANTS: readonly Mutant[] = [
+  {
+    title: "a late shared request of the client downgrades its lock",
+    file: "machine/locks/numbered-requests.ts",
+    find: "  const { db, key, owner, token } = operation;\n",
+    replace:
+      "  const { db, key, owner, token, sequence, mode, reentrant } = operation;\n" +
+      "  const record = keyspace.locks.sequences.find({ db, key, owner, id: sequence.id });\n" +
+      '  if (mode === "shared" && !reentrant && record?.token && record.number > sequence.number)\n' +
+      "    return acquire(keyspace, { ...operation, sequence: undefined, token: undefined });\n",
+    runs: 400,
+    flags: CLIENTS,
+  },
+  {
+    title: "the client lets a late renewal shorten a lease",
+    file: "client/renewal.ts",
+    find: "acquisition.command([key], args);",
+    replace: "args;",
+    runs: 400,
+    flags: CLIENTS,
+  },
+  {
+    title: "the client completes an upgrade after a break",
+    file: "client/mode-changes.ts",
+    find: '        await verify();\n        this.mode = "exclusive";',
+    replace: '        this.mode = "exclusive";',
+    runs: 400,
+    flags: CLIENTS,
+  },
+  {
+    title: "the client's cleanup frees a newer hold of the same owner",
+    file: "client/owner-ledger.ts",
+    find: "while (ids.some((id) => this.#cleanups.has(id))) {",
+    replace: "while (false) {",
+    runs: 400,
+    flags: CLIENTS,
+  },
+  {
+    title: "the client misses the break of a bound lock without a lease",
+    file: "client/session-keeper.ts",
+    find: '    if (replies.includes(0)) this.#lose("not-holder");\n',
+    replace: "",
+    runs: 400,
+    flags: CLIENTS,
+  },
   {
     title: "a history event is skipped on resume",
     file: "cluster/history/stream-export.ts",

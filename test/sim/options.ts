@@ -61,6 +61,8 @@ export const USAGE = `npm run sim -- [flags]
   --recovery=KIND    abandon: a group loses its majority and is abandoned; restore: the cluster is
                      destroyed, and restored from a backup or from one survivor; mishaps: nodes are
                      rolled back, emptied or removed, and restarted; any: the seed picks one
+  --real-clients     programs use paxlock/client against the RESP server; --trace=short shows their
+                     requests
   --memory-limit     with --placement: a client fills the nodes up to their memory limit
   --busy             with --placement: the balancer moves slots by measured load
   --steady=N         instead of runs with faults: a cluster grows to N nodes under even load, and
@@ -96,6 +98,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         runs: { type: "string" },
         minutes: { type: "string" },
         "memory-limit": { type: "boolean" },
+        "real-clients": { type: "boolean" },
         busy: { type: "boolean" },
         steady: { type: "string" },
         shard: { type: "string" },
@@ -206,6 +209,10 @@ class Reader {
     if (this.#values["identities"] === true) {
       given.identities = true;
       this.#overrides.push("--identities");
+    }
+    if (this.#values["real-clients"] === true) {
+      given.realClients = true;
+      this.#overrides.push("--real-clients");
     }
     const recovery = this.#choice("recovery", ["abandon", "restore", "mishaps", "any"], true);
     if (recovery !== null) given.recovery = recovery as Swarm["recovery"];

@@ -3,6 +3,7 @@ import { BugError } from "../../src/base/assert.ts";
 import { Violation } from "./checkers/checker.ts";
 import { Livelock } from "./event-queue.ts";
 import type { Fault } from "./faults.ts";
+import { ClientRun } from "./real-clients/client-run.ts";
 import { RecoveryRun } from "./recovery/recovery-run.ts";
 import type { RunOptions } from "./simulation.ts";
 import { NotAlive, Simulation } from "./simulation.ts";
@@ -49,20 +50,36 @@ export function runOnce(options: RunOptions): Outcome {
     const tally = simulation.run();
     return { kind: "passed", swarm, tally, digest: trace.digest() };
   } catch (thrown) {
-    if (!(thrown instanceof Error)) throw thrown;
-    const atMs = simulation.events.nowMs;
-    return {
-      kind: "failed",
-      exit: exitOf(thrown),
-      swarm,
-      reason: thrown instanceof BugError ? `assertion: ${thrown.message}` : thrown.message,
-      stack: thrown instanceof Violation || thrown instanceof NotAlive ? "" : (thrown.stack ?? ""),
-      atMs,
-      nodes: simulation.describe(),
-      trace: trace.last(),
-      faults: simulation.faults.filter((fault) => fault.atMs <= atMs),
-    };
+    return failureOf(simulation, thrown);
   }
+}
+
+/** Like {@link runOnce}, but also runs real clients, which need promises. */
+export async function runAny(options: RunOptions): Promise<Outcome> {
+  if (options.given.realClients !== true) return runOnce(options);
+  const run = new ClientRun(options);
+  try {
+    const tally = await run.run();
+    return { kind: "passed", swarm: run.swarm, tally, digest: run.trace.digest() };
+  } catch (thrown) {
+    return failureOf(run, thrown);
+  }
+}
+
+function failureOf(run: Simulation | RecoveryRun | ClientRun, thrown: unknown): Failed {
+  if (!(thrown instanceof Error)) throw thrown;
+  const atMs = run.events.nowMs;
+  return {
+    kind: "failed",
+    exit: exitOf(thrown),
+    swarm: run.swarm,
+    reason: thrown instanceof BugError ? `assertion: ${thrown.message}` : thrown.message,
+    stack: thrown instanceof Violation || thrown instanceof NotAlive ? "" : (thrown.stack ?? ""),
+    atMs,
+    nodes: run.describe(),
+    trace: run.trace.last(),
+    faults: run.faults.filter((fault) => fault.atMs <= atMs),
+  };
 }
 
 function exitOf(thrown: Error): number {

@@ -10,6 +10,7 @@ import { suite } from "../support/suite.ts";
 import { SIMULATOR_NODE } from "./simulator-node.ts";
 
 const RUNS = 100;
+const CLIENT_RUNS = 150;
 /** Ends what hangs: they run at a low priority, beside the tests that have to run alone. */
 const LIMIT_MS = 1_200_000;
 const root = fileURLToPath(new URL("../../", import.meta.url));
@@ -59,6 +60,14 @@ suite(
         for (const line of summary) console.log(`summary: ${line}`);
       });
     }
+
+    test(`${CLIENT_RUNS} runs with real clients pass, and a seed always produces the same run`, async () => {
+      const program = await compile("test/sim/main.ts");
+      for (const flags of [[`--runs=${CLIENT_RUNS}`], ["--runs=5", "--twice"]]) {
+        const { code, output } = await simulate(program, ["--real-clients", "--seed=ci", ...flags]);
+        assert.is(code, 0, output.slice(-20_000));
+      }
+    });
   },
   { timeoutMs: LIMIT_MS },
 );

@@ -75,6 +75,13 @@ export interface WrongDisk {
   mayLink?(peer: NodeId): boolean;
 }
 
+/** The RESP server of one process, see `real-clients/front-end.ts`. */
+export interface NodeFrontEnd {
+  readonly coreOptions: Partial<ConstructorParameters<typeof NodeCore>[0]>;
+  serve(core: NodeCore, plans: LockPlans): void;
+  killed(): void;
+}
+
 /** What a node needs of the world. */
 export interface World {
   readonly events: EventQueue;
@@ -82,6 +89,7 @@ export interface World {
   readonly cluster: ClusterOptions;
   readonly tally: Tally;
   readonly historyRun?: HistoryRun | null;
+  readonly frontEnd?: ((node: SimNode) => NodeFrontEnd) | undefined;
 }
 
 export const addressOf = (id: NodeId): string => `node-${id}:7000`;
@@ -186,6 +194,7 @@ export class SimNode {
     // The machine's wall clock goes on; the monotonic one of the new process begins anew.
     this.#wallMs = this.#clock.wallMs();
     const process = new SimProcess(events, { turnUs }, () => {
+      frontEnd?.killed();
       this.#killed();
     });
     const { storage, recovery } = this.disk.open(process, () => events.nowUs);
@@ -199,6 +208,7 @@ export class SimNode {
     }
     const clock = this.#clock;
     const scheduler = process.scheduler(clock);
+    const frontEnd = this.#world.frontEnd?.(this);
     let startReplica: (() => void) | null = null;
     const wrongDisk = this.#wrongDisk;
     const bootstrap = this.#bootstrap(recovery, scheduler, () => startReplica?.());
@@ -255,6 +265,7 @@ export class SimNode {
           this.#witness.event(event);
         },
         compiles: (sha, body) => nativeScripts.compile(sha, body, FEATURE_LEVEL) === null,
+        ...frontEnd?.coreOptions,
       });
       const plans = new LockPlans({ core });
       this.#witness.created(core);
@@ -265,6 +276,7 @@ export class SimNode {
       const start = (): void => {
         this.#core = core;
         this.#plans = plans;
+        frontEnd?.serve(core, plans);
         core.start((failure) => {
           // A real process exits if it starts as the only member and its first write fails.
           if (failure === null) this.isReady = true;

@@ -43,6 +43,8 @@ export interface Swarm {
   readonly split: boolean;
   /** Nodes are destroyed and their locks recovered, see `recovery/recovery-run.ts`. */
   readonly recovery: "off" | "abandon" | "restore" | "mishaps" | "any";
+  /** Programs use `paxlock/client`, see `real-clients/client-run.ts`. */
+  readonly realClients?: true;
   /** Nodes restart with an empty disk, see `empty-disks.ts`. */
   readonly emptyDisks: boolean;
   /** Redlock clients vote while members change, see `redlock-clients.ts`. */

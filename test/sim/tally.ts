@@ -32,6 +32,22 @@ export const OF_RECOVERIES = [
   "undetectable links prevented",
 ] as const;
 
+/** These occur only with `--real-clients`. */
+export const OF_REAL_CLIENTS = [
+  "client locks",
+  "client locks lost",
+  "client upgrades",
+  "client downgrades",
+  "client leaders observed",
+  "client requests cancelled",
+  "client requests delayed",
+  "client replies lost",
+  "client pauses",
+  "client rate limits",
+  "graceful restarts",
+  "runs without numbers",
+] as const;
+
 const KINDS = [
   "events",
   "operations",
@@ -179,6 +195,7 @@ const KINDS = [
   "keys judged",
   "keys left unjudged",
   ...OF_RECOVERIES,
+  ...OF_REAL_CLIENTS,
 ] as const;
 
 export type Count = (typeof KINDS)[number];
@@ -213,6 +230,7 @@ export const OF_SPLITS: readonly Count[] = [
 const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_SPLITS,
   ...OF_RECOVERIES,
+  ...OF_REAL_CLIENTS,
   "address changes",
   "SET NX granted in turn",
   "collection grants",

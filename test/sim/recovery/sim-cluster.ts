@@ -54,11 +54,17 @@ export class SimCluster implements World, FaultyWorld {
   readonly operator: Operator;
   /** The newest cluster map that any replica has reached. */
   map: ClusterMap;
+  frontEnd: World["frontEnd"];
   readonly #trace: Trace;
   readonly #random: Prng;
   readonly #newest = new Map<GroupId, NewestState>();
 
-  constructor({ events, tally, trace }: SharedParts, swarm: Swarm, random: Prng) {
+  constructor(
+    { events, tally, trace }: SharedParts,
+    swarm: Swarm,
+    random: Prng,
+    keys: readonly string[] = RECOVERY_KEYS,
+  ) {
     this.swarm = swarm;
     this.events = events;
     this.tally = tally;
@@ -77,7 +83,7 @@ export class SimCluster implements World, FaultyWorld {
     this.cluster = { swarm, founders };
     this.map = decodeMap("", swarm.groups);
     this.injector = new FaultInjector(this, random.split("injector"));
-    this.operator = new Operator(this, random.split("operator"), () => RECOVERY_KEYS);
+    this.operator = new Operator(this, random.split("operator"), () => keys);
     for (const id of founders) this.addNode(id);
   }
 

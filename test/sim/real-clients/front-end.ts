@@ -1,0 +1,157 @@
+/** The production RESP server of one simulated process: the counterpart of `node/serve-clients.ts`. */
+import type { Socket } from "node:net";
+import type { Scheduler } from "../../../src/base/ports.ts";
+import type { ServerPort } from "../../../src/commands/server-port.ts";
+import { loadConfiguration } from "../../../src/config/load.ts";
+import { Settings } from "../../../src/config/settings.ts";
+import type { NodeCore } from "../../../src/core/node-core.ts";
+import { openHistoryQueries } from "../../../src/node/history-queries.ts";
+import { ClientNodes } from "../../../src/server/client-nodes.ts";
+import { ClientRoutes } from "../../../src/server/client-routes.ts";
+import { Dispatcher } from "../../../src/server/dispatcher.ts";
+import { LockChannels } from "../../../src/server/lock-channels.ts";
+import type { LockPlans } from "../../../src/server/lock-plans.ts";
+import { NxWaits } from "../../../src/server/nx-waits.ts";
+import { createServerPort } from "../../../src/server/server-port.ts";
+import { Server } from "../../../src/server/server.ts";
+import { TenantRates } from "../../../src/server/tenant-rates.ts";
+import { UserWatch } from "../../../src/server/user-watch.ts";
+import { assert, present } from "../../../src/base/assert.ts";
+import type { SimProcess } from "../process.ts";
+import type { NodeFrontEnd, SimNode } from "../sim-node.ts";
+import type { Swarm } from "../swarm.ts";
+import { tickMsOf } from "../swarm.ts";
+import type { SimSocket } from "./sim-link.ts";
+
+/** How long a stopping node waits for its clients, and for the whole shutdown. */
+const STOP_MS = { clients: 20, all: 1_000 } as const;
+
+const ignore = (): void => undefined;
+
+const loaded = loadConfiguration({
+  ...{ argv: [], env: {}, workingDirectory: "/" },
+  readFile: () => new Uint8Array(),
+});
+
+export class FrontEnd implements NodeFrontEnd {
+  readonly coreOptions: NodeFrontEnd["coreOptions"];
+  readonly process: SimProcess;
+  onServe: (core: NodeCore) => void = ignore;
+  readonly #node: SimNode;
+  readonly #scheduler: Scheduler;
+  readonly #settings: Settings;
+  readonly #server: Server;
+  readonly #rates: TenantRates;
+  readonly #sockets = new Set<SimSocket>();
+  #port: ServerPort | null = null;
+  #isStopping = false;
+
+  /** `heldLevel` is the value of `--hold-feature-level`, or 0. */
+  constructor(node: SimNode, swarm: Swarm, heldLevel: number) {
+    assert(loaded.ok, "the default configuration is valid");
+    const { clock } = node;
+    this.process = present(node.process, "the node is starting");
+    this.#node = node;
+    this.#scheduler = this.process.scheduler(clock);
+    this.#settings = new Settings(loaded.configuration);
+    const server = new Server({
+      ...{ clock, scheduler: this.#scheduler, settings: this.#settings },
+      ...{ warn: ignore, tickMs: tickMsOf(swarm) },
+    });
+    this.#server = server;
+    this.#rates = new TenantRates(clock, {
+      reports: () => node.core?.demandsElsewhere() ?? [],
+      tell: () => node.core?.reportDemand(),
+    });
+    this.coreOptions = {
+      heldLevel,
+      onAnswered: () => server.flush(),
+      tenantDemand: () => this.#rates.report(),
+      onSessionsLost: () => {
+        for (const connection of server.dataConnections()) {
+          if ((connection.session.lockSession?.touched.size ?? 0) > 0) connection.kill();
+        }
+      },
+    };
+  }
+
+  get isListening(): boolean {
+    return this.#port !== null && this.process.alive && !this.#isStopping;
+  }
+
+  get isServing(): boolean {
+    const groups = this.#node.core?.groups ?? [];
+    return this.isListening && groups.every(({ summary }) => summary.leader !== 0);
+  }
+
+  serve(core: NodeCore, locks: LockPlans): void {
+    const [server, settings] = [this.#server, this.#settings];
+    this.onServe(core);
+    new LockChannels(server.pubsub, core.events);
+    const port = createServerPort({
+      ...{ clock: this.#node.clock, settings, server, node: core, locks, port: 6379 },
+      storage: {
+        statistics: () => ({ commits: 0, totalCommitUs: 0 }),
+        peerStarts: () => new Map(),
+      },
+      routes: new ClientRoutes(core, { redirects: false }),
+      historyQueries: openHistoryQueries(settings.configuration, core),
+      tenantRates: this.#rates,
+    });
+    this.#port = port;
+    const dispatcher = new Dispatcher({
+      ...{ node: core, nodes: new ClientNodes(core), port, locks, lockLog: null },
+      ...{ pubsub: server.pubsub, tracking: server.tracking, counters: server.counters },
+      nxWaits: new NxWaits({ locks: core.locks, settings, port, lockLog: null, warn: ignore }),
+      ...{ shutdown: ignore, warn: ignore },
+    });
+    const users = new UserWatch(core.catalog, core.events);
+    server.serve(core.self, dispatcher.dispatch.bind(dispatcher), () => core.alone, users);
+  }
+
+  /** Serves a connection that is logged in as `user`. Call it inside the process. */
+  accept(socket: SimSocket, user: string, address: string): void {
+    if (!this.isListening) {
+      socket.destroy();
+      return;
+    }
+    this.#server.attach(socket as unknown as Socket, { user, address });
+    for (const { session } of this.#server.connections()) session.rated = "each";
+  }
+
+  /** Registers a socket, which is closed if the process dies. */
+  track(socket: SimSocket): void {
+    this.#sockets.add(socket);
+    socket.once("close", () => this.#sockets.delete(socket));
+  }
+
+  /** Uses up a tenant's rate limit, as a large request would. */
+  charge(tenant: string, requests: number): void {
+    const db = this.#port?.tenants.database(tenant) ?? null;
+    if (db !== null) this.process.post(0, () => this.#port?.tenants.charge(db, requests));
+  }
+
+  /** Stops the node as SIGTERM does. The caller must drain the microtasks afterwards. */
+  stopGracefully(): void {
+    const { core } = this.#node;
+    if (core === null || !this.isListening || !this.process.running) return;
+    this.#isStopping = true;
+    const exit = (): void => this.process.outside(0, () => this.#node.kill());
+    void this.#server.stopAccepting();
+    this.#scheduler.after(STOP_MS.all, exit);
+    this.#scheduler.defer(() => {
+      core.locks.stop(() => {
+        this.#scheduler.defer(() => {
+          core.stop(() => {
+            this.#server.flush();
+            this.#scheduler.after(STOP_MS.clients, exit);
+          });
+        });
+      });
+    });
+  }
+
+  killed(): void {
+    for (const socket of this.#sockets) socket.reset();
+  }
+}

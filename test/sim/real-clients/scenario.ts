@@ -1,0 +1,61 @@
+/** Draws the cluster, users and faults of a run with real clients. */
+import type { Prng } from "../../../src/base/prng.ts";
+import type { Swarm } from "../swarm.ts";
+
+export type ClientFault = "break" | "restart" | "freeze" | "client-pause" | "rate-limit";
+
+export interface Scenario {
+  /**
+   * - `all`: any fault.
+   * - `restarts`: only graceful restarts, one at a time. No unlimited wait may fail.
+   * - `prompt`: only faults that never delay a request.
+   */
+  readonly theme: "all" | "restarts" | "prompt";
+  /** False if the cluster is held at a feature level without numbered requests. */
+  readonly isNumbered: boolean;
+  /** True if an old request cannot undo a newer one. Otherwise programs never change a hold or reuse an owner. */
+  readonly isOrdered: boolean;
+  readonly isTenant: boolean;
+  readonly faults: readonly ClientFault[];
+  /** One in so many lock requests is delayed, has its reply delayed, or loses its reply. 0 means never. */
+  readonly odds: { readonly late: number; readonly slow: number; readonly lost: number };
+}
+
+export function drawScenario(random: Prng): Scenario {
+  const isNumbered = random.chance(3, 4);
+  const drawn = random.below(10);
+  const theme = drawn === 0 ? "restarts" : drawn < 5 && !isNumbered ? "prompt" : "all";
+  const isTenant = random.chance(1, 3);
+  const base = {
+    theme,
+    isNumbered,
+    isTenant,
+    isOrdered: isNumbered || theme === "prompt",
+  } as const;
+  if (theme === "restarts") {
+    return { ...base, faults: ["restart"], odds: { late: 0, slow: 0, lost: 0 } };
+  }
+  const faults: ClientFault[] = ["break", "break", "client-pause"];
+  if (isTenant) faults.push("rate-limit", "rate-limit");
+  if (theme === "all") faults.push("restart", "freeze");
+  const odds = (): number => random.pick([0, 10, 30]);
+  return {
+    ...base,
+    faults: faults.filter(() => random.chance(2, 3)),
+    odds: { late: theme === "all" ? odds() : 0, slow: odds(), lost: odds() },
+  };
+}
+
+export function drawShape(random: Prng, { theme }: Scenario): Partial<Swarm> {
+  const kinds = ["network", "crash", "pause", "handover"] as const;
+  return {
+    ...{ nodes: 3, groups: random.pick([1, 1, 2]), placement: "off", clients: 3 },
+    faults: kinds.filter(() => theme === "all" && random.chance(1, 3)),
+    ...{ moves: theme === "all" && random.chance(1, 4), moveEveryMs: 200 },
+    ...{ ticks: 2_000, faultEveryMs: 500, quietMs: 8_000, leaseMs: 180, linkPatienceMs: 300 },
+    ...{ requestTimeoutMs: 500, sessionGraceMs: 300, sessionTimeoutMs: 500 },
+    ...{ diskUsMost: random.pick([200, 2_000]), delayUsMost: random.pick([300, 2_000]) },
+    ...{ checkpointBytes: random.pick([5_000, 4_000_000]), mode: "stream", lateOdds: 0 },
+    ...{ emptyDisks: false, redlock: false, split: false },
+  };
+}
