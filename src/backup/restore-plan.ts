@@ -1,7 +1,9 @@
 /** Decides whether a restore may run, and on which terms. It has no I/O, so the CLI and the simulator both run it. */
 import type { Millis, WallMillis } from "../base/ids.ts";
 import { isDescendantOf } from "../base/lineage.ts";
+import { replacedEntries } from "../base/roster.ts";
 import { formatToken } from "../machine/locks/format-token.ts";
+import { decodeDirectories } from "../machine/member-directories.ts";
 import type { CounterFloor } from "../machine/recovery/fields.ts";
 import { decodeRecovery } from "../machine/recovery/recovery-state.ts";
 import type { RecoveryReport } from "../machine/recovery/steps.ts";
@@ -94,7 +96,9 @@ export function planRestore(
   }
   const floor = planFloor(copy, order, facts);
   if ("kind" in floor) return floor;
-  const replaced = oldCluster === "drill" ? [] : lineage;
+  const directories = decodeDirectories(copy.documents.get("member-directories") ?? "");
+  const entries = [...replacedEntries(copy.clusterId, directories), ...predecessors];
+  const replaced = oldCluster === "drill" ? [] : entries;
   const replaces = target.isGuarded ? replaced : null;
   return { kind: "load", ...floor, holdMs, oldCluster, replaces };
 }

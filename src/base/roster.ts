@@ -11,8 +11,24 @@ export interface MemberDirectory {
 export interface Roster {
   /** The data directories of all present and former members. */
   readonly directories: ReadonlyMap<NodeId, MemberDirectory>;
-  /** The IDs of the clusters that this one has replaced through a restore. */
+  /** The clusters that this one has replaced through a restore, in the form of {@link replacedEntries}. */
   readonly replaces: readonly string[];
 }
 
 export const EMPTY_ROSTER: Roster = { directories: new Map(), replaces: [] };
+
+/** Names a replaced cluster: one entry with its ID, and one for each known data directory. */
+export function replacedEntries(cluster: string, directories: Roster["directories"]): string[] {
+  return [cluster, ...[...directories].map(([node, { id }]) => `${cluster} ${node} ${id}`)];
+}
+
+/** Unrelated clusters often share the default ID, so a node whose directory contradicts the copy is not replaced. */
+export function isReplaced(
+  { replaces }: Roster,
+  other: { readonly clusterId: string; readonly node: NodeId; readonly incarnation: string },
+): boolean {
+  const prefix = `${other.clusterId} ${other.node} `;
+  const known = replaces.filter((entry) => entry.startsWith(prefix));
+  if (known.length > 0) return known.includes(prefix + other.incarnation);
+  return replaces.includes(other.clusterId);
+}

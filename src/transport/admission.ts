@@ -5,7 +5,7 @@
  */
 import type { NodeId } from "../base/ids.ts";
 import type { Lineage } from "../base/lineage.ts";
-import { EMPTY_ROSTER } from "../base/roster.ts";
+import { EMPTY_ROSTER, isReplaced } from "../base/roster.ts";
 import { Rivals } from "./copy-check.ts";
 import type { Check } from "./dialing.ts";
 import type { Acquaintance, Identity, Refusal } from "./handshake.ts";
@@ -167,7 +167,8 @@ export class Admission {
     return this.#host.self().isEmpty === true || other.isEmpty === true;
   }
 
-  #acquaintance({ node, clusterId }: Identity): Acquaintance {
+  #acquaintance(other: Identity): Acquaintance {
+    const { node } = other;
     const recorded = this.roster.directories.get(node);
     const met = this.#host.acquaintances.get(node);
     const start = recorded === undefined || recorded.id === met?.incarnation ? met : undefined;
@@ -177,7 +178,7 @@ export class Admission {
       member: this.#host.peer(node) !== undefined,
       removed: this.#host.removed.has(node),
       isRetired: recorded?.isRemoved === true,
-      isReplaced: this.roster.replaces.includes(clusterId),
+      isReplaced: isReplaced(this.roster, other),
       split: splitRoleOf(this.#host.lineage(), node),
       incarnation: recorded?.id ?? start?.incarnation ?? null,
       boot: start?.boot ?? 0,

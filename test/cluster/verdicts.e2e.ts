@@ -112,7 +112,7 @@ suite(
       await withPaxlockCluster({}, async (cluster) => {
         // The removal waits until the directories are recorded, but only once the cluster has the feature level.
         assert.is(await call(cluster, 1, "PAXOS.UPGRADE", "CONFIRM"), "OK");
-        assert.is(await call(cluster, 3, "PAXOS.REMOVENODE", "3"), "OK");
+        assert.is(await call(cluster, 1, "PAXOS.REMOVENODE", "3"), "OK");
         const node = cluster.node(3);
         await eventually(() => node.exit !== null, "the removed node exits", LIMIT_MS);
         assert.is(node.exit?.code, VERDICT_EXIT_CODE);

@@ -203,6 +203,13 @@ export const MUTANTS: readonly Mutant[] = [
     flags: MISHAPS,
   },
   {
+    title: "the nodes of a restored cluster serve although they reach its successor",
+    file: "transport/handshake.ts",
+    find: "if (known.isReplaced === true) {",
+    replace: "if (false) {",
+    flags: ["--recovery=restore", "--faults=none"],
+  },
+  {
     title: "a node that restarts with an unchanged log counts as rolled back",
     file: "transport/handshake.ts",
     find: "(other.logEnd ?? Infinity) < (known.logEnd ?? 0)",

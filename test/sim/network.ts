@@ -96,8 +96,8 @@ class Link {
 export class Network {
   /** The nodes whose removal an operator has requested. No other node may receive the verdict "removed". */
   readonly dismissed = new Set<NodeId>();
-  /** The network of a restored cluster whose nodes have taken over the addresses of this one's. */
-  successor: Network | null = null;
+  /** The node of a restored cluster that has taken over the address of this network's node with the same ID. */
+  successor: { readonly network: Network; readonly id: NodeId } | null = null;
   readonly #events: EventQueue;
   readonly #random: Prng;
   #options: NetworkOptions;
@@ -323,7 +323,7 @@ export class Network {
   }
 
   #successorAt(id: NodeId): Endpoint | undefined {
-    return this.successor === null ? undefined : this.successor.#endpoints.get(id);
+    return this.successor?.id === id ? this.successor.network.#endpoints.get(id) : undefined;
   }
 
   #break(link: Link): void {

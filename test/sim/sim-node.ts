@@ -62,7 +62,7 @@ export interface NodeWitness extends GroupWitness {
 
 /** The options of a node that runs on a wrong disk, and the observer of its {@link BootstrapCheck}. */
 export interface WrongDisk {
-  readonly kind: "emptied" | "rolled-back";
+  readonly kind: "emptied" | "rolled-back" | "replaced";
   /** The options `--peers` and `--bootstrap-wait`, which matter only on an empty disk. */
   readonly peers: readonly NodeId[];
   readonly waitMs: number;
@@ -351,9 +351,7 @@ export class SimNode {
   #stopForGood({ kind, peer, reason }: Verdict): void {
     const { network, tally } = this.#world;
     const isDeserved =
-      kind === this.#wrongDisk?.kind ||
-      (kind === "removed" && network.dismissed.has(this.id)) ||
-      (kind === "replaced" && network.successor !== null);
+      kind === this.#wrongDisk?.kind || (kind === "removed" && network.dismissed.has(this.id));
     if (!isDeserved) {
       const what = `node ${peer} stops node ${this.id} as ${kind}: ${reason}`;
       throw new Violation("no healthy node gets a verdict", what);

@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Roster } from "../../src/base/roster.ts";
+import { replacedEntries } from "../../src/base/roster.ts";
 import type { FolderStart } from "../../src/transport/admission.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
 import { verdictOf } from "../../src/transport/verdict.ts";
@@ -110,10 +111,17 @@ suite("transport/verdict", (test) => {
   });
 
   test("a node of a restored cluster stops only the nodes of the cluster that it replaces", async () => {
-    const roster = { directories: new Map(), replaces: ["blue"] };
+    const roster = {
+      directories: new Map(),
+      replaces: replacedEntries("blue", listing(1, "folder 1").directories),
+    };
     const successor = { roster, identity: { clusterId: "green" } };
     await withPair({}, successor, (one) => hears(one, "2 replaced"));
-    await withPair({ clusterId: "red" }, successor, (one) => hears(one, "2 cluster"));
+    for (const stranger of [{ clusterId: "red" }, { incarnation: "of another blue cluster" }]) {
+      await withPair(stranger, successor, (one) => hears(one, "2 cluster"));
+    }
+    const unrecorded = { ...successor, roster: { ...roster, replaces: ["blue"] } };
+    await withPair({}, unrecorded, (one) => hears(one, "2 replaced"));
   });
 
   test("two clusters with the same ID do not stop each other when an address changes hands", async () => {

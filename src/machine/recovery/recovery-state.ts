@@ -56,7 +56,7 @@ interface StoredRecovery {
   readonly finished: FinishedLoad | null;
   readonly holds: readonly MovedHold[];
   readonly cancelled?: Cancellations | undefined;
-  /** In group 0, the ids of the clusters that this one has replaced through restores. Their nodes must never serve again. */
+  /** In group 0, the clusters that this one has replaced through restores, see `Roster.replaces`. */
   readonly replaces?: readonly string[] | undefined;
 }
 

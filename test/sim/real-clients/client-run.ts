@@ -69,7 +69,7 @@ export class ClientRun implements LinkWorld, ProgramWorld {
     this.faults = planFaults(root.split("faults"), this.swarm).filter(
       ({ id, name }) => !options.without.has(id) && !LASTING.has(name) && !name.startsWith("stall"),
     );
-    this.#cluster = new SimCluster(this, this.swarm, root.split("cluster"), KEYS);
+    this.#cluster = new SimCluster(this, this.swarm, root.split("cluster"), { keys: KEYS });
     const heldLevel = this.scenario.isNumbered ? 0 : FEATURES.numberedRequests - 1;
     this.#cluster.frontEnd = (node) => {
       const frontEnd = new FrontEnd(node, this.swarm, heldLevel);

@@ -17,6 +17,7 @@ import { nativeScripts } from "../script-engine.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Disaster } from "./disaster.ts";
 import { RECOVERY_KEYS } from "./lease-clients.ts";
+import { OldCluster } from "./old-cluster.ts";
 import { TRUE_WALL_MS } from "./restore-command.ts";
 import { RestoreOperator } from "./restore-operator.ts";
 import type { SharedParts } from "./sim-cluster.ts";
@@ -35,6 +36,7 @@ export class Restoration implements Disaster {
   readonly #copies: ClusterCopy[] = [];
   readonly #operator: RestoreOperator;
   #wrongTarget: WrongTarget | null = null;
+  #old: OldCluster | null = null;
   #generation = 0;
   /** True while the new cluster accepts no clients yet. */
   #isClosed = false;
@@ -49,7 +51,7 @@ export class Restoration implements Disaster {
   }
 
   get servers(): readonly SimNode[] {
-    return this.#isClosed ? [] : this.cluster.living;
+    return this.#isClosed ? [] : [...this.cluster.living, ...(this.#old?.servers ?? [])];
   }
 
   start(): void {
@@ -60,6 +62,7 @@ export class Restoration implements Disaster {
   unrest(): string | null {
     if (this.#isClosed) return this.#operator.progress;
     if (this.#disastersLeft > 0) return "a disaster is still to come";
+    if (this.#old?.isOver === false) return "the old nodes are still in use";
     const moving = this.cluster.living.map(Operator.unrest).find((why) => why !== null);
     return moving ?? this.#wrongTarget?.unrest ?? null;
   }
@@ -149,15 +152,18 @@ export class Restoration implements Disaster {
       placement: nodes === 4 ? ("bootstrap" as const) : ("off" as const),
     };
     const random = this.#random.split(`cluster ${this.#disastersLeft}`);
-    this.cluster = new SimCluster(this.#shared, { ...swarm, ...shape }, random);
-    this.cluster.start();
     this.#generation += 1;
-    const done = (): void => {
+    const name = `sim-${this.#generation}`;
+    this.cluster = new SimCluster(this.#shared, { ...swarm, ...shape }, random, { name });
+    this.cluster.start();
+    const done = (restored: ClusterCopy): void => {
+      // A copy of an earlier cluster does not name the one that was lost last.
+      if (restored.clusterId === cluster.cluster.id && this.#disastersLeft === 0)
+        this.#old = new OldCluster(cluster, this.cluster);
       this.#isClosed = false;
       if (swarm.moves) this.cluster.operator.start();
       if (this.#disastersLeft > 0) this.#scheduleAfterGrant();
     };
-    const name = `sim-${this.#generation}`;
     this.#operator.restore({ cluster: this.cluster, name, copies: this.#copies, done }, copy);
     if (this.#wrongTarget !== null || this.#random.chance(1, 2)) return;
     this.#wrongTarget = new WrongTarget(this.#shared, swarm, this.#random.split("wrong"), copy);

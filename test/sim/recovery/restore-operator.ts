@@ -38,8 +38,8 @@ export interface Target {
   readonly name: string;
   /** All copies that the operator has. */
   readonly copies: readonly ClusterCopy[];
-  /** Called when the clients may use the cluster. */
-  readonly done: () => void;
+  /** Called when the clients may use the cluster. The operator may have changed to another copy. */
+  readonly done: (restored: ClusterCopy) => void;
 }
 
 export class RestoreOperator {
@@ -143,7 +143,7 @@ export class RestoreOperator {
       this.#order = { ...this.#order, holdMs: LEASE_MS_MAX };
       this.#run(target, copy);
     } else if (this.#random.chance(1, 4)) this.#run(target, copy);
-    else target.done();
+    else target.done(copy);
   }
 
   #cancel(target: Target, copy: ClusterCopy): void {

@@ -63,7 +63,7 @@ export class SimCluster implements World, FaultyWorld {
     { events, tally, trace }: SharedParts,
     swarm: Swarm,
     random: Prng,
-    keys: readonly string[] = RECOVERY_KEYS,
+    { keys = RECOVERY_KEYS, name = "sim-0" }: { keys?: readonly string[]; name?: string } = {},
   ) {
     this.swarm = swarm;
     this.events = events;
@@ -80,7 +80,7 @@ export class SimCluster implements World, FaultyWorld {
       ...{ tally, trace },
     });
     const founders = Array.from({ length: swarm.nodes }, (_, index) => index + 1);
-    this.cluster = { swarm, founders };
+    this.cluster = { swarm, founders, id: name };
     this.map = decodeMap("", swarm.groups);
     this.injector = new FaultInjector(this, random.split("injector"));
     this.operator = new Operator(this, random.split("operator"), () => keys);
