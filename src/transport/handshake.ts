@@ -340,10 +340,12 @@ export function refusalOf(
   return (
     refuseCluster(self, other, call.known) ??
     refuseNumber(self, other, call) ??
+    // Before the release and the settings, which a snapshot of a whole machine reverts too.
+    refusePast(other, call.known) ??
     refuseLevel(self, other, call.levelInUse) ??
     refuseSettings(self, other) ??
     // Before membership, so that an emptied node learns of its loss even if it was removed.
-    refusePast(other, call.known) ??
+    refuseDirectory(other, call.known) ??
     refuseMember(self, other, call.known)
   );
 }
@@ -485,18 +487,21 @@ function refuseMember(self: Identity, other: Identity, known: Acquaintance): Ref
   };
 }
 
+function refuseDirectory(other: Identity, known: Acquaintance): Refusal | null {
+  if (known.incarnation === null || known.incarnation === other.incarnation) return null;
+  return {
+    code: "incarnation",
+    reason:
+      `node ${other.node} has an empty or different data directory and may have forgotten ` +
+      `promises; if two nodes run as node ${other.node}, stop one; if its data is lost, add it ` +
+      `under a new node id with --join yes and PAXOS.ADDNODE, and remove node ${other.node}; ` +
+      "a new node cannot reuse the id of a removed node",
+  };
+}
+
+/** Checks the history of a known data directory. */
 function refusePast(other: Identity, known: Acquaintance): Refusal | null {
-  if (known.incarnation === null) return null;
-  if (known.incarnation !== other.incarnation) {
-    return {
-      code: "incarnation",
-      reason:
-        `node ${other.node} has an empty or different data directory and may have forgotten ` +
-        `promises; if two nodes run as node ${other.node}, stop one; if its data is lost, add it ` +
-        `under a new node id with --join yes and PAXOS.ADDNODE, and remove node ${other.node}; ` +
-        "a new node cannot reuse the id of a removed node",
-    };
-  }
+  if (known.incarnation !== other.incarnation) return null;
   if (known.isRetired === true) {
     return { code: "retired", reason: `node ${other.node} has been removed from the cluster` };
   }

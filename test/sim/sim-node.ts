@@ -351,7 +351,9 @@ export class SimNode {
   #stopForGood({ kind, peer, reason }: Verdict): void {
     const { network, tally } = this.#world;
     const isDeserved =
-      kind === this.#wrongDisk?.kind || (kind === "removed" && network.dismissed.has(this.id));
+      kind === this.#wrongDisk?.kind ||
+      (kind === "removed" && network.dismissed.has(this.id)) ||
+      (kind === "replaced" && network.successor !== null);
     if (!isDeserved) {
       const what = `node ${peer} stops node ${this.id} as ${kind}: ${reason}`;
       throw new Violation("no healthy node gets a verdict", what);

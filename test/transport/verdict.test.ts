@@ -62,6 +62,12 @@ suite("transport/verdict", (test) => {
     });
   });
 
+  test("a machine snapshot gets its verdict although it also has an old release and old settings", async () => {
+    const peer = { acquaintances: knowing(1, { logEnd: 50 }), levelInUse: 2 };
+    const identity = { boot: 2, logEnd: 49, featureLevel: 1, leaseMs: 900 };
+    await withPair(identity, peer, (one) => hears(one, "2 older-state"));
+  });
+
   test("a restarted node is accepted if its log is complete, or if its release sends no log end", async () => {
     for (const identity of [{ logEnd: 50 }, { logEnd: 51 }, {}]) {
       await withPair(

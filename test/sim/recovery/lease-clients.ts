@@ -62,8 +62,9 @@ export class LeaseClient {
     const owner = `client-${this.#id}-${this.#requests}`;
     const keys = [...new Set([random.pick(RECOVERY_KEYS), random.pick(RECOVERY_KEYS)])];
     if (!swarm.moves || random.chance(3, 4)) keys.length = 1;
-    // Without pings, a client cannot tell that a fault has ended its session.
-    const isBound = swarm.faults.length === 0 && random.chance(1, 4);
+    // Without pings, a client cannot tell that a fault or a partition has ended its session.
+    const isCalm = swarm.faults.length === 0 && swarm.recovery !== "mishaps";
+    const isBound = isCalm && random.chance(1, 4);
     const ttlMs = isBound ? 0 : random.pick([100, LEASE_MS_MAX, LEASE_MS_MAX]);
     const terms = [owner, String(ttlMs), "WAIT", String(random.pick([0, 200]))];
     if (isBound) terms.push("BIND");
