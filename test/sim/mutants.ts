@@ -1118,14 +1118,16 @@ export const MUTANTS: readonly Mutant[] = [
     file: "backup/counter-floor.ts",
     find: "const TOKENS_PER_MS = 200;",
     replace: "const TOKENS_PER_MS = 0;",
-    known: "mutant-3",
+    known: "mutant-9",
     flags: RESTORE,
   },
   {
     title: "the token floor depends on the age of the copy instead of the date",
-    file: "backup/counter-floor.ts",
-    find: "  return ORIGIN_COUNTER + Math.ceil((nowMs - ORIGIN_MS) * TOKENS_PER_MS);",
-    replace: "  return 0;",
+    file: "backup/restore-plan.ts",
+    find: "{ nowMs, copiedMs }, tokensAbove",
+    replace: "{ nowMs: 1.7e12 + nowMs - copiedMs, copiedMs: 1.7e12 }, tokensAbove",
+    known: "mutant-23",
+    runs: 150,
     flags: RESTORE,
   },
   {
@@ -1133,6 +1135,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "backup/restore-plan.ts",
     find: "latestMs - earliestMs <= CLOCK_TOLERANCE_MS;",
     replace: "true;",
+    known: "mutant-3",
     flags: RESTORE,
   },
   {
@@ -1140,6 +1143,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/recovery/steps.ts",
     find: "isGuarded(keyspace) ? isUnused(keyspace) : isEmpty(keyspace)",
     replace: "isEmpty(keyspace)",
+    known: "mutant-13",
+    runs: 150,
     flags: RESTORE,
   },
   {
@@ -1147,6 +1152,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: "backup/restore-steps.ts",
     find: "    yield* cancelOne(id, yield* readAllSlots());\n",
     replace: "",
+    known: "mutant-14",
+    runs: 150,
     flags: RESTORE,
   },
   {
@@ -1154,6 +1161,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "backup/restore-plan.ts",
     find: "holdMs < leaseMs && !order.forceHold",
     replace: "false",
+    known: "mutant-5",
     flags: RESTORE,
   },
   {
@@ -1161,6 +1169,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: "backup/restore-plan.ts",
     find: "remainingMs > Math.ceil(first.holdMs)",
     replace: "false",
+    known: "mutant-23",
+    runs: 150,
     flags: RESTORE,
   },
   {
