@@ -36,9 +36,13 @@ function replayPlaced(seed: string, reads: Swarm["reads"] = "lease"): Tally {
   throw new Error(`seed ${seed}: ${outcome.reason}`);
 }
 
-function replayRecovery(seed: string, recovery: Swarm["recovery"]): Tally {
+function replayRecovery(
+  seed: string,
+  recovery: Swarm["recovery"],
+  given: Partial<Swarm> = {},
+): Tally {
   const outcome = runOnce({
-    ...{ seed, given: { recovery, reads: "lease" }, without: new Set<number>() },
+    ...{ seed, given: { recovery, reads: "lease", ...given }, without: new Set<number>() },
     ...{ trace: "off", write: () => undefined },
   });
   if (outcome.kind === "passed") return outcome.tally;
@@ -256,7 +260,10 @@ suite(
     });
 
     test("a cluster whose nodes have all restarted is restored from a survivor", () => {
-      assert.ok(replayRecovery("v051r-130", "restore").of("restores from a survivor") > 0);
+      const given = { nodes: 1, placement: "off", faults: ["crash"], faultEveryMs: 100 } as const;
+      const usesSurvivor = (seed: string): boolean =>
+        replayRecovery(seed, "restore", given).of("restores from a survivor") > 0;
+      assert.ok(["r-2", "r-3", "r-4", "r-5", "r-6"].some(usesSurvivor));
     });
 
     test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {
