@@ -1,3 +1,4 @@
+/** Checks the token floor of a recovery at fixed dates. */
 import * as assert from "uvu/assert";
 import { floorFor, headroomYears, leadMs } from "../../src/backup/counter-floor.ts";
 import type { CounterFloor } from "../../src/machine/recovery/fields.ts";

@@ -27,6 +27,7 @@ import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { SplitEdit } from "../../src/machine/split/steps.ts";
 import { splitOperation } from "../../src/machine/split/steps.ts";
+import type { RecoveryStep } from "../../src/machine/recovery/steps.ts";
 import { plan } from "../commands/fakes.ts";
 import {
   asking,
@@ -424,6 +425,19 @@ function recovery(log: Recorder): void {
   log.run(asking("k", "a", asker(1)), 1);
 }
 
+function guardedRestore(log: Recorder): void {
+  const step = (id: string, one: RecoveryStep): void =>
+    void log.run({ kind: "recovery-step", id, step: one });
+  const floor = { tokenCounter: 2 ** 47, nextRow: 2 ** 40, lockVersion: 2 ** 47 };
+  for (const operation of recoveryEntry.operations.slice(0, 2)) log.run(operation);
+  step("old@1f", { name: "cancel" });
+  for (const id of ["old@1f", "old@1f#2"]) step(id, { name: "begin", floor });
+  step("old@1f#2", { name: "complete", holdMs: 5_000, records: [], replaces: ["old", "older"] });
+  step("", { name: "hold", slots: slotOf("k").text, holdMs: 9_000 });
+  log.run({ kind: "recovery-read" });
+  log.run(asking("k", "a", asker(1)));
+}
+
 function abandon(log: Recorder): void {
   const hosts = [4, 5, 6].map((id) => ({ id, address: `host:${id}` }));
   log.run(placementOperation({ kind: "replicas", count: 3, hosts: [[1, 2, 3]] }));
@@ -535,6 +549,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "member-directories", level: 9, run: memberDirectories },
   { name: "backup", level: 8, run: backup },
   { name: "recovery", level: 8, run: recovery },
+  { name: "guarded-restore", level: 9, run: guardedRestore },
   { name: "abandon", level: 8, run: abandon },
   { name: "longer-abandon-hold", level: 9, run: longerAbandonHold },
   { name: "leader-preference", level: 8, run: leaderPreference },
