@@ -111,7 +111,7 @@ export type Stored = (failure: Error | null) => void;
  * arrays until their callback, so the caller must not change them.
  */
 export interface Storage {
-  /** The number of durable commits in the life of the data directory. Only a rollback of the directory lowers it [V3]. */
+  /** The number of durable commits in the life of the data directory. Only a rollback of the directory lowers it [D3]. */
   readonly logEnd: number;
   /**
    * Makes `commit` durable as one atomic unit and then calls `done`; on a failing disk calls

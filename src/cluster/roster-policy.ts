@@ -1,5 +1,5 @@
 /**
- * Keeps the roster in group 0 current [V2]. The leader of that group writes it.
+ * Keeps the roster in group 0 current [D2]. The leader of that group writes it.
  *
  *     member that the leader has met ─▶ directory recorded ── left every group ─▶ removed
  *

@@ -1,5 +1,5 @@
 /**
- * Keeps a restarted node out of its placed groups until its replica of group 0 is current [V4].
+ * Keeps a restarted node out of its placed groups until its replica of group 0 is current [D4].
  *
  * A group may have been abandoned while its hosts were down. Those hosts can still form a majority of it, and only
  * group 0 says that they must not. Without placement no group can be abandoned, so the gate does not apply.

@@ -1,6 +1,6 @@
 /**
  * Records in group 0 which data directory belongs to each node ID, so that every node can recognise a member that has
- * lost its data or was removed [V2]. Node IDs end at 255, so records are never deleted.
+ * lost its data or was removed [D2]. Node IDs end at 255, so records are never deleted.
  */
 import type { NodeId } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";

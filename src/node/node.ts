@@ -128,7 +128,7 @@ export async function startNode(
     return stopped;
   };
   void bootstrap.verdict.then((error) => {
-    // The node's state cannot be trusted, so it stops without draining [V1].
+    // The node's state cannot be trusted, so it stops without draining [D1].
     if (!stopping) core.stop(() => undefined);
     stopping = true;
     void Promise.allSettled([server.stopAccepting(), http?.close(), transport?.close()]);

@@ -1,4 +1,4 @@
-/** Stores a verdict in the data directory, and refuses every later start on that directory [V1]. */
+/** Stores a verdict in the data directory, and refuses every later start on that directory [D1]. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Configuration } from "../config/configuration.ts";

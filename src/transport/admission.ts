@@ -67,7 +67,7 @@ export class Admission {
     return this.#asking !== null;
   }
 
-  /** Holds back every handshake that could end in a link, until {@link asked} was called for all `nodes` [V4]. */
+  /** Holds back every handshake that could end in a link, until {@link asked} was called for all `nodes` [D4]. */
   askFirst(nodes: Iterable<NodeId>): void {
     const unasked = new Set(nodes);
     if (unasked.size > 0) this.#asking = { nodes: unasked, held: [] };
@@ -138,7 +138,7 @@ export class Admission {
     else if (logEnd > seen.logEnd) seen.logEnd = logEnd;
   }
 
-  /** Stores the reported log ends, so that a rollback is detected even if this node restarts too [V3]. */
+  /** Stores the reported log ends, so that a rollback is detected even if this node restarts too [D3]. */
   saveLogEnds(): void {
     const { acquaintances } = this.#host;
     for (const [node, { session, logEnd }] of this.#logEnds) {

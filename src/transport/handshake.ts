@@ -518,7 +518,7 @@ function refusePast(other: Identity, known: Acquaintance): Refusal | null {
       reason: `node ${other.node} has boot counter ${other.boot}, and another process was seen with the same value: ${twoPasts(other.node)}`,
     };
   }
-  // Restarts raise the boot counter, but only votes advance the log [V3].
+  // Restarts raise the boot counter, but only votes advance the log [D3].
   if ((other.logEnd ?? Infinity) < (known.logEnd ?? 0)) {
     return {
       code: "older-state",

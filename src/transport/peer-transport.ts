@@ -561,7 +561,7 @@ export class PeerTransport implements Transport {
 
   /**
    * Makes no links until every peer has accepted this node, has refused it without a verdict, or could not be reached
-   * [V4]. A node that has moved also checks that it is not a copy, see `copy-check.ts`.
+   * [D4]. A node that has moved also checks that it is not a copy, see `copy-check.ts`.
    */
   async #askForVerdict(hasMoved: boolean): Promise<void> {
     const self = this.#self.node;

@@ -1,6 +1,6 @@
 /**
  * A *verdict* is a peer's proof that this node must never serve again with its data directory. Peers deliver it as a
- * refusal in the handshake. The node stores it and exits [V1].
+ * refusal in the handshake. The node stores it and exits [D1].
  */
 import type { NodeId } from "../base/ids.ts";
 import type { RefusalCode } from "./handshake.ts";

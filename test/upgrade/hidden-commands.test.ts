@@ -35,6 +35,7 @@ const JSON_WRITERS = [
   ...["outbox", "settings"].map((name) => `machine/history/${name}.ts`),
   ...["json-commands", "pop-arguments"].map((name) => `machine/legacy/${name}.ts`),
   "machine/locks/elements.ts",
+  "machine/member-directories.ts",
   ...["map-operations", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),
   ...["recovery-state", "steps"].map((name) => `machine/recovery/${name}.ts`),
   ...["seed", "steps"].map((name) => `machine/split/${name}.ts`),

@@ -138,6 +138,7 @@ function drawShape(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
     ...{ checkpointBytes: random.pick([500, 2_000]), nodeBytesMax: 0, nodeCapacity: 0 },
     ...(random.chance(1, 4) ? { faults: [] } : {}),
     ...(given.recovery === "mishaps" && { nodes: isPlaced ? 5 : random.pick([3, 3, 3, 5]) }),
+    ...(given.short === true && { ticks: 1_000, clients: 4, moveEveryMs: 200 }),
     ...{ emptyDisks: false, redlock: false, split: false },
     ...given,
   };

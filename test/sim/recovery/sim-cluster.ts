@@ -97,8 +97,10 @@ export class SimCluster implements World, FaultyWorld {
   }
 
   newestOf(group: GroupId): NewestState {
+    const newest = this.#newest.get(group);
+    if (newest !== undefined) return newest;
     const { slots } = foundingOwnership(group, this.swarm.groups);
-    return this.#newest.get(group) ?? { slots, sendsTo: null, appliedMs: [] };
+    return { slots, sendsTo: null, appliedMs: [] };
   }
 
   /** The node stays down for good, unless the run starts it again by itself. */
