@@ -1052,7 +1052,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/abandon/steps.ts",
     find: "  keyspace.raiseCounters(load.floor);\n",
     replace: "",
-    known: "mutant-11",
+    known: "mutant-16",
     flags: ABANDON,
   },
   {
@@ -1060,7 +1060,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/abandon/steps.ts",
     find: "    holds: [{ slots: load.slots, untilMs: nowMs + load.holdMs }],\n",
     replace: "",
-    known: "mutant-1",
+    known: "mutant-3",
     flags: ABANDON,
   },
   {
