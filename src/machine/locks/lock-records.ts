@@ -507,6 +507,9 @@ export class SequenceRecord extends LockRecord {
   boot = 0;
   /** 0 if no request is queued. */
   request = 0;
+  /** The record's keys in the indexes of `SequenceTable`. They are kept because building them is slow. */
+  recordKey = "";
+  ownerKey = "";
   /** The index of `SequenceTable` that has the record. */
   listedAs: "active" | "tombstone" | null = null;
 

@@ -62,15 +62,18 @@ function inOrder(
 ): Reply {
   const { sequences } = keyspace.locks;
   const { id, number } = sequence as Sequence;
-  const names = keys.map((key) => ({ db, key, owner, id }));
-  for (const name of names) {
-    const newest = sequences.find(name)?.number ?? 0;
-    if (number <= newest) return staleRequest(number, newest);
+  const known = keys.map((key) => sequences.find({ db, key, owner, id }));
+  for (const record of known) {
+    if (record !== null && number <= record.number) return staleRequest(number, record.number);
   }
   // An overdue hold ends here, so that the records show only present holds.
   for (const key of keys) keyspace.lookup(db, key);
+  const records = keys.map(
+    (key, index) => known[index] ?? sequences.create({ db, key, owner, id }),
+  );
+  for (const record of records) sequences.advance(record, number);
   sequences.running = id;
-  const reply = apply(names.map((name) => sequences.advance(name, number)));
+  const reply = apply(records);
   sequences.running = "";
   return reply;
 }

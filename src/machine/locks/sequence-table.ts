@@ -80,15 +80,13 @@ export class SequenceTable {
   }
 
   /** Records that a request is being applied. Its number must be above that of the record. */
-  advance(name: SequenceName, number: number): SequenceRecord {
-    const record = this.find(name) ?? this.#create(name);
+  advance(record: SequenceRecord, number: number): void {
     this.change(record);
     if (number > record.number + 1) {
       this.#ledger.setDeadline(record, this.#host.nowMs + SEQUENCE_KEPT_MS);
     }
     record.number = number;
     this.#dropEndedHolds(record);
-    return record;
   }
 
   /** Call this before changing a record. It is kept or dropped when the operation ends. */
@@ -184,7 +182,7 @@ export class SequenceTable {
   forget(record: SequenceRecord): void {
     this.#unlist(record);
     this.#touched.delete(record);
-    this.all.delete(recordKey(record));
+    this.all.delete(record.recordKey);
     this.bySlot.remove(record);
     this.#ledger.setDeadline(record, 0);
     this.#ledger.addBytes(-sequenceBytes(record));
@@ -200,14 +198,17 @@ export class SequenceTable {
     return true;
   }
 
-  #create(name: SequenceName): SequenceRecord {
+  /** The caller must pass the new record to {@link advance}. */
+  create(name: SequenceName): SequenceRecord {
     const record = new SequenceRecord(this.#ledger.nextRowId(), name);
     this.#insert(record);
     return record;
   }
 
   #insert(record: SequenceRecord): void {
-    this.all.set(recordKey(record), record);
+    record.recordKey = recordKey(record);
+    record.ownerKey = ownerKey(record.key, record.owner);
+    this.all.set(record.recordKey, record);
     this.bySlot.add(record);
     this.#ledger.addBytes(sequenceBytes(record));
   }
@@ -232,7 +233,7 @@ export class SequenceTable {
       return;
     }
     const active = this.#active.of(record.db);
-    const name = ownerKey(record.key, record.owner);
+    const name = record.ownerKey;
     active.byOwner.set(name, (active.byOwner.get(name) ?? new Set<SequenceRecord>()).add(record));
     active.bytes += sequenceBytes(record);
   }
@@ -243,7 +244,7 @@ export class SequenceTable {
     if (listedAs === "tombstone") this.#countTombstone(record, -1).remove(record);
     if (listedAs !== "active") return;
     const active = this.#active.of(record.db);
-    const name = ownerKey(record.key, record.owner);
+    const name = record.ownerKey;
     const records = present(active.byOwner.get(name), "an active record is listed");
     records.delete(record);
     if (records.size === 0) active.byOwner.delete(name);
