@@ -10,7 +10,7 @@ import { whole, type AcquireSettings, type LockMode } from "./options.ts";
 import { withdraw } from "./release.ts";
 import { readGrant, readNumber } from "./replies.ts";
 import type { RequestOptions } from "./requester.ts";
-import { LinkedAbort, manyMayListen, unlessAborted } from "./signals.ts";
+import { LinkedAbort, manyMayListen, unlessAborted, whenAborted } from "./signals.ts";
 import { releaseSurplus, untilAnswered } from "./unnumbered.ts";
 
 /** The options of `lock.upgrade()`. */
@@ -95,26 +95,40 @@ export class ModeChanges {
     // Without a token precondition, the request could upgrade a newer hold of the owner.
     if (!acquisition.isNumbered) await verify();
     const request = new LockRequest(acquisition, settings, verify);
-    const { isUpgrading: wasUpgrading } = acquisition;
+    const { ledger } = acquisition.tools;
+    const { isUpgrading: wasUpgrading, owner } = acquisition;
+    const usersBefore = ledger.users(owner, this.#key);
+    const undo = async (): Promise<void> => {
+      // A concurrent request of the owner may have joined the exclusive hold, and its release would free the lock.
+      const users = ledger.users(owner, this.#key);
+      if (users.some((user) => !usersBefore.includes(user))) lease.lose("not-holder");
+      await this.#undo(request);
+    };
     acquisition.isUpgrading = true;
     watch.listen();
-    try {
-      await lease.duringModeChange(async () => {
+    const upgrade = lease
+      .duringModeChange(async () => {
         const granted = await request.run();
         lease.replace(granted);
         // If the shared hold was broken during the wait, another writer may have held the lock since.
         await verify();
         this.mode = "exclusive";
         this.#adopt(granted.tokens);
+      })
+      .catch((thrown: unknown) => {
+        if (request.openAttempts === 0) acquisition.isUpgrading = wasUpgrading;
+        else void ledger.cleanUp(acquisition, undo);
+        throw thrown;
       });
-    } catch (thrown) {
-      if (request.openAttempts === 0) acquisition.isUpgrading = wasUpgrading;
-      else void acquisition.tools.ledger.cleanUp(acquisition, async () => this.#undo(request));
-      throw thrown;
-    } finally {
+    // The caller continues as soon as the signal is aborted, so its next request must already wait for the cleanup.
+    const unlisten = whenAborted(settings.signal, () => {
+      void ledger.cleanUp(acquisition, async () => upgrade);
+    });
+    await upgrade.finally(() => {
+      unlisten();
       // Events are not checked during an upgrade.
       watch.look();
-    }
+    });
   }
 
   /** Cancels a failed upgrade, or returns to the shared mode if it was granted. */

@@ -4,6 +4,7 @@
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { Client as ClientClass } from "../../src/client/client.ts";
 import {
   createClient,
   DeadlockError,
@@ -20,6 +21,7 @@ import {
   type LockEntry,
   type LockState,
 } from "../../src/client/index.ts";
+import { NODE_PLATFORM, type Platform } from "../../src/client/platform.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -639,6 +641,36 @@ suite(
         await sleep(100);
 
         assert.is(await other.check("a", token), true);
+      });
+    });
+
+    test("a request that follows a cancelled upgrade does not join its exclusive hold", async () => {
+      await withOneNode(async (_, other, { port, db }) => {
+        const stop = new AbortController();
+        let confirm = (): void => undefined;
+        const confirmed = new Promise<void>((resolve) => (confirm = resolve));
+        // The upgrade is cancelled after its grant, while its token check is unanswered.
+        const connect: Platform["connect"] = (...given) => {
+          const link = NODE_PLATFORM.connect(...given);
+          const call: typeof link.call = async (args) => {
+            const reply = await link.call(args);
+            if (args[0] !== "LOCK.CHECK" || (await other.info("a"))?.mode !== "exclusive")
+              return reply;
+            stop.abort();
+            return confirmed.then(() => reply);
+          };
+          return { ...link, call };
+        };
+        await using client = new ClientClass({ addresses: [`127.0.0.1:${port}`], db }, { connect });
+        const options = { owner: "me", ttlMs: HOUR_MS, reentrant: true };
+        const outer = await client.shared("a", options);
+        await rejection(outer.upgrade({ signal: stop.signal }));
+        const inner = client.shared("a", options);
+        await nextTurn();
+        confirm();
+        await (await inner).release();
+
+        assert.equal([outer.signal.aborted, await other.check("a", outer.token)], [false, true]);
       });
     });
 
