@@ -90,6 +90,9 @@ export class ClientRun implements LinkWorld, ProgramWorld {
     const onFailure = (thrown: unknown): void => void failures.push(thrown);
     // A rejection that nobody handles would crash the user's program.
     process.on("unhandledRejection", onFailure);
+    // Every timeout and aborted signal creates an error, whose stack trace is expensive.
+    const { stackTraceLimit } = Error;
+    if (this.#options.trace === "off") Error.stackTraceLimit = 1;
     try {
       this.#cluster.start();
       const state = { isDone: false };
@@ -105,6 +108,7 @@ export class ClientRun implements LinkWorld, ProgramWorld {
         if (this.events.nowMs >= RUN_MS_MAX) throw new NotAlive("the run does not end");
       }
     } finally {
+      Error.stackTraceLimit = stackTraceLimit;
       process.off("unhandledRejection", onFailure);
     }
     this.tally.add("events", this.events.ran);
@@ -125,13 +129,21 @@ export class ClientRun implements LinkWorld, ProgramWorld {
     this.#options.write(`${this.events.nowMs.toFixed(3).padStart(12)} ${text()}`);
   }
 
-  fateOf([command = ""]: readonly string[]): Fate {
+  aimBreak(key: string): void {
+    if (!this.#hasFaults || !this.scenario.faults.includes("break")) return;
+    this.tally.add("locks broken");
+    void this.#send(USERS[0], ["LOCK.BREAK", key]);
+  }
+
+  fateOf(args: readonly string[]): Fate {
+    const [command = ""] = args;
     this.trace.line("ask", this.events.nowUs, NONE, NONE, command.length, NONE);
     if (!this.#hasFaults || !command.startsWith("LOCK.")) return {};
     const { random, tally } = this;
     const strikes = (odds: number): boolean => odds > 0 && random.chance(1, odds);
     const { late, slow, lost } = this.scenario.odds;
-    if (strikes(late)) {
+    const isSharedAttempt = args.includes("SHARED") && !args.includes("WAIT");
+    if (strikes(isSharedAttempt ? Math.min(late, 2) : late)) {
       tally.add("client requests delayed");
       return { requestMs: random.between(50, 800) };
     }

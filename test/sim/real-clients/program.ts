@@ -25,6 +25,8 @@ export interface ProgramWorld {
   readonly tally: Tally;
   /** Aborted when the faults have stopped. */
   readonly ending: AbortSignal;
+  /** Breaks the lock soon, if this run has breaks. */
+  aimBreak(key: string): void;
   log(text: () => string): void;
 }
 
@@ -89,6 +91,7 @@ export class Program {
     const options = { ...terms, mode, reentrant };
     const lock = await this.#acquire(key, options);
     if (lock === null) return;
+    if (random.chance(1, terms.bind === true ? 3 : 12)) this.#world.aimBreak(key);
     let { ttlMs = 0 } = terms;
     for (let steps = random.below(5); steps > 0 && !lock.signal.aborted; steps -= 1) {
       const drawn = isOrdered ? random.below(6) : 0;
@@ -128,17 +131,25 @@ export class Program {
       await this.#try(`upgrading ${key}`, async () => {
         await lock.upgrade(options);
         this.#world.tally.add("client upgrades");
+        // A delayed shared request is most dangerous after the suspended shared hold has expired.
+        if (this.#random.chance(1, 3)) await this.#sleep(800, lock.signal);
+        await this.#checkMode(lock);
       });
       return;
     }
     await this.#try(`downgrading ${key}`, async () => {
       await lock.downgrade();
       this.#world.tally.add("client downgrades");
-      const info = await this.#client.info(key);
-      if (info?.mode === "exclusive" && info.holders[0]?.token === lock.token) {
-        throw new Violation("a downgrade admits readers", `${this.name} still holds ${key} alone`);
-      }
+      await this.#checkMode(lock);
     });
+  }
+
+  async #checkMode({ key, mode, token }: Lock): Promise<void> {
+    const info = await this.#client.info(key);
+    if (info?.holders.some((holder) => holder.token === token) === true && info.mode !== mode) {
+      const what = `${this.name} holds ${key} as ${JSON.stringify(mode)}, but it is ${info.mode}`;
+      throw new Violation("a lock has the mode that its program chose", what);
+    }
   }
 
   async #holdAll(): Promise<void> {
