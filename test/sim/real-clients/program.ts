@@ -17,6 +17,9 @@ export const KEYS = [...LOCKS, SEMAPHORE, ELECTION];
 /** Outlasts the run, so a lock that is left behind with this lease is detected. */
 const LONG_TTL_MS = 600_000;
 
+/** A rate limit, or a nested request whose outer hold has expired and fallen back to its shared hold. */
+const EXPECTED_REFUSAL = /rejected: (QUOTA|ERR the owner shares the lock)/;
+
 const GIVEN_UP = new Error("the program has given up");
 
 export interface ProgramWorld {
@@ -209,7 +212,7 @@ export class Program {
       this.#world.log(() => `${this.name} fails: ${String(thrown)}`);
       if (thrown === GIVEN_UP) tally.add("client requests cancelled");
       else if (!(thrown instanceof PaxlockError)) throw thrown;
-      const isRefused = thrown instanceof RefusedError && thrown.serverCode !== "QUOTA";
+      const isRefused = thrown instanceof RefusedError && !EXPECTED_REFUSAL.test(thrown.message);
       // A short wait or release may end in the middle of a restart.
       const mustSucceed = scenario.theme === "restarts" && doing.includes('"waitMs":null');
       if (
