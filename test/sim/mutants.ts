@@ -1070,6 +1070,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "cluster/abandon/abandon-plan.ts",
     find: "    if (holdMs < knownMs) {",
     replace: "    if (holdMs < 0) {",
+    known: "mutant-19",
     flags: ABANDON,
   },
   {

@@ -36,7 +36,8 @@ interface Case {
   token: bigint | null;
   forcesTokens: boolean;
   shortHoldsLeft: number;
-  wasForced: boolean;
+  /** The forced commands that have not been rejected. */
+  forced: number;
   /** True from the first short hold until a correct one is confirmed. */
   isShort: boolean;
   /** The time of the first command that lengthens the hold. */
@@ -138,7 +139,7 @@ export class AbandonOperator {
 
   #caseOf(group: GroupId): Case {
     const known = this.#cases.get(group) ?? {
-      ...{ isEmpty: this.#random.chance(1, 6), token: null, forcesTokens: false, wasForced: false },
+      ...{ isEmpty: this.#random.chance(1, 6), token: null, forcesTokens: false, forced: 0 },
       ...{ shortHoldsLeft: this.#random.pick([0, 0, 1, 3]), isShort: false, lengthenedMs: null },
     };
     this.#cases.set(group, known);
@@ -166,11 +167,12 @@ export class AbandonOperator {
         (core?.replica.find(group)?.machine.inspect.longestLease() ?? 0) > SHORT_HOLD_MS,
     );
     known.isShort = true;
-    known.wasForced ||= isForced;
+    if (isForced) known.forced += 1;
     this.stoppedUntilMs = Infinity;
     const words = [...this.#terms(group, SHORT_HOLD_MS), ...(isForced ? ["FORCEHOLD"] : [])];
     this.#send(group, words, (reply) => {
       if (isError(reply)) {
+        if (isForced && reply.text.startsWith("ERR ")) known.forced -= 1;
         if (!reply.text.includes("the hold is too short")) return;
         this.#cluster.tally.add("short holds refused");
         known.shortHoldsLeft -= 1;
@@ -178,7 +180,7 @@ export class AbandonOperator {
       }
       const isKnown = !this.#hasFaults && witnesses.some(({ retired }) => !retired);
       const holdMs = abandonedRecord(this.#cluster.map, group)?.holdMs;
-      if (isKnown && holdMs === SHORT_HOLD_MS && !known.wasForced) {
+      if (isKnown && holdMs === SHORT_HOLD_MS && known.forced === 0) {
         const what = `a survivor of group ${group} shows a longer lease`;
         throw new Violation("a hold that is known to be too short is refused", what);
       }
