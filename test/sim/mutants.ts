@@ -76,6 +76,7 @@ export const MUTANTS: readonly Mutant[] = [
       "  const record = keyspace.locks.sequences.find({ db, key, owner, id: sequence.id });\n" +
       '  if (mode === "shared" && !reentrant && record?.token && record.number > sequence.number)\n' +
       "    return acquire(keyspace, { ...operation, sequence: undefined, token: undefined });\n",
+    known: "mutant-45",
     runs: 400,
     flags: CLIENTS,
   },
@@ -102,6 +103,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/owner-ledger.ts",
     find: "while (ids.some((id) => this.#cleanups.has(id))) {",
     replace: "while (false) {",
+    known: "mutant-104",
     runs: 400,
     flags: CLIENTS,
   },
@@ -110,6 +112,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/session-keeper.ts",
     find: '    if (replies.includes(0)) this.#lose("not-holder");\n',
     replace: "",
+    known: "mutant-11",
     runs: 400,
     flags: CLIENTS,
   },
