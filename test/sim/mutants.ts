@@ -1081,6 +1081,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "cluster/abandon/abandon-command.ts",
     find: 'const step = { name: "hold", slots, holdMs } as const;',
     replace: 'const step = { name: "hold", slots, holdMs: 0 } as const;',
+    known: "mutant-27",
     flags: ABANDON,
   },
   {
