@@ -269,8 +269,11 @@ export interface Transport {
   directoryOf?(node: NodeId): string | null;
   /** Rejects the nodes that contradict the roster from now on, and closes their links. */
   setRoster?(roster: Roster): void;
-  /** Notes that a linked node has reported its {@link Storage.logEnd}. It is rejected if it restarts with a lower one. */
-  sawLogEnd?(node: NodeId, logEnd: number): void;
+  /**
+   * Notes that a linked node has reported its {@link Storage.logEnd}. Returns false if the node was rolled back: its link
+   * is closed, and the rest of its body must be ignored.
+   */
+  sawLogEnd?(node: NodeId, logEnd: number): boolean;
 }
 
 /** Callbacks of a {@link Transport}; never called from within one of its own methods. */

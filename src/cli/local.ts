@@ -16,6 +16,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Configuration } from "../config/configuration.ts";
 import { VERSION } from "../config/version.ts";
 import { REPLICA_COUNTS } from "../base/replica-counts.ts";
+import { VERDICT_EXIT_CODE } from "../node/start-error.ts";
 import { complain, EXIT, UsageError } from "./complain.ts";
 import {
   LocalFolderError,
@@ -214,7 +215,9 @@ class Supervisor {
 
   #start(node: LocalNode): void {
     node.start(() => {
-      if (!this.#answered.has(node)) this.#unstarted ??= node;
+      // The other nodes can serve without one that has a verdict, for example because it was removed.
+      const hasVerdict = node.exitCode === VERDICT_EXIT_CODE && this.#nodes.length > 1;
+      if (!this.#answered.has(node) && !hasVerdict) this.#unstarted ??= node;
       this.#wake.now();
     });
   }

@@ -745,7 +745,7 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "Before starting a new cluster, an empty node waits this long in case an existing cluster contacts it. If every peer confirms that this node is new, the node waits only a third as long.",
+      "Before starting a new cluster, an empty node waits this long in case an existing cluster contacts it. If every peer confirms that this node is new, the node waits only a third as long. So does the only voter of a cluster when it restarts.",
     zero: "skip the wait, but still ask the nodes in --peers whether a cluster exists",
     danger:
       "If the wait is too short, a node that lost its data may start a second cluster before its peers reach it. Allow for DNS caching.",

@@ -42,6 +42,9 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
     node.onEvent({ kind: "bad-body", from, reason: messages });
     return;
   }
+  const [first] = messages;
+  const { transport } = node.options;
+  if (first?.kind === "log-end" && transport?.sawLogEnd?.(from, first.logEnd) === false) return;
   // Status reports do not count as a sign of life: a peer sends one on connecting, before its delayed group
   // messages.
   if (messages.some(({ kind }) => kind !== "admin" && kind !== "log-end")) {
@@ -60,7 +63,6 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
 function dispatch(node: Recipients, from: NodeId, message: PeerMessage): void {
   switch (message.kind) {
     case "log-end":
-      node.options.transport?.sawLogEnd?.(from, message.logEnd);
       return;
     case "paxos":
       if (node.restartGate.blocks(message.group)) return;

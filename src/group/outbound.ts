@@ -179,7 +179,7 @@ export class Outbound {
     const { logEnd } = this.#storage;
     // An older release ignores what the receiver stores about it, so a held upgrade need not hold this message back.
     if (logEnd > 0 && this.releaseLevelOf(to) >= FEATURES.memberDirectories)
-      messages.push({ kind: "log-end", logEnd });
+      messages.unshift({ kind: "log-end", logEnd });
     const writer = this.#writer;
     const start = writer.length;
     encodePeerBody(writer, messages);

@@ -4,12 +4,17 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeId } from "../base/ids.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Member } from "../paxos/members.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import { DATA_FILE, LMDB_FILE } from "../storage/format.ts";
-import { BootstrapCheck, isEmptyDirectory } from "../transport/bootstrap-check.ts";
+import {
+  ALL_ACCEPTED_DIVISOR,
+  BootstrapCheck,
+  isEmptyDirectory,
+} from "../transport/bootstrap-check.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 import { systemScheduler } from "./clock.ts";
 import type { DataFolder } from "./data-folder.ts";
@@ -106,6 +111,23 @@ export async function startPeers(
   void passed.then(() => {
     transport.allowLinks();
   });
+}
+
+/**
+ * Resolves when a restarted node may serve clients, and rejects with the {@link StartError} of a verdict [D4]. A sole voter
+ * needs no link to grant locks, and may be a snapshot from before its cluster grew. It therefore also gives members that
+ * it does not know the time to dial it.
+ */
+export async function awaitVerdict(
+  bootstrap: Bootstrap,
+  { transport, core }: { readonly transport: PeerTransport | null; readonly core: NodeCore },
+  { bootstrapWaitMs }: Configuration,
+): Promise<void> {
+  if (transport === null || bootstrap.isEmpty) return;
+  const isSoleVoter = core.replica.groups.some(({ paxos }) => paxos.startedAlone);
+  const dialled = isSoleVoter && sleep(bootstrapWaitMs / ALL_ACCEPTED_DIVISOR);
+  const error = await Promise.race([bootstrap.verdict, Promise.all([transport.asked, dialled])]);
+  if (error instanceof StartError) throw error;
 }
 
 function forbidden(configuration: Configuration): StartError {

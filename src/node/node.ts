@@ -15,7 +15,7 @@ import { LockLog } from "../server/lock-log.ts";
 import { Server } from "../server/server.ts";
 import type { PeerListener } from "../transport/listener.ts";
 import type { AutoJoin } from "./auto-join.ts";
-import { checkDirectory } from "./bootstrap.ts";
+import { awaitVerdict, checkDirectory } from "./bootstrap.ts";
 import { listenToAll, loadTls } from "./client-ports.ts";
 import { systemClock, systemScheduler } from "./clock.ts";
 import { listenToPeers } from "./cluster.ts";
@@ -159,6 +159,7 @@ export async function startNode(
     await sinks?.close();
     if (failure !== null) throw failure;
   };
+  await awaitVerdict(bootstrap, started, configuration);
   // An empty initial member may have lost its data, so it must never add itself under its old ID.
   if (transport !== null && !(bootstrap.isEmpty && meta.initialMembers !== "")) {
     autoJoin?.becomeMember(core, transport).catch(rejectStopped);

@@ -24,8 +24,14 @@ export type StartErrorCode =
   | "bootstrap-forbidden"
   | "folder-damaged";
 
-/** Other errors exit with 1. A service manager must not restart a node after a verdict, so that has its own code. */
-const EXIT_CODES: Partial<Record<StartErrorCode, number>> = { "bad-option": 2, verdict: 78 };
+/** A service manager must not restart a node that has exited with this code. */
+export const VERDICT_EXIT_CODE = 78;
+
+/** Other errors exit with 1. */
+const EXIT_CODES: Partial<Record<StartErrorCode, number>> = {
+  "bad-option": 2,
+  verdict: VERDICT_EXIT_CODE,
+};
 
 export class StartError extends Error {
   override readonly name = "StartError";

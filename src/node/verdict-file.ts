@@ -1,5 +1,5 @@
 /** Stores a verdict in the data directory, and refuses every later start on that directory [D1]. */
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Configuration } from "../config/configuration.ts";
 import { syncFolder } from "../storage/rewrite.ts";
@@ -35,10 +35,19 @@ export function storeVerdict(
   try {
     writeFileSync(join(directory, VERDICT_FILE), `${message}\n`, { mode: 0o600, flush: true });
     syncFolder(directory);
+    protectFromOlderReleases(directory);
   } catch (thrown) {
-    log.error({ err: thrown }, `cannot write ${VERDICT_FILE}: do not restart this node`);
+    log.error({ err: thrown }, "cannot store the verdict: do not restart this node");
   }
   return new StartError("verdict", message);
+}
+
+/** A link, so that deleting the verdict is enough to undo a false one. */
+function protectFromOlderReleases(directory: string): void {
+  const path = join(directory, "emptied.txt");
+  rmSync(path, { force: true });
+  symlinkSync(VERDICT_FILE, path);
+  syncFolder(directory);
 }
 
 function explain(configuration: Configuration, { kind, peer, reason }: Verdict): string {

@@ -13,8 +13,8 @@ import { refusalOf, splitRoleOf } from "./handshake.ts";
 import type { Link } from "./link.ts";
 import { refuseNewcomer } from "./probe.ts";
 import type { TransportTiming } from "./timing.ts";
-import type { PeerAnswer } from "./verdict.ts";
-import { verdictOf } from "./verdict.ts";
+import type { PeerAnswer, Sender } from "./verdict.ts";
+import { isCredible, verdictOf } from "./verdict.ts";
 
 /** Identifies one boot of a node on one data directory, and says how far its log has come. */
 export type FolderStart = Pick<Identity, "incarnation" | "boot" | "session" | "logEnd">;
@@ -44,6 +44,13 @@ interface Remembering {
   readonly waiters: ((failure: string | null) => void)[];
 }
 
+interface SeenLogEnd {
+  readonly session: string;
+  logEnd: number;
+  /** A lower log end that the same process has reported later. */
+  revertedTo?: number;
+}
+
 export class Admission {
   /** The replicated roster. It overrules what this node has stored about a peer. */
   roster = EMPTY_ROSTER;
@@ -53,7 +60,7 @@ export class Admission {
   /** Nodes whose boot could not be written, so the result of {@link Acquaintances.get} may not be durable. */
   readonly #unwritten = new Set<NodeId>();
   /** The highest log end that each peer's last process has reported. {@link saveLogEnds} makes them durable. */
-  readonly #logEnds = new Map<NodeId, { readonly session: string; logEnd: number }>();
+  readonly #logEnds = new Map<NodeId, SeenLogEnd>();
   /** The nodes that have not had their chance to deliver a verdict, and the handshakes that wait for that. */
   #asking: { readonly nodes: Set<NodeId>; readonly held: (() => void)[] } | null = null;
 
@@ -132,10 +139,26 @@ export class Admission {
     return recorded !== undefined && (recorded.isRemoved || recorded.id !== incarnation);
   }
 
-  sawLogEnd({ node, session }: Identity, logEnd: number): void {
-    const seen = this.#logEnds.get(node);
-    if (seen?.session !== session) this.#logEnds.set(node, { session, logEnd });
-    else if (logEnd > seen.logEnd) seen.logEnd = logEnd;
+  believes(answer: PeerAnswer, sender: Sender): boolean {
+    const { node, incarnation, isEmpty = false } = this.#host.self();
+    const isInRoster = this.roster.directories.get(node)?.id === incarnation;
+    return isCredible(answer, sender, { isEmpty, isInRoster });
+  }
+
+  /**
+   * Call this in the order in which `other` has sent its log ends. Returns false if the process has gone back in time, as
+   * after a snapshot of a virtual machine's memory. It is rejected from then on.
+   */
+  sawLogEnd({ node, session }: Identity, logEnd: number): boolean {
+    let seen = this.#logEnds.get(node);
+    if (seen?.session !== session) {
+      const stored = this.#host.acquaintances.get(node);
+      seen = { session, logEnd: stored?.session === session ? (stored.logEnd ?? 0) : 0 };
+      this.#logEnds.set(node, seen);
+    }
+    if (logEnd >= seen.logEnd) seen.logEnd = logEnd;
+    else seen.revertedTo = logEnd;
+    return seen.revertedTo === undefined;
   }
 
   /** Stores the reported log ends, so that a rollback is detected even if this node restarts too [D3]. */
@@ -184,6 +207,7 @@ export class Admission {
       boot: start?.boot ?? 0,
       session: start?.session ?? "",
       logEnd: Math.max(start?.logEnd ?? 0, seenEnd),
+      revertedTo: seen?.session === other.session ? seen.revertedTo : undefined,
     };
   }
 

@@ -44,7 +44,7 @@ const STEP_MS = 50;
  * The wait is divided by this once every listed peer has accepted the node. The network evidently
  * works then, so the wait need not cover a dial that has to time out first.
  */
-const ALL_ACCEPTED_DIVISOR = 3;
+export const ALL_ACCEPTED_DIVISOR = 3;
 
 /** Refusals which prove to an initial member that its cluster exists and has gone on without it. */
 const NO_LONGER_MEMBER: readonly string[] = ["removed", "unknown"] satisfies RefusalCode[];
@@ -102,7 +102,10 @@ export class BootstrapCheck {
   heard(peer: NodeId, answer: PeerAnswer): void {
     if (this.#state === "ended") return;
     const verdict = verdictOf(peer, answer) ?? this.#lossOf(peer, answer);
-    if (verdict !== null) {
+    // A new node that has been given the ID of a replaced cluster only needs another `--cluster-id`.
+    const isMisdirected =
+      verdict?.kind === "replaced" && this.#state === "checking" && this.#options.joins;
+    if (verdict !== null && !isMisdirected) {
       this.stop();
       this.#options.onVerdict(verdict);
       return;

@@ -46,6 +46,7 @@ export class Rivals {
 
 export interface Probed {
   readonly node: NodeId;
+  readonly address: string;
   readonly outcome: DialOutcome;
 }
 

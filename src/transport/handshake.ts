@@ -313,6 +313,8 @@ export interface Acquaintance {
   readonly session: string;
   /** The highest log end that it has reported. */
   readonly logEnd?: number;
+  /** A lower log end that its present process has reported since. */
+  readonly revertedTo?: number | undefined;
 }
 
 /** True when `one` dials: of two nodes that may talk, only one's calls become links. */
@@ -511,18 +513,19 @@ function refusePast(other: Identity, known: Acquaintance): Refusal | null {
       reason: `node ${other.node} has boot counter ${other.boot}, but was seen earlier with ${known.boot}: ${twoPasts(other.node)}`,
     };
   }
-  if (other.session === known.session) return null;
-  if (other.boot === known.boot && known.session !== "") {
+  const isSameProcess = other.session === known.session;
+  if (other.boot === known.boot && !isSameProcess && known.session !== "") {
     return {
       code: "copy",
       reason: `node ${other.node} has boot counter ${other.boot}, and another process was seen with the same value: ${twoPasts(other.node)}`,
     };
   }
   // Restarts raise the boot counter, but only votes advance the log [D3].
-  if ((other.logEnd ?? Infinity) < (known.logEnd ?? 0)) {
+  const logEnd = isSameProcess ? known.revertedTo : other.logEnd;
+  if ((logEnd ?? Infinity) < (known.logEnd ?? 0)) {
     return {
       code: "older-state",
-      reason: `the log of node ${other.node} ends at write ${other.logEnd}, but the node has acknowledged write ${known.logEnd}: ${twoPasts(other.node)}`,
+      reason: `the log of node ${other.node} ends at write ${logEnd}, but the node has acknowledged write ${known.logEnd}: ${twoPasts(other.node)}`,
     };
   }
   return null;

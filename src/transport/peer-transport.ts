@@ -55,7 +55,6 @@ import type { TransportTiming } from "./timing.ts";
 import { DEFAULT_TIMING } from "./timing.ts";
 import type { TlsIdentity } from "./tls.ts";
 import type { PeerAnswer } from "./verdict.ts";
-import { identifiesSender } from "./verdict.ts";
 
 export interface PeerTransportOptions {
   readonly listener: PeerListener;
@@ -113,6 +112,7 @@ export class PeerTransport implements Transport {
   /** This node's own address in the member list. */
   #recordedAddress = "";
   #handler: TransportHandler | null = null;
+  #asked = Promise.resolve();
   #ticks = 0;
   #ticker: NodeJS.Timeout | null = null;
   #closing: Promise<void> | null = null;
@@ -160,11 +160,16 @@ export class PeerTransport implements Transport {
         `--peers lists this node at ${address}, but the member list has ${recorded}: checking that it no longer runs there`,
       );
     }
-    if (hasMoved || (!isEmpty && boot > 1)) void this.#askForVerdict(hasMoved);
+    if (hasMoved || (!isEmpty && boot > 1)) this.#asked = this.#askForVerdict(hasMoved);
     this.#options.listener.accept((socket) => {
       this.#answer(socket);
     });
     for (const peer of this.#peers.values()) this.#dialNow(peer);
+  }
+
+  /** Resolves when the peers have had their chance to deliver a verdict after {@link start}. */
+  get asked(): Promise<void> {
+    return this.#asked;
   }
 
   /** Allows a node that started as {@link Identity.isEmpty} to make links. */
@@ -238,17 +243,17 @@ export class PeerTransport implements Transport {
   setRoster(roster: Roster): void {
     this.#admission.roster = roster;
     for (const peer of this.#peers.values()) {
-      if (peer.link === null || !this.#admission.contradictsRoster(peer.link.other)) continue;
-      // The next handshake delivers the verdict.
-      this.#closeLink(peer, peer.link);
-      if (peer.address === null) this.#peers.delete(peer.id);
-      else this.#dialSoon(peer);
+      const { link } = peer;
+      if (link !== null && this.#admission.contradictsRoster(link.other)) this.#expel(peer, link);
     }
   }
 
-  sawLogEnd(node: NodeId, logEnd: number): void {
-    const other = this.#peers.get(node)?.link?.other;
-    if (other !== undefined) this.#admission.sawLogEnd(other, logEnd);
+  sawLogEnd(node: NodeId, logEnd: number): boolean {
+    const peer = this.#peers.get(node);
+    if (peer === undefined || peer.link === null) return true;
+    if (this.#admission.sawLogEnd(peer.link.other, logEnd)) return true;
+    this.#expel(peer, peer.link);
+    return false;
   }
 
   setLineage(lineage: Lineage): void {
@@ -348,7 +353,8 @@ export class PeerTransport implements Transport {
   }
 
   #remove(peer: Peer): void {
-    this.#removed.add(peer.id);
+    // Before the start, the peers come from `--peers`, which may be newer than the stored member list.
+    if (this.#handler !== null) this.#removed.add(peer.id);
     peer.stopDialing();
     this.#peers.delete(peer.id);
     const { link } = peer;
@@ -372,6 +378,13 @@ export class PeerTransport implements Transport {
       this.#closeLink(peer, link);
     }
     this.#dialSoon(peer);
+  }
+
+  /** The next handshake delivers the verdict. */
+  #expel(peer: Peer, link: Link): void {
+    this.#closeLink(peer, link);
+    if (peer.address === null) this.#peers.delete(peer.id);
+    else this.#dialSoon(peer);
   }
 
   #closeLink(peer: Peer, link: Link): void {
@@ -531,16 +544,16 @@ export class PeerTransport implements Transport {
     if (code === "split") this.#seceded.add(peer.id);
     if (peer.link === null) route.dialSoon();
     const answer = answerOf(outcome);
-    if (this.#believes(peer.id, answer)) this.#options.onAnswer?.(peer.id, answer);
+    if (this.#believes(peer.id, route.address, answer)) this.#options.onAnswer?.(peer.id, answer);
   }
 
-  /** A refusal does not name its sender, which may be a node of another cluster that has taken the peer's address. */
-  #believes(node: NodeId, answer: PeerAnswer): boolean {
-    if (identifiesSender(answer) || this.#self.isEmpty === true) return true;
-    // A peer that this node has met knows this directory. If it has learned of another since, it says so when it dials.
-    const isLoss = answer.kind === "refused" && answer.code === "incarnation";
-    if (isLoss && this.#admission.hasMet(node)) return false;
-    return this.#peers.get(node)?.routes.length === 1;
+  #believes(node: NodeId, address: string, answer: PeerAnswer): boolean {
+    const peer = this.#peers.get(node);
+    const isInMemberList = peer?.address === address;
+    return this.#admission.believes(answer, {
+      ...{ kind: "address", isInMemberList, hasMetPeer: this.#admission.hasMet(node) },
+      isOnlyAddress: isInMemberList && peer.routes.length === 1,
+    });
   }
 
   // --- probing ------------------------------------------------------------------------------------
@@ -561,31 +574,35 @@ export class PeerTransport implements Transport {
 
   /**
    * Makes no links until every peer has accepted this node, has refused it without a verdict, or could not be reached
-   * [D4]. A node that has moved also checks that it is not a copy, see `copy-check.ts`.
+   * [D4]. The member list of a rolled-back node is outdated, so the nodes in `--peers` are asked too. A node that has moved
+   * also checks that it is not a copy, see `copy-check.ts`.
    */
   async #askForVerdict(hasMoved: boolean): Promise<void> {
     const self = this.#self.node;
-    const nodes = [...this.#peers.keys(), ...(hasMoved ? [self] : [])];
+    const listed = [...this.#peers.values()].flatMap(({ id, routes }) =>
+      routes.map(({ address }) => ({ id, address })),
+    );
+    const configured = (this.#options.configured ?? []).filter(
+      ({ id, address }) =>
+        id !== self && !listed.some((each) => each.id === id && each.address === address),
+    );
+    const former = hasMoved ? [{ id: self, address: this.#recordedAddress }] : [];
+    const targets = [...listed, ...configured, ...former];
+    const nodes = new Set(targets.map(({ id }) => id));
     this.#admission.askFirst(nodes);
-    const probe = (node: NodeId, address: string): Promise<Probed> =>
+    const probe = ({ id: node, address }: PeerAddress): Promise<Probed> =>
       new Promise((resolve) => {
         const options = { expected: node, address, check: this.#admission.judge };
-        this.#probe(options, (outcome) => resolve({ node, outcome }));
+        this.#probe(options, (outcome) => resolve({ node, address, outcome }));
       });
-    const recorded = this.#recordedAddress;
-    const probeAll = (): Promise<Probed[]> => {
-      const peers = [...this.#peers.values()].flatMap(({ id, routes }) =>
-        routes.map(({ address }) => probe(id, address)),
-      );
-      return Promise.all(hasMoved ? [probe(self, recorded), ...peers] : peers);
-    };
+    const probeAll = (): Promise<Probed[]> => Promise.all(targets.map(probe));
     const probes = await (hasMoved ? probeUntilSettled(self, probeAll, this.#timing) : probeAll());
     if (this.#closing !== null) return;
     for (const node of nodes) {
-      const answers = probes
-        .filter((probed) => probed.node === node)
-        .map(({ outcome }) => answerOf(outcome))
-        .filter((answer) => this.#believes(node, answer));
+      const answers = probes.flatMap(({ node: asked, address, outcome }) => {
+        const answer = answerOf(outcome);
+        return asked === node && this.#believes(node, address, answer) ? [answer] : [];
+      });
       for (const answer of answers) this.#options.onAnswer?.(node, answer);
       this.#admission.asked(node, answers);
     }
@@ -643,10 +660,11 @@ export class PeerTransport implements Transport {
         return;
       }
       case "refused-there": {
-        const { node, isEmpty = false } = outcome.other;
+        const { node, isEmpty = false, isServing = false } = outcome.other;
         this.#rejected(node, outcome);
         const answer = answerOf(outcome);
-        if (!isEmpty || identifiesSender(answer)) this.#options.onAnswer?.(node, answer);
+        if (this.#admission.believes(answer, { kind: "caller", isEmpty, isServing }))
+          this.#options.onAnswer?.(node, answer);
         return;
       }
       case "strange":

@@ -49,7 +49,36 @@ export function isVerdictCode(code: string): boolean {
   return RULES.has(code);
 }
 
-/** True for a refusal that can be believed whatever address it comes from. */
-export function identifiesSender(answer: PeerAnswer): boolean {
-  return answer.kind === "refused" && RULES.get(answer.code)?.identifiesSender === true;
+/** What a node knows about the sender of an answer. A refusal does not name its sender. */
+export type Sender =
+  /** It has called, and this node has accepted its identity. */
+  | { readonly kind: "caller"; readonly isEmpty: boolean; readonly isServing: boolean }
+  /** It has answered at an address of a peer, which a node of another cluster may have taken over. */
+  | {
+      readonly kind: "address";
+      readonly isInMemberList: boolean;
+      /** True if no other address is known for the peer. */
+      readonly isOnlyAddress: boolean;
+      readonly hasMetPeer: boolean;
+    };
+
+export interface Listener {
+  /** True until the bootstrap check has passed. */
+  readonly isEmpty: boolean;
+  /** True if this node's own roster lists its data directory. */
+  readonly isInRoster: boolean;
+}
+
+/** False for an answer that may come from another cluster with the same ID, because a false verdict is an outage. */
+export function isCredible(answer: PeerAnswer, sender: Sender, self: Listener): boolean {
+  const code = answer.kind === "refused" ? answer.code : "";
+  if (RULES.get(code)?.identifiesSender === true) return true;
+  // A node in the roster was emptied only if it has bootstrapped a second cluster. The first one then still has a leader,
+  // unlike a node that is left over from an earlier cluster.
+  const isContradicted = code === "incarnation" && self.isInRoster;
+  if (sender.kind === "caller") return !sender.isEmpty && (!isContradicted || sender.isServing);
+  if (self.isEmpty) return true;
+  // A peer that this node has met knows this directory. If it has learned of another since, it says so when it calls.
+  if (isContradicted || (code === "incarnation" && sender.hasMetPeer)) return false;
+  return code === "replaced" ? sender.isInMemberList : sender.isOnlyAddress;
 }

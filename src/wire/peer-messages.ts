@@ -171,7 +171,10 @@ export interface SubscriptionsReplyMessage {
   readonly reply: Reply;
 }
 
-/** The sender's `Storage.logEnd`, which covers every vote in the same body [D3]. It needs the feature `memberDirectories`. */
+/**
+ * The sender's `Storage.logEnd`, which covers every vote in the same body [D3]. It is the first message of its body, and
+ * needs the feature `memberDirectories`.
+ */
 export interface LogEndMessage {
   readonly kind: "log-end";
   readonly logEnd: number;

@@ -1,5 +1,5 @@
 /** A node that was rolled back, removed or replaced stores that verdict, exits, and refuses every later start. */
-import { cpSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -23,6 +23,7 @@ function run(cluster: PaxlockCluster, id: number): ReturnType<typeof runPaxlock>
 /** With all of its peers stopped, only the stored verdict can stop the node. */
 async function assertFinal(cluster: PaxlockCluster, id: number, verdict: RegExp): Promise<void> {
   assert.match(readFileSync(join(cluster.directory(id), "verdict.txt"), "utf8"), verdict);
+  assert.ok(existsSync(join(cluster.directory(id), "emptied.txt")), "older releases refuse it too");
   await Promise.all(cluster.ids.map((each) => cluster.node(each).destroy()));
   const { code, stderr } = await run(cluster, id);
   assert.is(code, VERDICT_EXIT_CODE);
@@ -105,6 +106,29 @@ suite(
         rmSync(join(cluster.directory(3), "verdict.txt"));
         await assertStops(cluster, 3, verdict);
         await assertFinal(cluster, 3, verdict);
+      });
+    });
+
+    test("a snapshot of the only node, from before the cluster grew, serves no client", async () => {
+      await withPaxlockCluster({ nodes: 1 }, async (cluster) => {
+        await cluster.node(1).stop();
+        const revert = copyDirectory(cluster.directory(1));
+        await cluster.node(1).restart();
+        for (const id of [2, 3]) {
+          await cluster.startJoining(id, [1]);
+          const added = await call(cluster, 1, "PAXOS.ADDNODE", `${id}`, cluster.peerAddress(id));
+          assert.is(added, "OK");
+          await cluster.until(`node ${id} votes`, ({ groups }) =>
+            groups[0]?.members.some(({ node, voter }) => node === id && voter) ? null : "not yet",
+          );
+        }
+        await cluster.node(1).stop();
+        revert();
+
+        const { code, stdout, stderr } = await run(cluster, 1);
+        assert.is(code, VERDICT_EXIT_CODE);
+        assert.match(stderr, "is an old copy or snapshot");
+        assert.not.match(stdout, '"ready"');
       });
     });
 

@@ -102,6 +102,23 @@ export class SimHandshake {
     return result;
   }
 
+  dialled(node: NodeId, answer: PeerAnswer): void {
+    const hasMetPeer = this.admission.hasMet(node);
+    const sender = {
+      kind: "address",
+      isInMemberList: true,
+      isOnlyAddress: true,
+      hasMetPeer,
+    } as const;
+    if (this.admission.believes(answer, sender)) this.options.onAnswer(node, answer);
+  }
+
+  calledBy({ isEmpty, options }: SimHandshake, answer: PeerAnswer): void {
+    const sender = { kind: "caller", isEmpty, isServing: true } as const;
+    if (answer.kind === "accepted" || this.admission.believes(answer, sender))
+      this.options.onAnswer(options.id, answer);
+  }
+
   /** Call this when both nodes have accepted each other. */
   mayLink(other: SimHandshake): boolean {
     if (this.isEmpty || other.isEmpty || this.admission.isPaused || other.admission.isPaused)

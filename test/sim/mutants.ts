@@ -188,7 +188,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a rollback is detected only by the boot counter",
     file: "transport/handshake.ts",
-    find: "if ((other.logEnd ?? Infinity) < (known.logEnd ?? 0)) {",
+    find: "if ((logEnd ?? Infinity) < (known.logEnd ?? 0)) {",
     replace: "if (false) {",
     flags: MISHAPS,
   },
@@ -217,8 +217,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a node that restarts with an unchanged log counts as rolled back",
     file: "transport/handshake.ts",
-    find: "(other.logEnd ?? Infinity) < (known.logEnd ?? 0)",
-    replace: "(other.logEnd ?? Infinity) <= (known.logEnd ?? 0)",
+    find: "(logEnd ?? Infinity) < (known.logEnd ?? 0)",
+    replace: "(logEnd ?? Infinity) <= (known.logEnd ?? 0)",
     flags: ["--recovery=mishaps"],
   },
   {

@@ -11,6 +11,7 @@
 import type { NodeId } from "../../src/base/ids.ts";
 import type { PeerAddress, Transport, TransportHandler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import { Violation } from "./checkers/checker.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { HandshakeOptions } from "./handshake.ts";
 import { answerOf, SimHandshake } from "./handshake.ts";
@@ -176,6 +177,7 @@ export class Network {
       ...{ links: new Map(), featureLevels: new Map(), seceded: new Set() },
     };
     this.#endpoints.set(id, endpoint);
+    const newestEnds = new Map<string, number>();
     return {
       send: (to, body) => this.#send(endpoint, to, body),
       get isRemoved() {
@@ -201,7 +203,14 @@ export class Network {
       },
       sawLogEnd: (node, logEnd) => {
         const other = endpoint.links.get(node)?.far(endpoint).handshake.identity;
-        if (other !== undefined) handshake.admission.sawLogEnd(other, logEnd);
+        // Production links are streams, on which a lower log end proves a rollback. Datagrams may overtake one another.
+        if (other === undefined) return true;
+        const newest = Math.max(logEnd, newestEnds.get(other.session) ?? 0);
+        newestEnds.set(other.session, newest);
+        const isStream = this.#options.mode === "stream";
+        if (handshake.admission.sawLogEnd(other, isStream ? logEnd : newest)) return true;
+        // The simulator takes no snapshots of memory.
+        throw new Violation("no healthy node gets a verdict", `the log of node ${node} went back`);
       },
       listen: (handler) => {
         endpoint.handler = handler;
@@ -293,9 +302,9 @@ export class Network {
     if (refused?.code === "split") endpoint.seceded.add(to);
     // As in production, a node with data hears only of the refusals that reach it.
     if (handshake.isEmpty || refused !== null)
-      endpoint.process.post(0, () => handshake.options.onAnswer(to, answer));
+      endpoint.process.post(0, () => handshake.dialled(to, answer));
     if (isReachable && (far.handshake.isEmpty || (refused === null && refusing !== null)))
-      far.process.post(0, () => far.handshake.options.onAnswer(endpoint.id, answerOf(refusing)));
+      far.process.post(0, () => far.handshake.calledBy(handshake, answerOf(refusing)));
     handshake.admission.asked(to, [answer]);
     const isAccepted = isReachable && refused === null && refusing === null;
     if (

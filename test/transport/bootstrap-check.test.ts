@@ -128,6 +128,11 @@ suite("transport/bootstrap-check", (test) => {
     new Checked().hear(2, ACCEPTED).hear(3, refused("cluster")).passesAfter(WAIT_MS);
   });
 
+  test("a joining node that has the ID of a replaced cluster gets no verdict", () => {
+    assert.equal(new Checked({ joins: true }).hear(2, refused("replaced")).calls, []);
+    assert.equal(new Checked().hear(2, refused("replaced")).calls, ["replaced 2"]);
+  });
+
   test("a joining node asks its peers but does not wait", () => {
     const node = new Checked({ joins: true }).hear(2, ACCEPTED);
     assert.equal(node.calls, []);

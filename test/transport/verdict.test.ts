@@ -5,7 +5,7 @@ import type { Roster } from "../../src/base/roster.ts";
 import { replacedEntries } from "../../src/base/roster.ts";
 import type { FolderStart } from "../../src/transport/admission.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
-import { verdictOf } from "../../src/transport/verdict.ts";
+import { isCredible, verdictOf } from "../../src/transport/verdict.ts";
 import { suite } from "../support/suite.ts";
 import type { NodeOptions, TestNode } from "./support.ts";
 import { allLinked, eventually, linkAll, withNodes } from "./support.ts";
@@ -84,7 +84,7 @@ suite("transport/verdict", (test) => {
       const timing = { saveTicks: occasion === "tick" ? 1 : Infinity };
       await withPair({ logEnd: 3 }, { acquaintances, timing }, async (one, two) => {
         await linked(one, two);
-        for (const logEnd of [8, 7]) two.transport.sawLogEnd(1, logEnd);
+        for (const logEnd of [7, 8]) two.transport.sawLogEnd(1, logEnd);
         if (occasion !== "tick") await (occasion === "shutdown" ? two : one).close();
         await eventually(
           () => acquaintances.get(1)?.logEnd === 8,
@@ -92,6 +92,67 @@ suite("transport/verdict", (test) => {
         );
       });
     }
+  });
+
+  test("a running process whose log end goes back is expelled and gets the verdict", async () => {
+    await withPair({ logEnd: 3 }, {}, async (one, two) => {
+      await linked(one, two);
+      const accepted = [500, 500, 10].map((logEnd) => two.transport.sawLogEnd(1, logEnd));
+      assert.equal(accepted, [true, true, false]);
+      await hears(one, "2 older-state");
+      assert.not.ok(two.transport.isConnected(1));
+    });
+  });
+
+  test("a snapshot from before the cluster grew asks the nodes in --peers, and lets later members call it", async () => {
+    for (const isListed of [true, false]) {
+      const later = {
+        id: 2,
+        acquaintances: knowing(1, { logEnd: 9 }),
+        identity: { initialMembers: "" },
+      };
+      await withNodes([later], async ([two]) => {
+        const { address } = two as TestNode;
+        const stale = { announces: true, identity: { boot: 2, logEnd: 1 } };
+        await withNodes(
+          [{ id: 1, ...stale, configured: isListed ? [address] : [] }],
+          async (nodes) => {
+            const [one] = nodes as [TestNode];
+            two?.start(isListed ? [] : [one.address]);
+            one.transport.setPeers([one.address, address]);
+            one.start([one.address]);
+            await hears(one, "2 older-state");
+          },
+        );
+      });
+    }
+  });
+
+  test("a node that its own roster lists believes that it was emptied only if the caller has a leader", async () => {
+    for (const isServing of [false, true]) {
+      const caller = { id: 4, isServing, announces: true, identity: { initialMembers: "" } };
+      const options = [
+        { id: 1 },
+        { ...caller, acquaintances: knowing(1, { incarnation: "other" }) },
+      ];
+      await withNodes(options, async (nodes) => {
+        const [one, four] = nodes as [TestNode, TestNode];
+        one.transport.setRoster(listing(1, "folder 1"));
+        one.start([]);
+        four.start([one.address]);
+        await eventually(() => one.logged(/refuses this node/).length > 0, "node 1 is refused");
+        assert.is(one.answers.includes("4 incarnation"), isServing);
+      });
+    }
+  });
+
+  test("a replacement is believed at the address in the member list, even if --peers has another", () => {
+    const replaced = { kind: "refused", code: "replaced", reason: "" } as const;
+    const sender = { kind: "address", isOnlyAddress: false, hasMetPeer: true } as const;
+    const believed = [true, false].map((isInMemberList) =>
+      isCredible(replaced, { ...sender, isInMemberList }, { isEmpty: false, isInRoster: true }),
+    );
+    assert.equal(believed, [true, false]);
   });
 
   test("a node that has never met a member recognises its loss of data by the roster", async () => {

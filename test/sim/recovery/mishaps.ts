@@ -3,8 +3,9 @@
  * disk, and keeps restarting a removed node. Each mistake comes with the partition in which it would do the most harm.
  * After a verdict the operator tries again, and sometimes deletes the verdict first.
  *
- * No protocol can detect a wrong disk while its node reaches only nodes that never saw the right one. Exactly those links
- * are prevented. Any other link is allowed, so that the checkers can show the damage, and fails the run.
+ * A node cannot detect its wrong disk if no reachable node that it knows of has seen the right one. Its links to nodes that
+ * have not seen it are then prevented. Any other link is allowed, so that the checkers can show the damage, and fails the
+ * run.
  */
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -88,6 +89,7 @@ export class Mishaps implements Disaster {
     if (node === undefined) return;
     const snapshot = node.disk.snapshot(random.split(`snapshot at ${this.cluster.events.nowUs}`));
     if (random.chance(1, 3)) node.kill();
+    if (random.chance(1, 5)) this.cluster.injector.grow();
     yield random.between(50, 500);
     const lagging = others.slice(0, Math.ceil(others.length / 2));
     const reconnectLagging = this.#isolate(lagging);
