@@ -144,7 +144,7 @@ suite(
             ...serve,
             ...identityOptions(3, { ...moved, 3: elsewhere }),
           ]);
-          assert.is(copy.code, 1);
+          assert.is(copy.code, 78);
           assert.match(copy.stderr, cause);
         }
         await untilMembers(asked, joined);

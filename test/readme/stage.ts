@@ -186,7 +186,8 @@ export class Stage {
   async close(): Promise<void> {
     for (const node of this.#beside.splice(0)) {
       const { code } = node.exit ?? (await node.end("SIGTERM", STOP_LIMIT_MS));
-      if (code !== 0) throw new Error(node.describe());
+      const isRemoved = code === 78 && node.stderr.includes("has been removed from its cluster");
+      if (code !== 0 && !isRemoved) throw new Error(node.describe());
     }
     await this.#stop();
   }

@@ -45,9 +45,12 @@ export function replaceLost(state: ClusterState, warnings: Warnings): Step | nul
   return null;
 }
 
+/** A removal that began just before placement was turned on has no drain, and leaves the node among the hosts. */
 export function drain(state: ClusterState, warnings: Warnings): Step | null {
-  const { map } = state;
-  for (const node of map.placement?.draining ?? []) {
+  const { map, groups, nodes } = state;
+  const hosts = groups.flatMap(({ id }) => hostsOf(map, id));
+  const removed = hosts.filter((host) => !nodes.some(({ id }) => id === host));
+  for (const node of new Set([...(map.placement?.draining ?? []), ...removed])) {
     for (const group of groupsAt(state, node)) {
       const found = substitute(state, group, node);
       if (typeof found === "number") {

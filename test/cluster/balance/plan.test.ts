@@ -265,6 +265,15 @@ suite("balancer: failures and operators", (test) => {
     assert.equal(model.layout, ["1,2,3", "4,5,7"]);
   });
 
+  test("a host that has left the cluster without a drain is replaced", () => {
+    const model = settled(6);
+    model.edit({ kind: "balancing", on: false });
+    model.add(7);
+    model.nodes = model.nodes.filter((node) => node !== 6);
+    model.settle();
+    assert.equal(model.layout, ["1,2,3", "4,5,7"]);
+  });
+
   test("random clusters, zones and workloads converge and stay", () => {
     for (let seed = 1; seed <= SEEDS; seed += 1) {
       const random = new Prng(`balance ${seed}`);
