@@ -47,8 +47,8 @@ export class Holding implements Releasable {
     const repeats = request.openAttempts - 1;
     if (!acquisition.isNumbered && settings.reentrant && repeats > 0) {
       const [key = ""] = keys;
-      // Each attempt may have added a hold.
-      const surplus = async () => releaseSurplus(acquisition, key, repeats);
+      // Each attempt may have added a hold. The lock is in use, so a release is never repeated.
+      const surplus = async () => releaseSurplus(acquisition, key, repeats, { retries: false });
       await waitAtMost(
         tools.clock,
         tools.settings.attemptTimeoutMs,

@@ -5,7 +5,12 @@
 import type { Acquisition } from "./acquisition.ts";
 import type { LockRequest } from "./lock-request.ts";
 import { readNumber } from "./replies.ts";
-import { releaseSurplus, untilAnswered, withdrawUnnumbered } from "./unnumbered.ts";
+import {
+  letReleaseCommit,
+  releaseSurplus,
+  untilAnswered,
+  withdrawUnnumbered,
+} from "./unnumbered.ts";
 
 /**
  * Releases the keys. Returns false if one was no longer held. `isLost` is true if the loss has been reported. Call it
@@ -25,6 +30,7 @@ export async function release(acquisition: Acquisition, isLost: boolean): Promis
     if (isLost && !settings.reentrant && tools.ledger.isShared(acquisition, key)) return false;
     const { reply, doubt } = await send(key, acquisition.token(key));
     const isReleased = readNumber("LOCK.RELEASE", reply ?? 0) > 0;
+    if (reply === null) await letReleaseCommit(tools);
     if (!isNumbered && (reply === null || isUpgrading)) await releaseSurplus(acquisition, key, 1);
     // When an upgraded hold expires, the owner falls back to its shared hold if that has a longer lease.
     else if (!isReleased && suspendedToken !== null) await send(key, suspendedToken);

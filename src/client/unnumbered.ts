@@ -7,6 +7,7 @@
  */
 import { acquireCommand } from "./acquire-command.ts";
 import type { Acquisition } from "./acquisition.ts";
+import { pause } from "./clock.ts";
 import type { LockRequest } from "./lock-request.ts";
 import type { RequestOptions } from "./requester.ts";
 import type { Tools } from "./tools.ts";
@@ -17,6 +18,11 @@ const REPLACEMENT_TTL_MS = 1_000;
 /** The options of a cleanup. `close()` waits for one `attemptTimeoutMs`, in which two nodes should be tried. */
 export function untilAnswered({ settings }: Tools, keys: readonly string[]): RequestOptions {
   return { keys, timeoutMs: Infinity, attemptMs: settings.attemptTimeoutMs / 2 };
+}
+
+/** An unanswered release may still be committing. If the client counted the holds now, it would release one too many. */
+export async function letReleaseCommit({ clock, settings, dialer }: Tools): Promise<void> {
+  await pause(clock, settings.attemptTimeoutMs / 2, dialer.closed);
 }
 
 /** Cancels a failed request, and releases what it was granted. */
@@ -36,11 +42,15 @@ export async function withdrawUnnumbered(
   await Promise.all(keys.map(async (key) => releaseSurplus(acquisition, key, openAttempts)));
 }
 
-/** Releases up to `max` holds of the owner that belong to no acquisition of this client. */
+/**
+ * Releases up to `max` holds of the owner that belong to no acquisition of this client. Without `retries`, an
+ * unanswered release counts as done.
+ */
 export async function releaseSurplus(
   { tools, owner }: Acquisition,
   key: string,
   max: number,
+  { retries = true } = {},
 ): Promise<void> {
   const { ledger, requester } = tools;
   const options = untilAnswered(tools, [key]);
@@ -53,6 +63,7 @@ export async function releaseSurplus(
     if (holder.holds <= known) return;
     const args = ["LOCK.RELEASE", key, owner, "TOKEN", String(holder.token)];
     const { doubt } = await requester.send("releasing", args, { ...options, atMostOnce: true });
-    if (!doubt) released += 1;
+    if (doubt && retries) await letReleaseCommit(tools);
+    else released += 1;
   }
 }

@@ -520,6 +520,18 @@ suite("client/lock: lost, late and missing answers", (test) => {
     }
   });
 
+  test("a surplus hold is released at most once while the lock is in use", async () => {
+    await withClient({ nodes: 2 }, async ({ cluster, client }) => {
+      const acquired = first(1, "LOCK.ACQUIRE", "reply-lost");
+      const released = first(1, "LOCK.RELEASE", { doneAfterMs: 300 });
+      cluster.fate = (seen) => (seen.args[0] === "LOCK.RELEASE" ? released(seen) : acquired(seen));
+      const lock = await client.acquire("a", { reentrant: true });
+      await sleep(500);
+
+      assert.equal([cluster.owner("a"), cluster.holds("a")], [lock.owner, 1]);
+    });
+  });
+
   test("without any node a request fails in time and says so", async () => {
     await withClient({ nodes: 2, requestTimeoutMs: 250 }, async ({ cluster, client }) => {
       const lock = await client.acquire("held", { ttlMs: 5_000 });
