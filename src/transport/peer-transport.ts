@@ -587,7 +587,8 @@ export class PeerTransport implements Transport {
         id !== self && !listed.some((each) => each.id === id && each.address === address),
     );
     const former = hasMoved ? [{ id: self, address: this.#recordedAddress }] : [];
-    const targets = [...listed, ...configured, ...former];
+    // The original answers first, because "duplicate" is more helpful than the "older-state" of its peers.
+    const targets = [...former, ...listed, ...configured];
     const nodes = new Set(targets.map(({ id }) => id));
     this.#admission.askFirst(nodes);
     const probe = ({ id: node, address }: PeerAddress): Promise<Probed> =>
