@@ -5,8 +5,12 @@
  */
 import * as assert from "uvu/assert";
 import { COMMIT_LAG_GROUPS_MIN } from "../../src/base/limits.ts";
+import { Prng } from "../../src/base/prng.ts";
 import { runOnce } from "./outcome.ts";
 import { SteadyCluster } from "./placement/steady-cluster.ts";
+import { RecoveryRun } from "./recovery/recovery-run.ts";
+import { SimCluster } from "./recovery/sim-cluster.ts";
+import type { SimNode } from "./sim-node.ts";
 import type { Swarm } from "./swarm.ts";
 import { SMALL_NODE_BYTES, SMALL_NODE_CAPACITY } from "./swarm.ts";
 import { OF_SPLITS, RARE_WITH_PLACEMENT, Tally } from "./tally.ts";
@@ -174,7 +178,7 @@ suite(
       const missing = (): string =>
         RARE_WITH_PLACEMENT.filter((kind) => total.of(kind) === 0).join();
       for (let run = 1; run <= PLACED_RUNS_MAX && missing() !== ""; run += 1) {
-        const needsDeadlock = total.of("remote deadlock victims") === 0 && run % 2 === 1;
+        const needsDeadlock = total.of("remote deadlock victims") === 0 && run % 2 === 0;
         total.merge(passed(`rare-${run}`, needsDeadlock ? DEADLOCKED : PLACED));
       }
       assert.is(missing(), "");
@@ -194,11 +198,21 @@ suite(
 
     // The operator waited for the drain before it added the node that the drain needed.
     test("a node is drained although another one loses its disk meanwhile", () => {
-      const cluster = { nodes: 4, groups: 2, nodeBytesMax: SMALL_NODE_BYTES, balanceLeases: 2 };
-      const pace = { short: true, placeEveryMs: 25, faultEveryMs: 250 };
-      const tally = passed("c-139", { placement: "bootstrap", ...cluster, ...pace });
-      assert.ok(tally.of("disks wiped") > 0, "no disk was lost");
-      assert.ok(tally.of("nodes drained") > 0, "no node was drained");
+      const run = new RecoveryRun({
+        ...{ seed: "drain", without: new Set<number>(), trace: "off", write: () => undefined },
+        given: { recovery: "mishaps", placement: "bootstrap", nodes: 4, groups: 2, faults: [] },
+      });
+      const { events, tally } = run;
+      const cluster = new SimCluster(run, run.swarm, new Prng("drain"));
+      const [, , lost, drained] = cluster.nodes as [SimNode, SimNode, SimNode, SimNode];
+      cluster.start();
+      events.runUntil(2_000_000);
+      assert.ok(cluster.map.placement, "placement is on");
+      cluster.injector.shrink(drained);
+      cluster.injector.replace(lost);
+      events.runUntil(10_000_000);
+      assert.is(cluster.injector.unrest(), null);
+      assert.equal([tally.of("disks wiped"), tally.of("nodes drained")], [1, 1]);
     });
 
     // The command had timed out, and the status check that followed failed just after the node applied the grant.
@@ -264,6 +278,16 @@ suite(
       const usesSurvivor = (seed: string): boolean =>
         replayRecovery(seed, "restore", given).of("restores from a survivor") > 0;
       assert.ok(["r-2", "r-3", "r-4", "r-5", "r-6"].some(usesSurvivor));
+    });
+
+    // The removal had begun just before placement, so the node stayed a host and never got its verdict.
+    test("a node that is removed while placement starts is replaced in its groups", () => {
+      for (const seed of ["operator-861", "operator-3996"]) {
+        const given = { recovery: "any", short: true } as const;
+        const options = { seed, given, without: new Set<number>(), write: () => undefined };
+        const outcome = runOnce({ ...options, trace: "off" });
+        assert.ok(outcome.kind === "passed" && outcome.tally.of("removed nodes stopped") > 0, seed);
+      }
     });
 
     test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {

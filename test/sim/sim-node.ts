@@ -6,6 +6,7 @@ import type { NodeId } from "../../src/base/ids.ts";
 import type { Recovery, Scheduler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
+import { REMOVE_SEVERAL } from "../../src/commands/paxos.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import type { MachineParts, RecoveryOptions } from "../../src/node/recovery.ts";
@@ -408,7 +409,7 @@ export class SimNode {
   /** Runs an admin command, as a client of this node would. */
   admin(args: readonly string[], sink: ReplySink): void {
     const core = this.#core;
-    if (args[0] === "PAXOS.REMOVENODE")
+    if (args[0] === "PAXOS.REMOVENODE" || args[0] === REMOVE_SEVERAL)
       for (const id of args.slice(1)) this.#world.network.dismissed.add(Number(id));
     this.#process?.post(0, () => core?.admin.request(args, sink));
   }

@@ -4,6 +4,7 @@
  */
 import type { GroupId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { REMOVE_SEVERAL } from "../../../src/commands/paxos.ts";
 import { unrecoveredGroups } from "../../../src/machine/abandon/records.ts";
 import { hostsOf } from "../../../src/machine/placement.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
@@ -171,7 +172,11 @@ export class Abandonment implements Disaster {
     const returns = this.#random.chance(2, 3);
     const removeMs = returns ? this.#random.pick([0, RETURN_MS]) : 0;
     events.in(removeMs * 1000, () => {
-      for (const { id } of lost) injector.runCommand(["PAXOS.REMOVENODE", String(id)]);
+      // As `paxlock member remove` does. The removal of one lost node may need that of another.
+      const ids = lost.map(({ id }) => String(id));
+      injector.runCommand([REMOVE_SEVERAL, "drain", ...ids], () => {
+        for (const id of ids) injector.runCommand(["PAXOS.REMOVENODE", id]);
+      });
     });
     events.in(returns ? RETURN_MS * 1000 : 0, () => (this.#isOver = true));
     if (!returns) return;
