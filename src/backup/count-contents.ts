@@ -8,6 +8,9 @@ import type { PacketRow } from "../machine/moves/packet.ts";
 import { isRedlockDatabase } from "../machine/namespace.ts";
 import type { CopyPart, NamespaceContents } from "./copy.ts";
 
+/** A BIND lock lasts for `--session-timeout` plus `--session-grace`. A copy does not record them, so these are the defaults. */
+const BOUND_LEASE_MS = 5_000 + 1_000;
+
 interface Counts {
   keys: number;
   locks: number;
@@ -53,7 +56,8 @@ function isLock(row: ItemRow, level: number): boolean {
 function leaseOf(row: PacketRow, nowMs: Millis): Millis {
   if (isItemRow(row)) return row.deadlineMs === 0 ? 0 : row.deadlineMs - row.writtenMs;
   // The time of a shared holder's last renewal is not stored, so only the rest of its lease is known.
-  if (row.kind === "holder") return row.deadlineMs === 0 ? 0 : row.deadlineMs - nowMs;
+  if (row.kind === "holder" && row.deadlineMs !== 0) return row.deadlineMs - nowMs;
+  if (row.kind === "holder") return row.bind ? BOUND_LEASE_MS : 0;
   return "ttlMs" in row ? row.ttlMs : 0;
 }
 

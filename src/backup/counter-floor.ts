@@ -9,18 +9,9 @@ import type { Millis, WallMillis } from "../base/ids.ts";
 import { TOKEN_EPOCH_MAX } from "../base/limits.ts";
 import { highestCounters } from "../machine/abandon/counter-mark.ts";
 import { formatToken } from "../machine/locks/format-token.ts";
+import { clockFloor, ORIGIN_COUNTER, TOKENS_PER_MS } from "../machine/recovery/clock-floor.ts";
 import type { CounterFloor } from "../machine/recovery/fields.ts";
 import { FLOOR_MAX } from "../machine/recovery/fields.ts";
-
-/**
- * About four times the highest measured write rate. It must exceed only a group's average since the last recovery. A
- * higher rate would use up the range sooner: at this one, the clock floor reaches `FLOOR_MAX` in 2045.
- */
-const TOKENS_PER_MS = 200;
-
-/** Release 0.5 computed floors up to this counter, so the clock floor starts here, before that release existed. */
-const ORIGIN_COUNTER = 2 ** 47;
-const ORIGIN_MS = 1_767_225_600_000; // 2026-01-01
 
 /** Clocks that differ by more than this are not trusted with a floor. */
 export const CLOCK_TOLERANCE_MS = 60_000;
@@ -38,6 +29,8 @@ export interface FloorTimes {
   readonly nowMs: WallMillis;
   /** The time at which the known counters were current, or 0 if it is unknown. */
   readonly copiedMs: WallMillis;
+  /** True if `copiedMs` is exact. Otherwise the counters may be much newer. */
+  readonly isExact?: boolean;
 }
 
 /** Returns the floor, or an error message. `tokensAbove` is a whole token as clients see it. */
@@ -68,14 +61,15 @@ export function floorFor(
 }
 
 /** Returns a counter that the lost cluster cannot have reached, or the reason why none can be computed. */
-function computedCounter(known: number, { nowMs, copiedMs }: FloorTimes): number | string {
+function computedCounter(known: number, times: FloorTimes): number | string {
+  const { nowMs, copiedMs, isExact = false } = times;
   const ageMs = copiedMs === 0 ? Infinity : nowMs - copiedMs;
   if (ageMs < 0) {
     const seconds = Math.ceil(-ageMs / 1000);
     return `the clock is ${seconds} s behind the time of the copy, so no safe token can be computed. Correct the clock if it is wrong, but do not wait for it to catch up`;
   }
-  // An earlier recovery may have had a slightly faster clock. Counters that are still ahead keep all of their lead.
-  const isAhead = known > clockFloor(nowMs);
+  // An earlier recovery may have had a slightly faster clock. Counters that were ahead keep all of their lead.
+  const isAhead = known > clockFloor(isExact ? copiedMs : nowMs);
   const marginMs = isAhead ? ageMs : Math.min(ageMs, CLOCK_TOLERANCE_MS);
   if (marginMs === Infinity) {
     return "the time of the copy is unknown, and its tokens are ahead of the clock";
@@ -85,13 +79,17 @@ function computedCounter(known: number, { nowMs, copiedMs }: FloorTimes): number
   return "the date is too late, or the tokens of the copy are too high, to compute a safe token below 2^53";
 }
 
-function clockFloor(nowMs: WallMillis): number {
-  return ORIGIN_COUNTER + Math.ceil((nowMs - ORIGIN_MS) * TOKENS_PER_MS);
-}
-
-/** Returns how long the clock floor takes to reach `floor`. Until then, a recovery from another copy may start lower. */
+/** Returns how long the clock floor takes to reach `floor`. */
 export function leadMs({ tokenCounter }: CounterFloor, nowMs: WallMillis): Millis {
   return Math.max(0, Math.ceil((tokenCounter - clockFloor(nowMs)) / TOKENS_PER_MS));
+}
+
+/**
+ * Returns how long a recovery from another copy may start below the tokens that follow `floor`. Those tokens rise too,
+ * so this assumes that a group averages at most half the rate of the clock floor.
+ */
+export function catchUpMs(floor: CounterFloor, nowMs: WallMillis): Millis {
+  return 2 * leadMs(floor, nowMs);
 }
 
 /** Returns the whole years for which later recoveries can compute a floor below 2^53. */

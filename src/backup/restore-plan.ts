@@ -60,7 +60,7 @@ export interface LoadPlan extends RestoreTerms {
   /** The time from which the floor was computed. */
   readonly nowMs: WallMillis;
   /** `drill` means that the old cluster may keep running, so it is not recorded as replaced. */
-  readonly oldCluster: "stopped" | "confirmed" | "drill";
+  readonly oldCluster: "stopped" | "confirmed" | "unchecked" | "drill";
 }
 
 export type RestorePlan =
@@ -130,7 +130,8 @@ function planRepeat(holdMs: Millis, { reports }: RestoreTarget): RestorePlan {
   const first = reports.find(({ group }) => group === 0);
   if (first?.elapsedMs === undefined) return { kind: "already-restored", canLengthen: false };
   const remainingMs = holdMs - first.elapsedMs;
-  if (remainingMs > Math.ceil(first.holdMs)) return { kind: "lengthen", holdMs, remainingMs };
+  if (remainingMs > Math.ceil(first.fullHoldMs ?? 0))
+    return { kind: "lengthen", holdMs, remainingMs };
   return { kind: "already-restored", canLengthen: true };
 }
 
@@ -145,6 +146,9 @@ function judgeOldCluster(
       .map(({ address, detail }) => `${address} ${detail}`)
       .join(", ");
   const [running, unknown] = [found("running"), found("unknown")];
+  if (force && !oldClusterStopped) return "drill";
+  // A new cluster at the old addresses is the normal case in Kubernetes, so it needs no confirmation.
+  if (probes.length === 0) return oldClusterStopped ? "confirmed" : "unchecked";
   if (running === "" && unknown === "") return "stopped";
   if (running === "" && oldClusterStopped) return "confirmed";
   if (force) return "drill";
@@ -190,12 +194,15 @@ function planFloor(
     );
   }
   // A fast clock would raise the tokens above those of later restores.
-  const nowMs = isAgreed ? (target.clocksMs[0] ?? operatorMs) : earliestMs;
+  const medianMs = target.clocksMs.toSorted((a, b) => a - b)[(target.clocksMs.length - 1) >> 1];
+  const nowMs = isAgreed ? (medianMs ?? operatorMs) : earliestMs;
   // The counters of a missing group may have no date, which must not hide a clock that is behind the copy.
   const copiedMs = copy.wallMs > nowMs ? copy.wallMs : copy.countersMs;
-  const floor = floorFor(copy.counters, { nowMs, copiedMs }, tokensAbove);
+  // Data directories have no address, and their date is only a lower limit.
+  const isExact = copy.address !== "" && copiedMs !== 0 && copiedMs === copy.wallMs;
+  const floor = floorFor(copy.counters, { isExact, nowMs, copiedMs }, tokensAbove);
   if (typeof floor === "string") return refuse("tokens", floor);
-  const computed = floorFor(copy.counters, { nowMs: latestMs, copiedMs }, null);
+  const computed = floorFor(copy.counters, { isExact, nowMs: latestMs, copiedMs }, null);
   const isExcessive =
     typeof computed !== "string" &&
     floor.tokenCounter > computed.tokenCounter &&

@@ -11,7 +11,7 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/key-slots.ts";
 import { sha1Hex } from "../base/sha1.ts";
 import { DEFAULT_USER } from "../commands/acl-user.ts";
-import { GROUP_IN_USE, OTHER_RESTORE } from "../machine/error-replies.ts";
+import { GROUP_IN_USE, OTHER_RESTORE, RESTORE_NOT_CANCELLABLE } from "../machine/error-replies.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { CounterFloor, LoadedRecord } from "../machine/recovery/fields.ts";
 import { loadedRecord } from "../machine/recovery/fields.ts";
@@ -147,6 +147,10 @@ export function* cancelSteps(
 
 /** Group 0 is first, so that the restore cannot complete once any group has dropped its keys. */
 function* cancelOne(id: string, groups: Reports): Steps<void> {
+  // Once group 0 has dropped its keys, the restore could be neither cancelled nor completed.
+  if (groups.some(({ finished, hasChanged }) => finished === id && hasChanged === true)) {
+    throw new StepFailed(RESTORE_NOT_CANCELLABLE.text);
+  }
   yield writeTo(groups.filter(isFirst), id, { name: "cancel" });
   yield writeTo(groups.filter(isOther), id, { name: "cancel" });
 }

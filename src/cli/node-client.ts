@@ -41,6 +41,19 @@ export function rotated(address: NodeAddress): NodeAddress {
 /** Why a node could not be asked, in words for a person. */
 export class NodeUnreachable extends Error {
   override readonly name = "NodeUnreachable";
+  /** True if nothing listens at the address, or the node rejects the login. */
+  readonly isRefused: boolean;
+
+  constructor(message: string, { isRefused = false } = {}) {
+    super(message);
+    this.isRefused = isRefused;
+  }
+}
+
+/** Returns the failure for an error reply. */
+export function rejection(endpoint: Endpoint, text: string): NodeUnreachable {
+  const isRefused = /^(WRONGPASS|NOAUTH|NOPERM|DENIED|ERR AUTH) /.test(text);
+  return new NodeUnreachable(`${formatEndpoint(endpoint)}: ${text}`, { isRefused });
 }
 
 interface Waiting {
@@ -83,6 +96,7 @@ export class NodeClient {
   static async open(address: NodeAddress, timeoutMs: number): Promise<NodeClient> {
     const endpoints = [address, ...(address.fallbacks ?? [])];
     const failures: string[] = [];
+    let isRefused = true;
     for (const { host, port } of endpoints) {
       let client: NodeClient | null = null;
       try {
@@ -95,9 +109,10 @@ export class NodeClient {
         client?.close();
         const where = client === null ? "" : `${formatEndpoint(client.endpoint)}: `;
         failures.push(where + thrown.message);
+        isRefused &&= thrown.isRefused;
       }
     }
-    throw new NodeUnreachable(failures.join(" | "));
+    throw new NodeUnreachable(failures.join(" | "), { isRefused });
   }
 
   static async #openOne(address: NodeAddress, timeoutMs: number): Promise<NodeClient> {
@@ -116,7 +131,8 @@ export class NodeClient {
       });
       socket.once("error", (error: NodeJS.ErrnoException) => {
         clearTimeout(timer);
-        reject(new NodeUnreachable(connectFailure(address, error)));
+        const isRefused = error.code === "ECONNREFUSED";
+        reject(new NodeUnreachable(connectFailure(address, error), { isRefused }));
       });
     });
     socket.removeAllListeners("error");
@@ -128,9 +144,7 @@ export class NodeClient {
         ...(user === undefined ? [] : [toBytes(user)]),
         password,
       );
-      if (isErrorReply(reply)) {
-        throw new NodeUnreachable(`${formatEndpoint(address)}: ${reply.text}`);
-      }
+      if (isErrorReply(reply)) throw rejection(address, reply.text);
     } catch (thrown) {
       client.close();
       throw thrown;

@@ -11,10 +11,14 @@ export function showPlan(rows: readonly PlanRow[]): void {
   process.stderr.write(`Plan:\n${lines.join("")}`);
 }
 
+/** True if an operator can both see a question and answer it. */
+export function canAsk(): boolean {
+  return process.stdin.isTTY && process.stderr.isTTY;
+}
+
 /** Returns false if the operator declines, and sets the exit code. Without a terminal, nobody is asked. */
 export async function mayProceed(question: string): Promise<boolean> {
-  const { stdin, stderr } = process;
-  if (!stdin.isTTY || !stderr.isTTY || (await confirm(question, stderr))) return true;
+  if (!canAsk() || (await confirm(question, process.stderr))) return true;
   complain("not confirmed; nothing was changed", EXIT.failed);
   return false;
 }

@@ -16,7 +16,7 @@ import { complain, EXIT, warn } from "./complain.ts";
 import type { Layout } from "./layout.ts";
 import { askLayout } from "./layout.ts";
 import type { NodeAddress } from "./node-client.ts";
-import { NodeClient, NodeUnreachable } from "./node-client.ts";
+import { NodeClient, NodeUnreachable, rejection } from "./node-client.ts";
 import { STATUS_COMMAND, STATUS_WAIT_MS } from "./own-commands.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
 import { Screen } from "./screen.ts";
@@ -95,16 +95,27 @@ export function cannotServe({ node, diskFailure, groups }: NodeStatus): string |
   );
 }
 
-async function beforeStop({ address, timeoutMs }: Asked): Promise<void> {
+async function beforeStop(asked: Asked): Promise<void> {
   // Two nodes that check at the same instant both have to retry. The random pause separates them.
   for (let shown = ""; ; await sleep(WATCH_INTERVAL_MS * (0.5 + Math.random()))) {
-    const client = await NodeClient.open(address, timeoutMs);
-    const obstacle = await askToStop(client).finally(() => {
-      client.close();
-    });
+    const obstacle = await tryToStop(asked);
     if (obstacle === null) return;
     if (obstacle !== shown) process.stdout.write(`waiting: ${obstacle}\n`);
     shown = obstacle;
+  }
+}
+
+/** A preStop hook that fails lets the pod stop, so only a node that is down or rejects the login ends the wait. */
+async function tryToStop({ address, timeoutMs }: Asked): Promise<string | null> {
+  let client: NodeClient | null = null;
+  try {
+    client = await NodeClient.open(address, timeoutMs);
+    return await askToStop(client);
+  } catch (thrown) {
+    if (thrown instanceof NodeUnreachable && !thrown.isRefused) return thrown.message;
+    throw thrown;
+  } finally {
+    client?.close();
   }
 }
 
@@ -121,7 +132,7 @@ async function askToStop(client: NodeClient): Promise<string | null> {
     return obstacle;
   }
   if (reply.text.startsWith("TRYAGAIN ")) return reply.text.slice("TRYAGAIN ".length);
-  throw new NodeUnreachable(`${formatEndpoint(client.endpoint)}: ${reply.text}`);
+  throw rejection(client.endpoint, reply.text);
 }
 
 async function once(asked: Asked): Promise<void> {

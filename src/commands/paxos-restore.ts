@@ -7,6 +7,8 @@ import { overLimit } from "../machine/error-replies.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { OperationOf } from "../machine/operation.ts";
 import { levelOf, readOperation } from "../machine/operations/table.ts";
+import { clockFloor, ORIGIN_COUNTER } from "../machine/recovery/clock-floor.ts";
+import { FLOOR_MAX } from "../machine/recovery/fields.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
@@ -32,12 +34,29 @@ function planRestore([, groupText, step, ...rest]: readonly string[], server: Se
   if (group < 0 || group >= server.groups)
     return answer(errors.notAGroup(groupText, server.groups));
   if (step.length > STEP_BYTES_MAX) return answer(overLimit("a step", step.length, STEP_BYTES_MAX));
-  const operation = decodeStep(step);
-  if (operation === null) return answer(errors.NOT_A_RESTORE_STEP);
+  const decoded = decodeStep(step);
+  if (decoded === null) return answer(errors.NOT_A_RESTORE_STEP);
+  const operation = withClockFloor(decoded, server);
   if (!supports(levelOf(operation))) return answer(errors.NO_RESTORE_YET);
   const changesAccess =
     group === 0 && ["finish", "complete", "cancel"].includes(operation.step.name);
   return { kind: "group", group, operation, ...(changesAccess ? { changesAccess } : {}) };
+}
+
+/**
+ * [R2] Raises a floor that release 0.5 has computed, which is below the tokens of any recovery by a later release. A
+ * higher floor is kept, because its sender has compared several clocks, and this node's may be fast.
+ */
+function withClockFloor(
+  operation: OperationOf<"recovery-step">,
+  server: ServerPort,
+): OperationOf<"recovery-step"> {
+  const { step } = operation;
+  if (step.name !== "begin" || step.floor.tokenCounter > ORIGIN_COUNTER) return operation;
+  const tokenCounter = clockFloor(Number(server.wallMicroseconds() / 1000n));
+  if (tokenCounter <= step.floor.tokenCounter || tokenCounter > FLOOR_MAX.tokenCounter)
+    return operation;
+  return { ...operation, step: { ...step, floor: { ...step.floor, tokenCounter } } };
 }
 
 function decodeStep(text: string): OperationOf<"recovery-step"> | null {

@@ -144,8 +144,8 @@ export class Inspector {
     return tokenCounter === 0 ? "0" : formatToken(tokenEpoch, tokenCounter);
   }
 
-  longestLease(): Millis {
-    return longestLease(this.#keyspace);
+  longestLease(boundMs: Millis = 0): Millis {
+    return longestLease(this.#keyspace, boundMs);
   }
 
   copySlots(wanted: KeySlots): SlotCopy {

@@ -46,6 +46,8 @@ export class Departures {
     // Slots are unavailable in transit, so they must not leave for a group without a leader.
     if (source === undefined || target === undefined || target.summary.leader === 0) return;
     if (target.summary.leaderless || source.summary.ownership.outgoing !== null) return;
+    // A move changes groups that have finished their part of a restore, which could then not be cancelled.
+    if (this.#context.group(0).hosted?.restoreStage === "loading") return;
     if (this.hasOlderLeaver(to)) return;
     if (this.#inFlight.has(from) || this.#failedTick.get(from) === this.#context.tick) return;
     const behind = [source, target].find(({ summary }) => summary.level < FEATURES.moves);

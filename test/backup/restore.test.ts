@@ -11,17 +11,19 @@ import { planRestore } from "../../src/backup/restore-plan.ts";
 import type { Failure, RestoreOutcome, Steps } from "../../src/backup/restore-steps.ts";
 import { cancelSteps, lengthenSteps, restoreSteps } from "../../src/backup/restore-steps.ts";
 import { present } from "../../src/base/assert.ts";
-import { keySlot } from "../../src/base/key-slots.ts";
+import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { DATABASES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
+import { ByteWriter } from "../../src/base/bytes.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
 import { elementOperation } from "../../src/machine/locks/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { writeOperation } from "../../src/machine/operations/table.ts";
 import type { CounterFloor, LoadedRecord } from "../../src/machine/recovery/fields.ts";
 import type { RecoveryReport } from "../../src/machine/recovery/steps.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
-import { plan } from "../commands/fakes.ts";
+import { fakeServer, fakeSession, plan } from "../commands/fakes.ts";
 import {
   asking,
   askingAll,
@@ -597,7 +599,8 @@ suite("backup/restore", (test) => {
       { address: "a:1", state, detail: "" },
     ];
 
-    assert.equal(replacedBy({ force: true }), ["second", "old"]);
+    assert.equal(replacedBy({}), ["second", "old"]);
+    assert.equal(replacedBy({ force: true }), []);
     assert.equal(replacedBy({ probes: probes("unknown"), oldClusterStopped: true }), [
       "second",
       "old",
@@ -638,10 +641,86 @@ suite("backup/restore", (test) => {
     }
   });
 
+  test("[R2] a backup whose tokens were ahead of the clock keeps its lead after the clock has passed them", () => {
+    const copy = copyOf(single());
+    const ahead = floorOf(copy, 86_400_000);
+    const nowMs = COPIED_MS + 86_400_000 + 70_000;
+    const backup = { ...copy, address: "a:1", counters: [ahead] };
+
+    const planned = planOf(backup, [single()], { operatorMs: nowMs, clocksMs: [nowMs] });
+
+    const issued = ahead.tokenCounter + 100 * (nowMs - COPIED_MS);
+    assert.ok(planned.kind === "load" && planned.floor.tokenCounter > issued);
+  });
+
+  test("[R2] the server raises the floor of release 0.5 to the clock floor, and keeps a later one", () => {
+    const copy = copyOf(single());
+    const server = { ...fakeServer(), wallMicroseconds: () => BigInt(NOW_MS) * 1000n };
+    const begin = (tokenCounter: number): Operation => {
+      const floor = { tokenCounter, nextRow: 1, lockVersion: 1 };
+      return { kind: "recovery-step", id: "x", step: { name: "begin", floor } };
+    };
+    const received = (operation: Operation): unknown => {
+      const writer = new ByteWriter();
+      writeOperation(writer, operation);
+      const text = Buffer.from(writer.written()).toString("latin1");
+      const planned = plan(["PAXOS.RESTORE", "0", text], fakeSession(), server);
+      return planned.kind === "group" ? planned.operation : planned;
+    };
+    const earlier = begin(floorOf(copy, 0).tokenCounter);
+
+    assert.equal(received(begin(2 ** 35)), begin(floorOf(copy, 1_000).tokenCounter));
+    assert.equal(received(earlier), earlier);
+  });
+
+  test("a cancellation that one group would reject changes nothing, so the restore can be completed", () => {
+    const copy = copyOf(single());
+    const groups = cluster(2);
+    restore(copy, groups, { deliver: stoppingAfter(3) });
+    assert.equal(groups[1]?.after(HOLD_MS + 1).apply(lock("a", "x", 100)), OK);
+
+    assert.is(run(groups, cancelSteps()).kind, "failed");
+
+    assert.is(restore(copy, groups).kind, "restored");
+  });
+
+  test("[R1] a BIND lock without a TTL counts as a lease of one session", () => {
+    const old = single();
+    old.acquire("k", "x", { ttlMs: 0, bind: true, delayMs: 500 });
+
+    assert.is(old.machine.inspect.longestLease(2_000), 2_500);
+    assert.is(longestKnownLease(copyOf(old)), 6_500);
+  });
+
+  test("a repeated restore does not close a cluster that was restored below level 9", () => {
+    const copy = copyOf(single());
+    const groups = cluster(1, { level: 8 });
+    run(groups, restoreSteps(copy, { holdMs: HOLD_MS, replaces: null, floor: floorOf(copy, 0) }));
+    for (const group of groups) Object.assign(group, { level: 9 }).after(86_400_000);
+
+    assert.is(planOf(copy, groups, { holdMs: 600_000 }).kind, "already-restored");
+  });
+
+  test("[R1] a hold on some slots does not replace a longer hold on all of them", () => {
+    const [copy, fresh] = [copyOf(single()), single()];
+    restore(copy, [fresh]);
+    const slots = KeySlots.NONE.text;
+    fresh.apply({ kind: "recovery-step", id: "", step: { name: "hold", slots, holdMs: 600_000 } });
+
+    assert.is(planOf(copy, [fresh], { holdMs: 60_000 }).kind, "lengthen");
+  });
+
+  test("the plan says so if the old cluster has no address to check", () => {
+    const planned = planOf(copyOf(single()), [single()]);
+
+    assert.is(planned.kind === "load" && planned.oldCluster, "unchecked");
+  });
+
   test("[R2] a fast clock does not raise the floor", () => {
     const copy = copyOf(single());
     const floors = [
       { operatorMs: NOW_MS + 30_000 },
+      { clocksMs: [NOW_MS + 30_000, NOW_MS, NOW_MS] },
       { operatorMs: NOW_MS + 300_000, tokensAbove: 5n },
       { clocksMs: [NOW_MS + 300_000], tokensAbove: 5n },
     ].map((changes) => planOf(copy, [single()], changes));

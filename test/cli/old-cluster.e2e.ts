@@ -37,6 +37,15 @@ suite("cli/restore: the old cluster", (test) => {
         };
         assert.equal(await conclusive(status.cluster), ["running"]);
         assert.equal(await conclusive("other"), ["stopped"]);
+        const third = { ...status, cluster: "third" };
+        for (let detail = ""; !detail.startsWith("leads to cluster ");) {
+          const [found] = await probeOldCluster(
+            { clusterId: "other", members: [], address: `${host}:${port}` },
+            { status: third, endpoint: { host, port: ownPort }, tls: undefined },
+          );
+          assert.is(found?.state, "unknown");
+          detail = found?.detail ?? "";
+        }
         assert.equal(await probe(closed, "other"), ["stopped"]);
         assert.equal(await probe(balancerPort, "other"), ["unknown"]);
         assert.equal(await probe(ownPort, "other"), []);

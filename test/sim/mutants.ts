@@ -1122,7 +1122,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the token floor does not rise with time",
-    file: "backup/counter-floor.ts",
+    file: "machine/recovery/clock-floor.ts",
     find: "const TOKENS_PER_MS = 200;",
     replace: "const TOKENS_PER_MS = 0;",
     known: "mutant-9",
@@ -1131,8 +1131,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the token floor depends on the age of the copy instead of the date",
     file: "backup/restore-plan.ts",
-    find: "{ nowMs, copiedMs }, tokensAbove",
-    replace: "{ nowMs: 1.7e12 + nowMs - copiedMs, copiedMs: 1.7e12 }, tokensAbove",
+    find: "nowMs, copiedMs }, tokensAbove",
+    replace: "nowMs: 1.7e12 + nowMs - copiedMs, copiedMs: 1.7e12 }, tokensAbove",
     known: "mutant-23",
     runs: 150,
     flags: RESTORE,
@@ -1174,7 +1174,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a longer hold has no effect on a completed restore",
     file: "backup/restore-plan.ts",
-    find: "remainingMs > Math.ceil(first.holdMs)",
+    find: "remainingMs > Math.ceil(first.fullHoldMs ?? 0)",
     replace: "false",
     known: "mutant-23",
     runs: 150,

@@ -77,7 +77,9 @@ async function identify(endpoint: Endpoint, old: string, target: NewCluster): Pr
     if (typeof health === "string" && health.startsWith("OK restore")) return STOPPED;
     const cluster = readStatus(await client.call("PAXOS.STATUS"))?.cluster;
     if (cluster === old) return { state: "running", detail: "is a node of that cluster" };
-    if (cluster !== undefined) return STOPPED;
+    if (cluster === target.status.cluster) return STOPPED;
+    // That cluster may have been restored from the old one, and serve its clients.
+    if (cluster !== undefined) return { state: "unknown", detail: `leads to cluster ${cluster}` };
     if (health === "OK" && target.status.recovery !== undefined) {
       return { state: "running", detail: "is a node in service" };
     }

@@ -1,6 +1,6 @@
 /** The texts that tell an operator what a restore will do, what it has done, and what may be lost. */
 import type { ClusterCopy } from "../../backup/copy.ts";
-import { floorToken, headroomYears, leadMs } from "../../backup/counter-floor.ts";
+import { catchUpMs, floorToken, headroomYears } from "../../backup/counter-floor.ts";
 import { longestKnownLease } from "../../backup/hold-time.ts";
 import type { LoadPlan, RestoreTarget } from "../../backup/restore-plan.ts";
 import type { Millis } from "../../base/ids.ts";
@@ -9,6 +9,8 @@ import { count } from "../move-text.ts";
 
 const OLD_CLUSTER = {
   stopped: "has stopped: none of its known addresses leads to it",
+  unchecked:
+    "could not be checked, because the copy has no address that the new cluster does not use. Make sure that it has stopped",
   confirmed: "could not be checked, and you confirm that it has stopped",
   drill:
     "may still be running, and is not recorded as replaced. It must not serve the same clients",
@@ -76,8 +78,8 @@ export function lines(all: readonly string[]): string {
 }
 
 function leadWarning({ floor, nowMs }: LoadPlan): string[] {
-  const aheadMs = leadMs(floor, nowMs);
-  if (aheadMs < 1_000) return [];
+  const aheadMs = catchUpMs(floor, nowMs);
+  if (aheadMs < 2_000) return [];
   const until = new Date(nowMs + aheadMs).toISOString();
   return [
     `warning: the token floor is ahead of the clock. Until ${until}, pass --tokens-above to every restore, or tokens may go back.`,

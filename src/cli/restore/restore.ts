@@ -24,6 +24,7 @@ import type { NodeAddress } from "../node-client.ts";
 import { NodeUnreachable } from "../node-client.ts";
 import { RESTORE_COMMAND } from "../own-commands.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
+import { canAsk } from "../plan.ts";
 import { addressOf } from "../target.ts";
 import { stopSignal } from "../unless-stopped.ts";
 import { ClusterPort } from "./cluster-port.ts";
@@ -102,7 +103,7 @@ class RestoreCommand {
     this.#port = new ClusterPort(address);
     this.#tls = address.tls;
     this.#isDryRun = own.has("dry-run");
-    this.#asks = process.stdin.isTTY && !own.has("yes") && !this.#isDryRun;
+    this.#asks = canAsk() && !own.has("yes") && !this.#isDryRun;
   }
 
   close(): void {
@@ -146,7 +147,7 @@ class RestoreCommand {
       `This copy has already been restored into cluster ${cluster}. Nothing was changed.\n`,
     );
     if (plan.kind === "already-restored" && !plan.canLengthen) {
-      warn("warning: a longer --hold has no effect, because the cluster is below feature level 9");
+      warn("warning: a longer --hold has no effect, because the restore ran below feature level 9");
     }
   }
 

@@ -1,5 +1,11 @@
 /** Decides whether PAXOS.ABANDON may run, and on which terms. A dry run and a real run use the same plan. */
-import { CLOCK_TOLERANCE_MS, floorFor, floorToken, leadMs } from "../../backup/counter-floor.ts";
+import {
+  catchUpMs,
+  CLOCK_TOLERANCE_MS,
+  floorFor,
+  floorToken,
+  leadMs,
+} from "../../backup/counter-floor.ts";
 import { holdFor, longestKnownLease } from "../../backup/hold-time.ts";
 import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
 import type { AbandonPlan, AbandonRequest } from "../../commands/paxos-abandon.ts";
@@ -181,9 +187,16 @@ class Planner {
     return Math.ceil(Math.max(...hosted.map(({ holdMs }) => holdMs), ...ofRecords));
   }
 
-  #repeatedHold({ group, stage, holdMs, slots }: AbandonedGroup): Millis | string {
+  #repeatedHold(before: AbandonedGroup): Millis | string {
+    const { group, stage, holdMs, slots } = before;
     const wantedMs = Math.max(holdMs, this.#request.holdMs ?? 0);
     if (wantedMs === holdMs || stage === "surveying") return wantedMs;
+    if (holdLeftMs(this.#context, { ...before, holdMs: wantedMs }) === 0) {
+      this.#warnings.push(
+        `The hold is unchanged, because more than ${wantedMs} ms have passed since the recovery.`,
+      );
+      return holdMs;
+    }
     const loaded = `hash slots of group ${group} have already been loaded with HOLD ${holdMs}`;
     if (this.#context.group(0).summary.level < FEATURES.longerAbandonHold) {
       return `${loaded}, which cannot be raised below feature level ${FEATURES.longerAbandonHold}; if it is too low, stop the clients that use those slots`;
@@ -252,7 +265,7 @@ class Planner {
     const latestMs = clock.wallMs() + (offsetMs ?? Math.max(...offsetsMs));
     const aheadMs = leadMs(floor, latestMs);
     if (aheadMs <= CLOCK_TOLERANCE_MS) return floor;
-    const risk = `for ${durationText(aheadMs)}, a restore of an earlier backup could issue lower tokens`;
+    const risk = `for ${durationText(catchUpMs(floor, latestMs))}, a restore of an earlier backup could issue lower tokens`;
     const computed = floorFor(known, { nowMs: Math.max(latestMs, copiedMs), copiedMs }, 0n);
     if (
       typeof computed !== "string" &&

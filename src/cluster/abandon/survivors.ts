@@ -21,7 +21,7 @@ export interface SurvivingReplica {
     readonly counters: CounterFloor;
     readonly ownership: { readonly facts: OwnershipFacts };
     readonly lastToken: string;
-    longestLease(): Millis;
+    longestLease(boundMs: Millis): Millis;
     copySlots(wanted: KeySlots): SlotCopy;
   };
 }
@@ -87,9 +87,17 @@ export function survivorReply(
 }
 
 /** Keys are spread by their hash, so the lost group may have granted any lease that another group has. */
-function longestLeaseAt({ hosted }: NodeContext, survivors: Survivors, lost: GroupId): Millis {
+function longestLeaseAt(
+  { hosted, timings }: NodeContext,
+  survivors: Survivors,
+  lost: GroupId,
+): Millis {
+  const boundMs = timings.sessionTimeoutMs + timings.sessionGraceMs;
   const scanned = hosted.filter(({ id, isLeader }) => id === lost || isLeader);
-  return Math.max(0, ...scanned.map(({ id }) => survivors.find(id)?.state.longestLease() ?? 0));
+  return Math.max(
+    0,
+    ...scanned.map(({ id }) => survivors.find(id)?.state.longestLease(boundMs) ?? 0),
+  );
 }
 
 /** `done` receives null if the node does not reply. */

@@ -5,21 +5,24 @@ import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { lockOf } from "../locks/lock-facts.ts";
 
-/** Includes the lock's delay. It visits every key. */
-export function longestLease(keyspace: Keyspace): Millis {
+/** Includes the lock's delay. A BIND lock without a TTL counts as `boundMs`. It visits every key. */
+export function longestLease(keyspace: Keyspace, boundMs: Millis): Millis {
   let longestMs = 0;
   for (let db = 0; db < STATE_DATABASES; db += 1) {
     keyspace.databaseIfInUse(db)?.rows.visitAfter(0, (item) => {
       const { content, tokenEpoch, deadlineMs, writtenMs } = item;
       const isLock = content === null ? tokenEpoch !== NO_TOKEN_EPOCH : Boolean(content.holds);
-      if (!isLock || deadlineMs === 0) return true;
+      if (!isLock) return true;
       const lock = lockOf(item);
       const holders = [lock?.exclusiveHolder, ...(lock?.sharedHolders?.values() ?? [])];
+      const isBound = holders.some((holder) => holder?.bind === true);
+      if (deadlineMs === 0 && !isBound) return true;
       const delayMs = holders.reduce(
         (longest, holder) => Math.max(longest, holder?.delayMs ?? 0),
         lock?.options.delayMs ?? 0,
       );
-      longestMs = Math.max(longestMs, deadlineMs - writtenMs + delayMs);
+      const leaseMs = deadlineMs === 0 ? boundMs : deadlineMs - writtenMs;
+      longestMs = Math.max(longestMs, leaseMs + delayMs);
       return true;
     });
   }

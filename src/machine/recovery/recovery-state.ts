@@ -123,6 +123,12 @@ export class RecoveryState {
     return Math.max(0, ...this.#holds.map(({ untilMs }) => untilMs + 1 - nowMs));
   }
 
+  /** The time until the last hold on all slots has ended. */
+  fullHoldMs(nowMs: Millis): Millis {
+    const full = this.#holds.filter(({ slots }) => slots.size === KeySlots.ALL.size);
+    return Math.max(0, ...full.map(({ untilMs }) => untilMs + 1 - nowMs));
+  }
+
   /** Returns the error for an operation on these slots, or null if all of them are open. */
   slotsError(slots: readonly KeySlot[]): ErrorReply | null {
     return this.#error((closed) => slots.some((slot) => closed.has(slot)));

@@ -41,8 +41,12 @@ export interface RecoveryReport {
   readonly holdMs: Millis;
   /** True if a restore may begin [R3]. Releases before 0.6.0 report only whether the group has no data at the moment. */
   readonly isEmpty: boolean;
-  /** At least this much time has passed since the last load finished. Absent below level 9. */
+  /** At least this much time has passed since the last load finished. Absent below level 9, or if it is unknown. */
   readonly elapsedMs?: Millis | undefined;
+  /** The remaining time of the holds that cover all slots. Present with `elapsedMs`. */
+  readonly fullHoldMs?: Millis | undefined;
+  /** True if the group has changed since the last load finished, which then cannot be cancelled. Absent below level 9. */
+  readonly hasChanged?: boolean | undefined;
   /** The wall clock of the group's leader. Absent below level 9. */
   readonly wallMs?: WallMillis | undefined;
   /** The ids of the cancelled loads, if there are any. */
@@ -64,8 +68,15 @@ export function reportRecovery(keyspace: Keyspace): string {
     cancelled: cancelled.ids.length === 0 ? undefined : cancelled.ids,
   };
   if (finished === null || !isGuarded(keyspace)) return JSON.stringify(report);
-  const elapsedMs = finished.atMs === undefined ? finished.holdMs - holdMs : nowMs - finished.atMs;
-  return JSON.stringify({ ...report, elapsedMs: Math.max(0, Math.floor(elapsedMs)) });
+  const hasChanged = finished.tokenCounter !== keyspace.tokenCounter;
+  const fullHoldMs = recovery.fullHoldMs(nowMs);
+  // A load that finished below level 9 can be dated only by its hold.
+  if (finished.atMs === undefined && fullHoldMs === 0)
+    return JSON.stringify({ ...report, hasChanged });
+  const sinceMs =
+    finished.atMs === undefined ? finished.holdMs - fullHoldMs : nowMs - finished.atMs;
+  const elapsedMs = Math.max(0, Math.floor(sinceMs));
+  return JSON.stringify({ ...report, hasChanged, fullHoldMs, elapsedMs });
 }
 
 export function executeRecoveryStep(

@@ -1,0 +1,16 @@
+/** The token counter at which a recovery starts on a given date [R2]. Never use it while applying an entry. */
+import type { WallMillis } from "../../base/ids.ts";
+
+/**
+ * About four times the highest measured write rate. It must exceed only a group's average since the last recovery. A
+ * higher rate would use up the range sooner: at this one, the clock floor reaches `FLOOR_MAX` in 2045.
+ */
+export const TOKENS_PER_MS = 200;
+
+/** Release 0.5 computed floors up to this counter, so the clock floor starts here, before that release existed. */
+export const ORIGIN_COUNTER = 2 ** 47;
+const ORIGIN_MS = 1_767_225_600_000; // 2026-01-01
+
+export function clockFloor(nowMs: WallMillis): number {
+  return ORIGIN_COUNTER + Math.ceil((nowMs - ORIGIN_MS) * TOKENS_PER_MS);
+}
