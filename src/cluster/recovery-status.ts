@@ -10,8 +10,18 @@ export function incompleteRestore(context: NodeContext): "awaiting" | "loading" 
   const stage = context.group(0).hosted?.restoreStage;
   if (stage === "awaiting" || stage === "loading") return stage;
   if (stage === "finished" || context.options.awaitsRestore !== true) return null;
+  if (ignoresRestoreOption(context)) return null;
   // A split gives the leaving nodes a new group 0, which has no record of the restore.
   return context.routes.map.origin === undefined ? "awaiting" : null;
+}
+
+/** True if `--bootstrap restore` was added to a node of a cluster in service, which accepts no restore. */
+function ignoresRestoreOption(context: NodeContext): boolean {
+  const { options, boot, hosted, routes } = context;
+  if (options.awaitsRestore !== true || boot === 1 || routes.map.origin !== undefined) return false;
+  return (
+    context.group(0).hosted?.restoreStage === "none" && hosted.some((group) => group.isInService)
+  );
 }
 
 export function recoveryStatus(context: NodeContext): RecoveryStatus | null {

@@ -36,6 +36,8 @@ export interface HostedGroup {
   readonly logBytes: number;
   /** The progress of a restore of the whole cluster in this group. */
   readonly restoreStage: "none" | "awaiting" | "loading" | "finished";
+  /** True if the group has served writes without a restore, and so accepts none. */
+  readonly isInService: boolean;
   /** The time until all holds on recovered slots have ended [R1], or 0. A follower counts from its last entry. */
   readonly holdMs: Millis;
   /** Starts a leadership transfer. Returns false if `to` cannot take over now. */

@@ -22,6 +22,7 @@ import type { MachineState } from "./machine-state.ts";
 import type { Ownership } from "./moves/ownership.ts";
 import type { CounterFloor } from "./recovery/fields.ts";
 import type { RecoveryState } from "./recovery/recovery-state.ts";
+import { isUnused } from "./recovery/steps.ts";
 import type { TenantRecord } from "./tenants.ts";
 import { findTenant, tenantNames } from "./tenants.ts";
 import type { UserRecord } from "./users.ts";
@@ -132,6 +133,11 @@ export class Inspector {
 
   get recovery(): RecoveryState {
     return this.#keyspace.recovery;
+  }
+
+  /** True if the group has served writes without a restore, and so accepts none [R3]. */
+  get isInService(): boolean {
+    return this.recovery.restoreStage === "none" && !isUnused(this.#keyspace);
   }
 
   get counters(): CounterFloor {

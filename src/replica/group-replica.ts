@@ -213,6 +213,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return this.machine.inspect.recovery.restoreStage;
   }
 
+  get isInService(): boolean {
+    return this.machine.inspect.isInService;
+  }
+
   get holdMs(): Millis {
     const { machine, time } = this;
     return machine.inspect.recovery.remainingMs(time.running ? time.nowMs() : machine.nowMs);

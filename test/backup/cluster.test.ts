@@ -356,6 +356,16 @@ suite(
       );
     });
 
+    test("--bootstrap restore is ignored in a cluster that has served writes", () => {
+      const world = readyWorld({ awaitsRestore: (_, boot) => boot > 1 });
+      fill(world, 3);
+
+      restart(world.node(3));
+      world.pass(3_000);
+
+      assert.is(incompleteRestore(world.node(3).core), null);
+    });
+
     test("the death of a leader fails a backup for a retry, which succeeds", async () => {
       const world = readyWorld();
       const keys = fill(world, 90);

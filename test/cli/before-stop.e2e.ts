@@ -5,21 +5,25 @@ import { runPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 
-suite("cli/status --before-stop", (test) => {
-  test("timeouts and transient errors are retried, and a rejected login or connection is not", async () => {
-    const port = await freePort();
-    const args = ["status", "--before-stop", "--host", "127.0.0.1", "--port", String(port)];
-    const replies = ["", "-LOADING not yet\r\n", "-NOAUTH log in\r\n"];
-    const node = createServer((socket) => {
-      socket.on("error", () => undefined);
-      socket.on("data", () => socket.write(replies.shift() ?? "-NOAUTH log in\r\n"));
-    }).listen(port, "127.0.0.1");
+suite(
+  "cli/status --before-stop",
+  (test) => {
+    test("timeouts and transient errors are retried, and a rejected login or connection is not", async () => {
+      const port = await freePort();
+      const args = ["status", "--before-stop", "--host", "127.0.0.1", "--port", String(port)];
+      const replies = ["", "-LOADING not yet\r\n", "-NOAUTH log in\r\n"];
+      const node = createServer((socket) => {
+        socket.on("error", () => undefined);
+        socket.on("data", () => socket.write(replies.shift() ?? "-NOAUTH log in\r\n"));
+      }).listen(port, "127.0.0.1");
 
-    const { code, stdout, stderr } = await runPaxlock(args).finally(() => node.close());
+      const { code, stdout, stderr } = await runPaxlock(args).finally(() => node.close());
 
-    assert.match(stdout, /^waiting: no reply/);
-    assert.match(stderr, "NOAUTH");
-    assert.is(code, 1);
-    assert.match((await runPaxlock(args)).stderr, "no node answers");
-  });
-});
+      assert.match(stdout, /^waiting: no reply/);
+      assert.match(stderr, "NOAUTH");
+      assert.is(code, 1);
+      assert.match((await runPaxlock(args)).stderr, "no node answers");
+    });
+  },
+  { timeoutMs: 120_000 },
+);

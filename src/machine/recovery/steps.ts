@@ -196,7 +196,7 @@ function mayBegin(keyspace: Keyspace): boolean {
  * Every write of a key takes a token, at every feature level. So does every write of a user, and one write for each
  * user is allowed, so that the operator can set a password first.
  */
-function isUnused(keyspace: Keyspace): boolean {
+export function isUnused(keyspace: Keyspace): boolean {
   const { recovery, tokenCounter } = keyspace;
   if (recovery.finished !== null || !isEmpty(keyspace)) return false;
   if (recovery.restoreStage === "awaiting") return true;
