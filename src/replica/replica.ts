@@ -334,6 +334,12 @@ export class Replica implements GroupHost {
 
   #step(group: GroupReplica, from: NodeId, message: PaxosMessage): void {
     if (NEEDS_DISK[message.kind] && this.disk.isBlocked(group)) return;
+    // The level can rise while a removed node of an older release still has its link. It cannot apply those entries.
+    if (
+      message.kind === "learn" &&
+      this.context.outbound.releaseLevelOf(from) < group.machine.level
+    )
+      return;
     // A stopping node must not accept the leadership: the group would soon need another election.
     if (message.kind === "handover" && this.context.isStopping) return;
     const mayLag = message.kind === "accept" && this.hooks.hasCommitLag();
