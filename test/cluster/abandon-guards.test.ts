@@ -118,16 +118,17 @@ suite(
       assert.is(scene.run(get(LOST)), "kept");
     });
 
-    test("[A5] a longer hold that would already have ended closes no slots", () => {
+    test("[A5] a longer hold that would already have ended closes no slots unless it is forced", () => {
       const scene = new Scene();
       scene.lose(5, 6);
       scene.recover();
       scene.world.pass(6_500);
 
-      assert.is(scene.abandon("1 HOLD 5000 DRYRUN")["action"], "none");
-      scene.abandon("1 HOLD 5000");
-
+      scene.assertRefused("1 HOLD 5000", /would close healthy hash slots/);
       assert.not.ok(isHeld(scene, LOST));
+
+      scene.abandon("1 HOLD 5000 FORCEHOLD");
+      assert.ok(isHeld(scene, LOST));
     });
 
     test("[A5] a longer hold is not recorded while a group cannot accept it", () => {

@@ -284,7 +284,7 @@ export class Network {
 
   #shakeHands(endpoint: Endpoint, to: NodeId): void {
     const { handshake } = endpoint;
-    const far = this.#endpoints.get(to) ?? this.#successorAt(to);
+    const far = this.#successorAt(to) ?? this.#endpoints.get(to);
     const isReachable =
       far !== undefined &&
       far.handler !== null &&

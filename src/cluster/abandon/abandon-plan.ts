@@ -191,11 +191,10 @@ class Planner {
     const { group, stage, holdMs, slots } = before;
     const wantedMs = Math.max(holdMs, this.#request.holdMs ?? 0);
     if (wantedMs === holdMs || stage === "surveying") return wantedMs;
-    if (holdLeftMs(this.#context, { ...before, holdMs: wantedMs }) === 0) {
-      this.#warnings.push(
-        `The hold is unchanged, because more than ${wantedMs} ms have passed since the recovery.`,
-      );
-      return holdMs;
+    // This node's clock may be wrong, so the command must not succeed without the hold that it asks for.
+    const isOver = holdLeftMs(this.#context, { ...before, holdMs: wantedMs }) === 0;
+    if (isOver && !this.#request.forcesHold) {
+      return `group ${group} was recovered more than ${wantedMs} ms ago by this node's clock, so a longer hold would close healthy hash slots; check the group number, or add FORCEHOLD if the clock is wrong`;
     }
     const loaded = `hash slots of group ${group} have already been loaded with HOLD ${holdMs}`;
     if (this.#context.group(0).summary.level < FEATURES.longerAbandonHold) {

@@ -35,6 +35,8 @@ interface Case {
   /** The lowest TOKENSABOVE that the cluster accepts, or null while it has not asked for one. */
   token: bigint | null;
   forcesTokens: boolean;
+  /** True once a node has doubted, by its clock, that a longer hold is still useful. */
+  forcesHold: boolean;
   shortHoldsLeft: number;
   /** The forced commands that have not been rejected. */
   forced: number;
@@ -86,7 +88,8 @@ export class AbandonOperator {
     const hasSource = record?.survivor === 0 || living.some(({ id }) => id === record?.survivor);
     if (hasSource && !known.isShort && this.#random.chance(2, 3)) return;
     if (record !== undefined && record.holdMs < LEASE_MS_MAX) known.lengthenedMs ??= events.nowMs;
-    this.#send(group, this.#terms(group, LEASE_MS_MAX), (reply) => {
+    const forced = known.forcesHold ? ["FORCEHOLD"] : [];
+    this.#send(group, [...this.#terms(group, LEASE_MS_MAX), ...forced], (reply) => {
       if (isError(reply)) this.error = reply.text;
       else if (known.isShort) this.#resumeClients(group);
     });
@@ -141,6 +144,7 @@ export class AbandonOperator {
     const known = this.#cases.get(group) ?? {
       ...{ isEmpty: this.#random.chance(1, 6), token: null, forcesTokens: false, forced: 0 },
       ...{ shortHoldsLeft: this.#random.pick([0, 0, 1, 3]), isShort: false, lengthenedMs: null },
+      forcesHold: false,
     };
     this.#cases.set(group, known);
     return known;
@@ -239,6 +243,7 @@ export class AbandonOperator {
 
 function learn(known: Case, error: string): void {
   known.isEmpty ||= error.includes("add EMPTY");
+  known.forcesHold ||= error.includes("if the clock is wrong");
   known.forcesTokens ||= error.includes("FORCETOKENS");
   if (error.includes("TOKENSABOVE"))
     known.token = BigInt(/have reached (\d+)/.exec(error)?.[1] ?? known.token ?? 0);

@@ -58,6 +58,10 @@ export class LeaseClient {
     const { swarm, events, locks, tally } = this.#world;
     const random = this.#random;
     if (events.nowMs < this.#world.stoppedUntilMs) return this.start();
+    // Clients stay with their nodes otherwise, and would never try the hosts of an abandoned group.
+    const hasReturned =
+      swarm.recovery === "abandon" && this.#world.servers.some((node) => node.isRevived);
+    if (hasReturned && random.chance(1, 2)) this.#disconnect();
     this.#requests += 1;
     const owner = `client-${this.#id}-${this.#requests}`;
     const keys = [...new Set([random.pick(RECOVERY_KEYS), random.pick(RECOVERY_KEYS)])];
