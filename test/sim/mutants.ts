@@ -227,6 +227,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (node.restartGate.blocks(message.group)) return;",
     replace: "",
     flags: ["--recovery=abandon", "--faults=none"],
+    known: "mutant-3",
   },
   {
     title: "a script that a limit rejects keeps its earlier writes",
@@ -922,7 +923,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (checkpoints.durableSlot < pending.slot) {",
     replace: "if (checkpoints.durableSlot < 0) {",
     flags: [...MOVES, "--faults=crash"],
-    known: "mutant-14",
+    known: "found-37",
   },
   {
     title: "a command overtakes one of its pipeline that waits for its slot",
