@@ -30,6 +30,8 @@ export class Acquisition {
   isNumbered: boolean;
   /** The number of attempts that are in flight, or that failed but may still take effect. */
   unanswered = 0;
+  /** The number of attempts that have failed but may have taken effect. It never decreases. */
+  doubts = 0;
   #id = "";
   /** The last number that was sent for each key. */
   readonly #numbers = new Map<string, number>();
@@ -100,7 +102,8 @@ export class Acquisition {
       this.unanswered -= 1;
       return reply;
     } catch (thrown) {
-      if (!classify(thrown).mayHaveRun) this.unanswered -= 1;
+      if (classify(thrown).mayHaveRun) this.doubts += 1;
+      else this.unanswered -= 1;
       throw thrown;
     }
   }

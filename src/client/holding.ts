@@ -2,7 +2,13 @@
 import { setMaxListeners } from "node:events";
 import type { Acquisition } from "./acquisition.ts";
 import { waitAtMost, within } from "./clock.ts";
-import { quoted, RevokedError, UnavailableError, type LockLostError } from "./errors.ts";
+import {
+  quoted,
+  RefusedError,
+  RevokedError,
+  UnavailableError,
+  type LockLostError,
+} from "./errors.ts";
 import { HoldWatch } from "./hold-watch.ts";
 import { Lease, type LeaseSpan } from "./lease.ts";
 import { LockRequest, type Granted } from "./lock-request.ts";
@@ -159,7 +165,16 @@ export class Holding implements Releasable {
       // A renewal without a token extends both the shared hold and an upgrade that was granted but not reported yet.
       const tokens = current();
       const { signal } = this.#ended;
-      const span = await renewAll(acquisition, { tokens, ttlMs, withinMs, signal });
+      const { doubts } = acquisition;
+      const span = await renewAll(acquisition, { tokens, ttlMs, withinMs, signal }).catch(
+        (thrown: unknown) => {
+          // A refusal promises that nothing has changed, but an earlier attempt may have shortened the lease.
+          if (!(thrown instanceof RefusedError) || acquisition.doubts === doubts) throw thrown;
+          throw new UnavailableError(`renewing ${quoted(acquisition.keys)}`, {
+            said: thrown.message,
+          });
+        },
+      );
       // If an upgrade has begun since, the token may have matched only the suspended shared hold.
       if (tokens === null || tokens === current()) return span;
     }

@@ -13,7 +13,7 @@ export interface InterveneOptions {
 
 const VERBS = { "LOCK.BREAK": "breaking", "LOCK.REVOKE": "revoking" } as const;
 
-/** Returns the number of affected holders. */
+/** Returns the number of affected holders. After a lost reply, 1 means only that `token` no longer holds the lock. */
 export async function intervene(
   requester: Requester,
   command: keyof typeof VERBS,

@@ -97,7 +97,10 @@ export class ModeChanges {
     const request = new LockRequest(acquisition, settings, verify);
     const { ledger } = acquisition.tools;
     const { isUpgrading: wasUpgrading, owner } = acquisition;
-    const usersBefore = ledger.users(owner, this.#key);
+    // A request that is still in flight can join the exclusive hold too.
+    const usersBefore = ledger
+      .users(owner, this.#key)
+      .filter((user) => user === acquisition || user.knownToken(this.#key) !== null);
     const undo = async (): Promise<void> => {
       // A concurrent request of the owner may have joined the exclusive hold, and its release would free the lock.
       const users = ledger.users(owner, this.#key);
@@ -164,7 +167,7 @@ export class ModeChanges {
 
   async #downgrade(options: RequestOptions): Promise<void> {
     const acquisition = this.#acquisition;
-    const { tools, keys, owner, unanswered, isNumbered, suspendedToken } = acquisition;
+    const { tools, keys, owner, doubts, isNumbered, suspendedToken } = acquisition;
     const { lease } = this.#hold;
     const before = this.mode;
     // Readers may be admitted as soon as the request is sent.
@@ -197,7 +200,7 @@ export class ModeChanges {
         );
       }
     } catch (thrown) {
-      const hadNoEffect = thrown instanceof RefusedError && acquisition.unanswered <= unanswered;
+      const hadNoEffect = thrown instanceof RefusedError && acquisition.doubts === doubts;
       if (hadNoEffect) this.mode = before;
       throw thrown;
     }
