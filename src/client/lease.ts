@@ -59,6 +59,8 @@ export class Lease {
   /** The shortest lease requested during a mode change, or null outside one. */
   #overlap: { ttlMs: number } | null = null;
   #endMs = -Infinity;
+  /** The last grant or renewal. */
+  #span: LeaseSpan | null = null;
   #state: "held" | "stopped" | LockLostError = "held";
   /** Only one renewal is in progress at a time. */
   readonly #inTurn = oneAtATime();
@@ -128,9 +130,18 @@ export class Lease {
 
   replace(granted: LeaseSpan): void {
     if (this.#state !== "held") return;
+    this.#span = granted;
     const remainingMs = Math.min(granted.remainingMs, this.#overlap?.ttlMs ?? Infinity);
     this.#endAt(this.#deadlineOf({ sentMs: granted.sentMs, remainingMs }));
     if (this.#options.renews) this.#renewal.set(granted.sentMs + remainingMs / 3);
+  }
+
+  /** Returns a function that calls {@link replace}, unless a renewal has succeeded in the meantime. */
+  replaceLater(granted: LeaseSpan): () => void {
+    const before = this.#span;
+    return () => {
+      if (this.#span === before) this.replace(granted);
+    };
   }
 
   /**

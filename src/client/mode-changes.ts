@@ -111,10 +111,13 @@ export class ModeChanges {
     watch.listen();
     const upgrade = lease
       .duringModeChange(async () => {
+        // Until it is verified, the upgrade may fall back to the shared hold, which keeps its old lease.
         const granted = await request.run();
-        lease.replace(granted);
+        const startLease = lease.replaceLater(granted);
         // If the shared hold was broken during the wait, another writer may have held the lock since.
         await verify();
+        startLease();
+        lease.throwIfLost();
         this.mode = "exclusive";
         this.#adopt(granted.tokens);
       })

@@ -92,8 +92,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the client completes an upgrade after a break",
     file: "client/mode-changes.ts",
-    find: '        await verify();\n        this.mode = "exclusive";',
-    replace: '        this.mode = "exclusive";',
+    find: "        await verify();\n        startLease();",
+    replace: "        startLease();",
     known: "mutant-47",
     runs: 400,
     flags: CLIENTS,
