@@ -229,6 +229,12 @@ export const SCENARIOS: readonly Scenario[] = [
         ["EXEC"],
       ]);
       await host.call("SCRIPT", "FLUSH");
+      // A node looks scripts up in its own replicas, which may lag.
+      await eventually("the flush is applied", async () =>
+        /number_of_cached_scripts:0\b/.test((await here.call("INFO", "memory")) as string)
+          ? true
+          : null,
+      );
       const flushed = await here.call("EVALSHA", shaOf(three), 1, key("k"));
       return [replies[0], replies[1], replies[5], grantOf(flushed)];
     },

@@ -179,7 +179,7 @@ suite(
         }
         assert.match(log(), "add it under a new node id");
         await eventually(() => cluster.node(2).exit !== null, "node 2 exits", 20_000);
-        assert.is(cluster.node(2).exit?.code, 1);
+        assert.is(cluster.node(2).exit?.code, 78);
         assert.match(cluster.node(2).stderr, "node 2 has lost its data");
       });
     });
