@@ -56,9 +56,16 @@ export class UserWatch {
       const record = source.user(name);
       if (record === null) continue;
       this.#records.set(name, record);
-      if (before.get(name) !== record) changed.push(name);
+      if (!hasSameFields(before.get(name), record)) changed.push(name);
       before.delete(name);
     }
     return [...changed, ...before.keys()];
   }
+}
+
+/** Compares contents, because reloading the group's state creates new objects for unchanged records too. */
+function hasSameFields(before: UserRecord | undefined, after: UserRecord): boolean {
+  if (before === after) return true;
+  if (before?.size !== after.size) return false;
+  return [...after].every(([field, value]) => before.get(field) === value);
 }
