@@ -44,7 +44,7 @@ const threeNodes = shared(async () =>
 
 let uses = 0;
 
-/** Runs `body` with two clients of one node, in a database that other tests do not use. */
+/** Runs `body` with two clients of one node, in the next database. Earlier tests may have left break records in it. */
 async function withOneNode(
   body: (client: Client, other: Client, at: { port: number; db: number }) => Promise<void>,
 ): Promise<void> {
@@ -775,13 +775,13 @@ suite(
         await untilQueued(other, "a", 0);
         const stop = new AbortController();
         const all = rejection(
-          client.acquireAll(["a", "b", "c"], { waitMs: 60_000, signal: stop.signal }),
+          client.acquireAll(["a", "all:b", "all:c"], { waitMs: 60_000, signal: stop.signal }),
         );
         await untilQueued(other, "a", 1);
         stop.abort(new Error("enough"));
         assert.is(((await all) as Error).message, "enough");
         await untilQueued(other, "a", 0);
-        for (const key of ["b", "c"]) {
+        for (const key of ["all:b", "all:c"]) {
           await until(`${key} is free`, async () => (await other.info(key)) === null);
         }
       });
