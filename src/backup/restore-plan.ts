@@ -13,7 +13,7 @@ import { holdFor, longestKnownLease } from "./hold-time.ts";
 import type { RestoreTerms } from "./restore-steps.ts";
 import { isRestored, targetError } from "./restore-steps.ts";
 
-/** What the operator has asked for. Each flag overrides one check only. */
+/** The options of a restore. Each flag overrides only one check. */
 export interface RestoreOrder {
   readonly holdMs: Millis | null;
   readonly tokensAbove: bigint | null;

@@ -27,7 +27,7 @@ export interface AbandonRequest {
   readonly isDryRun: boolean;
 }
 
-/** What the command does if it is not a dry run. */
+/** The planned effect of the command. A dry run returns the plan without applying it. */
 export interface AbandonPlan {
   readonly cluster: string;
   /** The group's record after the command. */

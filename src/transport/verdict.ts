@@ -49,7 +49,7 @@ export function isVerdictCode(code: string): boolean {
   return RULES.has(code);
 }
 
-/** What a node knows about the sender of an answer. A refusal does not name its sender. */
+/** The known facts about the sender of a handshake reply. A rejection does not identify its sender. */
 export type Sender =
   /** It has called, and this node has accepted its identity. */
   | { readonly kind: "caller"; readonly isEmpty: boolean; readonly isServing: boolean }

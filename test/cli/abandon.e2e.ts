@@ -1,4 +1,4 @@
-/** What an operator does when a group is lost: a partial backup and its restore, and `paxlock abandon`. */
+/** Tests recovery from a lost group: a partial backup and its restore, and `paxlock abandon`. */
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { groupOfKey } from "../../src/base/hash-slot.ts";

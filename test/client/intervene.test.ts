@@ -5,7 +5,7 @@ import { intervene } from "../../src/client/intervene.ts";
 import type { Requester } from "../../src/client/requester.ts";
 import { suite } from "../support/suite.ts";
 
-/** A cluster before 0.6.0 whose lock has the token 7. A reply of null stands for a lost one. */
+/** Mocks a cluster older than 0.6.0 with a lock whose token is 7. A null `reply` simulates a lost reply. */
 function oldCluster(reply: number | null): { requester: Requester; breaks: string[] } {
   const breaks: string[] = [];
   const requester = {

@@ -105,7 +105,7 @@ export class SimDisk {
   /** Draws of its own, so that no other run changes by them. */
   readonly #power: Prng;
   #boot = 0;
-  /** What the handshake has stored about other nodes. */
+  /** The peer records stored by the handshake. */
   readonly peers = new Map<NodeId, FolderStart>();
   /** The simulator's own record of the log ends that {@link peers} must contain. */
   readonly witnessed = new Map<NodeId, number>();

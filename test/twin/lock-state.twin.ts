@@ -161,7 +161,7 @@ export interface TwinTicket {
   endedMs: number;
 }
 
-/** What the numbered requests with one ID have done to one key. */
+/** The state of one numbered acquisition for one key. */
 export interface TwinAcquisition {
   db: number;
   key: string;

@@ -30,7 +30,7 @@ export interface Survivors {
   find(group: GroupId): SurvivingReplica | null;
 }
 
-/** What one node knows about a group. Releases before 0.6.0 omit the optional fields. */
+/** One node's view of a group. Releases before 0.6.0 omit the optional fields. */
 export interface SurvivorReport {
   readonly node: NodeId;
   readonly hasLeader: boolean;

@@ -486,7 +486,7 @@ export class Ticket extends LockRecord {
 /** Identifies a numbered acquisition of one key. */
 export type SequenceName = Pick<SequenceRecord, "db" | "key" | "owner" | "id">;
 
-/** What a numbered acquisition has done to one key, see `numbered-requests.ts`. */
+/** The state of one numbered acquisition for one key. See `numbered-requests.ts`. */
 export class SequenceRecord extends LockRecord {
   version = 0;
   readonly db: number;

@@ -3,7 +3,7 @@ import type { LockMode } from "../../../src/client/options.ts";
 import type { LockEvent } from "../../../src/machine/events.ts";
 import { Violation } from "../checkers/checker.ts";
 
-/** What one program knows about one key. Reading it must not run any code that could change the client's state. */
+/** One program's view of one key. Reading it must not run any code that could change the client's state. */
 export interface Belief {
   readonly program: string;
   readonly key: string;

@@ -35,7 +35,7 @@ export interface ProgramWorld {
 
 export class Program {
   readonly name: string;
-  /** What the program is waiting for, or null when it has ended. */
+  /** The program's pending operation, or null after the program has ended. */
   doing: string | null = "starting";
   readonly #world: ProgramWorld;
   readonly #client: Client;

@@ -6,7 +6,7 @@ import { isErrorReply, parseReply } from "../../../src/resp/reply-parser.ts";
 import type { EventQueue } from "../event-queue.ts";
 import type { SimProcess } from "../process.ts";
 
-/** What happens to a request: its delay, the delay of its reply, and whether the connection breaks instead. */
+/** The faults injected into one request: a delayed request, a delayed reply or a broken connection. */
 export interface Fate {
   readonly requestMs?: number;
   readonly replyMs?: number;

@@ -29,7 +29,7 @@ const DAY_MS = 86_400_000;
 
 const INTERRUPTIONS_MAX = 2;
 
-/** What the operator has learned about a lost group. */
+/** The simulated operator's information about a lost group. */
 interface Case {
   isEmpty: boolean;
   /** The lowest TOKENSABOVE that the cluster accepts, or null while it has not asked for one. */
