@@ -1,3 +1,4 @@
+/** Tests which users `UserWatch` reports as changed. */
 import * as assert from "uvu/assert";
 import { UserWatch } from "../../src/server/user-watch.ts";
 import { suite } from "../support/suite.ts";
