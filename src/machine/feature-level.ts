@@ -170,6 +170,10 @@ export const FEATURES = {
   guardedRestore: 9,
   /** The record of an abandoned group lists its recovered slots, so that their hold can be lengthened. */
   longerAbandonHold: 9,
+
+  // Level 10.
+  /** A client that polls with `SET … NX` keeps its place in the queue between attempts. */
+  nxPlaces: 10,
 } as const;
 
 /** The highest feature level that this build supports. */
