@@ -290,6 +290,14 @@ suite(
       }
     });
 
+    test("clients leave the isolated hosts of an abandoned group, and every lock is granted again", () => {
+      for (const seed of ["operator-95", "operator-385"]) {
+        const given = { recovery: "any", short: true } as const;
+        const options = { seed, given, without: new Set<number>(), write: () => undefined };
+        assert.is(runOnce({ ...options, trace: "off" }).kind, "passed", seed);
+      }
+    });
+
     test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {
       const total = new Tally();
       const missing = (): string => OF_SPLITS.filter((kind) => total.of(kind) === 0).join();

@@ -38,6 +38,7 @@ export class LeaseClient {
   readonly #random: Prng;
   readonly #id: number;
   #connection: SimConnection | null = null;
+  #node: SimNode | null = null;
   /** Receives the reply to the command in flight, or undefined if there will be none. */
   #pending: ((reply: Reply | undefined) => void) | null = null;
   /** The locks that end with the connection. */
@@ -62,6 +63,9 @@ export class LeaseClient {
     const hasReturned =
       swarm.recovery === "abandon" && this.#world.servers.some((node) => node.isRevived);
     if (hasReturned && random.chance(1, 2)) this.#disconnect();
+    // Such a host may stay isolated and reply with errors for ever, so its clients must leave again.
+    if (swarm.recovery === "abandon" && !this.#world.servers.some((node) => node === this.#node))
+      this.#disconnect();
     this.#requests += 1;
     const owner = `client-${this.#id}-${this.#requests}`;
     const keys = [...new Set([random.pick(RECOVERY_KEYS), random.pick(RECOVERY_KEYS)])];
@@ -167,7 +171,8 @@ export class LeaseClient {
   #connect(): SimConnection | null {
     const { servers } = this.#world;
     if (servers.length === 0) return null;
-    return this.#random.pick(servers).connect(this.#id, {
+    this.#node = this.#random.pick(servers);
+    return this.#node.connect(this.#id, {
       answered: (reply) => this.#pending?.(reply),
       broken: () => this.#disconnected(),
     });
