@@ -13,7 +13,7 @@ import { ABANDON_COMMAND } from "./own-commands.ts";
 import { ownDuration, splitOptions } from "./own-options.ts";
 import { follow, PatientClient, RETRY_LIMIT_MS } from "./patient-client.ts";
 import type { PlanRow } from "./plan.ts";
-import { mayProceed, showPlan } from "./plan.ts";
+import { canAsk, mayProceed, showPlan } from "./plan.ts";
 import { addressOf } from "./target.ts";
 
 const POLLING = { pollMs: 200, hint: "run the same command again to continue" };
@@ -25,7 +25,7 @@ export async function abandon(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, ABANDON_COMMAND);
   const { own, operands } = options;
   const words = requestOf(operands[0] ?? "", own);
-  if (!own.has("yes") && !own.has("dry-run") && !(process.stdin.isTTY && process.stdout.isTTY)) {
+  if (!own.has("yes") && !own.has("dry-run") && !canAsk()) {
     throw new UsageError(
       "cannot ask for confirmation without a terminal; check the plan with --dry-run, and add --yes to abandon the group",
     );

@@ -3,12 +3,12 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { groupOfKey } from "../../src/base/hash-slot.ts";
 import { eventually, textOf } from "../support/moves.ts";
-import { Paxlock, runPaxlock } from "../support/paxlock-process.ts";
+import { Paxlock, paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { answerOnTerminal } from "../support/terminal.ts";
+import { answerOnTerminal, startOnTerminal } from "../support/terminal.ts";
 
 const IDS = [1, 2, 3, 4, 5, 6];
 
@@ -63,6 +63,14 @@ suite(
         assert.is(code, 2);
         assert.match(stderr, message);
       }
+    });
+
+    test("a terminal that cannot show the question does not count as confirmation", async () => {
+      const args = ["abandon", "1", "--hold", "60s", "--port", String(await freePort())];
+
+      const child = startOnTerminal(paxlockCommand(args), "2>/dev/null");
+
+      assert.is((await child.waitForExit(60_000)).code, 2);
     });
 
     test("a lost group is left out of a backup, and is abandoned only after its plan is confirmed", async () => {
