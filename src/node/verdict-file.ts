@@ -33,9 +33,13 @@ export function storeVerdict(
   const { directory } = configuration;
   const message = explain(configuration, verdict);
   try {
-    writeFileSync(join(directory, VERDICT_FILE), `${message}\n`, { mode: 0o600, flush: true });
-    syncFolder(directory);
-    protectFromOlderReleases(directory);
+    try {
+      writeFileSync(join(directory, VERDICT_FILE), `${message}\n`, { mode: 0o600, flush: true });
+    } finally {
+      // A full disk may have left an empty file, which must be durable too.
+      syncFolder(directory);
+      protectFromOlderReleases(directory);
+    }
   } catch (thrown) {
     log.error({ err: thrown }, "cannot store the verdict: do not restart this node");
   }
