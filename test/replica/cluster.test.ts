@@ -266,6 +266,29 @@ suite("replica/cluster", (test) => {
     assert.match(textOf(world.answered(unsent)), /^CLUSTERDOWN /);
   });
 
+  test("a node whose release cannot apply the log receives no entries when it asks for them", () => {
+    const featureLevels: Record<number, number> = {};
+    const world = ClusterWorld.ready({ featureLevels });
+    const node = world.node(1);
+    world.answered(node.write(0, setNx("b", "owner")));
+    world.pass(500);
+    const isAnswered = (): boolean => {
+      const body = new ByteWriter();
+      encodePeerBody(body, [{ kind: "paxos", group: 0, message: { kind: "learn", from: 1 } }]);
+      node.sent.length = 0;
+      node.core.received(2, body.take());
+      world.pass(50);
+      return node.sent
+        .flatMap(({ messages }) => messages)
+        .some((sent) => sent.kind === "paxos" && sent.message.kind === "learned");
+    };
+    assert.ok(isAnswered());
+
+    featureLevels[2] = node.group(0).machine.level - 1;
+
+    assert.not.ok(isAnswered());
+  });
+
   test("a refusal that comes twice does not stand for that of another copy", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
