@@ -23,10 +23,9 @@ export async function readDirectories(
   naming: Naming,
 ): Promise<ClusterCopy> {
   const scripts = createLuaEngine(await loadLua(), { redisVersion: REDIS_VERSION });
-  let founders: ClusterCopy["members"] = [];
-  const read = (folder: StoppedFolder): CopySource => {
+  let founders = "";
+  const read = (folder: StoppedFolder): CopySource & { readonly initialMembers: string } => {
     const { clusterId, groups, initialMembers } = folder.meta;
-    if (initialMembers !== "") founders = initialMembers.split(",").map(foundingMember);
     const parts = { groups, scripts, commands: machineCommands };
     const snapshots = survivorSnapshots(
       folder.recovery,
@@ -34,7 +33,7 @@ export async function readDirectories(
       checkpointedEntries(folder),
     );
     const source = { clusterId, foundingGroups: groups, snapshots };
-    return { ...source, clusterId: clusterIdOf(source) };
+    return { ...source, initialMembers, clusterId: clusterIdOf(source) };
   };
   const newest = new Map<GroupId, GroupSnapshot>();
   let first: CopySource | undefined;
@@ -46,6 +45,16 @@ export async function readDirectories(
         `${path} belongs to cluster ${source.clusterId}, but ${paths[0]} to ${first.clusterId}`,
       );
     }
+    // Many clusters have the default ID. A node that has joined later does not know the initial members.
+    founders ||= source.initialMembers;
+    if (
+      source.foundingGroups !== first.foundingGroups ||
+      !["", founders].includes(source.initialMembers)
+    ) {
+      throw new CopyError(
+        `${path} belongs to another cluster with the same ID, because it was bootstrapped with other --peers or --groups than the directories before it`,
+      );
+    }
     for (const snapshot of source.snapshots) {
       newest.set(snapshot.id, newerSnapshot(newest.get(snapshot.id) ?? snapshot, snapshot));
     }
@@ -53,7 +62,8 @@ export async function readDirectories(
   const combined = { ...present(first, "a path is given"), snapshots: [...newest.values()] };
   const copy = await naming(paths.join(", "), () => buildCopy(combined));
   // Only a checkpoint or a membership change lists the members.
-  return copy.members.length > 0 ? copy : { ...copy, members: founders };
+  if (copy.members.length > 0 || founders === "") return copy;
+  return { ...copy, members: founders.split(",").map(foundingMember) };
 }
 
 /**
