@@ -16,12 +16,18 @@ export function incompleteRestore(context: NodeContext): "awaiting" | "loading" 
 }
 
 /** True if `--bootstrap restore` was added to a node of a cluster in service, which accepts no restore. */
-function ignoresRestoreOption(context: NodeContext): boolean {
-  const { options, boot, hosted, routes } = context;
-  if (options.awaitsRestore !== true || boot === 1 || routes.map.origin !== undefined) return false;
+export function ignoresRestoreOption(context: NodeContext): boolean {
+  const { options, hosted, routes } = context;
+  if (options.awaitsRestore !== true || isBootstrapping(context)) return false;
+  if (routes.map.origin !== undefined) return false;
   return (
     context.group(0).hosted?.restoreStage === "none" && hosted.some((group) => group.isInService)
   );
+}
+
+/** A first start often fails, for example on a wrong certificate, so the boot counter alone does not show this. */
+export function isBootstrapping({ options, boot }: NodeContext): boolean {
+  return boot === 1 || options.startedEmpty === true;
 }
 
 export function recoveryStatus(context: NodeContext): RecoveryStatus | null {

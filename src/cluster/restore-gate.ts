@@ -9,12 +9,14 @@ import { hasLeader } from "../group/group.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { FeatureLevels } from "./feature-levels.ts";
+import { ignoresRestoreOption, isBootstrapping } from "./recovery-status.ts";
 
 export class RestoreGate {
   readonly #context: NodeContext;
   readonly #levels: FeatureLevels;
   /** The groups whose record is written or on its way. */
   readonly #sent = new Set<GroupId>();
+  #hasWarned = false;
 
   constructor(context: NodeContext, levels: FeatureLevels) {
     this.#context = context;
@@ -23,9 +25,13 @@ export class RestoreGate {
 
   /** Call this periodically. */
   run(): void {
-    const { options, boot, groups, catalog } = this.#context;
+    const { options, groups, catalog, onEvent } = this.#context;
+    if (!this.#hasWarned && ignoresRestoreOption(this.#context)) {
+      this.#hasWarned = true;
+      onEvent({ kind: "restore-ignored" });
+    }
     // The record cannot be undone, so adding the option to a node of a running cluster must not write it.
-    if (options.awaitsRestore !== true || boot !== 1) return;
+    if (options.awaitsRestore !== true || !isBootstrapping(this.#context)) return;
     const first = this.#context.group(0);
     this.#record(first);
     if (first.hosted?.restoreStage !== "awaiting") return;

@@ -21,6 +21,8 @@ export type NodeEvent =
   | { readonly kind: "split"; readonly cluster: string; readonly other: string }
   /** The value of `--replicas` has no effect on the cluster. */
   | { readonly kind: "replicas-ignored"; readonly replicas: number; readonly reason: string }
+  /** `--bootstrap restore` has no effect, because the cluster has served writes. */
+  | { readonly kind: "restore-ignored" }
   /** The balancer on this node has changed the cluster map. */
   | { readonly kind: "balance"; readonly action: string; readonly reason: string }
   /** The cluster's history settings have changed. */

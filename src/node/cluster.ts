@@ -188,6 +188,11 @@ export function logEvent(log: Logger, event: NodeEvent): void {
         `--replicas ${event.replicas} has no effect, because ${event.reason}; PAXOS.REPLICAS sets the count`,
       );
       return;
+    case "restore-ignored":
+      log.warn(
+        "--bootstrap restore has no effect, because this cluster has served writes; set --bootstrap no, or restore into a new cluster with empty data directories",
+      );
+      return;
     case "balance":
       log.info({ reason: event.reason }, `balancer: ${event.action}`);
       return;

@@ -116,6 +116,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       heldLevel: configuration.heldLevel,
       ties: configuration.ties,
       awaitsRestore: configuration.awaitsRestore && !configuration.join,
+      startedEmpty: bootstrap.isEmpty,
       rescuesDefaultUser: configuration.rescueDefaultUser,
       certificates: () =>
         [parts.clientTls, tls].flatMap(

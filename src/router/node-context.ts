@@ -35,6 +35,8 @@ export interface RouterOptions {
   }[];
   /** Set by `--bootstrap restore`, unless the node joins a running cluster. */
   readonly awaitsRestore?: boolean;
+  /** True if no earlier start of this node has taken part in a cluster. @default true only at the first boot */
+  readonly startedEmpty?: boolean;
   /** PAXOS.STATUS reports this and the following options. */
   readonly cluster?: string;
   readonly version?: string;

@@ -344,6 +344,17 @@ suite(
       assert.equal(states(), [null, null, null]);
     });
 
+    test("[R1] --bootstrap restore is recorded even if the first start was interrupted", () => {
+      const world = new ClusterWorld({ awaitsRestore: (_, boot) => boot <= 2 });
+
+      for (let boot = 2; boot <= 3; boot += 1) {
+        for (const node of world.up) restart(node);
+        world.pass(5_000);
+      }
+
+      for (const { core } of world.up) assert.is(incompleteRestore(core), "awaiting");
+    });
+
     test("--bootstrap restore at a later start closes only that node", () => {
       const world = readyWorld({ awaitsRestore: (_, boot) => boot > 1 });
 
@@ -356,7 +367,7 @@ suite(
       );
     });
 
-    test("--bootstrap restore is ignored in a cluster that has served writes", () => {
+    test("--bootstrap restore is ignored with one warning in a cluster that has served writes", () => {
       const world = readyWorld({ awaitsRestore: (_, boot) => boot > 1 });
       fill(world, 3);
 
@@ -364,6 +375,7 @@ suite(
       world.pass(3_000);
 
       assert.is(incompleteRestore(world.node(3).core), null);
+      assert.is(world.node(3).events.filter(({ kind }) => kind === "restore-ignored").length, 1);
     });
 
     test("the death of a leader fails a backup for a retry, which succeeds", async () => {

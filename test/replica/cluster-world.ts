@@ -38,6 +38,7 @@ import { NodeCore } from "../../src/core/node-core.ts";
 import type { CoreOptions } from "../../src/core/options.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
 import { refusalOf, splitRoleOf } from "../../src/transport/handshake.ts";
+import { isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { Answer, echoEngine, ManualClock, ManualScheduler, sessionIds } from "./world.ts";
@@ -402,6 +403,7 @@ export class TestNode {
       heldLevel: options.heldLevels?.[this.id] ?? 0,
       ties: options.ties ?? true,
       awaitsRestore: options.awaitsRestore?.(this.id, this.boot) ?? false,
+      startedEmpty: isEmptyDirectory(recovery, 0),
       history: options.history?.(this.id, own),
       newSessionId: sessionIds(1 + this.id * 0x10000 + this.boot * 0x1000),
       onAnswered: () => undefined,

@@ -1,0 +1,60 @@
+/** Mistakes around a restore that only real data directories can show. */
+import { join } from "node:path";
+import * as assert from "uvu/assert";
+import { ManagedProcess } from "../support/managed-process.ts";
+import { eventually, textOf } from "../support/moves.ts";
+import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
+import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+
+async function soleMember(): Promise<string[]> {
+  return ["--node-id", "1", "--peers", `1=127.0.0.1:${await freePort()}`];
+}
+
+suite(
+  "backup/mistakes",
+  (test) => {
+    test("[R1] after an interrupted first start, changing a user does not open a cluster that awaits a restore", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const args = [...(await soleMember()), "--bootstrap", "restore"];
+        const place = ["--dir", directory, "--port", String(await freePort())];
+        const first = new ManagedProcess(
+          paxlockCommand(["serve", ...args, ...place, "--bootstrap-wait", "600000"]),
+        );
+        await first
+          .until(() => first.stdout.includes("checking for an existing cluster") || null, 60_000)
+          .finally(() => first.end("SIGKILL"));
+
+        await withPaxlock({ args, directory }, async (node) => {
+          const client = await node.client();
+          for (const rule of ["on", "+@all"]) {
+            await eventually("the user is changed", async () =>
+              textOf(await client.call("ACL", "SETUSER", "admin", rule)) === "OK" ? true : null,
+            );
+          }
+
+          assert.match(textOf(await client.call("SET", "k", "owner", "NX")), "TRYAGAIN");
+        });
+      });
+    });
+
+    test("the data directories of two clusters with the same ID are not combined", async () => {
+      await withTemporaryDirectory(async (scratch) => {
+        const directories = [join(scratch, "production"), join(scratch, "staging")];
+        for (const directory of directories) {
+          await withPaxlock({ args: await soleMember(), directory }, async (node) => {
+            await (await node.client()).call("SET", "k", directory);
+          });
+        }
+
+        const port = String(await freePort());
+        const { code, stderr } = await runPaxlock(["restore", ...directories, "--port", port]);
+
+        assert.match(stderr, "staging belongs to another cluster with the same ID");
+        assert.is(code, 1);
+      });
+    });
+  },
+  { timeoutMs: 120_000 },
+);
