@@ -1,4 +1,4 @@
-# An idle pod from which to run paxlock restore: see docs/kubernetes.md. Set `image` as in kubernetes.yaml.
+# An idle pod from which to run paxlock restore: see docs/backup.md. Set `image` as in kubernetes.yaml.
 apiVersion: v1
 kind: Pod
 metadata:

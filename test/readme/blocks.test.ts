@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { readMarkdown } from "../tidy/markdown.ts";
 import { taskOf } from "./blocks.ts";
+import { planOf } from "./plan.ts";
 import { difference, parseTranscript } from "./transcript.ts";
 
 /** The task of the only block of a text. */
@@ -72,6 +73,32 @@ suite("readme/blocks", (test) => {
     assert.equal(parseTranscript("$ redis-cli\n127.0.0.1:6379> GET a\n(nil)\n$ ls\nx\ny\n"), [
       { prompt: "redis", command: "GET a", expected: ["(nil)"] },
       { prompt: "shell", command: "ls", expected: ["x", "y"] },
+    ]);
+  });
+
+  test("hidden steps run at their markers, and missing or unused ones are reported", () => {
+    const sh = (command: string): string => `\`\`\`sh\n${command}\n\`\`\`\n`;
+    const page = `${sh("a")}<!-- test: setup -->\n${sh("d")}<!-- test: typo -->\n`;
+
+    const plan = planOf("p", page, `## setup\n${sh("b")}${sh("c")}## spare\n${sh("e")}`);
+
+    assert.equal(
+      plan.tasks.flatMap((task) => (task.kind === "shell" ? task.commands : [])),
+      ["a", "b", "c", "d"],
+    );
+    assert.equal(plan.offences, [
+      'p: there are no hidden steps "typo"',
+      'p: the hidden steps "spare" are never run',
+    ]);
+  });
+
+  test("an ellipsis skips output, but the lines around it must match", () => {
+    const matches = (lines: string): boolean =>
+      difference(["a", "...", "z"], lines.split(" ")) === null;
+
+    assert.equal(["a z", "a b c z", "a", "a b", "b z", "a z b"].filter(matches), [
+      "a z",
+      "a b c z",
     ]);
   });
 

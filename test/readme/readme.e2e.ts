@@ -2,36 +2,26 @@
  * Runs every page from top to bottom, each in its own directory with the nodes that it starts. Commands
  * must succeed and transcripts must match. A block that is not run has to give a reason.
  */
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { VERSION } from "../../src/config/version.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { mermaid } from "../tidy/layers.cjs";
-import { readMarkdown } from "../tidy/markdown.ts";
 import { README, readPages } from "../tidy/pages.ts";
-import { shownFiles, taskOf, type Task } from "./blocks.ts";
+import { shownFiles, type Task } from "./blocks.ts";
 import { withPostgres } from "../support/postgres.ts";
+import { planOf, type Plan } from "./plan.ts";
 import { Stage } from "./stage.ts";
 import type { Step } from "./transcript.ts";
-
-interface Plan {
-  readonly path: string;
-  readonly tasks: readonly Task[];
-  /** Blocks that are neither run nor left for a reason. */
-  readonly offences: readonly string[];
-}
 
 /** Needs PostgreSQL, so it has its own suite. */
 const FENCING = "docs/fencing-tokens.md";
 
 const plans: readonly Plan[] = [...readPages()].map(([path, text]) => {
-  const planned = readMarkdown(text).blocks.map(taskOf);
-  return {
-    path,
-    tasks: planned.filter((task): task is Task => typeof task !== "string"),
-    offences: planned.flatMap((task) => (typeof task === "string" ? [`${path}: ${task}`] : [])),
-  };
+  const hidden = new URL(`hidden/${path.replace(/^docs\//, "")}`, import.meta.url);
+  return planOf(path, text, existsSync(hidden) ? readFileSync(hidden, "utf8") : "");
 });
 
 /** Whether a task needs a reader who does something. */
@@ -122,8 +112,9 @@ suite(
       assert.ok(transcripts.reduce((sum, count) => sum + count) > 15, transcripts.join(" "));
     });
 
-    test("drawings are those that the code makes", () => {
-      const drawings = plans.flatMap(({ tasks }) =>
+    test("the drawings in the contributor notes are generated from the code", () => {
+      const notes = plans.filter(({ path }) => !path.startsWith("docs/"));
+      const drawings = notes.flatMap(({ tasks }) =>
         tasks.flatMap((task) => (task.kind === "drawing" ? [task.text] : [])),
       );
 

@@ -34,12 +34,17 @@ export function parseTranscript(text: string): Step[] | string {
   return opener === undefined ? steps : steps.filter((step) => step !== opener);
 }
 
-/** What differs between expected and actual lines, or null. */
+/** What differs between expected and actual lines, or null. One expected line `...` stands for any number of lines. */
 export function difference(
   expected: readonly string[],
   actual: readonly string[],
   varies: readonly string[] = [],
 ): string | null {
+  const gap = expected.indexOf("...");
+  if (gap !== -1) {
+    const shown = actual.toSpliced(gap, Math.max(0, actual.length - expected.length + 1));
+    return difference(expected.toSpliced(gap, 1), shown, varies);
+  }
   const length = Math.max(expected.length, actual.length);
   for (let index = 0; index < length; index += 1) {
     const [left, right] = [expected[index], actual[index]];
