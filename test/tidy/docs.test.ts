@@ -179,7 +179,7 @@ suite("tidy/docs: generated parts", (test) => {
   });
 
   test("every lock command appears in a transcript that tests execute", () => {
-    const executed = readMarkdown(pages.get(LOCKS) ?? "")
+    const executed = readMarkdown(readText(LOCKS) + readText("test/readme/hidden/locks.md"))
       .blocks.filter(({ language, remarks }) => language === "console" && !remarks.has("not run"))
       .flatMap(({ text }) => text.match(/^(?:\$|127\.0\.0\.1:6379>) .*/gm) ?? [])
       .flatMap((line) => line.match(/\bLOCK\.[A-Z]+/g) ?? []);
