@@ -2,7 +2,8 @@
 import { GROUPS_MAX } from "../base/limits.ts";
 import { SYNTAX_ERROR } from "../commands/error-replies.ts";
 import { HOLD_MS_MAX } from "../commands/paxos-abandon.ts";
-import { quote, showDuration } from "../config/values.ts";
+import { showDuration } from "../config/quantities.ts";
+import { quote } from "../config/values.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
 import { complain, EXIT, UsageError } from "./complain.ts";

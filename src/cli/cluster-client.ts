@@ -23,12 +23,13 @@ export async function withClient(
   name: string,
   use: (client: Client, clientOf: (db: number) => Client) => Promise<void>,
 ): Promise<void> {
-  const { endpoints, user, password, tls } = targetOf(options);
+  const { endpoints, user, userMayBePassword, password, tls } = targetOf(options);
+  const prefix = userMayBePassword ? `redis://${encodeURIComponent(user ?? "")}@` : "";
   const db = databaseOf(options) ?? 0;
   const settings = {
-    addresses: endpoints.map(formatEndpoint),
+    addresses: endpoints.map((endpoint) => prefix + formatEndpoint(endpoint)),
     name,
-    ...(user === undefined ? {} : { username: user }),
+    ...(user === undefined || userMayBePassword ? {} : { username: user }),
     // The configuration stores the password as a byte string.
     ...(password === "" ? {} : { password: fromBytes(password) ?? password }),
     ...(tls === undefined ? {} : { tls }),

@@ -321,7 +321,7 @@ export function serveHelp(): string {
     ),
     "",
     ...wrap(
-      "Sizes accept the suffixes b, k, kb, m, mb, g and gb. As in Redis, 1k is 1000 bytes and 1kb is 1024. Times accept us, ms, s, m, h and d. A number without a suffix is in the unit shown for the option.",
+      "Sizes accept the suffixes b, k, kb, m, mb, g and gb, and Ki, Mi and Gi. As in Redis, 1k is 1000 bytes and 1kb is 1024. Times accept us, ms, s, m, h, d, w, mo (31 days) and y (366 days), as in 1.5s or 1m30s. A number without a suffix is in the unit shown for the option.",
       "",
     ),
     "",

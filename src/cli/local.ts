@@ -17,7 +17,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { VERSION } from "../config/version.ts";
 import { REPLICA_COUNTS } from "../base/replica-counts.ts";
 import { VERDICT_EXIT_CODE } from "../node/start-error.ts";
-import { complain, EXIT, UsageError } from "./complain.ts";
+import { complain, EXIT, UsageError, warn } from "./complain.ts";
 import {
   LocalFolderError,
   nodePaths,
@@ -82,6 +82,7 @@ export async function local(argv: readonly string[]): Promise<void> {
     }
     const problem = clusterProblem(configuration, nodes);
     if (problem !== null) throw new UsageError(problem);
+    for (const warning of configuration.warnings) warn(warning);
     await runCluster({ configuration, nodes, replicas, serve: split.serve });
   } catch (thrown) {
     if (!(thrown instanceof LocalFolderError)) throw thrown;

@@ -7,6 +7,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, ListOptions } from "../client/client.ts";
 import { PaxlockError, RefusedError } from "../client/errors.ts";
 import type { LockEntry } from "../client/replies.ts";
+import { patternWarnings } from "../config/key-patterns.ts";
+import { selectingPatterns } from "../machine/keyspace/pattern-list.ts";
 import { messageOf, withClient } from "./cluster-client.ts";
 import { UsageError, warn } from "./complain.ts";
 import { lockJson, locksSignature, locksText, moreText, type ShownLock } from "./locks-text.ts";
@@ -61,6 +63,7 @@ function filterOf(own: ReadonlyMap<string, string>): ListOptions {
     throw new UsageError("--held and --queued cannot be used together");
   }
   const match = own.get("match");
+  for (const warning of patternWarnings(match ?? "")) warn(`--match: ${warning}`);
   const owner = own.get("owner");
   return {
     ...(match === undefined ? {} : { match }),
@@ -141,7 +144,7 @@ async function fetchDatabase(
 ): Promise<Snapshot> {
   const found = new Map<string, LockEntry>();
   let more = false;
-  for await (const entry of client.list(filter)) {
+  for await (const entry of listMatching(client, filter)) {
     more = found.size === limit && !found.has(entry.key);
     if (more) break;
     found.set(entry.key, entry);
@@ -153,6 +156,12 @@ async function fetchDatabase(
     shown.push(...(await Promise.all(part.map(async (entry) => withQueue(client, entry)))));
   }
   return { locks: shown, more };
+}
+
+/** LOCK.LIST takes one pattern. A lock that matches several patterns is returned for each. */
+async function* listMatching(client: Client, filter: ListOptions): AsyncGenerator<LockEntry> {
+  for (const match of selectingPatterns(filter.match ?? "*"))
+    yield* client.list({ ...filter, match });
 }
 
 async function withQueue(client: Client, entry: LockEntry): Promise<ShownLock> {

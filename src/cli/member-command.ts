@@ -1,6 +1,7 @@
 /** The syntax of `paxlock member`. */
 import { formatEndpoint, parseEndpoint } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
+import { withoutLogin } from "../base/hide-login.ts";
 import { NODE_ID_MAX } from "../base/limits.ts";
 import { closest } from "../config/closest.ts";
 import { quote } from "../config/values.ts";
@@ -96,7 +97,7 @@ function nodeId(text: string): NodeId {
 function peerAddress(text: string): string {
   const parsed = parseEndpoint(text);
   if (parsed.ok) return formatEndpoint(parsed.endpoint);
-  throw new UsageError(`the peer address ${quote(text)} ${parsed.problem}`);
+  throw new UsageError(`the peer address ${quote(withoutLogin(text))} ${parsed.problem}`);
 }
 
 function unknownAction(action: string): string {

@@ -25,6 +25,8 @@ export interface NodeAddress {
   readonly fallbacks?: readonly Endpoint[];
   /** Left out: the default user. */
   readonly user?: string | undefined;
+  /** True if `user` is first tried as the password of the default user, for `redis://password@host`. */
+  readonly userMayBePassword?: boolean;
   /** Empty: none is sent, unless there is a user. */
   readonly password: string;
   /** Left out: without TLS. */
@@ -139,12 +141,18 @@ export class NodeClient {
     const client = new NodeClient(socket, { host, port }, timeoutMs);
     if (password === "" && user === undefined) return client;
     try {
+      if (
+        address.userMayBePassword === true &&
+        !isErrorReply(await client.call("AUTH", toBytes(user ?? "")))
+      )
+        return client;
       const reply = await client.call(
         "AUTH",
         ...(user === undefined ? [] : [toBytes(user)]),
         password,
       );
-      if (isErrorReply(reply)) throw rejection(address, reply.text);
+      // A server without AUTH quotes the arguments of the unknown command.
+      if (isErrorReply(reply)) throw rejection(address, reply.text.replace(/, with args .*/s, ""));
     } catch (thrown) {
       client.close();
       throw thrown;

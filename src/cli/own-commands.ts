@@ -11,6 +11,8 @@ export interface OwnOption {
   readonly meaning: string;
   /** The default, as the help text describes it. */
   readonly default?: string;
+  /** Another name for an option that takes a value. */
+  readonly alias?: string;
   /** True if the option may be repeated. The values are joined with commas. */
   readonly repeats?: boolean;
 }
@@ -239,9 +241,10 @@ export const LOCKS_COMMAND = {
     },
     {
       name: "match",
-      placeholder: "pattern",
-      meaning: "Shows only keys that match a glob pattern, such as order:*.",
+      placeholder: "patterns",
+      meaning: "Shows only keys that match one of these glob patterns, such as order:*,job:*.",
       default: "all",
+      repeats: true,
     },
     {
       name: "owner",
@@ -297,11 +300,19 @@ export const HISTORY_COMMAND = {
   hasOptionalOperands: true,
   options: [
     { name: "owner", placeholder: "owner", meaning: "Shows only this owner.", default: "all" },
-    { name: "from", placeholder: "time", meaning: "Start of the period.", default: "no limit" },
+    {
+      name: "from",
+      alias: "since",
+      placeholder: "time",
+      meaning: "Start of the period. A duration such as 1h counts back from now. Also --since.",
+      default: "no limit",
+    },
     {
       name: "to",
+      alias: "until",
       placeholder: "time",
-      meaning: "End of the period. A time without a day is its first occurrence after --from.",
+      meaning:
+        "End of the period. A time without a day is its first occurrence after --from. Also --until.",
       default: "no limit",
     },
     {

@@ -9,7 +9,9 @@ import { closest } from "../config/closest.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
 import { OPTIONS } from "../config/options.ts";
-import { parseDuration, quote, showDuration } from "../config/values.ts";
+import { strayArgument } from "../config/stray-argument.ts";
+import { ambiguityOf, parseDuration, showDuration } from "../config/quantities.ts";
+import { quote } from "../config/values.ts";
 import { UsageError } from "./complain.ts";
 import type { OwnCommand, OwnOption } from "./own-commands.ts";
 
@@ -48,12 +50,12 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
     if (words.length > operandsMax) throw new UsageError(needsDashes(argument));
     if (isWord || !argument.startsWith("--")) {
       throw new UsageError(
-        `unexpected argument ${quote(withoutLogin(argument))}: options are written --name value; ${seeHelp(command)}`,
+        `${strayArgument(before, index)}: options are written --name value; ${seeHelp(command)}`,
       );
     }
     const equals = argument.indexOf("=");
     const name = argument.slice(2, equals < 0 ? undefined : equals);
-    const option = command.options.find((each) => each.name === name);
+    const option = command.options.find((each) => each.name === name || each.alias === name);
     const known = OPTIONS.find((each) => each.name === name);
     if (option === undefined && (known === undefined || command.rejectsServeOptions)) {
       throw new UsageError(unknownOption(name, command));
@@ -70,7 +72,7 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
       throw new UsageError(`--${name} needs a value: --${name} <${placeholder}>`);
     }
     if (option === undefined) serve.push(`--${name}`, value);
-    else own.set(name, joined(own.get(name), option, value));
+    else own.set(option.name, joined(own.get(option.name), option, value));
     if (equals < 0) index += 1;
   }
   const operands = words.slice(0, operandsMax);
@@ -80,11 +82,6 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
     throw new UsageError(`the ${missing} is missing; ${seeHelp(command)}`);
   }
   return { own, serve, operands, command: run };
-}
-
-/** Hides the user name and password of a URL, for error messages. */
-export function withoutLogin(text: string): string {
-  return text.replace(/\/\/.*@/s, "//…@");
 }
 
 function joined(before: string | undefined, { repeats }: OwnOption, value: string): string {
@@ -127,7 +124,7 @@ export function ownDuration(
   if (value !== null && Number.isInteger(value) && value >= min && value <= max) return value;
   const bounds = `${showDuration(min, "milliseconds")} to ${showDuration(max, "milliseconds")}`;
   throw new UsageError(
-    `--${name}: ${quote(text)} is not a time from ${bounds}, such as 500ms or 30s`,
+    `--${name}: ${quote(text)} is not a time from ${bounds}, such as 500ms or 30s${ambiguityOf(text)}`,
   );
 }
 

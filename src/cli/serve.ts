@@ -53,6 +53,7 @@ export async function serve(
     const { configFile: file, ignoredLines: lines } = configuration;
     log.warn({ file, lines }, "ignoring redis.conf directives that do not apply to Paxlock");
   }
+  for (const warning of configuration.warnings) log.warn(warning);
   const autoJoin = await openAutoJoin(configuration, argv, log);
   process.on("uncaughtException", (thrown) => {
     endByBug(thrown, log);

@@ -2,23 +2,21 @@
 import type { ConnectionOptions } from "node:tls";
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import { present } from "../base/assert.ts";
+import { withoutLogin } from "../base/hide-login.ts";
 import { DATABASES } from "../base/limits.ts";
-import { parseNodeAddress, type Credentials } from "../client/node-address.ts";
+import { parseNodeAddress, splitAddresses, type Credentials } from "../client/node-address.ts";
 import { quote, toBytes } from "../config/values.ts";
 import { askedPort, clientTls } from "./client-tls.ts";
 import { UsageError } from "./complain.ts";
 import type { NodeAddress } from "./node-client.ts";
-import {
-  loadProcessConfiguration,
-  ownNumber,
-  withoutLogin,
-  type SplitOptions,
-} from "./own-options.ts";
+import { loadProcessConfiguration, ownNumber, type SplitOptions } from "./own-options.ts";
 
 export interface Target {
   /** At least one endpoint. They are tried in order. */
   readonly endpoints: readonly Endpoint[];
   readonly user: string | undefined;
+  /** See {@link Credentials.userMayBePassword}. */
+  readonly userMayBePassword: boolean;
   /** Byte string; empty if there is none. */
   readonly password: string;
   readonly tls: ConnectionOptions | undefined;
@@ -28,29 +26,24 @@ export interface Target {
 export function targetOf({ serve, own }: SplitOptions): Target {
   const configuration = loadProcessConfiguration(serve);
   const port = askedPort(configuration);
-  const endpoints: Endpoint[] = [];
-  const logins: Credentials[] = [];
-  for (const text of own.get("address")?.split(",") ?? []) {
-    const parsed = parseNodeAddress(text);
-    if (!parsed.ok) throw addressError(text, parsed.problem);
-    endpoints.push(parsed.endpoint);
-    if (parsed.login !== undefined) logins.push(parsed.login);
-  }
-  for (const host of own.get("host")?.split(",") ?? []) {
-    const text = formatEndpoint({ host: host.replace(/^\[(.*)\]$/, "$1"), port });
-    const parsed = parseNodeAddress(text);
-    if (!parsed.ok) throw addressError(text, parsed.problem);
-    endpoints.push(parsed.endpoint);
-  }
+  const withPort = (host: string): string =>
+    formatEndpoint({ host: host.replace(/^\[(.*)\]$/, "$1"), port });
+  const nodes = [
+    ...parseAddressList(own.get("address"), "--address"),
+    ...parseAddressList(own.get("host"), "--host", withPort),
+  ];
+  const endpoints = nodes.map(({ endpoint }) => endpoint);
+  const logins = nodes.flatMap(({ login }) => login ?? []);
   if (endpoints.length === 0)
     endpoints.push({ host: reachable(configuration.bind[0] ?? ""), port });
   // One rediss:// URL is enough: a password must never fall back to a connection without TLS.
   const isSecure = configuration.tlsPort > 0 || logins.some((login) => login.tls === true);
   const tls = isSecure ? clientTls(configuration, endpoints) : undefined;
-  const [{ username, password = "" } = {}] = logins;
+  const [{ username, password = "", userMayBePassword = false } = {}] = logins;
   return {
     endpoints,
     user: own.get("user") ?? username,
+    userMayBePassword: userMayBePassword && !own.has("user") && configuration.password === "",
     password: configuration.password === "" ? toBytes(password) : configuration.password,
     tls,
   };
@@ -67,10 +60,9 @@ export function addressOf(options: SplitOptions): NodeAddress {
 export function databaseOf({ own }: SplitOptions): number | null {
   const max = DATABASES - 1;
   if (own.has("db")) return ownNumber(own, { name: "db", min: 0, max, otherwise: 0 });
-  const named = (own.get("address")?.split(",") ?? []).flatMap((text) => {
-    const parsed = parseNodeAddress(text);
-    return parsed.ok ? (parsed.login?.db ?? []) : [];
-  });
+  const named = parseAddressList(own.get("address"), "--address").flatMap(
+    ({ login }) => login?.db ?? [],
+  );
   const [db = null, other] = new Set(named);
   if (other !== undefined)
     throw new UsageError(`--address names two databases, ${db} and ${other}`);
@@ -88,6 +80,21 @@ export function reachable(address: string): string {
       : bound;
 }
 
-function addressError(text: string, problem: string): UsageError {
-  return new UsageError(`the address ${quote(withoutLogin(text))} ${problem}`);
+/** Parses the addresses of an option, after passing each through `complete`. Throws a `UsageError` if one is invalid. */
+export function parseAddressList(
+  list: string | undefined,
+  option: string,
+  complete = (text: string): string => text,
+): { readonly endpoint: Endpoint; readonly login?: Credentials }[] {
+  if (list === undefined) return [];
+  const texts = splitAddresses(list);
+  if (texts.length === 0) throw new UsageError(`${option} names no address`);
+  // A malformed URL may have been split inside its password, so no part of such a list is shown.
+  const isPlain = texts.every((text) => withoutLogin(text) === text);
+  return texts.map((text, index) => {
+    const parsed = parseNodeAddress(complete(text));
+    if (parsed.ok) return parsed;
+    const name = isPlain ? `the address ${quote(text)}` : `address ${index + 1} of ${option}`;
+    throw new UsageError(`${name} ${parsed.problem}`);
+  });
 }

@@ -1,6 +1,7 @@
 /** Declares and validates the client's options, including their units, limits and defaults. */
 import type { ConnectionOptions } from "node:tls";
 import type { Endpoint } from "../base/address.ts";
+import { withoutLogin } from "../base/hide-login.ts";
 import { manyMayListen } from "./signals.ts";
 import { parseNodeAddress, type Credentials } from "./node-address.ts";
 
@@ -121,6 +122,8 @@ export interface ClientSettings
 /** The options that have no default. */
 interface Login {
   readonly username: string | undefined;
+  /** See {@link Credentials.userMayBePassword}. */
+  readonly userMayBePassword: boolean;
   readonly password: string | undefined;
   readonly tls: ConnectionOptions | undefined;
   readonly name: string | undefined;
@@ -149,6 +152,8 @@ export function clientSettings(options: ClientOptions): ClientSettings {
   return {
     endpoints: nodes.map(({ endpoint }) => endpoint),
     username: options.username ?? login.username,
+    userMayBePassword:
+      login.userMayBePassword === true && (options.username ?? options.password) === undefined,
     password: options.password ?? login.password,
     tls: tlsOptions(tls ?? login.tls ?? false),
     db: whole("db", options.db ?? login.db ?? 0, { min: 0, max: DATABASE_MAX }),
@@ -230,8 +235,7 @@ function nodeAddress(address: string): {
 } {
   const parsed = parseNodeAddress(address);
   if (parsed.ok) return parsed;
-  const shown = address.replace(/\/\/.*@/, "//…@");
-  throw new TypeError(`the address ${JSON.stringify(shown)} ${parsed.problem}`);
+  throw new TypeError(`the address ${JSON.stringify(withoutLogin(address))} ${parsed.problem}`);
 }
 
 function ratio(value: number): number {

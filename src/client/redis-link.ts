@@ -13,12 +13,12 @@ const DISCONNECT_MS = 100;
 
 export function redisLink(
   { host, port }: Endpoint,
-  { username, password, tls, db, name, connectTimeoutMs }: ClientSettings,
+  { username, userMayBePassword, password, tls, db, name, connectTimeoutMs }: ClientSettings,
   events: LinkEvents,
 ): Link {
   const redis = new Redis({
-    ...{ host, port, db, username, password, tls },
-    connectionName: name,
+    ...{ host, port, tls },
+    ...(userMayBePassword ? {} : { db, username, password, connectionName: name }),
     protocol: 2,
     clientInfoTag: "paxlock",
     connectTimeout: connectTimeoutMs,
@@ -33,12 +33,19 @@ export function redisLink(
   redis.on("error", (error: Error) => events.failed(errorMessage(error)));
   redis.on("message", events.message);
   redis.once("end", events.closed);
-  let isClosing = false;
-  return {
-    ready: redis.connect().then(async () => {
+  const finishHandshake = async (): Promise<void> => {
+    try {
+      if (userMayBePassword) await logIn(redis, username ?? "", name);
       // ioredis stays in database 0 if its own SELECT fails.
       if (db !== 0) await redis.select(db);
-    }),
+    } catch (thrown) {
+      if (thrown instanceof Error && thrown.name === "ReplyError") events.failed(thrown.message);
+      throw thrown;
+    }
+  };
+  let isClosing = false;
+  return {
+    ready: redis.connect().then(finishHandshake),
     call: async ([command = "", ...rest]) => redis.call(command, rest) as Promise<RawReply>,
     close: () => {
       // Each disconnect starts a timer, which ioredis never cancels if the socket is already closed.
@@ -46,4 +53,11 @@ export function redisLink(
       isClosing = true;
     },
   };
+}
+
+/** Logs in with a word that is either the default user's password or the name of a user without a password. */
+async function logIn(redis: Redis, word: string, name: string | undefined): Promise<void> {
+  await redis.auth(word).catch(async () => redis.auth(word, ""));
+  // The user may lack the permission to name the connection.
+  if (name !== undefined) await redis.client("SETNAME", name).catch(() => null);
 }

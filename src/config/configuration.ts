@@ -163,6 +163,8 @@ export interface Configuration extends RuntimeValues {
   readonly configFile: string;
   /** The redis.conf directives that do not apply to Paxlock, formatted like `save (line 12)`. */
   readonly ignoredLines: readonly string[];
+  /** Describes the values that are valid but probably mistakes. A node logs these at startup. */
+  readonly warnings: readonly string[];
   /** The options that were set explicitly, by flag, environment variable or file. */
   readonly given: ReadonlySet<OptionName>;
 }
@@ -179,6 +181,7 @@ export interface ParsedOptions {
   /** The base directory for relative paths. */
   readonly workingDirectory: string;
   readonly ignoredLines: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 /** Puts parsed values into their fields. */
@@ -275,6 +278,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     historyBufferBytes: number(values, "history-buffer"),
     configFile: configFile === "" ? "" : resolve(workingDirectory, configFile),
     ignoredLines,
+    warnings: parsed.warnings,
     given,
   });
 }

@@ -9,17 +9,22 @@ import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { formatPeers } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
+import { withoutUrls } from "../base/hide-login.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import { REPLICA_COUNTS } from "../base/replica-counts.ts";
 import { closest } from "./closest.ts";
 import { parseConfigFile, utf8Bytes } from "./config-file.ts";
 import type { Configuration } from "./configuration.ts";
 import { buildConfiguration } from "./configuration.ts";
+import { patternWarnings } from "./key-patterns.ts";
 import type { Option, OptionName } from "./options.ts";
 import { environmentName, EXEC_VARIABLES, findOption, OPTIONS } from "./options.ts";
 import { judgeRedisLine } from "./redis-conf.ts";
+import { retentionDoubt } from "./retention.ts";
+import { strayArgument } from "./stray-argument.ts";
 import type { OptionValue } from "./values.ts";
-import { parseValue, quote, showDuration, showSize, toBytes } from "./values.ts";
+import { showDuration, showSize } from "./quantities.ts";
+import { fromBytes, parseValue, quote, toBytes } from "./values.ts";
 
 export interface LoadInput {
   /** The arguments after the command, as in `--port 7000`. */
@@ -59,7 +64,7 @@ class Problem {
   }
 }
 
-type Settings = Map<OptionName, { readonly value: OptionValue; readonly place: string }>;
+type Settings = Map<OptionName, Setting & { readonly value: OptionValue }>;
 
 const HELP = 'see "paxlock help serve"';
 
@@ -91,6 +96,8 @@ class Loader {
     const relation =
       checkRelations(values) ?? checkTraces(values) ?? checkCluster(values, settings);
     if (relation !== null) return { ok: false, message: relation.message };
+    const retention = retentionWarnings(settings);
+    if (retention.length > 0) values.set("history-keep", 0);
     return {
       ok: true,
       configuration: buildConfiguration({
@@ -99,6 +106,7 @@ class Loader {
         password,
         workingDirectory: this.#input.workingDirectory,
         ignoredLines: this.#ignoredLines,
+        warnings: [...retention, ...[...settings.values()].flatMap(listWarnings)],
       }),
     };
   }
@@ -114,11 +122,8 @@ class Loader {
     const found = new Map<OptionName, Setting>();
     for (const token of tokens) {
       if (token.kind === "positional") {
-        // A second database URL after --history may contain a password.
-        const shown = token.value.replace(/:\/\/.*/s, "://...");
-        return new Problem(
-          `unexpected argument ${quote(shown)}: options are written --name value; ${HELP}`,
-        );
+        const stray = strayArgument(this.#input.argv, token.index);
+        return new Problem(`${stray}: options are written --name value; ${HELP}`);
       }
       if (token.kind === "option-terminator") continue;
       const option = token.rawName.startsWith("--") ? findOption(token.name) : undefined;
@@ -130,8 +135,7 @@ class Loader {
           `${token.rawName} needs a value: ${token.rawName} <${option.placeholder}>`,
         );
       }
-      const before = isList(option) ? found.get(option.name) : undefined;
-      const text = before === undefined ? toBytes(value) : `${before.text} ${toBytes(value)}`;
+      const text = repeated(found.get(option.name), toBytes(value));
       found.set(option.name, { option, text, place: token.rawName });
     }
     return parseAll(found.values());
@@ -172,7 +176,7 @@ class Loader {
         continue;
       }
       const before = lineOf.get(option.name);
-      if (before !== undefined) {
+      if (before !== undefined && !isPatternList(option)) {
         return new Problem(
           `${where} sets ${option.name} again; it is already set on line ${before}`,
         );
@@ -180,7 +184,8 @@ class Loader {
       if (line.values.length === 0) {
         return new Problem(`${where} gives ${option.name} no value; write "" for an empty value`);
       }
-      if (line.values.length > 1 && !isList(option) && option.name !== "tls-protocols") {
+      const text = valueOfLine(option, line.values);
+      if (text === null) {
         return new Problem(
           `${where} gives ${option.name} several values; quote a value that contains spaces, and ` +
             "put comments on their own line",
@@ -189,7 +194,7 @@ class Loader {
       lineOf.set(option.name, line.number);
       found.set(option.name, {
         option,
-        text: line.values.join(" "),
+        text: repeated(found.get(option.name), text),
         place: `${option.name} in ${where}`,
       });
     }
@@ -228,7 +233,7 @@ class Loader {
       const bytes = this.#input.readFile(resolve(this.#input.workingDirectory, path));
       return utf8Bytes(bytes);
     } catch (thrown) {
-      return new Problem(`the ${what} ${path} ${readFailure(thrown)}`);
+      return new Problem(`the ${what} ${withoutUrls(path)} ${readFailure(thrown)}`);
     }
   }
 }
@@ -238,12 +243,26 @@ function parseAll(found: Iterable<Setting>): Settings | Problem {
   for (const { option, text, place } of found) {
     const parsed = parseValue(option, text);
     if (!parsed.ok) {
-      const shown = option.kind === "secret" || option.kind === "sinks" ? "its value" : quote(text);
+      const isSecret = ["secret", "sinks", "url"].includes(option.kind) || text.includes("@");
+      const shown = isSecret ? "its value" : quote(text);
       return new Problem(`${place}: ${shown} ${parsed.problem}`);
     }
-    settings.set(option.name, { value: parsed.value, place });
+    settings.set(option.name, { option, text, place, value: parsed.value });
   }
   return settings;
+}
+
+function retentionWarnings(settings: Settings): string[] {
+  const keep = settings.get("history-keep");
+  if (keep === undefined) return [];
+  const text = fromBytes(keep.text) ?? "";
+  const doubt = retentionDoubt(text, settings.get("history-allow-short-keep")?.value === true);
+  return doubt === null ? [] : [`${keep.place}: ${quote(text)} ${doubt}`];
+}
+
+function listWarnings({ option, text, place }: Setting): string[] {
+  if (!isPatternList(option)) return [];
+  return patternWarnings(fromBytes(text) ?? text).map((warning) => `${place}: ${warning}`);
 }
 
 /** Bounds that concern two options. */
@@ -431,7 +450,30 @@ function checkTimes(values: ReadonlyMap<OptionName, OptionValue>): Problem | nul
   return null;
 }
 
-/** Options whose values add up when they are given several times. */
+/** Returns the value of an option that is given again. Lists add up, but an empty list of patterns restores the default. */
+function repeated(before: Setting | undefined, text: string): string {
+  if (before === undefined) return text;
+  if (isList(before.option)) return `${before.text} ${text}`;
+  const addsUp = isPatternList(before.option) && ![before.text, text].includes("");
+  return addsUp && text !== before.text ? `${before.text},${text}` : text;
+}
+
+/** Joins the words of a line in the file. Returns null if the option takes only one, or if a comment follows. */
+function valueOfLine(option: Option, words: readonly string[]): string | null {
+  const text = words.join(" ");
+  if (words.length === 1) return text;
+  if (words.some((word) => word.startsWith("#"))) return null;
+  if (isPatternList(option)) return words.join(",");
+  const isQuantity = option.kind === "duration" || option.kind === "size";
+  const hasUnit = isQuantity && /^[\d.]+ [a-z]+$/i.test(text);
+  return hasUnit || isList(option) || option.name === "tls-protocols" ? text : null;
+}
+
+function isPatternList(option: Option): boolean {
+  return option.kind === "syntax" && option.syntax.isPatternList === true;
+}
+
+/** Options whose values are separated by spaces. */
 function isList(option: Option): boolean {
   return option.kind === "addresses" || option.kind === "peers" || option.kind === "sinks";
 }

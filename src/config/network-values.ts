@@ -8,6 +8,8 @@ export interface Syntax {
   readonly description: string;
   /** A valid value. */
   readonly example: string;
+  /** True for key patterns, which add up when the option is repeated. */
+  readonly isPatternList?: true;
   /** Returns the canonical value, or the problem as the end of a sentence that begins with the text. */
   readonly parse: (text: string) => string | { readonly problem: string };
 }

@@ -29,6 +29,7 @@ import {
 } from "../base/limits.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { PeerAddress } from "../base/ports.ts";
+import { keyPatterns } from "./key-patterns.ts";
 import type { Syntax } from "./network-values.ts";
 import {
   HOST,
@@ -85,7 +86,7 @@ export interface SizeOption extends OptionBase {
 
 export type DurationUnit = "seconds" | "milliseconds" | "microseconds";
 
-/** A time, kept in `unit`. A plain number is in that unit; `us ms s m h d` may follow. */
+/** A time, kept in `unit`. A plain number is in that unit; see `quantities.ts` for other forms. */
 export interface DurationOption extends OptionBase {
   readonly kind: "duration";
   readonly unit: DurationUnit;
@@ -569,17 +570,10 @@ export const OPTIONS = [
     name: "nx-wait-keys",
     section: "Network",
     kind: "syntax",
-    syntax: {
-      description: `a glob pattern of up to ${NX_WAIT_PATTERN_BYTES_MAX} bytes`,
-      example: "lock:*",
-      parse: (text) =>
-        text.length <= NX_WAIT_PATTERN_BYTES_MAX
-          ? text
-          : { problem: `is longer than ${NX_WAIT_PATTERN_BYTES_MAX} bytes` },
-    },
-    placeholder: "pattern",
+    syntax: keyPatterns(NX_WAIT_PATTERN_BYTES_MAX),
+    placeholder: "patterns",
     default: "",
-    meaning: "Limits nx-wait to the keys that match this pattern.",
+    meaning: "Limits nx-wait to the keys that match one of these patterns.",
     zero: "empty: all keys",
     danger: "Exclude keys that use SET NX to detect duplicates, because those calls must not wait.",
   },
@@ -1181,26 +1175,28 @@ export const OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "How long PostgreSQL and MongoDB keep history, such as 30d. If nodes disagree, the longest time applies.",
+      "How long PostgreSQL and MongoDB keep history, such as 30d, 6mo or 7y. If nodes disagree, the longest time applies.",
     zero: "forever",
-    danger: "Older events are deleted permanently. A number without a unit means seconds.",
+    danger:
+      "Older events are deleted permanently. With an ambiguous value such as 6M or 30, the node logs a warning and deletes nothing.",
+  },
+  {
+    name: "history-allow-short-keep",
+    section: "History",
+    ...YES_OR_NO,
+    default: false,
+    meaning: "Confirms a history-keep of less than a day, which otherwise deletes nothing.",
+    danger: "Nearly all of the history is deleted permanently.",
   },
   {
     name: "history-keys",
     section: "History",
     kind: "syntax",
-    syntax: {
-      description: `a glob pattern of up to ${HISTORY_PATTERN_BYTES_MAX} bytes`,
-      example: "lock:*",
-      parse: (text) =>
-        text.length <= HISTORY_PATTERN_BYTES_MAX
-          ? text
-          : { problem: `is longer than ${HISTORY_PATTERN_BYTES_MAX} bytes` },
-    },
-    placeholder: "pattern",
+    syntax: keyPatterns(HISTORY_PATTERN_BYTES_MAX),
+    placeholder: "patterns",
     default: "",
     meaning:
-      "Limits history to the keys that match this pattern. If nodes disagree, a key that matches any node's pattern is recorded.",
+      "Limits history to the keys that match one of these patterns. If nodes disagree, a key that matches any node's pattern is recorded.",
     zero: "empty: all keys",
     danger:
       "The value of a recorded string key is stored as its owner, so exclude keys that hold secrets.",

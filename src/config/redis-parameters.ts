@@ -9,7 +9,8 @@ import type { Configuration, LogLevel, RuntimeValues } from "./configuration.ts"
 import { findOption } from "./options.ts";
 import type { OptionName } from "./options.ts";
 import { splitWords } from "./config-file.ts";
-import { parseSize, toBytes, wholeNumber } from "./values.ts";
+import { parseSize } from "./quantities.ts";
+import { toBytes, wholeNumber } from "./values.ts";
 import { assert } from "../base/assert.ts";
 import { NX_WAIT_PATTERN_BYTES_MAX, TRACKED_KEYS_MAX } from "../base/limits.ts";
 import { parseKeyEvents } from "../machine/keyspace/key-events.ts";

@@ -7,11 +7,19 @@
 import { isIP } from "node:net";
 import { formatEndpoint, formatPeers, isHostName, parseEndpoint } from "../base/address.ts";
 import { unreachable } from "../base/assert.ts";
+import { withoutUrls } from "../base/hide-login.ts";
 import { NODE_ID_MAX } from "../base/limits.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import { parseKeyEvents } from "../machine/keyspace/key-events.ts";
 import { HISTORY_SYNTAX, POSTGRES_SYNTAX, splitHistoryTargets } from "./history-targets.ts";
-import type { DurationOption, DurationUnit, Option } from "./options.ts";
+import type { DurationOption, Option } from "./options.ts";
+import {
+  ambiguityOf,
+  parseDuration,
+  parseTypedSize,
+  showDuration,
+  showSize,
+} from "./quantities.ts";
 
 export type OptionValue = number | boolean | string | readonly string[] | readonly PeerAddress[];
 
@@ -26,9 +34,13 @@ export function parseValue(option: Option, bytes: string): Parsed {
     case "integer":
       return inBounds(option, wholeNumber(bytes), "is not a whole number");
     case "size":
-      return inBounds(option, parseSize(bytes), "is not a size");
+      return inBounds(option, parseTypedSize(bytes), `is not a size${ambiguityOf(bytes)}`);
     case "duration":
-      return inBounds(option, parseDuration(bytes, option.unit), "is not a time");
+      return inBounds(
+        option,
+        parseDuration(fromBytes(bytes) ?? "", option.unit),
+        `is not a time${ambiguityOf(bytes)}`,
+      );
     case "boolean":
       return parseBoolean(bytes);
     case "choice": {
@@ -162,75 +174,6 @@ export function wholeNumber(text: string): number | null {
   return Number(text);
 }
 
-const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
-  ["", 1],
-  ["b", 1],
-  ["k", 1000],
-  ["kb", 1024],
-  ["m", 1000 ** 2],
-  ["mb", 1024 ** 2],
-  ["g", 1000 ** 3],
-  ["gb", 1024 ** 3],
-]);
-
-/** Parses a size with Redis's unit suffixes into bytes. Returns null for invalid input. */
-export function parseSize(text: string): number | null {
-  const parts = /^([0-9]+)([a-z]*)$/.exec(text.toLowerCase());
-  const factor = SIZE_UNITS.get(parts?.[2] ?? "");
-  return parts === null || factor === undefined ? null : Number(parts[1]) * factor;
-}
-
-/** The shortest exact way to write a size. */
-export function showSize(bytes: number): string {
-  for (const suffix of ["gb", "mb", "kb"]) {
-    const factor = SIZE_UNITS.get(suffix) ?? 1;
-    if (bytes >= factor && bytes % factor === 0) return `${bytes / factor}${suffix}`;
-  }
-  return String(bytes);
-}
-
-const MICROSECONDS: ReadonlyMap<string, number> = new Map([
-  ["d", 86_400_000_000],
-  ["h", 3_600_000_000],
-  ["m", 60_000_000],
-  ["s", 1_000_000],
-  ["ms", 1000],
-  ["us", 1],
-]);
-
-const UNIT_SUFFIX: Readonly<Record<DurationUnit, string>> = {
-  seconds: "s",
-  milliseconds: "ms",
-  microseconds: "us",
-};
-
-/** Parses a duration into `unit`, which is also the unit of a plain number. Returns null for invalid input. */
-export function parseDuration(text: string, unit: DurationUnit): number | null {
-  if (text === "-1") return -1;
-  const parts = /^([0-9]+)([a-z]*)$/.exec(text.toLowerCase());
-  if (parts === null) return null;
-  const suffix = parts[2] === "" ? UNIT_SUFFIX[unit] : (parts[2] ?? "");
-  const factor = MICROSECONDS.get(suffix);
-  const own = MICROSECONDS.get(UNIT_SUFFIX[unit]);
-  if (factor === undefined || own === undefined) return null;
-  return (Number(parts[1]) * factor) / own;
-}
-
-/** The shortest exact way to write a time that was counted in `unit`. */
-export function showDuration(amount: number, unit: DurationUnit): string {
-  if (amount <= 0) return String(amount);
-  const microseconds = amount * (MICROSECONDS.get(UNIT_SUFFIX[unit]) ?? 1);
-  const days = microseconds / (MICROSECONDS.get("d") ?? 1);
-  if (days > 7 && Number.isInteger(days)) return `${days}d`;
-  for (const suffix of ["h", "m", "s", "ms"]) {
-    const factor = MICROSECONDS.get(suffix) ?? 1;
-    // Use the largest unit that divides the value exactly.
-    if (microseconds >= factor && microseconds % factor === 0)
-      return `${microseconds / factor}${suffix}`;
-  }
-  return `${amount}${UNIT_SUFFIX[unit]}`;
-}
-
 /** Text as the bytes of its UTF-8. */
 export function toBytes(text: string): string {
   return Buffer.from(text, "utf8").toString("latin1");
@@ -294,7 +237,10 @@ function parseBoolean(text: string): Parsed {
   }
 }
 
+const HAS_LOGIN = "contains a login, which this option does not take";
+
 function parseAddresses(text: string, countMax: number): Parsed {
+  if (text.includes("@")) return bad(HAS_LOGIN);
   let addresses = text.split(/[\s,]+/).filter((address) => address !== "");
   // `*` already covers IPv6, so drop the `::*` that redis.conf lists with it.
   if (addresses.includes("*")) addresses = addresses.filter((address) => !/^-?::\*$/.test(address));
@@ -319,6 +265,7 @@ function parseAddresses(text: string, countMax: number): Parsed {
  * unique.
  */
 function parsePeers(text: string, countMax: number): Parsed {
+  if (text.includes("@")) return bad(HAS_LOGIN);
   const peers: PeerAddress[] = [];
   const byAddress = new Map<string, number>();
   for (const entry of text.split(/[\s,]+/)) {
@@ -380,8 +327,9 @@ function parsePath(bytes: string): Parsed {
   return good(text);
 }
 
-/** Quotes a value for an error message, truncating it and escaping control characters. */
-export function quote(text: string): string {
+/** Quotes a value for an error message. It truncates the value, and hides control characters and URLs with passwords. */
+export function quote(value: string): string {
+  const text = withoutUrls(value);
   const clean = [...text]
     .map((character) => (/\p{C}/u.test(character) ? "?" : character))
     .slice(0, 100);

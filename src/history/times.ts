@@ -6,6 +6,12 @@
  */
 import { HISTORY_TIME_MAX } from "../base/history-query.ts";
 import type { WallMillis } from "../base/ids.ts";
+import {
+  ambiguityOf,
+  hasCalendarUnit,
+  minutesOrMonths,
+  parseDuration,
+} from "../config/quantities.ts";
 
 /** An invalid time, zone or other part of a query. The message is for the user. */
 export class QueryError extends Error {}
@@ -14,14 +20,10 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
-const UNITS: readonly (readonly [RegExp, number])[] = [
-  [/^ms$/, 1],
-  [/^(s|secs?|seconds?)$/, 1_000],
-  [/^(m|mins?|minutes?)$/, MINUTE_MS],
-  [/^(h|hrs?|hours?)$/, HOUR_MS],
-  [/^(d|days?)$/, DAY_MS],
-  [/^(w|weeks?)$/, 7 * DAY_MS],
-];
+/** The short names that mean one zone worldwide. ICU accepts others too, and reads BST as Bangladesh. */
+const UNIQUE_ABBREVIATION = /^(utc|uct|gmt|[cemw]et|[ce]at|[hj]st)$/i;
+
+const ZONE_ADVICE = "use a name such as Europe/Berlin or UTC, or an offset such as +01:00";
 
 const WEEKDAYS = ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"];
 
@@ -41,19 +43,27 @@ const CLOCK =
 
 export class TimeZone {
   readonly name: string;
-  readonly #format: Intl.DateTimeFormat;
+  /** A string is a fixed offset, which `Intl` supports only from Node 22 on. */
+  readonly #format: Intl.DateTimeFormat | string;
 
-  /** Takes a name such as `Europe/Berlin`, or undefined for the zone of this machine. */
+  /** Takes a name such as `Europe/Berlin`, an offset such as `+01:00`, or undefined for the zone of this machine. */
   constructor(name: string | undefined) {
+    const [, hours, minutes = "00"] = /^([+-][01]\d)(?::?([0-5]\d))?$/.exec(name ?? "") ?? [];
+    if (hours !== undefined) {
+      this.name = `${hours}:${minutes}`;
+      this.#format = this.name;
+      return;
+    }
+    const cause = zoneAmbiguity(name ?? "");
+    const problem = `${JSON.stringify(name)} is not a time zone${cause}; ${ZONE_ADVICE}`;
+    if (cause !== "") throw new QueryError(problem);
     try {
       this.#format = new Intl.DateTimeFormat("en-US", {
         timeZone: name,
         timeZoneName: "longOffset",
       });
     } catch {
-      throw new QueryError(
-        `${JSON.stringify(name)} is not a time zone; use a name such as Europe/Berlin or UTC`,
-      );
+      throw new QueryError(problem);
     }
     // The name is undefined if the TZ variable is not a zone's name.
     this.name = this.#format.resolvedOptions().timeZone || "local time";
@@ -61,6 +71,7 @@ export class TimeZone {
 
   /** Returns the offset from UTC at a time, such as `+01:00`. */
   offsetText(timeMs: WallMillis): string {
+    if (typeof this.#format === "string") return this.#format;
     return /[+-]\d\d:\d\d/.exec(this.#format.format(timeMs))?.[0] ?? "+00:00";
   }
 
@@ -84,6 +95,15 @@ export class TimeZone {
   }
 }
 
+function zoneAmbiguity(name: string): string {
+  if (/^[a-z]{2,3}t$/i.test(name) && !UNIQUE_ABBREVIATION.test(name)) {
+    return ", because zone abbreviations are ambiguous";
+  }
+  return /^(utc|gmt)[+-]0?[1-9]/i.test(name)
+    ? ", because POSIX and ISO 8601 give its sign opposite meanings"
+    : "";
+}
+
 function offsetOf(sign: string, hours: string, minutes: string): number {
   return (sign === "-" ? -1 : 1) * (Number(hours) * HOUR_MS + Number(minutes) * MINUTE_MS);
 }
@@ -93,12 +113,14 @@ export interface TimeContext {
   readonly nowMs: WallMillis;
   /** A time without a day or a year is its first occurrence after this. By default, it is its latest occurrence until now. */
   readonly afterMs?: WallMillis | undefined;
+  /** True for the start of a period, where a plain duration can only count back from now. */
+  readonly isStart?: boolean;
 }
 
 /** Throws a {@link QueryError} if the text is not a time, or is ambiguous. */
 export function parseTime(typed: string, context: TimeContext): WallMillis {
   const text = typed.trim().toLowerCase().replace(/\s+/g, " ");
-  const timeMs = parseUnixTime(text) ?? parseAgo(text, context) ?? parseCalendar(text, context);
+  const timeMs = parseUnixTime(text) ?? parseAgo(typed, context) ?? parseCalendar(text, context);
   if (timeMs !== null && timeMs >= 0 && timeMs <= HISTORY_TIME_MAX) return timeMs;
   if (
     ABBREVIATION.test(text) &&
@@ -109,26 +131,45 @@ export function parseTime(typed: string, context: TimeContext): WallMillis {
       `${JSON.stringify(typed)} is not a time, because zone abbreviations are ambiguous; write UTC or an offset such as +01:00 instead`,
     );
   }
+  if (/^\d\d?([/.-])\d\d?(\1|$| )/.test(text)) {
+    throw ambiguous(typed, "the order of day and month is ambiguous; write a date as 2026-03-04");
+  }
   throw new QueryError(
     `${JSON.stringify(typed)} is not a time; examples are "2026-03-03 03:12", "2026-03-03T03:12:00+01:00", "03:12", "last tuesday 03:12" and "2h ago"`,
   );
 }
 
-function parseUnixTime(text: string): WallMillis | null {
-  if (/^\d{10}(\.\d+)?$/.test(text)) return Math.round(Number(text) * 1_000);
-  return /^\d{13}$/.test(text) ? Number(text) : null;
+function ambiguous(typed: string, cause: string): QueryError {
+  return new QueryError(`${JSON.stringify(typed)} is not a time, because ${cause}`);
 }
 
-function parseAgo(text: string, { nowMs }: TimeContext): WallMillis | null {
-  if (text === "now") return nowMs;
-  if (!text.endsWith(" ago")) return null;
-  let agoMs = 0;
-  const amounts = text.slice(0, -4).replace(/^an? /, "1 ");
-  const rest = amounts.replace(/(\d{1,9}(?:\.\d{1,9})?) ?([a-z]+) ?/gy, (_, n, unit) => {
-    agoMs += Number(n) * (UNITS.find(([name]) => name.test(String(unit)))?.[1] ?? Number.NaN);
-    return "";
-  });
-  return rest === "" ? Math.round(nowMs - agoMs) : null;
+function parseUnixTime(text: string): WallMillis | null {
+  const digits = text.replace(/^@/, "");
+  if (/^(\d{10}|@\d{1,10})(\.\d+)?$/.test(text)) return Math.round(Number(digits) * 1_000);
+  return /^\d{13}$/.test(digits) ? Number(digits) : null;
+}
+
+/** Reads `1h ago`, `now-1h` and `-1h`. It needs the text as typed, because `6m` is minutes but `6M` is often months. */
+function parseAgo(typed: string, { nowMs, isStart = false }: TimeContext): WallMillis | null {
+  const text = typed.trim().replace(/\s+/g, " ").replace(/^an? /i, "1 ");
+  if (/^now$/i.test(text)) return nowMs;
+  const duration = text.replace(/^(now ?)?- ?| ago$/i, "");
+  const agoMs = /\d$/.test(duration) ? null : parseDuration(duration, "milliseconds");
+  if (agoMs === null) {
+    const cause = duration === text ? "" : ambiguityOf(duration);
+    if (cause === "") return null;
+    throw new QueryError(`${JSON.stringify(typed)} is not a time${cause}`);
+  }
+  if (minutesOrMonths(duration)?.suffix === "M") {
+    throw ambiguous(typed, "M could mean months or minutes; write days or min");
+  }
+  if (hasCalendarUnit(duration)) {
+    throw ambiguous(typed, "months and years vary in length; write days or a date");
+  }
+  if (duration === text && !isStart) {
+    throw ambiguous(typed, `it could count forwards or backwards; write "${text} ago"`);
+  }
+  return Math.round(nowMs - agoMs);
 }
 
 function parseCalendar(text: string, { zone, nowMs, afterMs }: TimeContext): WallMillis | null {

@@ -22,11 +22,11 @@ export interface TypedQuery {
 
 /** Throws a {@link QueryError} for invalid text. The command checks which options can be combined. */
 export function historyCommand(query: TypedQuery, context: TimeContext): string[] {
-  const timeOf = (text: string | undefined, afterMs?: number): number | undefined =>
-    text === undefined ? undefined : parseTime(text, { ...context, afterMs });
-  const from = timeOf(query.from);
+  const timeOf = (text: string | undefined, role: Partial<TimeContext> = {}): number | undefined =>
+    text === undefined ? undefined : parseTime(text, { ...context, ...role });
+  const from = timeOf(query.from, { isStart: true });
   const { db, tenant, cluster, count, cursor } = query;
-  const times = { from, to: timeOf(query.to, from), at: timeOf(query.at) };
+  const times = { from, to: timeOf(query.to, { afterMs: from }), at: timeOf(query.at) };
   const args = ["LOCK.HISTORY", ...(query.holds === true ? ["HOLDS"] : [])];
   for (const [name, value] of Object.entries({ ...times, db, tenant, cluster, count, cursor })) {
     if (value !== undefined) args.push(name, toBytes(String(value)));

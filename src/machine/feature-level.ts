@@ -174,6 +174,8 @@ export const FEATURES = {
   // Level 10.
   /** A client that polls with `SET … NX` keeps its place in the queue between attempts. */
   nxPlaces: 10,
+  /** The key pattern in a node's history options may be a list. */
+  historyPatternLists: 10,
 } as const;
 
 /** The highest feature level that this build supports. */

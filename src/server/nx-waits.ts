@@ -12,7 +12,7 @@ import type { ServerPort } from "../commands/server-port.ts";
 import { setSpec } from "../commands/set.ts";
 import type { Settings } from "../config/settings.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import { matchesGlob } from "../machine/keyspace/glob.ts";
+import { matchesPatternList } from "../machine/keyspace/pattern-list.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { RoutedSink } from "../router/lane.ts";
@@ -92,7 +92,7 @@ export class NxWaits {
     const { settings, port, locks } = this.#parts;
     const { db, keys, value, ttlMs } = attempt;
     const pattern = port.tenants.nxWait(db).keys ?? settings.values.nxWaitKeys;
-    const isCovered = pattern === "" || keys.every((key) => matchesGlob(pattern, key));
+    const isCovered = pattern === "" || keys.every((key) => matchesPatternList(pattern, key));
     const fits = keys.length <= LOCK_KEYS_MAX && value.length <= LOCK_OWNER_BYTES_MAX;
     if (!isCovered || !fits || !maySet(attempt, connection)) return 0;
     const nowMs = locks.context.clock.monotonicMs();

@@ -128,7 +128,7 @@ suite("cli/own-options", (test) => {
       [undefined, "300", "300ms", "5s", "2M", "24h"].map((text) => read(ownDuration, text, bounds)),
       [7, 300, 300, 5_000, 120_000, 86_400_000],
     );
-    for (const text of ["", "0", "299", "25h", "-1", "1.5s", "5 s", "soon"]) {
+    for (const text of ["", "0", "299", "25h", "-1", "1.5ms", "1,5s", "5 x", "soon"]) {
       assert.match(
         String(read(ownDuration, text, bounds)),
         "is not a time from 300ms to 24h",

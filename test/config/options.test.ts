@@ -100,6 +100,7 @@ const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["peer-tls-cert", [...PEERS, ...TLS]],
   ["peer-tls-key", [...PEERS, ...TLS]],
   ["peer-tls-ca", [...PEERS, ...TLS]],
+  ["history-allow-short-keep", ["--history-keep", "1h"]],
   ["tls-cluster", ["--tls-port", "6380"]],
   ["announce-tls-port", ["--tls-port", "6380"]],
   ["announce-sentinel-port", ["--sentinel-port", "26379"]],

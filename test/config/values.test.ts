@@ -3,15 +3,8 @@ import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Option, OptionName } from "../../src/config/options.ts";
 import { findOption } from "../../src/config/options.ts";
-import {
-  fromBytes,
-  parseSize,
-  parseValue,
-  quote,
-  showDuration,
-  showSize,
-  toBytes,
-} from "../../src/config/values.ts";
+import { parseSize, showDuration, showSize } from "../../src/config/quantities.ts";
+import { fromBytes, parseValue, quote, toBytes } from "../../src/config/values.ts";
 import { suite } from "../support/suite.ts";
 
 suite("config/values", (test) => {

@@ -44,6 +44,11 @@ suite("history/times", (test) => {
       now: "2026-03-05T10:00+01:00",
       "2h ago": "2026-03-05T08:00+01:00",
       "1 day 30min ago": "2026-03-04T09:30+01:00",
+      "now-1h": "2026-03-05T09:00+01:00",
+      "-1h30m": "2026-03-05T08:30+01:00",
+      "6m ago": "2026-03-05T09:54+01:00",
+      "1H30M AGO": "2026-03-05T08:30+01:00",
+      "@1772507520": "2026-03-03T03:12Z",
       "1772507520": "2026-03-03T03:12Z",
       "1772507520001": "2026-03-03T03:12:00.001Z",
     })) {
@@ -81,6 +86,29 @@ suite("history/times", (test) => {
     for (const typed of ["03:12 IST", "3pm PDT", "Tue Mar  3 03:12:05 CST 2026"]) {
       assert.throws(() => parseTime(typed, context), /abbreviations are ambiguous/, typed);
     }
+  });
+
+  test("an ambiguous unit, date or zone is rejected with its cause", () => {
+    for (const [typed, cause] of Object.entries({
+      "6M ago": /months or minutes/,
+      "now-1M": /months or minutes/,
+      "1y ago": /vary in length/,
+      "1h30 ago": /has no unit/,
+      "03/04/2026 03:12": /day and month/,
+    })) {
+      assert.throws(() => parseTime(typed, context), cause, typed);
+    }
+    for (const name of ["BST", "IST", "est"]) assert.throws(() => new TimeZone(name), /ambiguous/);
+    assert.throws(() => new TimeZone("UTC+1"), /opposite meanings/);
+    assert.equal(
+      ["CET", "GMT", "-0330"].map((name) => new TimeZone(name).offsetText(0)),
+      ["+01:00", "+00:00", "-03:30"],
+    );
+  });
+
+  test("a plain duration counts back from now, but only as the start of a period", () => {
+    assert.is(historyCommand({ from: "1h" }, context)[2], String(context.nowMs - 3_600_000));
+    assert.throws(() => historyCommand({ from: "3:00", to: "1h" }, context), /or backwards/);
   });
 
   test("the end of a period without a year follows its start", () => {

@@ -1,6 +1,6 @@
 /** Describes a copy of a cluster for an operator. */
 import type { ClusterCopy } from "../../backup/copy.ts";
-import { showDuration } from "../../config/values.ts";
+import { showDuration } from "../../config/quantities.ts";
 import { count } from "../move-text.ts";
 import type { Missing } from "./download.ts";
 

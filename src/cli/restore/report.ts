@@ -4,7 +4,7 @@ import { catchUpMs, floorToken, headroomYears } from "../../backup/counter-floor
 import { longestKnownLease } from "../../backup/hold-time.ts";
 import type { LoadPlan, RestoreTarget } from "../../backup/restore-plan.ts";
 import type { Millis } from "../../base/ids.ts";
-import { showDuration } from "../../config/values.ts";
+import { showDuration } from "../../config/quantities.ts";
 import { count } from "../move-text.ts";
 
 const OLD_CLUSTER = {

@@ -9,6 +9,7 @@ import {
   NO_HISTORY_OPTIONS,
   plainOptions,
 } from "../../machine/history/settings.ts";
+import { selectingPatterns } from "../../machine/keyspace/pattern-list.ts";
 import type { Operation } from "../../machine/operation.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { clusterIdOf } from "../status.ts";
@@ -24,6 +25,7 @@ const ID_LENGTH = 16;
 export class SettingsPolicy {
   readonly #context: NodeContext;
   readonly #own: HistoryOptions;
+  readonly #patterns: readonly string[];
   #text = "";
   #cluster: ClusterHistory = decodeClusterHistory("");
   /** The last write to each group. `untilMs` is infinite while it is in flight. */
@@ -37,6 +39,7 @@ export class SettingsPolicy {
   constructor(context: NodeContext, own: HistoryOptions) {
     this.#context = context;
     this.#own = own;
+    this.#patterns = own.sinks.length === 0 ? [] : selectingPatterns(own.keys);
   }
 
   get cluster(): ClusterHistory {
@@ -67,6 +70,13 @@ export class SettingsPolicy {
       const removed = nodes.find(({ node }) => !members.some(({ id }) => id === node));
       if (removed !== undefined) this.#setOptions(removed.node, NO_HISTORY_OPTIONS, nowMs);
     }
+    if (
+      options === null &&
+      this.#awaitsLists &&
+      this.#outdatedNode(FEATURES.historyPatternLists) === null
+    ) {
+      this.#write(0, "level", nowMs, () => NO_OP);
+    }
     for (const { id, leads, outbox } of hosted) {
       if (!leads || outbox.version >= settings.version) continue;
       this.#write(id, `settings ${settings.version}`, nowMs, () => ({
@@ -77,14 +87,27 @@ export class SettingsPolicy {
     this.#report(nowMs);
   }
 
+  /** True while this node has several key patterns, and group 0 would read them as one. Only the last one then applies. */
+  get #awaitsLists(): boolean {
+    return (
+      this.#patterns.length > 1 &&
+      this.#context.group(0).summary.level < FEATURES.historyPatternLists
+    );
+  }
+
   #unstoredOptions(): HistoryOptions | null {
     const { cluster } = this;
     const { self, groups } = this.#context;
     if (this.#checked?.cluster === cluster && this.#checked.groups === groups.length) return null;
     const bytesMax = Math.floor(this.#own.bytesMax / groups.length);
-    const wanted = plainOptions({ ...this.#own, bytesMax });
+    const keys = this.#awaitsLists ? (this.#patterns.at(-1) ?? "") : this.#own.keys;
+    const wanted = plainOptions({ ...this.#own, keys, bytesMax });
     const stored = cluster.nodes.find(({ node }) => node === self) ?? NO_HISTORY_OPTIONS;
     if (JSON.stringify(wanted) !== JSON.stringify(plainOptions(stored))) return wanted;
+    if (this.#awaitsLists) return null;
+    // An earlier release may have stored the same list as one pattern.
+    const inUse = cluster.settings.keys;
+    if (inUse.length > 0 && this.#patterns.some((one) => !inUse.includes(one))) return wanted;
     this.#checked = { cluster, groups: groups.length };
     return null;
   }
@@ -101,7 +124,11 @@ export class SettingsPolicy {
   #write(id: GroupId, subject: string, nowMs: Millis, build: () => Operation): void {
     const group = this.#context.group(id);
     const isSupported = group.summary.level >= FEATURES.history;
-    if (group.summary.leader === 0 || (!isSupported && this.#outdatedNode() !== null)) return;
+    if (
+      group.summary.leader === 0 ||
+      (!isSupported && this.#outdatedNode(FEATURES.history) !== null)
+    )
+      return;
     const name = isSupported ? subject : "level";
     const last = this.#writes.get(id);
     if (last?.untilMs === Infinity || (last?.name === name && nowMs < last.untilMs)) return;
@@ -114,14 +141,14 @@ export class SettingsPolicy {
     });
   }
 
-  /** Returns a member that is not known to support history. */
-  #outdatedNode(): NodeId | null {
+  /** Returns a member that is not known to support a feature level. */
+  #outdatedNode(level: number): NodeId | null {
     const { self, members, outbound, catalog } = this.#context;
     const levelOf = (id: NodeId): number => {
       if (id === self) return catalog.supportedLevel;
       return outbound.isConnected(id) ? outbound.featureLevelOf(id) : 0;
     };
-    return members.find(({ id }) => levelOf(id) < FEATURES.history)?.id ?? null;
+    return members.find(({ id }) => levelOf(id) < level)?.id ?? null;
   }
 
   #report(nowMs: Millis): void {
@@ -142,6 +169,9 @@ export class SettingsPolicy {
     const { nodes, settings } = this.cluster;
     if (this.#own.sinks.length > 0 && (hosted[0]?.summary.level ?? 0) < FEATURES.history) {
       return "nothing is recorded until all nodes are connected and run a release with history";
+    }
+    if (this.#awaitsLists) {
+      return `a list in --history-keys needs feature level ${FEATURES.historyPatternLists}; until then, only ${this.#patterns.at(-1) ?? ""} is recorded`;
     }
     for (const { id, summary, leads } of hosted) {
       const hosts = nodes.filter(({ node }) => summary.members.some((host) => host.id === node));

@@ -6,12 +6,14 @@
  */
 import type { Millis, NodeId } from "../../base/ids.ts";
 import type { Documents } from "../documents.ts";
+import { FEATURES } from "../feature-level.ts";
+import { selectingPatterns } from "../keyspace/pattern-list.ts";
 
 /** The history options of one node. */
 export interface HistoryOptions {
   /** Sorted names without credentials. The other fields do not count if this is empty. */
   readonly sinks: readonly string[];
-  /** A glob pattern, or empty for all keys. */
+  /** A list of glob patterns, or empty for all keys. */
   readonly keys: string;
   readonly renewals: boolean;
   /** 0 for forever. */
@@ -80,6 +82,7 @@ export function setNodeOptions(
   documents: Documents,
   change: HistoryOptions & Pick<HistorySettings, "id" | "cluster"> & { readonly node: NodeId },
   index: number,
+  level: number,
 ): void {
   const { nodes: before, settings: old } = decodeClusterHistory(documents.get("history-options"));
   const nodes = before.filter(({ node }) => node !== change.node);
@@ -87,7 +90,7 @@ export function setNodeOptions(
   nodes.sort((a, b) => a.node - b.node);
   const { id, cluster } =
     old.version === 0 ? { id: change.id, cluster: historyIdOf(change.cluster, change.id) } : old;
-  const merged = plainSettings({ version: old.version, id, cluster, ...unionOf(nodes) });
+  const merged = plainSettings({ version: old.version, id, cluster, ...unionOf(nodes, level) });
   const isSame = JSON.stringify(merged) === JSON.stringify(old);
   const settings = isSame ? old : { ...merged, version: index };
   documents.set("history-options", JSON.stringify({ nodes, settings }));
@@ -102,8 +105,12 @@ export function historyAfterSplit(text: string, clusterId: string, index: number
 
 function unionOf(
   nodes: readonly HistoryOptions[],
+  level: number,
 ): Omit<HistorySettings, "version" | "id" | "cluster"> {
-  const patterns = sortedSet(nodes.map(({ keys }) => keys));
+  const hasLists = level >= FEATURES.historyPatternLists;
+  const patterns = sortedSet(
+    nodes.flatMap(({ keys }) => (hasLists ? selectingPatterns(keys) : keys)),
+  );
   const times = nodes.map(({ keepMs }) => keepMs);
   return {
     sinks: sortedSet(nodes.flatMap(({ sinks }) => sinks)),

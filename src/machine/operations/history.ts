@@ -18,8 +18,8 @@ export const HISTORY_OPTIONS = defineOperation({
 }).implement({
   level,
   isWrite: true,
-  apply: ({ documents, events }, change) => {
-    setNodeOptions(documents, change, events.index);
+  apply: (keyspace, change) => {
+    setNodeOptions(keyspace.documents, change, keyspace.events.index, keyspace.level);
     return OK;
   },
 });

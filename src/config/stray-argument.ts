@@ -1,0 +1,16 @@
+/** Describes an unexpected command-line argument without revealing a password. */
+import { withoutLogin } from "../base/hide-login.ts";
+import { findOption } from "./options.ts";
+import { quote } from "./values.ts";
+
+/** The shell splits an unquoted password at its spaces, so an argument after a URL or a secret may be a part of it. */
+export function strayArgument(argv: readonly string[], index: number): string {
+  const [before = "", previous = "", argument = ""] = [2, 1, 0].map((back) => argv[index - back]);
+  const name = /^--([^=]+)/.exec(previous.startsWith("--") ? previous : before)?.[1] ?? "";
+  const option = findOption(name);
+  const isSecret = option?.kind === "secret" || option?.kind === "sinks";
+  if (isSecret || previous.includes("://")) {
+    return `unexpected argument after ${isSecret ? `the value of --${name}` : "a URL"}`;
+  }
+  return `unexpected argument ${quote(/[@:=]/.test(argument) ? withoutLogin(argument) : argument)}`;
+}

@@ -1,0 +1,101 @@
+/** Lists of addresses, and error messages that must not contain a password. No test here opens a connection. */
+import * as assert from "uvu/assert";
+import { formatEndpoint } from "../../src/base/address.ts";
+import { clusterConnector } from "../../src/cli/auto-join.ts";
+import { importOptions } from "../../src/cli/import/options.ts";
+import { STATUS_COMMAND } from "../../src/cli/own-commands.ts";
+import { loadProcessConfiguration, splitOptions } from "../../src/cli/own-options.ts";
+import { targetOf, type Target } from "../../src/cli/target.ts";
+import { clientSettings } from "../../src/client/options.ts";
+import { suite } from "../support/suite.ts";
+
+/** The test runner's PAXLOCK_TEST_ variables would be rejected as unknown options. */
+function withoutEnvironment<Result>(parse: () => Result): Result {
+  const { env } = process;
+  process.env = {};
+  try {
+    return parse();
+  } finally {
+    process.env = env;
+  }
+}
+
+function target(...argv: readonly string[]): Target {
+  return withoutEnvironment(() => targetOf(splitOptions(argv, STATUS_COMMAND)));
+}
+
+function assertHidden(parse: () => unknown, label: string): void {
+  assert.throws(
+    () => withoutEnvironment(parse),
+    (error: Error) => !error.message.includes("s3cret"),
+    label,
+  );
+}
+
+const MALFORMED = [
+  "redis://user:s3cret",
+  "redis://user:s3cret,s3cret",
+  "redis://user:12,s3cret",
+  "redis://user:s3cret/s3cret@a:1",
+  "redis://user:s3cret@s3cret/s3cret@a",
+  "redis://user:s3cret%@a",
+  "redis://user:s3cret,s3cret@a:99999",
+  "redis://a@user:s3cret",
+  "redis://a:1?password=s3cret",
+  "redis://a:1?password=x@s3cret",
+  "redis:/user:s3cret@a",
+  "redis//user:s3cret@a",
+  "reids://user:s3cret@a",
+  '"redis://:s3cret@a"',
+  "user:s3cret,s3cret@a:1",
+  "a:1,password=s3cret",
+];
+
+suite("cli/addresses", (test) => {
+  test("a list is split at commas, but not at those in a password", () => {
+    for (const secret of ["a,b", "a, b", ",", "a@b:1,c", "a?b#c"]) {
+      const list = `a:1, redis://me:${secret}@b,c:3,valkey://me:${secret}@[::1]:4/0`;
+      const { endpoints, user, password } = target("--address", list, "--address", "e:5");
+      assert.equal(endpoints.map(formatEndpoint), ["a:1", "b:6379", "c:3", "[::1]:4", "e:5"]);
+      assert.equal([user, password], ["me", secret]);
+    }
+  });
+
+  test("an empty list does not select the local node", () => {
+    assert.throws(() => target("--address", ""), /names no address/);
+  });
+
+  test("valkeys:// uses TLS", () => {
+    assert.equal(clientSettings({ addresses: ["valkeys://a"] }).tls, {});
+  });
+
+  test("one word before @ is only a user name if the password is given separately", () => {
+    const { user, userMayBePassword } = target("--address", "redis://me@a", "--requirepass", "x");
+    assert.equal([user, userMayBePassword], ["me", false]);
+    assert.not(clientSettings({ addresses: ["redis://me@a"], password: "x" }).userMayBePassword);
+  });
+
+  test("no error shows the password of a malformed URL, wherever it is typed", () => {
+    for (const text of MALFORMED) {
+      for (const name of ["address", "host", "port", "bind", "peers", "otlp-endpoint", "history"]) {
+        assertHidden(() => target(`--${name}`, text), `--${name} ${text}`);
+      }
+      assertHidden(() => target(text), text);
+      assertHidden(() => loadProcessConfiguration([text]), text);
+      assertHidden(() => importOptions([text]), text);
+      assertHidden(() => clusterConnector(text, []), text);
+      assertHidden(() => clientSettings({ addresses: [text] }), text);
+    }
+  });
+
+  test("no error shows a part of a password that the shell has split", () => {
+    for (const line of [
+      "--requirepass my s3cret",
+      "--requirepass=my s3cret",
+      "--history postgres://me:my s3cret word@a",
+    ]) {
+      assertHidden(() => target(...line.split(" ")), line);
+      assertHidden(() => loadProcessConfiguration(line.split(" ")), line);
+    }
+  });
+});
