@@ -1,5 +1,5 @@
 /**
- * The lock machine again, by definition, from what `docs/locks.md` and the comments of the
+ * The lock machine again, by definition, from what the manual and the comments of the
  * operations promise, not from the machine: arrays that are searched from the front, whole states
  * copied to undo a script, and after each operation the question "whose turn is it?" asked of every
  * waiter anew.
