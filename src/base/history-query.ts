@@ -69,6 +69,8 @@ export interface HistoryQuestion {
   readonly count: number;
   /** The user's own tenant, or an empty string. Queries in progress are limited per tenant. */
   readonly askedBy: string;
+  /** True if a split has given the tenant or the default databases of the question to another cluster. */
+  readonly isForeign?: boolean;
   readonly mayReadAdmin: boolean;
   /** `key` is null if it was too long to be stored in full. */
   readonly mayRead: (db: number, key: string | null) => boolean;
@@ -81,6 +83,7 @@ export const HISTORY_WARNINGS = {
   "history-off": "Nothing was recorded while history was off",
   "keys-excluded": "Keys that this query asks about were not recorded, because of --history-keys",
   "not-exported": "Events after this time may not have reached the database yet",
+  "other-cluster": "Since a split, another cluster has these locks and records their events",
   "grant-missing": "The grant of a hold was not recorded, so it may have begun later",
   "end-missing": "The end of a hold may have been lost, so it may have ended earlier",
   clock: "A clock went backwards, so trust the order of events and tokens rather than their times",

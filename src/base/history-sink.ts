@@ -48,6 +48,8 @@ export interface HistoryEvent {
   /** The database number that clients see, so 0 for a tenant. Redlock votes form their locks in database 234. */
   readonly db: number;
   readonly key: string;
+  /** The SHA-256 of a long key in hex. If it is set, `key` is only the beginning. */
+  readonly keyDigest?: string;
   readonly owner: string;
   readonly token: string;
   readonly mode: string;
@@ -70,6 +72,18 @@ export interface HistoryEvent {
   readonly untracked?: "tenant" | "cluster";
   /** Set on the `admin` event of group 0 that reports new settings. */
   readonly recording?: Recording;
+  /** Set on an `untracked` event that reports lost events without sequence numbers. A sink records it as a gap. */
+  readonly loss?: UnnumberedLoss;
+}
+
+/** A gap that ends at the time of the event that reports it. */
+export interface UnnumberedLoss {
+  /** Absent if unknown. Counters then count one event. */
+  readonly missing?: number;
+  /** Absent if unknown. */
+  readonly fromMs?: WallMillis;
+  /** An abandoned group. The gap starts at its last stored event. */
+  readonly group?: GroupId;
 }
 
 /** The recording settings that apply from a given time. */
@@ -94,7 +108,7 @@ export interface HistoryBatch {
 /** A sink's progress in one stream, according to the outbox. */
 export interface StreamProgress {
   readonly stream: string;
-  /** The last sequence number before the sink was added. Earlier events are not a gap. */
+  /** The sink receives the events after this sequence number. Earlier events are not a gap. */
   readonly start: number;
   /** The last sequence number that the sink is known to have stored. */
   readonly confirmed: number;
@@ -103,8 +117,12 @@ export interface StreamProgress {
 /**
  * A sink connects when it is first used, and again after a failure. Any method may reject with an error whose message
  * names the cause and contains no password. The caller then retries later, starting with `cursor`.
+ *
+ * Wherever a call fails, every event up to the cursor must be stored or lie within a recorded gap [H1].
+ * `test/history/conformance.e2e.ts` checks this for each sink.
  */
 export interface HistorySink {
+  /** Returns less than `progress.confirmed` if the database has lost events, for example in a failover. */
   cursor(progress: StreamProgress): Promise<number>;
   /**
    * Durably stores a batch and records any gap before it, provided that the cursor is still `batch.after`. Returns the
@@ -126,8 +144,10 @@ export interface HistoryPort {
 /** The state of one sink, as recorded in a group's log. */
 export interface SinkProgress extends Omit<StreamProgress, "stream"> {
   readonly name: string;
-  /** The events that a full outbox has dropped before the sink confirmed them. */
+  /** The lost events. It may include some that the sink had stored but not confirmed. */
   readonly dropped: number;
+  /** The time at which `dropped` last rose. Absent below the feature level `historyLosses`. */
+  readonly lostMs?: WallMillis;
 }
 
 /** Read access to the outbox of a local replica. */

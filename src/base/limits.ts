@@ -1177,6 +1177,15 @@ export const HISTORY_PATTERN_BYTES_MAX = 256;
 /** Bytes of an owner or a reason that history keeps. Any string value is an owner, and may be very large. */
 export const HISTORY_TEXT_BYTES_MAX = 1024;
 
+/** Bytes of a string that a history sink stores. Even fully escaped, they fit in a PostgreSQL index entry of 2,704 bytes. */
+export const HISTORY_STORED_BYTES_MAX = 512;
+
+/** History events of one command that count as ordinary use. More are charged to a tenant, and may be omitted. */
+export const HISTORY_FREE_EVENTS = 64;
+
+/** Bytes by which a log entry may overfill the history outbox, which drops old events only when the entry ends. */
+export const HISTORY_OVERFLOW_BYTES = 8 * 1024 * 1024;
+
 /** Size at which a chunk of the history outbox is closed. Chunks are stored, trimmed and dropped as a whole. */
 export const HISTORY_CHUNK_BYTES = 16 * 1024;
 

@@ -27,8 +27,12 @@ export async function openLocalHistory(
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     release = await ownFolder(directory);
-    const database = await startEmbedded(directory, ({ message }) => {
-      warn(`the embedded history database has stopped: ${message}; restart paxlock local`);
+    const database = await startEmbedded(directory, (failure) => {
+      if (failure === null) warn("the embedded history database is running again");
+      else
+        warn(
+          `the embedded history database has stopped: ${failure.message}; it restarts as soon as its disk has room`,
+        );
     });
     // Other sinks may have passwords, which must stay out of the nodes' command lines.
     process.env["PAXLOCK_HISTORY"] = history

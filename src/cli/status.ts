@@ -2,7 +2,7 @@
  * `paxlock status`: queries one node for the status of the whole cluster.
  *
  * Exits with 0 if the cluster is healthy. Prints the reasons and exits with 1 if a group has no leader, a
- * node is down, a disk rejects writes or no node responds.
+ * node is down, a disk rejects writes, the history is not being stored or no node responds.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { formatEndpoint } from "../base/address.ts";
@@ -11,6 +11,7 @@ import { readStatus } from "../commands/paxos-status.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
 import type { ClusterView } from "../commands/cluster-view.ts";
 import { viewCluster } from "../commands/cluster-view.ts";
+import { historyProblems, historyWarnings } from "../commands/history-health.ts";
 import { stopObstacle } from "../commands/stop-check.ts";
 import { complain, EXIT, warn } from "./complain.ts";
 import type { Layout } from "./layout.ts";
@@ -195,7 +196,12 @@ async function askView(client: NodeClient): Promise<ClusterView> {
     // A node that has just become unreachable is left out, so the view shows it as down.
     if (typeof other !== "string") others.push(other);
   }
-  return viewCluster(asked, others);
+  const view = viewCluster(asked, others);
+  return {
+    ...view,
+    warnings: [...view.warnings, ...historyWarnings([asked, ...others])],
+    problems: [...view.problems, ...historyProblems([asked, ...others])],
+  };
 }
 
 /** A healthy cluster transfers leadership on its own, and a view from that moment would show a group without a leader. */

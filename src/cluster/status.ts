@@ -1,6 +1,7 @@
 /** Builds the reply to PAXOS.STATUS from this node's view of the cluster. */
-import type { SinkStatus } from "../base/history-sink.ts";
+import type { HistoryStatus } from "../base/history-sink.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
+import type { HistoryHealth } from "../commands/history-health.ts";
 import type { GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
 import { hostsOf, zoneOf } from "../machine/placement.ts";
 import { describeBallot } from "../paxos/ballot.ts";
@@ -18,7 +19,7 @@ export function nodeStatus(
   context: NodeContext,
   startedAtMs: number,
   handedOver: readonly GroupId[],
-  sinks: readonly SinkStatus[],
+  exporter: { status(): HistoryStatus; health(): HistoryHealth | null },
 ): NodeStatus {
   const { self, members, groups, outbound, clock, options } = context;
   const { map } = context.routes;
@@ -34,6 +35,7 @@ export function nodeStatus(
   }));
   const certificates = options.certificates?.() ?? [];
   const recovery = recoveryStatus(context);
+  const [{ sinks }, history] = [exporter.status(), exporter.health()];
   const sinkErrors = sinks.flatMap(({ name, error }) =>
     error === null || error === "" ? [] : [{ sink: ascii(name), error: ascii(error) }],
   );
@@ -50,6 +52,7 @@ export function nodeStatus(
     ...(map.origin === undefined ? {} : { isSplitOff: true }),
     ...(recovery === null ? {} : { recovery }),
     ...(sinkErrors.length === 0 ? {} : { sinkErrors }),
+    ...(history === null ? {} : { history }),
     nodes,
     groups: groups.map((group) => ({
       ...groupStatus(context, group),

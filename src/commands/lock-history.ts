@@ -154,10 +154,15 @@ function authorize(
     return errors.notPermitted(denial);
   }
   const seesAllTenants = !isTenant && tenantsDenial === null && key === undefined;
+  const asked = tenant ?? (seesAllTenants ? undefined : own);
+  const { foreign } = server;
   return {
     ...selection,
+    isForeign:
+      asked !== undefined &&
+      (asked === "" ? foreign.databaseError(0) : foreign.tenantError(asked)) !== null,
     cluster,
-    tenant: tenant ?? (seesAllTenants ? undefined : own),
+    tenant: asked,
     db,
     key,
     owner: given.get("owner"),

@@ -11,6 +11,7 @@ import type { MapReply, Reply } from "../base/reply.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
 import type { LeaderPreference } from "../machine/cluster-map.ts";
+import type { HistoryHealth, HistoryLoss } from "./history-health.ts";
 import type { RecoveryStatus } from "./recovery-status.ts";
 import { RECOVERY_STATES } from "./recovery-status.ts";
 
@@ -46,6 +47,8 @@ export interface NodeStatus {
   readonly certificates?: readonly CertificateStatus[];
   /** The history sinks whose last use by this node failed. Absent if there are none. */
   readonly sinkErrors?: readonly SinkError[];
+  /** Absent while history is off, and in replies of versions before 0.7.0. */
+  readonly history?: HistoryHealth;
   /** Set while other nodes must not count on this node's votes, see `cluster/stop-permit.ts`. */
   readonly isStopping?: boolean;
 }
@@ -146,6 +149,17 @@ export function statusReply(status: NodeStatus): Reply {
       "sink-errors",
       status.sinkErrors?.map((one) => map(Object.entries(one))),
     ),
+    ...optional("history", status.history && historyReply(status.history)),
+  ]);
+}
+
+function historyReply({ failure, owners, losses }: HistoryHealth): Reply {
+  const lossReply = ({ ageMs, ...loss }: HistoryLoss): Reply =>
+    map([...Object.entries(loss), ["age-ms", ageMs]]);
+  return map([
+    ["failure", failure],
+    ["owners", owners],
+    ["losses", losses.map(lossReply)],
   ]);
 }
 
@@ -229,6 +243,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
   const preference = fieldsOf(fields.get("preferred-leaders"));
   const certificates = itemsOf(fields.get("certificates"), readCertificate);
   const sinkErrors = itemsOf(fields.get("sink-errors"), readSinkError);
+  const history = fieldsOf(fields.get("history"));
   const state = RECOVERY_STATES.find((known) => known === fields.get("recovery"));
   const node = fields.get("node");
   if (nodes === null || groups === null || !isCount(node)) return null;
@@ -247,9 +262,26 @@ export function readStatus(reply: unknown): NodeStatus | null {
     ...(state === undefined ? {} : { recovery: { state, holdMs: count(fields.get("hold-ms")) } }),
     ...(certificates === null ? {} : { certificates }),
     ...(sinkErrors === null ? {} : { sinkErrors }),
+    ...(history === null ? {} : { history: readHistory(history) }),
     ...(fields.get("split-off") === 1 ? { isSplitOff: true } : {}),
     ...(fields.get("stopping") === 1 ? { isStopping: true } : {}),
     ...(preference === null ? {} : { preference: readPreference(preference) }),
+  };
+}
+
+function readHistory(fields: ReadonlyMap<unknown, unknown>): HistoryHealth {
+  const losses = itemsOf(fields.get("losses"), readLoss) ?? [];
+  return { failure: text(fields.get("failure")), owners: text(fields.get("owners")), losses };
+}
+
+function readLoss(reply: unknown): HistoryLoss | null {
+  const fields = fieldsOf(reply);
+  if (fields === null) return null;
+  return {
+    sink: text(fields.get("sink")),
+    source: text(fields.get("source")),
+    events: count(fields.get("events")),
+    ageMs: count(fields.get("age-ms")),
   };
 }
 

@@ -329,7 +329,9 @@ function admissionError(
   }
   if (command.usesData && session.listener !== "sentinel") {
     const foreign = server.foreign.databaseError(session.db);
-    if (foreign !== null) return foreign;
+    // An administrator stays in the default databases while it reads the history of tenants.
+    if (foreign !== null && (spec.name !== "lock.history" || isTenantDatabase(session.db)))
+      return foreign;
     const restore = spec.group === "pubsub" ? null : server.incompleteRestore();
     if (restore !== null) return restore === "loading" ? SLOTS_LOADING : errors.AWAITING_RESTORE;
     session.usesData = true;

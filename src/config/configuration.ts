@@ -157,6 +157,7 @@ export interface Configuration extends RuntimeValues {
   readonly historyKeepMs: number;
   /** A glob pattern (latin-1) of the keys that history records. Empty for all keys. */
   readonly historyKeys: string;
+  readonly historyDigestsOwners: boolean;
   readonly historyRenewals: boolean;
   readonly historyBufferBytes: number;
   /** Absolute path, or empty when there is no configuration file. */
@@ -274,6 +275,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     historyReplica: historyTargets(list(values, "history-read-url"), workingDirectory)[0] ?? null,
     historyKeepMs: number(values, "history-keep") * 1000,
     historyKeys: text(values, "history-keys"),
+    historyDigestsOwners: text(values, "history-owners") === "digest",
     historyRenewals: boolean(values, "history-renewals"),
     historyBufferBytes: number(values, "history-buffer"),
     configFile: configFile === "" ? "" : resolve(workingDirectory, configFile),

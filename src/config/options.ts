@@ -1202,6 +1202,18 @@ export const OPTIONS = [
       "The value of a recorded string key is stored as its owner, so exclude keys that hold secrets.",
   },
   {
+    name: "history-owners",
+    section: "History",
+    kind: "choice",
+    choices: ["text", "digest"],
+    placeholder: "form",
+    default: "text",
+    meaning:
+      "How history stores owners, which include the values of string keys: as text, or as a SHA-256 digest. Queries by owner find both forms.",
+    danger:
+      "It applies to the events that this node exports, so use the same value on all nodes. A digest does not hide a value that can be guessed.",
+  },
+  {
     name: "history-renewals",
     section: "History",
     ...YES_OR_NO,

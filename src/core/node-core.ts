@@ -369,8 +369,7 @@ export class NodeCore implements NodeContext {
   }
 
   status(): NodeStatus {
-    const { sinks } = this.history.status();
-    return nodeStatus(this, this.#startedAtMs, this.#leadership.handedOverGroups(), sinks);
+    return nodeStatus(this, this.#startedAtMs, this.#leadership.handedOverGroups(), this.history);
   }
 
   // ── start and stop ────────────────────────────────────────────────────────────────────────────

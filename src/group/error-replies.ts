@@ -330,3 +330,7 @@ export function unknownZone(known: readonly string[]): ErrorReply {
   const zones = known.length === 0 ? "no node has --zone" : `the zones are ${known.join(", ")}`;
   return errorReply(`ERR no known node is in such a zone; ${zones}`);
 }
+
+export const NO_HISTORY_IN_TIME = errorReply(
+  "CLUSTERDOWN the cluster is waiting for its nodes, so that history can start; nothing was changed, retry in a moment",
+);

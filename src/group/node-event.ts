@@ -29,6 +29,13 @@ export type NodeEvent =
   | { readonly kind: "history-settings"; readonly settings: string }
   /** The history options of the nodes need attention. */
   | { readonly kind: "history-problem"; readonly problem: string }
+  /** A history sink lacks `events` events in total, in the groups of this node. `lastMs` is the time of the last loss. */
+  | {
+      readonly kind: "history-loss";
+      readonly sink: string;
+      readonly events: number;
+      readonly lastMs: number;
+    }
   /** A history sink has begun to fail or, if `error` is empty, works again. */
   | { readonly kind: "history-sink"; readonly sink: string; readonly error: string }
   /** A peer has sent a message that cannot be decoded. */

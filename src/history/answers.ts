@@ -17,8 +17,10 @@ import { HISTORY_END_KINDS } from "../base/history-sink.ts";
 import type { WallMillis } from "../base/ids.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { findClockStep, inOrder } from "./event-order.ts";
+import { ownerDigest } from "./owner-digest.ts";
 import type { Coverage, HistoryReader, Period } from "./postgres/reader.ts";
 import { NOTABLE_KINDS } from "./postgres/reader.ts";
+import { findEvents, findHolds } from "./searches.ts";
 import { originalBytes, storedText } from "./stored-text.ts";
 
 /** The numbers of earlier events that are searched for waiters. The first is enough unless the queue is long. */
@@ -44,12 +46,14 @@ export interface ExportProgress {
 export interface Scope extends Pick<Period, "cluster" | "tenantId"> {
   /** The key patterns that the cluster is known to have now. Their event may be in a gap, or not exported yet. */
   readonly keys: readonly string[];
+  /** True if a split is known to have created the cluster. */
+  readonly isSplitOff?: boolean;
 }
 
 /** Returns null if the database does not know the cluster. `progress` must be from before the call. */
 export async function answerQuestion(
   reader: HistoryReader,
-  { cluster, tenantId, keys }: Scope,
+  { cluster, tenantId, keys, isSplitOff }: Scope,
   question: HistoryQuestion,
   progress: ExportProgress,
 ): Promise<HistoryAnswer | null> {
@@ -58,7 +62,8 @@ export async function answerQuestion(
   // Read first, so that the other statements see at least the events that it reports as stored.
   const coverage = await reader.coverage(cluster);
   if (coverage === null) return null;
-  const asked = { reader, period, question };
+  const predecessors = wants === "events" ? [] : await reader.predecessors(cluster);
+  const asked = { reader, period, question, predecessors };
   const page = wants === "state" ? null : await readEvents(asked);
   const held = wants === "events" || before !== undefined ? null : await readHolds(asked);
   const queue = wants === "state" ? await readWaiters(asked) : null;
@@ -77,7 +82,11 @@ export async function answerQuestion(
     );
   }
   const { startMs } = coverage;
-  if ((fromMs ?? period.toMs) < startMs) warnings.push(warning("before-start", null, startMs));
+  // Holds from before a split are unknown if the old cluster used another database.
+  const lacksOrigin = isSplitOff === true && predecessors.length === 0 && held?.holds.length === 0;
+  if ((fromMs ?? period.toMs) < startMs || (lacksOrigin && !(await hasChangedSince(asked, 0))))
+    warnings.push(warning("before-start", null, startMs));
+  if (question.isForeign === true) warnings.push(warning("other-cluster", null, null));
   const exportedMs = exportedUntil(coverage, progress);
   if ((toMs ?? progress.nowMs) > exportedMs)
     warnings.push(warning("not-exported", exportedMs, null));
@@ -121,6 +130,7 @@ interface Asked {
   readonly reader: HistoryReader;
   readonly period: Period;
   readonly question: HistoryQuestion;
+  readonly predecessors: readonly string[];
 }
 
 /** Reports the parts of the period in which history was off, or left out a key that the question covers. */
@@ -149,14 +159,25 @@ async function unrecordedWarnings(
 }
 
 /** A grant in an earlier gap leaves no trace until its hold ends, so an empty list of holds proves nothing. */
-async function lostGrantWarnings({ reader, period, question }: Asked): Promise<HistoryWarning[]> {
-  const [gap] = await reader.gaps({ ...period, fromMs: 0 });
-  if (gap === undefined || gap.toMs >= period.fromMs) return [];
+async function lostGrantWarnings(asked: Asked): Promise<HistoryWarning[]> {
+  const { reader, period, predecessors } = asked;
+  for (const cluster of [period.cluster, ...predecessors.toReversed()]) {
+    const [gap] = await reader.gaps({ ...period, cluster, fromMs: 0 });
+    if (gap === undefined) continue;
+    return (await hasChangedSince(asked, gap.toMs)) ? [] : [warning("gap", gap.fromMs, gap.toMs)];
+  }
+  return [];
+}
+
+/** True if a hold of the lock has begun or ended since the time. */
+async function hasChangedSince(
+  { reader, period, question }: Asked,
+  fromMs: WallMillis,
+): Promise<boolean> {
   const { tenant, db, key } = question;
   const kinds = ["granted", ...HISTORY_END_KINDS] as const;
-  const since = { ...period, fromMs: gap.toMs, toMs: HISTORY_TIME_MAX };
-  const later = await reader.events({ ...since, tenant, db, key, kinds, limit: 1 });
-  return later.length > 0 ? [] : [warning("gap", gap.fromMs, gap.toMs)];
+  const since = { ...period, fromMs, toMs: HISTORY_TIME_MAX };
+  return (await reader.events({ ...since, tenant, db, key, kinds, limit: 1 })).length > 0;
 }
 
 /**
@@ -173,7 +194,7 @@ async function readEvents({ reader, period, question }: Asked): Promise<Part<"ev
   let { before } = question;
   for (let round = 0; round < PAGE_READS_MAX; round += 1) {
     const limit = round === 0 ? count + 1 : HISTORY_COUNT.max;
-    const found = await reader.events({ ...filter, before, limit });
+    const found = await findEvents(reader, { ...filter, before, limit });
     visible.push(...found.filter(isVisible));
     before = found[limit - 1];
     if (before === undefined || visible.length > count) break;
@@ -190,7 +211,11 @@ async function readHolds(asked: Asked): Promise<Part<"holds">> {
   const { reader, period, question } = asked;
   const { tenant = "", key = "", db, owner } = question;
   const limit = HISTORY_COUNT.max;
-  const granted = await reader.holds({ ...period, tenant, key, db, owner, limit });
+  const granted = await findHolds(
+    reader,
+    { ...period, tenant, key, db, owner, limit },
+    asked.predecessors,
+  );
   const holds = await withDowngrades(asked, granted);
   const warnings: HistoryWarning[] = [];
   if (holds.length === limit) warnings.push(warning("holds-truncated", null, null));
@@ -258,7 +283,7 @@ async function readWaiters({ reader, period, question }: Asked): Promise<Part<"w
   const warnings = waiting.size === 0 ? [] : clockWarnings(events);
   if (!isComplete) warnings.push(warning("waiters-truncated", null, events[0]?.timeMs ?? null));
   const waiters = [...waiting.values()].filter(
-    (event) => owner === undefined || event.owner === storedText(owner),
+    (event) => owner === undefined || [storedText(owner), ownerDigest(owner)].includes(event.owner),
   );
   return { waiters, warnings };
 }

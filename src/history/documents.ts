@@ -1,6 +1,6 @@
 /** The form of events and gaps in the sinks that store documents: MongoDB and JSON lines. */
 import type { HistoryBatch, HistoryClient, HistoryEvent } from "../base/history-sink.ts";
-import { storedText } from "./stored-text.ts";
+import { storedKey, storedText } from "./stored-text.ts";
 
 export type Document = Record<string, unknown>;
 
@@ -12,7 +12,7 @@ export function eventDocument({ cluster, stream }: HistoryBatch, event: HistoryE
   if (event.tenantId !== "") document["tenantId"] = storedText(event.tenantId);
   if (kind !== "admin") {
     document["db"] = db;
-    document["key"] = storedText(event.key);
+    document["key"] = storedKey(event);
     document["owner"] = storedText(event.owner);
     document["mode"] = event.mode;
     document["version"] = version;
@@ -39,4 +39,13 @@ export function gapDocument({ cluster, stream, after, events }: HistoryBatch): D
   const sequence = first.sequence - 1;
   const time = new Date(first.wallMs);
   return { time, kind: "gap", cluster, stream, sequence, missing: sequence - after };
+}
+
+/** Describes the loss that the first event of a batch reports, if any. It has that event's sequence number, negated. */
+export function lossDocument({ cluster, stream, events: [first] }: HistoryBatch): Document | null {
+  if (first?.loss === undefined) return null;
+  const { fromMs, ...loss } = first.loss;
+  const time = new Date(first.wallMs);
+  const from = fromMs === undefined ? {} : { from: new Date(fromMs) };
+  return { time, kind: "gap", cluster, stream, sequence: -first.sequence, ...loss, ...from };
 }

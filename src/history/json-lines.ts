@@ -4,21 +4,18 @@
  * A file has no cursor that other nodes can read, so events that were written just before a crash or failover are
  * written again. Readers can remove such duplicates by `stream` and `sequence`.
  */
-import { open } from "node:fs/promises";
 import type { HistoryBatch, HistorySink, StreamProgress } from "../base/history-sink.ts";
-import { eventDocument, gapDocument } from "./documents.ts";
-
-/** Appends whole lines, and resolves once they are as durable as the destination allows. */
-export type AppendLines = (lines: string) => Promise<void>;
+import { eventDocument, gapDocument, lossDocument } from "./documents.ts";
+import type { LineOutput } from "./line-output.ts";
 
 export class JsonLinesSink implements HistorySink {
-  readonly #append: AppendLines;
+  readonly #output: LineOutput;
   readonly #cursors = new Map<string, number>();
   /** Batches of different streams are written one at a time, so that their lines do not interleave. */
   #idle: Promise<unknown> = Promise.resolve();
 
-  constructor(append: AppendLines) {
-    this.#append = append;
+  constructor(output: LineOutput) {
+    this.#output = output;
   }
 
   async cursor({ stream, confirmed }: StreamProgress): Promise<number> {
@@ -29,47 +26,36 @@ export class JsonLinesSink implements HistorySink {
   }
 
   async store(batch: HistoryBatch): Promise<number> {
-    const stored = this.#idle.then(async () => this.#write(batch));
-    this.#idle = stored.catch(() => undefined);
-    return stored;
+    return this.#inTurn(async () => this.#write(batch));
   }
 
-  /** Old lines are left to the operator's log rotation. */
-  async expire(): Promise<void> {}
+  /** Old lines are left to the operator's log rotation. This only checks that the destination can be opened. */
+  async expire(): Promise<void> {
+    await this.#inTurn(async () => this.#output.append(""));
+  }
 
   async close(): Promise<void> {
-    await this.#idle;
+    await this.#inTurn(async () => this.#output.close());
+  }
+
+  async #inTurn<Result>(task: () => Promise<Result>): Promise<Result> {
+    const result = this.#idle.then(task);
+    this.#idle = result.catch(() => undefined);
+    return result;
   }
 
   async #write(batch: HistoryBatch): Promise<number> {
     const { stream, after, events } = batch;
     const cursor = this.#cursors.get(stream) ?? after;
     if (cursor !== after) return cursor;
-    const gap = gapDocument(batch);
-    let lines = gap === null ? "" : `${JSON.stringify(gap)}\n`;
+    let lines = "";
+    for (const gap of [gapDocument(batch), lossDocument(batch)]) {
+      if (gap !== null) lines += `${JSON.stringify(gap)}\n`;
+    }
     for (const event of events) lines += `${JSON.stringify(eventDocument(batch, event))}\n`;
-    await this.#append(lines);
+    await this.#output.append(lines);
     const last = events.at(-1)?.sequence ?? after;
     this.#cursors.set(stream, last);
     return last;
   }
-}
-
-const NEWLINE = 0x0a;
-
-/** Opens the file for each batch, so that it can be rotated by renaming it. */
-export function appendToFile(path: string): AppendLines {
-  return async (lines) => {
-    const file = await open(path, "a+", 0o640);
-    try {
-      const { size } = await file.stat();
-      const last = Buffer.of(NEWLINE);
-      if (size > 0) await file.read(last, 0, 1, size - 1);
-      // A crash or a full disk may have left an incomplete line, which must not swallow the next event.
-      await file.appendFile(last[0] === NEWLINE ? lines : `\n${lines}`);
-      await file.datasync();
-    } finally {
-      await file.close();
-    }
-  };
 }

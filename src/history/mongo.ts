@@ -13,7 +13,7 @@ import type {
 import { HISTORY_DENIAL_KINDS } from "../base/history-sink.ts";
 import type { Millis } from "../base/ids.ts";
 import type { Document } from "./documents.ts";
-import { eventDocument, gapDocument } from "./documents.ts";
+import { eventDocument, gapDocument, lossDocument } from "./documents.ts";
 import { loadMongo, newerSchemaError } from "./drivers.ts";
 
 export const MONGO_SCHEMA_VERSION = 1;
@@ -62,7 +62,10 @@ export class MongoSink implements HistorySink {
     const requests: Write[] = [];
     const others: Write[] = [];
     const gap = gapDocument(batch);
-    if (gap !== null) others.push(insertOnce(`${stream}:gap:${after}`, this.#expiring(gap)));
+    if (gap !== null) others.push(gapWrite(`${stream}:gap:${after}`, this.#expiring(gap)));
+    const loss = lossDocument(batch);
+    if (loss !== null)
+      others.push(insertOnce(`${stream}:gap:${String(loss["sequence"])}`, this.#expiring(loss)));
     for (const event of events) {
       const document = this.#expiring(eventDocument(batch, event));
       if (REQUEST_KINDS.includes(event.kind) || event.request !== "")
@@ -73,7 +76,9 @@ export class MongoSink implements HistorySink {
     if (others.length > 0) await database.collection<Stored>("lock_events").bulkWrite(others);
 
     const last = events.at(-1)?.sequence ?? after;
-    await streams.updateOne({ _id: stream }, { $max: { sequence: last } });
+    const reached = { _id: stream, sequence: { $gte: after } };
+    const { matchedCount } = await streams.updateOne(reached, { $max: { sequence: last } });
+    if (matchedCount === 0) throw new Error("the history database lost events during a write");
     return last;
   }
 
@@ -142,6 +147,12 @@ async function createIndexes(database: Db): Promise<void> {
 
 function insertOnce(_id: string, document: Document): Write {
   return { updateOne: { filter: { _id }, update: { $setOnInsert: document }, upsert: true } };
+}
+
+/** If the cursor was not written after an earlier attempt, the gap exists already and may have grown since. */
+function gapWrite(_id: string, { kind, cluster, stream, ...extent }: Document): Write {
+  const update = { $setOnInsert: { kind, cluster, stream }, $max: extent };
+  return { updateOne: { filter: { _id }, update, upsert: true } };
 }
 
 /**

@@ -21,6 +21,7 @@ export interface QueryOptions {
   /** True if history is stored in any sink. */
   readonly isOn: boolean;
   readonly clusterId: () => string;
+  readonly isSplitOff?: () => boolean;
   /** `cluster` is empty if history has never been on. */
   readonly settings: () => Pick<HistorySettings, "cluster" | "keys">;
   /** Returns the ID of the tenant that has this name now. */
@@ -59,13 +60,20 @@ export class HistoryQueries implements HistoryQueryPort {
         : await this.#reader.historyIds(question.cluster ?? this.#options.clusterId());
       const [cluster = ""] = ids;
       if (ids.length > 1) return { kind: "ambiguous-cluster", ids: ids.map(toBytes) };
-      const scope = { cluster, tenantId, keys: cluster === own ? settings.keys : [] };
+      const isSplitOff = cluster === own && this.#options.isSplitOff?.() === true;
+      const isForeign = cluster === own && question.isForeign === true;
+      const scope = { cluster, tenantId, isSplitOff, keys: cluster === own ? settings.keys : [] };
       const progress =
         cluster === own
           ? await this.#options.progress()
           : { nowMs: Date.now(), isRecording: false, groups: new Map() };
       const owner = question.owner === undefined ? undefined : shortened(question.owner);
-      const answer = await answerQuestion(this.#reader, scope, { ...question, owner }, progress);
+      const answer = await answerQuestion(
+        this.#reader,
+        scope,
+        { ...question, owner, isForeign },
+        progress,
+      );
       if (answer === null) return { kind: "unknown-cluster" };
       return { kind: "answer", json: toBytes(JSON.stringify(answer)) };
     } catch (thrown) {

@@ -3,26 +3,37 @@ import type { Writable } from "node:stream";
 import type { HistoryPort, HistorySink } from "../base/history-sink.ts";
 import type { Millis } from "../base/ids.ts";
 import type { HistoryTarget } from "../config/history-targets.ts";
-import { appendToFile, JsonLinesSink } from "./json-lines.ts";
+import { JsonLinesSink } from "./json-lines.ts";
+import { FileOutput, standardOutput } from "./line-output.ts";
 import { MongoSink } from "./mongo.ts";
+import { withOwnerDigests } from "./owner-digest.ts";
 import { PostgresSink } from "./postgres/sink.ts";
 
 /** How long a stopping node waits for a database that does not answer. */
 const CLOSE_MS = 500;
+
+interface SinkOptions {
+  /** 0 for forever. */
+  readonly keepMs: Millis;
+  readonly stdout: Writable;
+  readonly digestsOwners: boolean;
+}
 
 export interface OpenSinks {
   readonly ports: ReadonlyMap<string, HistoryPort>;
   close(): Promise<void>;
 }
 
-/** Connects to nothing yet, so it succeeds while a database is down. `keepMs` is 0 for forever. */
+/** Connects to nothing yet, so it succeeds while a database is down. */
 export function openSinks(
   targets: readonly HistoryTarget[],
-  { keepMs, stdout }: { readonly keepMs: Millis; readonly stdout: Writable },
+  { keepMs, stdout, digestsOwners }: SinkOptions,
 ): OpenSinks {
   const sinks = targets.map((target) => ({ target, sink: sinkOf(target, keepMs, stdout) }));
   return {
-    ports: new Map(sinks.map(({ target, sink }) => [target.name, portOf(sink, target)])),
+    ports: new Map(
+      sinks.map(({ target, sink }) => [target.name, portOf(sink, target, digestsOwners)]),
+    ),
     async close() {
       const closed = Promise.allSettled(sinks.map(async ({ sink }) => sink.close()));
       await Promise.race([closed, new Promise((resolve) => setTimeout(resolve, CLOSE_MS).unref())]);
@@ -37,22 +48,21 @@ function sinkOf({ kind, location }: HistoryTarget, keepMs: Millis, stdout: Writa
     case "mongodb":
       return new MongoSink(location, keepMs === 0 ? null : keepMs);
     case "file":
-      return new JsonLinesSink(appendToFile(location));
+      return new JsonLinesSink(new FileOutput(location));
     case "stdout":
-      return new JsonLinesSink(
-        (lines) =>
-          new Promise((resolve, reject) => {
-            stdout.write(lines, (error) => (error ? reject(error) : resolve()));
-          }),
-      );
+      return new JsonLinesSink(standardOutput(stdout));
   }
 }
 
-function portOf(sink: HistorySink, target: HistoryTarget): HistoryPort {
+function portOf(sink: HistorySink, target: HistoryTarget, digestsOwners: boolean): HistoryPort {
   const explain = (thrown: unknown): string => withoutSecrets(causeOf(thrown), target);
   return {
     cursor: (progress, done) => void sink.cursor(progress).catch(explain).then(done),
-    store: (batch, done) => void sink.store(batch).catch(explain).then(done),
+    store: (batch, done) =>
+      void sink
+        .store(digestsOwners ? withOwnerDigests(batch) : batch)
+        .catch(explain)
+        .then(done),
     expire: (cluster, keepMs, done) =>
       void sink
         .expire(cluster, keepMs)

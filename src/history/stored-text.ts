@@ -4,9 +4,8 @@
  * Printable UTF-8 is unchanged. A backslash is doubled, and any other byte becomes `\xNN`.
  */
 import { createHash } from "node:crypto";
-
-/** Longer strings are shortened, so that even a fully escaped one fits in a PostgreSQL index entry of 2,704 bytes. */
-export const STORED_BYTES_MAX = 512;
+import type { HistoryEvent } from "../base/history-sink.ts";
+import { HISTORY_STORED_BYTES_MAX } from "../base/limits.ts";
 
 const PLAIN = /^[\x20-\x5b\x5d-\x7e]*$/;
 
@@ -19,11 +18,16 @@ const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/u;
 
 /** A string above the limit keeps its beginning, followed by `\#` and the SHA-256 of the whole string. */
 export function storedText(bytes: string): string {
-  if (bytes.length > STORED_BYTES_MAX) {
+  if (bytes.length > HISTORY_STORED_BYTES_MAX) {
     const digest = createHash("sha256").update(bytes, "latin1").digest("hex");
-    return `${storedText(bytes.slice(0, STORED_BYTES_MAX))}\\#${digest}`;
+    return `${storedText(bytes.slice(0, HISTORY_STORED_BYTES_MAX))}\\#${digest}`;
   }
   return escapedText(bytes);
+}
+
+/** Returns the {@link storedText} of the event's whole key, even if the outbox has shortened it. */
+export function storedKey({ key, keyDigest }: HistoryEvent): string {
+  return keyDigest === undefined ? storedText(key) : `${escapedText(key)}\\#${keyDigest}`;
 }
 
 /** Like {@link storedText}, but never shortens. */

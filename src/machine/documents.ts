@@ -72,7 +72,7 @@ export class Documents {
   }
 
   /**
-   * A rollback does not undo this, so scripts must not call it. Pass a function to serialise a document only when a
+   * A rollback does not undo this, so a caller inside a script must. Pass a function to serialise a document only when a
    * checkpoint or digest needs it. The function must return the same text whenever it is called.
    */
   set(name: DocumentName, content: KeptDocument["content"]): void {

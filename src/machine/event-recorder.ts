@@ -34,6 +34,11 @@ export class EventRecorder {
     this.group = group;
   }
 
+  /** The position of the running operation in its entry. */
+  get operation(): number {
+    return this.#operation;
+  }
+
   beginEntry(index: Slot): void {
     if (this.list.length > 0) this.list = [];
     this.index = index;

@@ -176,6 +176,10 @@ export const FEATURES = {
   nxPlaces: 10,
   /** The key pattern in a node's history options may be a list. */
   historyPatternLists: 10,
+  /** A new history sink inherits the buffered events, and the outbox counts every kind of loss. */
+  historyLosses: 10,
+  /** History shortens long keys, limits the events of one command, and charges them to the tenant. */
+  boundedHistory: 10,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -11,6 +11,7 @@
  */
 import type { Millis } from "../base/ids.ts";
 import {
+  HISTORY_FREE_EVENTS,
   REPLY_BYTES_MAX,
   SCRIPT_STEPS_MAX,
   TENANT_BURST_STEPS,
@@ -94,6 +95,7 @@ export class TenantWork {
     const isInDebt = owed > TENANT_BURST_STEPS && !isPaid;
     if (isInDebt && (reading || operation.kind !== "eval")) return debtError(owed, bounds);
     const bytesBefore = keyspace.database(db).bytes;
+    const eventsBefore = keyspace.history.selected;
     keyspace.scanned = 0;
     const stepsMax = isInDebt ? TENANT_DEBTOR_STEPS : requestStepsMax(bounds);
     work.begin(stepsMax, isInDebt);
@@ -102,7 +104,13 @@ export class TenantWork {
     const written = Math.max(0, keyspace.database(db).bytes - bytesBefore);
     // The client's node charges for the size of a listing.
     const returned = operation.kind === "lock-list" ? 0 : replyBytes(reply, REPLY_BYTES_MAX);
-    const steps = work.end() + SCANNED_STEPS * keyspace.scanned + stepsOfBytes(written + returned);
+    // A history event costs as much as the simple request that could have caused it.
+    const events = Math.max(0, keyspace.history.selected - eventsBefore - HISTORY_FREE_EVENTS);
+    const steps =
+      work.end() +
+      TENANT_REQUEST_STEPS * events +
+      SCANNED_STEPS * keyspace.scanned +
+      stepsOfBytes(written + returned);
     // The script was rolled back. It is not charged, so that retries do not prolong the debt.
     if (isInDebt && isLimitError(reply) && (isCutShort || steps >= stepsMax)) {
       return debtError(owed, bounds);

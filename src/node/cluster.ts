@@ -203,6 +203,16 @@ export function logEvent(log: Logger, event: NodeEvent): void {
     case "history-problem":
       log.warn(`history: ${event.problem}`);
       return;
+    case "history-loss":
+      log.error(
+        {
+          sink: event.sink,
+          lostEvents: event.events,
+          lastLoss: new Date(event.lastMs).toISOString(),
+        },
+        "the history has a gap: events were lost",
+      );
+      return;
     case "history-sink": {
       const { sink, error } = event;
       if (error === "") log.info({ sink }, "the history sink works again");

@@ -17,6 +17,7 @@ export function openHistoryQueries(
     target: historyReplica ?? sink ?? null,
     isOn: history.length > 0,
     clusterId: () => clusterIdOf(core),
+    isSplitOff: () => core.routes.map.origin !== undefined,
     settings: () => core.history.settings,
     tenantId: (name) => core.catalog.tenant(name)?.get("id") ?? "",
     progress: sharedProgress(core),

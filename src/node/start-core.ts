@@ -104,6 +104,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       history: {
         sinks: parts.historySinks,
         keys: configuration.historyKeys,
+        digestsOwners: configuration.historyDigestsOwners,
         renewals: configuration.historyRenewals,
         keepMs: configuration.historyKeepMs,
         bytesMax: configuration.historyBufferBytes,

@@ -17,7 +17,7 @@ import { publish } from "../commands/pubsub.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { planCommand } from "../commands/table.ts";
 import type { NodeCore } from "../core/node-core.ts";
-
+import { NO_HISTORY_IN_TIME } from "../group/error-replies.ts";
 import { isWrite, keyNames, needsGuard } from "../machine/operations/table.ts";
 import { namesIn } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -47,6 +47,15 @@ const CLIENT_LEFT: Plan = { kind: "reply", reply: errors.CLIENT_LEFT };
 
 /** The commands that an overloaded node rejects. Others, such as AUTH, SELECT and MULTI, set up later commands. */
 const SHED_PLANS: ReadonlySet<Plan["kind"]> = new Set(["operation", "script", "lock-wait"]);
+
+/** The commands that may cause history events. */
+const RECORDED_PLANS: ReadonlySet<Plan["kind"]> = new Set([
+  ...SHED_PLANS,
+  "group",
+  "alone",
+  "every-group",
+  "steps",
+]);
 
 const OVERLOADED: Plan = { kind: "reply", reply: errors.OVERLOADED };
 
@@ -153,7 +162,10 @@ export class Dispatcher {
     if (connection.isOverdue) plan = this.#shed(plan, connection);
     // The check for an operation keeps lock commands from paying for the lookup.
     const mayAdminister = plan.kind !== "operation" && plan !== CLIENT_LEFT && plan !== OVERLOADED;
-    this.#execute(mayAdminister ? this.#audited(plan, args, connection) : plan, args, connection);
+    if (mayAdminister) plan = this.#audited(plan, args, connection);
+    if (this.#node.history.gate.isClosed && RECORDED_PLANS.has(plan.kind))
+      this.#awaitHistory(plan, args, connection);
+    else this.#execute(plan, args, connection);
     if (tracking === null) return;
     connection.tracked = null;
     tracking.commandEnds(session);
@@ -188,6 +200,17 @@ export class Dispatcher {
     } catch (thrown) {
       return planAfterFailure(thrown, session.lastCommand);
     }
+  }
+
+  #awaitHistory(plan: Plan, args: readonly string[], connection: Connection): void {
+    const { gate } = this.#node.history;
+    const { tracked } = connection;
+    connection.holdBack(() => {
+      connection.tracked = tracked;
+      this.#execute(gate.isClosed ? withoutHistory(plan) : plan, args, connection);
+      connection.tracked = null;
+    });
+    gate.wait(() => connection.release());
   }
 
   #execute(plan: Plan, args: readonly string[], connection: Connection): void {
@@ -448,6 +471,12 @@ export class Dispatcher {
       this.#router.send(this.#routes.groupOfKeys(session.db, plan.keys), operation, "write", sink);
     });
   }
+}
+
+/** Rejects a command that history cannot record yet. EXEC must still be planned, because that ends the transaction. */
+function withoutHistory(plan: Plan): Plan {
+  if (plan.kind === "alone") return { ...plan, plan: () => withoutHistory(plan.plan()) };
+  return RECORDED_PLANS.has(plan.kind) ? { kind: "reply", reply: NO_HISTORY_IN_TIME } : plan;
 }
 
 /** Returns the hashes of the scripts that a command looks up. */

@@ -2,7 +2,8 @@
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { appendToFile, JsonLinesSink } from "../../src/history/json-lines.ts";
+import { JsonLinesSink } from "../../src/history/json-lines.ts";
+import { FileOutput } from "../../src/history/line-output.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { ALICE, append, batchOf, START_MS } from "./events.ts";
@@ -13,7 +14,7 @@ suite("history/json-lines", (test) => {
   test("each event and each gap is one line, and a repeated batch is not written", async () => {
     await withTemporaryDirectory(async (directory) => {
       const path = join(directory, "history.jsonl");
-      const sink = new JsonLinesSink(appendToFile(path));
+      const sink = new JsonLinesSink(new FileOutput(path));
       const batch = batchOf("s", 0, [{ sequence: 4, key: "a\nb", token: "7", leaseMs: 500 }]);
       assert.equal(await Promise.all([sink.store(batch), sink.store(batch)]), [4, 4]);
 
@@ -33,7 +34,7 @@ suite("history/json-lines", (test) => {
   test("writing resumes after a failure, an incomplete line and a rotation", async () => {
     await withTemporaryDirectory(async (directory) => {
       const path = join(directory, "later", "history.jsonl");
-      const sink = new JsonLinesSink(appendToFile(path));
+      const sink = new JsonLinesSink(new FileOutput(path));
       assert.match(String(await append(sink, "s", [{}]).catch(String)), "ENOENT");
       mkdirSync(join(directory, "later"));
       writeFileSync(path, '{"time":');

@@ -197,7 +197,7 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
 
   async "an abandoned group leaves a gap from its last stored event"({ url, sink, reader }) {
     const notice = (group: number, atMs: number): EventFields => ({
-      ...{ kind: "admin", key: "", atMs, untracked: "cluster" },
+      ...{ kind: "admin", key: "", atMs, untracked: "cluster", loss: { group } },
       detail: `earlier holds are no longer tracked: group ${group} was abandoned, and its last events are missing`,
     });
     const periods = async (): Promise<unknown> =>

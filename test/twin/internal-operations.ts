@@ -10,6 +10,7 @@ export const INTERNAL_KINDS = [
   "leader-preference" as const,
   "backup-done" as const,
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
+  ...(["history-rewind", "history-late-start"] as const),
   ...(["recovery-step", "recovery-read"] as const),
   ...(["abandon-change", "abandon-seal", "abandon-load", "abandon-read", "counter-mark"] as const),
 ];

@@ -393,6 +393,26 @@ function history(log: Recorder): void {
   log.run(releasing("k", "a"), 1);
 }
 
+function historyLosses(log: Recorder): void {
+  const options = {
+    id: "a1",
+    cluster: "paxlock",
+    keys: [],
+    renewals: false,
+    keepMs: 0,
+    bytesMax: 9_000,
+  };
+  log.run({ kind: "history-configure", version: 1, sinks: ["wrong"], ...options });
+  log.run(asking("k".repeat(600), "a", asker(1)));
+  log.run({ kind: "history-configure", version: 2, sinks: ["right"], ...options });
+  const { stream, sequence } = present(log.groups[0], "there is group 0").inspect.outbox;
+  log.run({ kind: "history-confirm", stream, sink: "right", sequence });
+  log.run({ kind: "history-rewind", stream, sink: "right", confirmed: sequence, sequence: 1 });
+  log.run({ kind: "history-late-start", fromMs: 1_000 });
+  log.run({ kind: "history-configure", version: 3, sinks: [], ...options });
+  log.run({ kind: "history-configure", version: 4, sinks: ["other"], ...options });
+}
+
 function backup(log: Recorder): void {
   for (const wallMs of [1_000, Number.MAX_SAFE_INTEGER]) log.run({ kind: "backup-done", wallMs });
 }
@@ -545,6 +565,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "split", level: 7, run: split },
   { name: "split-tls", level: 9, run: (log) => split(log, "split-start-tls") },
   { name: "history", level: 7, run: history },
+  { name: "history-losses", level: 10, run: historyLosses },
   { name: "node-ids", level: 8, run: nodeIds },
   { name: "member-directories", level: 9, run: memberDirectories },
   { name: "backup", level: 8, run: backup },

@@ -30,6 +30,7 @@ import {
   splitEntry,
   splitTlsEntry,
   historyEntry,
+  historyLossEntry,
 } from "./internal-samples.ts";
 import {
   chainedEntry,
@@ -427,6 +428,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(backupEntry), bytes);
   });
 
+  test("the operations for history losses have their golden bytes", () => {
+    const bytes = golden("log-v2/history-losses", () => encodeEntry(historyLossEntry));
+
+    assert.equal(decodeEntry(bytes), historyLossEntry);
+    assert.equal(encodeEntry(historyLossEntry), bytes);
+  });
+
   test("history operations have their golden bytes", () => {
     const bytes = golden("log-v2/history", () => encodeEntry(historyEntry));
 
@@ -477,6 +485,7 @@ suite("wire/entry-codec", (test) => {
         placementEntry,
         splitEntry,
         historyEntry,
+        historyLossEntry,
         recoveryEntry,
         abandonEntry,
         preferenceEntry,

@@ -170,6 +170,14 @@ export const historyEntry: Entry = {
   ],
 };
 
+export const historyLossEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    { kind: "history-rewind", stream: "a1-0-x", sink: "stdout", confirmed: 300, sequence: 250 },
+    { kind: "history-late-start", fromMs: 1_800_000_000_000 },
+  ],
+};
+
 const holder = {
   owner: "o",
   ttlMs: 9_000,

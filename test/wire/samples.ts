@@ -258,6 +258,13 @@ const fields: {
     zones: fc.array(text, { maxLength: 2 }),
   },
   "backup-done": { wallMs: row },
+  "history-rewind": {
+    stream: fc.string(),
+    sink: fc.string(),
+    confirmed: fc.nat(),
+    sequence: fc.nat(),
+  },
+  "history-late-start": { fromMs: fc.maxSafeNat() },
   "history-action": { detail: text, actor: text },
   "recovery-step": {
     id: text,

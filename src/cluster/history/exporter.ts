@@ -2,14 +2,17 @@
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { HistoryPort, HistoryStatus, SinkStatus } from "../../base/history-sink.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
+import type { HistoryHealth } from "../../commands/history-health.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import { IGNORE_REPLY } from "../../group/request.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { HistoryOptions, HistorySettings } from "../../machine/history/settings.ts";
 import { NO_HISTORY_OPTIONS } from "../../machine/history/settings.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import { LossWatch } from "./loss-watch.ts";
 import { SettingsPolicy } from "./settings-policy.ts";
 import { SinkLink } from "./sink-link.ts";
+import { StartGate } from "./start-gate.ts";
 import { StreamExport } from "./stream-export.ts";
 
 /** How long a stopping node tries to export its last events. Any others stay in the outbox. */
@@ -22,9 +25,14 @@ const POLICY_MS = 200;
 export interface NodeHistory extends Omit<HistoryOptions, "sinks"> {
   /** By name. `bytesMax` is the limit for all groups together. */
   readonly sinks: ReadonlyMap<string, HistoryPort>;
+  /** True if the sinks store digests instead of owners. */
+  readonly digestsOwners?: boolean;
 }
 
 export class Exporter {
+  readonly gate: StartGate;
+  readonly #losses: LossWatch;
+  readonly #digestsOwners: boolean;
   readonly #context: NodeContext;
   readonly #policy: SettingsPolicy;
   readonly #sinks: readonly SinkLink[];
@@ -35,6 +43,9 @@ export class Exporter {
   constructor(context: NodeContext, own: NodeHistory | undefined) {
     this.#context = context;
     this.#sinks = [...(own?.sinks ?? [])].map(([name, port]) => new SinkLink(context, name, port));
+    this.gate = new StartGate(context, this.#sinks.length > 0);
+    this.#losses = new LossWatch(context, this.#sinks);
+    this.#digestsOwners = own?.digestsOwners ?? false;
     const sinks = this.#sinks.map(({ name }) => name).sort();
     this.#policy = new SettingsPolicy(context, { ...NO_HISTORY_OPTIONS, ...own, sinks });
   }
@@ -64,9 +75,11 @@ export class Exporter {
     const nowMs = this.#context.clock.monotonicMs();
     if (nowMs >= this.#policyAtMs || !this.isSettled) {
       this.#policyAtMs = nowMs + POLICY_MS;
+      this.#losses.run(nowMs);
       this.#policy.run(nowMs);
       this.#assign(nowMs);
     }
+    this.gate.run(nowMs);
     for (const running of this.#exports.values()) running.run();
   }
 
@@ -136,10 +149,18 @@ export class Exporter {
     };
   }
 
+  /** Returns null if neither this node nor the cluster has history. */
+  health(): HistoryHealth | null {
+    const hasSinks = this.#sinks.length > 0;
+    if (!hasSinks && !this.isOn) return null;
+    const owners = hasSinks ? (this.#digestsOwners ? "digest" : "text") : "";
+    return { failure: this.#policy.failure(), owners, losses: this.#losses.losses };
+  }
+
   #statusOf(name: string): SinkStatus {
     const { hosted, clock } = this.#context;
     const link = this.#sinks.find((sink) => sink.name === name);
-    let [pending, dropped, lagMs] = [0, 0, 0];
+    let [pending, dropped, lagMs] = [0, link?.unloggedLosses ?? 0, 0];
     for (const { outbox } of hosted) {
       const progress = outbox.sinks.find((sink) => sink.name === name);
       if (progress === undefined) continue;

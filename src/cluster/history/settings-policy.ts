@@ -165,7 +165,12 @@ export class SettingsPolicy {
 
   /** Explains why history does not work as this node's options say, or returns an empty string. */
   problem(): string {
-    const { members, hosted } = this.#context;
+    return this.failure() || this.#disagreement();
+  }
+
+  /** Explains why events are not recorded or not exported, or returns an empty string. */
+  failure(): string {
+    const { hosted } = this.#context;
     const { nodes, settings } = this.cluster;
     if (this.#own.sinks.length > 0 && (hosted[0]?.summary.level ?? 0) < FEATURES.history) {
       return "nothing is recorded until all nodes are connected and run a release with history";
@@ -181,6 +186,12 @@ export class SettingsPolicy {
       if (!leads || unserved === undefined) continue;
       return `no host of group ${id} names the sink ${unserved}, so its events wait and may be dropped; give all nodes the same --history`;
     }
+    return "";
+  }
+
+  #disagreement(): string {
+    const { members } = this.#context;
+    const { nodes } = this.cluster;
     const optionsOf = (id: NodeId): string => {
       const options = nodes.find(({ node }) => node === id) ?? NO_HISTORY_OPTIONS;
       return JSON.stringify({ ...plainOptions(options), bytesMax: 0 });

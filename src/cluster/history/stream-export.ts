@@ -6,6 +6,8 @@ import type { OutboxView, SinkProgress } from "../../base/history-sink.ts";
 import type { Millis } from "../../base/ids.ts";
 import { HISTORY_BATCH_EVENTS } from "../../base/limits.ts";
 import type { Group } from "../../group/group.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import type { Operation } from "../../machine/operation.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { SinkLink } from "./sink-link.ts";
 
@@ -18,6 +20,13 @@ const CONFIRM_MS = 500;
 const RETRY_MIN_MS = 250;
 const RETRY_MAX_MS = 5_000;
 
+/** An idle export rereads the cursor at growing intervals, to notice a database that has failed or lost events. */
+const PROBE_MIN_MS = 5_000;
+const PROBE_MAX_MS = 60_000;
+
+/** A request without a reply for this long is reported as a failure, although it may still succeed. */
+const STALLED_MS = 15_000;
+
 export class StreamExport {
   readonly stream: string;
   readonly #context: NodeContext;
@@ -27,12 +36,16 @@ export class StreamExport {
   #cursor: number | null = null;
   /** The last cursor that the sink returned. Unlike `#cursor`, it survives a failure. */
   #stored = 0;
+  /** The confirmed sequence number when the last request was sent. A cursor below it proves a loss. */
+  #expected = 0;
+  #askedAtMs: Millis = 0;
+  #probeMs: Millis = PROBE_MIN_MS;
   #isBusy = false;
-  #isConfirming = false;
+  #isLogging = false;
   #isClosed = false;
   #isFlushing = false;
   #batchAtMs: Millis = 0;
-  #confirmAtMs: Millis = 0;
+  #logAtMs: Millis = 0;
   #retryAtMs: Millis = 0;
   #retryMs: Millis = RETRY_MIN_MS;
 
@@ -63,9 +76,33 @@ export class StreamExport {
     const { outbox, progress } = found;
     const nowMs = this.#context.clock.monotonicMs();
     this.#confirm(outbox, progress, nowMs);
+    const waitedMs = nowMs - this.#askedAtMs;
+    if (this.#isBusy && waitedMs > STALLED_MS) {
+      this.#sink.failed(this.#group.id, `no reply for over ${STALLED_MS / 1000} seconds`);
+    }
     if (this.#isBusy || nowMs < this.#retryAtMs) return;
-    if (this.#cursor === null) this.#resume(progress);
-    else this.#store(outbox, this.#cursor, nowMs);
+    const cursor = this.#cursor;
+    const isBehind = cursor !== null && cursor < progress.confirmed;
+    // Another exporter may have stored and confirmed more events since the cursor was read.
+    if (cursor === null || (isBehind && progress.confirmed !== this.#expected))
+      this.#resume(progress);
+    else if (isBehind && this.#group.summary.level >= FEATURES.historyLosses) {
+      // The loss is counted first, because storing the gap would erase the evidence.
+      const { name: sink, confirmed } = progress;
+      this.#log(
+        { kind: "history-rewind", stream: this.stream, sink, confirmed, sequence: cursor },
+        nowMs,
+      );
+    } else if (cursor === outbox.sequence && waitedMs > this.#probeMs) {
+      this.#probeMs = Math.min(2 * this.#probeMs, PROBE_MAX_MS);
+      this.#resume(progress);
+    } else this.#store(outbox, progress, cursor, nowMs);
+  }
+
+  #beginRequest(confirmed: number): void {
+    this.#isBusy = true;
+    this.#expected = confirmed;
+    this.#askedAtMs = this.#context.clock.monotonicMs();
   }
 
   /** Looks the outbox up each time, because a snapshot replaces it. */
@@ -77,13 +114,13 @@ export class StreamExport {
   }
 
   #resume({ start, confirmed }: SinkProgress): void {
-    this.#isBusy = true;
+    this.#beginRequest(confirmed);
     this.#sink.port.cursor({ stream: this.stream, start, confirmed }, (result) => {
       this.#received(result, false);
     });
   }
 
-  #store(outbox: OutboxView, cursor: number, nowMs: Millis): void {
+  #store(outbox: OutboxView, { confirmed }: SinkProgress, cursor: number, nowMs: Millis): void {
     const pending = outbox.sequence - cursor;
     if (pending < 0 && this.#group.hosted?.leads === true) {
       const error = `it has ${-pending} more events of group ${this.#group.id} than the cluster, so it ignores that many new ones; was a data directory restored from a copy?`;
@@ -96,12 +133,16 @@ export class StreamExport {
       if (pending <= 0) this.#sink.succeeded(this.#group.id);
       return;
     }
-    this.#isBusy = true;
-    this.#batchAtMs = nowMs + BATCH_MS;
+    this.#beginRequest(confirmed);
+    this.#probeMs = PROBE_MIN_MS;
     const { length } = batch.events;
-    const last = batch.events[length - 1]?.sequence;
+    const last = batch.events[length - 1]?.sequence ?? cursor;
+    this.#batchAtMs = last < outbox.sequence ? nowMs : nowMs + BATCH_MS;
     this.#sink.port.store(batch, (result) => {
-      if (result === last) this.#sink.exported += length;
+      if (result === last) {
+        this.#sink.exported += length;
+        this.#sink.unloggedLosses += Math.max(0, Math.min(confirmed, last - length) - cursor);
+      }
       this.#received(result, true);
     });
   }
@@ -129,17 +170,22 @@ export class StreamExport {
   /** A confirmation creates no event, so an idle group stops writing after one. */
   #confirm(outbox: OutboxView, { confirmed }: SinkProgress, nowMs: Millis): void {
     const sequence = this.#stored;
-    if (sequence <= confirmed || sequence > outbox.sequence || this.#isConfirming) return;
-    if (nowMs < this.#confirmAtMs && !this.#isFlushing) return;
-    this.#isConfirming = true;
-    this.#confirmAtMs = nowMs + CONFIRM_MS;
-    this.#group.write(
+    if (sequence <= confirmed || sequence > outbox.sequence) return;
+    this.#log(
       { kind: "history-confirm", stream: this.stream, sink: this.#sink.name, sequence },
-      {
-        resolve: () => {
-          this.#isConfirming = false;
-        },
-      },
+      nowMs,
     );
+  }
+
+  /** Skips the write if another one is in flight or recent. The caller repeats it until the outbox shows its effect. */
+  #log(operation: Operation, nowMs: Millis): void {
+    if (this.#isLogging || (nowMs < this.#logAtMs && !this.#isFlushing)) return;
+    this.#isLogging = true;
+    this.#logAtMs = nowMs + CONFIRM_MS;
+    this.#group.write(operation, {
+      resolve: () => {
+        this.#isLogging = false;
+      },
+    });
   }
 }

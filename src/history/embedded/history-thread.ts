@@ -1,11 +1,11 @@
-/** The thread that runs PGlite. It posts one message when it listens, and closes the database when it receives one. */
+/** The thread that runs PGlite. It posts a {@link ThreadMessage} regularly, and closes the database on any message. */
 import { once } from "node:events";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type Socket } from "node:net";
 import { parentPort, workerData } from "node:worker_threads";
 import { present } from "../../base/assert.ts";
 import { explainMissing } from "../drivers.ts";
-import type { ThreadData } from "./database.ts";
+import type { ThreadData, ThreadMessage } from "./database.ts";
 import { serveConnection } from "./wire-server.ts";
 
 /**
@@ -15,12 +15,15 @@ import { serveConnection } from "./wire-server.ts";
 const MAINTENANCE_MS = 10_000;
 const MAINTENANCE = ["VACUUM (ANALYZE) paxlock.locks, paxlock.streams", "CHECKPOINT"];
 
+/** An ErrorResponse after which PostgreSQL would exit. PGlite loops forever instead. */
+const FATAL_ERROR = /S(PANIC|FATAL)\0V\1\0C\w{5}\0M([^\0]*)/;
+
 const SETTINGS = ["shared_buffers=32MB", "min_wal_size=32MB", "max_wal_size=64MB"];
 
 const { dataDirectory, socketPath } = workerData as ThreadData;
 const parent = present(parentPort, "this file runs in a thread");
 
-const { PGlite } = await explainMissing(
+const { PGlite, protocol } = await explainMissing(
   import("@electric-sql/pglite"),
   "the embedded database",
   "@electric-sql/pglite@0.6",
@@ -37,22 +40,32 @@ rmSync(marker, { force: true });
 
 let isUsed = false;
 
+function post(message: ThreadMessage): void {
+  parent.postMessage(message);
+}
+
 function run(messages: Buffer): Buffer {
   isUsed = true;
   const replies: Buffer[] = [];
   // The statement has finished when the call returns. Unlike `execProtocolRaw`, this method retains no results.
   void database.execProtocolRawStream(messages, {
     syncToFs: false,
-    onRawData: (bytes) => replies.push(Buffer.from(bytes)),
+    onRawData: (bytes) => {
+      const reply = Buffer.from(bytes);
+      const cause = FATAL_ERROR.exec(reply.toString("latin1"))?.[2];
+      if (cause !== undefined) post(cause);
+      replies.push(reply);
+    },
   });
   return Buffer.concat(replies);
 }
 
-async function maintain(): Promise<void> {
+function maintain(): void {
+  post(null);
   if (!isUsed) return;
+  // Errors are ignored, because the tables do not exist until a node has connected.
+  for (const statement of MAINTENANCE) run(Buffer.from(protocol.serialize.query(statement)));
   isUsed = false;
-  // The tables do not exist until a node has connected.
-  for (const statement of MAINTENANCE) await database.exec(statement).catch(() => undefined);
 }
 
 rmSync(socketPath, { force: true });
@@ -63,8 +76,8 @@ const server = createServer((socket) => {
   serveConnection(socket, run);
 });
 await once(server.listen(socketPath), "listening");
-const timer = setInterval(() => void maintain(), MAINTENANCE_MS);
-parent.postMessage("listening");
+const timer = setInterval(maintain, MAINTENANCE_MS);
+post(null);
 
 await once(parent, "message");
 clearInterval(timer);

@@ -146,6 +146,11 @@ const SETTINGS = `
 const HISTORY_IDS = `
   SELECT id FROM paxlock.clusters WHERE $1 IN (id, regexp_replace(id, '@[^@]*$', '')) ORDER BY number`;
 
+/** A split keeps the random part of the history ID. */
+const PREDECESSORS = `
+  SELECT id FROM paxlock.clusters
+  WHERE substring(id FROM '@[^@]*$') = substring($1::text FROM '@[^@]*$') AND number < ${CLUSTER} ORDER BY number`;
+
 /** As in LOCK.LIST, the locks that Redlock votes form are listed with database 0. */
 function databasesOf(db: number): number[] {
   return db === 0 ? [db, REDLOCK_LOCKS_DATABASE] : [db];
@@ -222,6 +227,12 @@ export class HistoryReader {
   async historyIds(id: string): Promise<string[]> {
     if ((await this.#connection.schemaVersion()) === 0) return [];
     const rows = await this.#connection.query<{ id: string }>(HISTORY_IDS, [storedText(id)]);
+    return rows.map((row) => row.id);
+  }
+
+  /** Returns the history IDs of the clusters from which this one may have been split, oldest first. */
+  async predecessors(cluster: string): Promise<string[]> {
+    const rows = await this.#connection.query<{ id: string }>(PREDECESSORS, [cluster]);
     return rows.map((row) => row.id);
   }
 

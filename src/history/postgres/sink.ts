@@ -9,18 +9,15 @@ import { createPartitionsStatement, DAY_MS, EXPIRE } from "./partitions.ts";
 import {
   encodeBatch,
   MARK_UNTRACKED,
-  STORE_ABANDONED,
   STORE_EVENTS,
   STORE_GAP,
+  STORE_LOSS,
   STORE_SETTINGS,
 } from "./store.ts";
 
 /** The SQLSTATEs of a unique violation, a serialisation failure and a deadlock: another exporter got there first. */
 const CONFLICTS: readonly unknown[] = ["23505", "40001", "40P01"];
 const ATTEMPTS = 3;
-
-/** Finds the group in the notice of `machine/abandon/records.ts`, whose text is fixed by its feature level. */
-const ABANDONED = /: group (\d+) was abandoned,/;
 
 export class PostgresSink implements HistorySink {
   readonly #connection: PostgresConnection;
@@ -51,13 +48,13 @@ export class PostgresSink implements HistorySink {
     if (first.untracked !== undefined) {
       const tenant = first.untracked === "cluster" ? null : storedText(first.tenant);
       await this.#connection.query(MARK_UNTRACKED, [cluster, stream, after, first.wallMs, tenant]);
-      const group = ABANDONED.exec(first.detail)?.[1];
-      if (group !== undefined) {
-        // A stream ID starts with the random part of the history ID, followed by the group.
-        const prefix = `${stream.split("-")[0]}-${group}-`;
-        const notice = [stream, first.sequence, first.wallMs];
-        await this.#connection.query(STORE_ABANDONED, [cluster, ...notice, prefix]);
-      }
+    }
+    if (first.loss !== undefined) {
+      const { group, missing = 1, fromMs = null } = first.loss;
+      // A stream ID starts with the random part of the history ID, followed by the group.
+      const prefix = group === undefined ? null : `${stream.split("-")[0]}-${group}-`;
+      const notice = [stream, first.sequence, first.wallMs];
+      await this.#connection.query(STORE_LOSS, [cluster, ...notice, prefix, missing, fromMs]);
     }
     for (const { sequence, wallMs, recording } of events) {
       if (recording === undefined) continue;

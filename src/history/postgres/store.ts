@@ -6,7 +6,7 @@
  */
 import type { HistoryBatch, HistoryClient } from "../../base/history-sink.ts";
 import { HISTORY_END_KINDS } from "../../base/history-sink.ts";
-import { storedText } from "../stored-text.ts";
+import { storedKey, storedText } from "../stored-text.ts";
 import { SCHEMA_VERSION } from "./migrations.ts";
 
 /** The largest `span` of a hold: 16^11 ms is over 500 years. */
@@ -57,15 +57,17 @@ export const MARK_UNTRACKED = `
     AND (SELECT sequence FROM paxlock.streams WHERE id = $2) = $3`;
 
 /**
- * Records the gap of an abandoned group, from its last stored event until the notice. $1 is the cluster, and $2 to $4
- * are the notice's stream, sequence number and time. $5 is the prefix of the group's stream ID. It may be repeated.
+ * Records the gap that a notice reports. $1 is the cluster, and $2 to $4 are the notice's stream, sequence number and
+ * time. The gap has $6 events, and starts at the time $7 or else at the last event of the stream with the prefix $5.
+ * It may be repeated.
  *
- * The lost sequence numbers are unknown. The row has the notice's negated one, which no other gap can have.
+ * The lost events have no sequence numbers. The row starts at the notice's negated one, which no other gap can have.
  */
-export const STORE_ABANDONED = `
+export const STORE_LOSS = `
   INSERT INTO paxlock.gaps (cluster, stream, first_sequence, last_sequence, from_time, to_time)
-  SELECT clusters.number, streams.number, -$3::bigint, -$3::bigint,
-    (SELECT last_time FROM paxlock.streams WHERE starts_with(id, $5) ORDER BY last_time NULLS FIRST LIMIT 1),
+  SELECT clusters.number, streams.number, -$3::bigint, $6::bigint - $3::bigint - 1,
+    coalesce(${fromMs("$7")},
+      (SELECT last_time FROM paxlock.streams WHERE starts_with(id, $5) ORDER BY last_time NULLS FIRST LIMIT 1)),
     ${fromMs("$4")}
   FROM paxlock.clusters, paxlock.streams
   WHERE clusters.id = $1 AND streams.id = $2 AND (SELECT max(version) FROM paxlock.migrations) = ${SCHEMA_VERSION}
@@ -165,7 +167,7 @@ export function encodeBatch({ events }: HistoryBatch): [clients: string, events:
     event.version,
     storedText(event.tenant),
     event.db,
-    storedText(event.key),
+    storedKey(event),
     storedText(event.owner),
     event.token,
     event.mode,

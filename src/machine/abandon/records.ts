@@ -126,9 +126,7 @@ function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap |
     endedMs: 0,
     ...(before?.slots === undefined ? {} : { slots: before.slots }),
   };
-  if (before === undefined) {
-    history.recordUntracked(null, `group ${group} was abandoned, and its last events are missing`);
-  }
+  if (before === undefined) history.recordAbandoned(group);
   const hosts = Array.from({ length: foundedGroups(map) }, (_, id) =>
     id === group ? [] : hostsOf(map, id),
   );

@@ -6,14 +6,21 @@
  *         [tenant:text tenantId:text] [leaseMs:number] [waitedMs:number] [request:text] [detail:text] [actor:text]
  * ```
  * The low six bits of `flags` say which optional fields follow, and the high two bits are the mode. The `key` of a
- * `settings` event is a {@link Recording} as JSON.
+ * `settings` event is a {@link Recording} as JSON, and that of an `untracked` event is empty or an
+ * {@link UnnumberedLoss} as JSON. If the high bit of `kind` is set, `key` is a {@link shortenedKey}.
  */
 import type { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import { describeClient } from "../../base/client-identity.ts";
-import type { HistoryClient, HistoryEvent, Recording } from "../../base/history-sink.ts";
+import type {
+  HistoryClient,
+  HistoryEvent,
+  Recording,
+  UnnumberedLoss,
+} from "../../base/history-sink.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
-import { HISTORY_TEXT_BYTES_MAX } from "../../base/limits.ts";
+import { HISTORY_STORED_BYTES_MAX, HISTORY_TEXT_BYTES_MAX } from "../../base/limits.ts";
+import { sha256Hex } from "../../base/sha256.ts";
 import type { LockMode } from "../locks/lock-operation.ts";
 
 /** The stored code of each kind. Those after `admin` are administrative events with a meaning for the sinks. */
@@ -44,12 +51,17 @@ const KINDS = Object.keys(KIND_CODES).map((kind, code) =>
 
 const MODES = ["exclusive", "shared", "permits"] as const;
 const MODE_SHIFT = 6;
+const SHORTENED_KEY = 0x80;
 const [TENANT, LEASE, WAITED, REQUEST, DETAIL, ACTOR] = [1, 2, 4, 8, 16, 32];
+
+/** Finds the group in the notice of `Outbox.recordAbandoned`, whose text is fixed by its feature level. */
+const ABANDONED = /: group (\d+) was abandoned,/;
 
 export interface RecordedEvent {
   readonly kind: RecordedKind;
   readonly db: number;
   readonly key: string;
+  readonly isKeyShortened?: boolean;
   readonly owner: string;
   readonly token: string;
   readonly mode: LockMode;
@@ -73,7 +85,7 @@ export function writeEvent(
   clock: { readonly wallMs: WallMillis; readonly lockVersion: number },
 ): void {
   const { mode, leaseMs, waitedMs, request, detail, actor } = event;
-  writer.u8(KIND_CODES[event.kind]);
+  writer.u8(KIND_CODES[event.kind] | (event.isKeyShortened === true ? SHORTENED_KEY : 0));
   writer.u8(
     (tenant === null ? 0 : TENANT) |
       (leaseMs === null ? 0 : LEASE) |
@@ -102,6 +114,11 @@ export function writeEvent(
   if (actor !== "") writer.text(actor);
 }
 
+/** Returns the part of a long key that the sinks store: its beginning and its digest. */
+export function shortenedKey(key: string): string {
+  return key.slice(0, HISTORY_STORED_BYTES_MAX) + sha256Hex(key);
+}
+
 /** Returns an owner or a detail as it is recorded. */
 export function shortened(text: string): string {
   if (text.length <= HISTORY_TEXT_BYTES_MAX) return text;
@@ -116,7 +133,7 @@ export function readEvent(
 ): HistoryEvent {
   const code = reader.u8();
   const flags = reader.u8();
-  const kind = KINDS[code] ?? "admin";
+  const kind = KINDS[code & ~SHORTENED_KEY] ?? "admin";
   // The properties are in the order of the bytes.
   const event: HistoryEvent = {
     sequence,
@@ -138,10 +155,21 @@ export function readEvent(
     actor: flags & ACTOR ? clientOf(reader.text(), clients) : null,
   };
   if (code <= KIND_CODES.admin) return event;
+  if (code >= SHORTENED_KEY) {
+    const keyDigest = event.key.slice(HISTORY_STORED_BYTES_MAX);
+    return { ...event, key: event.key.slice(0, HISTORY_STORED_BYTES_MAX), keyDigest };
+  }
   if (code === KIND_CODES.settings) {
     return { ...event, key: "", recording: JSON.parse(event.key) as Recording };
   }
-  return { ...event, untracked: code === KIND_CODES["untracked-cluster"] ? "cluster" : "tenant" };
+  const untracked = code === KIND_CODES["untracked-cluster"] ? "cluster" : "tenant";
+  return { ...event, key: "", untracked, ...lossOf(event) };
+}
+
+function lossOf({ key, detail }: HistoryEvent): Pick<HistoryEvent, "loss"> {
+  if (key !== "") return { loss: JSON.parse(key) as UnnumberedLoss };
+  const group = ABANDONED.exec(detail)?.[1];
+  return group === undefined ? {} : { loss: { group: Number(group) } };
 }
 
 function clientOf(

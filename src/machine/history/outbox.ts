@@ -1,22 +1,24 @@
 /** The replicated outbox of one group: the events that some history sink has not stored yet. See `src/history/README.md`. */
-import { ByteReader } from "../../base/bytes.ts";
 import type {
   HistoryBatch,
-  HistoryClient,
-  HistoryEvent,
   OutboxView,
   Recording,
   SinkProgress,
+  UnnumberedLoss,
 } from "../../base/history-sink.ts";
-import { HISTORY_BATCH_BYTES, HISTORY_CHUNK_BYTES } from "../../base/limits.ts";
+import { HISTORY_CHUNK_BYTES, HISTORY_STORED_BYTES_MAX } from "../../base/limits.ts";
 import { FEATURES } from "../feature-level.ts";
 import { matchesGlob } from "../keyspace/glob.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import type { Documents } from "../documents.ts";
 import type { RowLedger } from "../row-ledger.ts";
+import { Admission } from "./admission.ts";
 import { Chunks } from "./chunks.ts";
 import type { RecordedEvent, RecordedKind, RecordedTenant } from "./event-bytes.ts";
-import { readEvent, writeEvent } from "./event-bytes.ts";
+import { shortenedKey, writeEvent } from "./event-bytes.ts";
+import type { Progress } from "./progress.ts";
+import { countOrphaned, withLoss, withSinks } from "./progress.ts";
+import { readBatch } from "./read-batch.ts";
 import type { HistorySettings } from "./settings.ts";
 import { describeSettings, NO_HISTORY, plainSettings } from "./settings.ts";
 
@@ -30,27 +32,29 @@ interface OutboxHost {
   readonly lockVersion: number;
   readonly client: string;
   readonly documents: Documents;
-  readonly events: { readonly group: number };
+  readonly events: { readonly group: number; readonly operation: number };
   tenantsByDatabase(): ReadonlyMap<number, RecordedTenant>;
   /** True if the group owns any slot of the database. */
   ownsPartOf(db: number): boolean;
 }
 
 /** The document `history`. It is replaced on every change, because the document is serialised later. */
-interface OutboxState {
+interface OutboxState extends Progress {
   readonly settings: HistorySettings;
   /** Empty until history is first switched on. */
   readonly stream: string;
-  /** The last sequence number that has been trimmed or dropped. */
-  readonly removed: number;
-  readonly sinks: readonly SinkProgress[];
   /** Null unless history has been on and is off now. */
   readonly offSinceMs: number | null;
 }
 
 export class Outbox implements OutboxView {
   isOn = false;
+  /** The lock events that this replica has selected, even if omitted or rolled back. Only differences are deterministic. */
+  selected = 0;
   readonly chunks: Chunks;
+  readonly #admission = new Admission();
+  /** The last long key. The members of a collection share it, so it is matched and hashed only once. */
+  #longKey: { readonly key: string; readonly recorded: string | null } | null = null;
   readonly #host: OutboxHost;
   #state: OutboxState = {
     settings: NO_HISTORY,
@@ -59,6 +63,7 @@ export class Outbox implements OutboxView {
     sinks: [],
     offSinceMs: null,
   };
+  #undoState = this.#state;
   #chunkBytes = 0;
 
   constructor(rows: RowLedger, host: OutboxHost) {
@@ -96,12 +101,36 @@ export class Outbox implements OutboxView {
     return this.isOn && (kind !== "renewed" || this.#state.settings.renewals);
   }
 
-  /** Records a lock event if its key is selected. Call it only while history is on. */
-  record(event: RecordedEvent): void {
-    const { keys } = this.#state.settings;
-    if (keys.length === 0 || keys.some((pattern) => matchesGlob(pattern, event.key))) {
-      this.#append(event);
+  /** Records a lock event if its key is selected. Call it only while history is on. `isMember` is true for a collection's hold. */
+  record(event: RecordedEvent, isMember: boolean): void {
+    const { level, events } = this.#host;
+    const { db, key } = event;
+    if (level < FEATURES.boundedHistory) {
+      if (this.#selects(key)) this.#append(event);
+      return;
     }
+    const isLong = key.length > HISTORY_STORED_BYTES_MAX;
+    const recorded = isLong ? this.#recordedLongKey(key) : this.#selects(key) ? key : null;
+    if (recorded === null) return;
+    this.selected += 1;
+    const isBulk = isMember && this.#admission.isBulk(events.operation, recorded);
+    if (!this.#admission.admit(db, isBulk, this.bytes, this.settings.bytesMax)) return;
+    this.#append(isLong ? { ...event, key: recorded, isKeyShortened: true } : event);
+  }
+
+  #selects(key: string): boolean {
+    const { keys } = this.#state.settings;
+    return keys.length === 0 || keys.some((pattern) => matchesGlob(pattern, key));
+  }
+
+  /** Returns null if the key is not selected. */
+  #recordedLongKey(key: string): string | null {
+    const last = this.#longKey;
+    const recorded =
+      last?.key === key ? last.recorded : this.#selects(key) ? shortenedKey(key) : null;
+    // Comparing a string with itself is much faster than comparing it with a copy.
+    this.#longKey = { key, recorded };
+    return recorded;
   }
 
   /** Records an administrative action of the running operation's client. `detail` must not contain a secret. */
@@ -113,11 +142,53 @@ export class Outbox implements OutboxView {
    * Records that the ends of the current holds may not be recorded: those of the database's tenant, or with null all. The event
    * starts a chunk, and so a batch.
    */
-  recordUntracked(db: number | null, reason: string): void {
+  recordUntracked(db: number | null, reason: string, loss?: UnnumberedLoss): void {
     if (!this.isOn) return;
     this.chunks.close();
     const kind = db === null ? "untracked-cluster" : "untracked-tenant";
-    this.#append(adminEvent(kind, db ?? 0, `earlier holds are no longer tracked: ${reason}`, ""));
+    const notice = adminEvent(kind, db ?? 0, `earlier holds are no longer tracked: ${reason}`, "");
+    this.#append(loss === undefined ? notice : { ...notice, key: JSON.stringify(loss) });
+  }
+
+  /** Like {@link recordUntracked}, for events that never entered this outbox. All sinks count them and record a gap. */
+  recordLoss(db: number | null, reason: string, loss: UnnumberedLoss): void {
+    this.recordUntracked(db, reason, this.#countsLosses ? loss : undefined);
+    if (!this.isOn || !this.#countsLosses) return;
+    const sinks = this.sinks.map((sink) => withLoss(sink, loss.missing ?? 1, this.#host.wallMs));
+    this.#setState({ ...this.#state, sinks });
+  }
+
+  recordAbandoned(group: number): void {
+    this.recordLoss(null, `group ${group} was abandoned, and its last events are missing`, {
+      group,
+    });
+  }
+
+  #recordOmitted(): void {
+    const omitted = this.#admission.finish();
+    if (omitted === null) return;
+    const loss = { missing: omitted.count, fromMs: this.#host.wallMs };
+    this.recordLoss(
+      omitted.db,
+      `${omitted.count} events of large commands did not fit in the buffer`,
+      loss,
+    );
+  }
+
+  get #countsLosses(): boolean {
+    return this.#host.level >= FEATURES.historyLosses;
+  }
+
+  beginUndo(): void {
+    this.chunks.beginUndo();
+    this.#admission.beginUndo();
+    this.#undoState = this.#state;
+  }
+
+  undo(): void {
+    this.chunks.undo();
+    this.#admission.undo();
+    if (this.#state !== this.#undoState) this.#setState(this.#undoState);
   }
 
   #append(event: RecordedEvent): void {
@@ -132,15 +203,16 @@ export class Outbox implements OutboxView {
   /** Drops the oldest chunks of a full outbox [H1]. The newest one stays, so that a sink can record the gap. */
   endEntry(): void {
     const { chunks } = this;
+    this.#recordOmitted();
     chunks.endEntry();
     while (chunks.bytes > this.settings.bytesMax && chunks.list.length > 1) {
       const { removed, sinks } = this.#state;
       const last = chunks.list[0]?.last ?? removed;
       chunks.shift();
-      const counted = sinks.map((sink) => ({
-        ...sink,
-        dropped: sink.dropped + Math.max(0, last - Math.max(removed, sink.confirmed)),
-      }));
+      const lostMs = this.#countsLosses ? this.#host.wallMs : null;
+      const counted = sinks.map((sink) =>
+        withLoss(sink, last - Math.max(removed, sink.confirmed), lostMs),
+      );
       this.#setState({ ...this.#state, removed: last, sinks: counted });
     }
   }
@@ -150,25 +222,26 @@ export class Outbox implements OutboxView {
   /** Adopts the cluster's settings, unless the group has newer ones. */
   configure(wanted: HistorySettings): void {
     const { level, wallMs, events } = this.#host;
+    if (wanted.version <= this.version || level < FEATURES.history) return;
+    this.#recordOmitted();
     const old = this.#state;
-    if (wanted.version <= old.settings.version || level < FEATURES.history) return;
     const settings = plainSettings(wanted);
     const wasOn = this.isOn;
+    this.#longKey = null;
     if (settings.cluster !== old.settings.cluster) this.#leaveCluster(settings.cluster);
     const { sequence } = this;
-    const sinks = settings.sinks.map(
-      (name) =>
-        old.sinks.find((sink) => sink.name === name) ?? {
-          ...{ name, start: sequence, confirmed: sequence, dropped: 0 },
-        },
-    );
+    const now = { sequence, wallMs };
+    const progress = this.#countsLosses
+      ? withSinks(old, settings.sinks, now)
+      : { sinks: withSinks({ ...old, resumeAfter: sequence }, settings.sinks, now).sinks };
     // After a split, both clusters have a group 0 and may open groups with equal ids. The version tells their streams
     // apart, and so does the time if a group still has the settings from before the split.
     const birth = [settings.version, Math.floor(wallMs)].map((number) => number.toString(36));
     const stream = old.stream || [settings.id, events.group, ...birth].join("-");
-    const offSinceMs = sinks.length > 0 ? null : wasOn ? wallMs : old.offSinceMs;
-    this.#setState({ settings, stream, removed: old.removed, sinks, offSinceMs });
+    const offSinceMs = settings.sinks.length > 0 ? null : wasOn ? wallMs : old.offSinceMs;
+    this.#setState({ settings, stream, removed: old.removed, ...progress, offSinceMs });
     this.#trim();
+    if (this.#countsLosses && this.isOn) this.#recordSinkLosses(old.sinks);
     const description = describeSettings(settings);
     const isChanged =
       description !== describeSettings(old.settings) ||
@@ -188,6 +261,17 @@ export class Outbox implements OutboxView {
     }
   }
 
+  #recordSinkLosses(before: readonly SinkProgress[]): void {
+    const { sinks, sequence, chunks } = this;
+    const missing = countOrphaned(before, sinks, sequence);
+    if (missing > 0)
+      this.recordLoss(null, `a removed sink had not stored ${missing} events`, { missing });
+    // A sink records a gap together with the event that follows it.
+    if (chunks.list.length === 0 && sinks.some(({ confirmed }) => confirmed < sequence)) {
+      this.recordAction("buffered events were discarded when history was switched off", 0, "");
+    }
+  }
+
   /** The group's holds continue under the id of a new cluster, so the old cluster's history never sees them end. */
   #leaveCluster(cluster: string): void {
     for (const db of [0, ...this.#host.tenantsByDatabase().keys()]) {
@@ -204,6 +288,20 @@ export class Outbox implements OutboxView {
     );
     this.#setState({ ...this.#state, sinks });
     this.#trim();
+  }
+
+  /** Notes that a sink has lost the events after `sequence`. Does nothing unless it is still known to be at `confirmed`. */
+  rewind(stream: string, name: string, confirmed: number, sequence: number): void {
+    const old = this.sinks.find((sink) => sink.name === name);
+    if (stream !== this.stream || old?.confirmed !== confirmed || sequence >= confirmed) return;
+    const lost = Math.min(confirmed, this.#state.removed) - sequence;
+    const rewound = withLoss({ ...old, confirmed: sequence }, lost, this.#host.wallMs);
+    this.#setState({
+      ...this.#state,
+      sinks: this.sinks.map((sink) => (sink === old ? rewound : sink)),
+    });
+    // A sink records a gap together with the event that follows it, and the group may be idle.
+    if (lost > 0) this.recordAction(`the sink ${name} has lost ${lost} stored events`, 0, "");
   }
 
   #trim(): void {
@@ -239,29 +337,7 @@ export class Outbox implements OutboxView {
   // --- export ---
 
   read(after: number, eventsMax: number): HistoryBatch | null {
-    const { chunks, stream } = this;
-    const { list } = chunks;
-    const start = chunks.indexAfter(after);
-    const cluster = list[start]?.cluster;
-    if (cluster === undefined) return null;
-    const events: HistoryEvent[] = [];
-    const batch = { cluster, stream, after, events };
-    const clients = new Map<string, HistoryClient>();
-    let size = 0;
-    for (let index = start; size < HISTORY_BATCH_BYTES; index += 1) {
-      const chunk = list[index];
-      if (chunk?.cluster !== cluster) break;
-      const bytes = chunks.bytesOf(chunk);
-      const reader = new ByteReader(bytes);
-      size += bytes.length;
-      for (let sequence = chunk.first; sequence <= chunk.last; sequence += 1) {
-        const event = readEvent(reader, sequence, clients);
-        if (sequence <= after) continue;
-        if (event.untracked !== undefined && events.length > 0) return batch;
-        if (events.push(event) >= eventsMax) return batch;
-      }
-    }
-    return batch;
+    return readBatch(this.chunks, this.stream, after, eventsMax);
   }
 }
 

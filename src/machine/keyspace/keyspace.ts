@@ -625,7 +625,7 @@ export class Keyspace implements KeyspacePort {
       expired: this.expired,
     };
     this.events.beginUndo();
-    if (this.history.isOn) this.history.chunks.beginUndo();
+    if (this.history.isOn) this.history.beginUndo();
   }
 
   /** Null outside a script or transaction. */
@@ -655,7 +655,7 @@ export class Keyspace implements KeyspacePort {
     this.#tokenCounter = journal.tokenCounter;
     this.expired = journal.expired;
     this.events.undo();
-    if (this.history.isOn) this.history.chunks.undo();
+    if (this.history.isOn) this.history.undo();
     this.votes.undone();
     this.collections.forget();
   }

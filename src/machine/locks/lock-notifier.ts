@@ -57,6 +57,8 @@ export class LockNotifier {
   readonly #sequences: SequenceTable;
   /** False while an event is built that only the history records. */
   #isPublished = true;
+  /** True while an event is built for a holder of a hash or sorted set. */
+  #isMember = false;
   /** The waiter that is being granted its locks, if any. */
   granting: Waiter | null = null;
 
@@ -101,6 +103,7 @@ export class LockNotifier {
     this.changed(key.db, key.key);
     if (!this.#next(kind)) return;
     const deadlineMs = earlier(hold.deadlineMs, key.deadlineMs);
+    this.#isMember = true;
     this.#add(kind, key, plainClient(hold.client), {
       owner: hold.owner,
       token: formatToken(hold.tokenEpoch, hold.tokenCounter),
@@ -111,6 +114,7 @@ export class LockNotifier {
       waitedMs: null,
       waiter: null,
     });
+    this.#isMember = false;
   }
 
   notifyOfHolder(kind: LockEventKind, holder: Holder, reason = ""): void {
@@ -178,7 +182,9 @@ export class LockNotifier {
       });
     }
     if (events.position >= end)
-      this.#history.recordUntracked(db, `over ${limit} locks were flushed`);
+      this.#history.recordLoss(db, `over ${limit} locks were flushed`, {
+        fromMs: this.#host.wallMs,
+      });
     events.position = end;
   }
 
@@ -291,7 +297,7 @@ export class LockNotifier {
     if (!this.#isPublished || this.#history.wants(kind)) {
       const { waiter } = details;
       const isOthers = kind === "released" && senderClient !== client.address;
-      this.#history.record({
+      const event = {
         kind,
         db,
         key,
@@ -305,7 +311,8 @@ export class LockNotifier {
         detail: details.reason,
         client: client.address,
         actor: isOthers || kind === "broken" || kind === "revoked" ? senderClient : "",
-      });
+      };
+      this.#history.record(event, this.#isMember);
       if (!this.#isPublished || this.#events.demand[kind] === 0) return;
     }
     list.push({

@@ -68,3 +68,31 @@ export const HISTORY_ACTION = defineOperation({
     return OK;
   },
 });
+
+/** Reports that a sink's cursor has fallen back from `confirmed` to `sequence`, for example in a database failover. */
+export const HISTORY_REWIND = defineOperation({
+  kind: "history-rewind",
+  code: 108,
+  fields: { stream: text, sink: text, confirmed: varint, sequence: varint },
+}).implement({
+  level: FEATURES.historyLosses,
+  isWrite: true,
+  apply: ({ history }, { stream, sink, confirmed, sequence }) => {
+    history.rewind(stream, sink, confirmed, sequence);
+    return OK;
+  },
+});
+
+/** Reports that a node with `--history` has served clients since the wall time `fromMs`, before history could start. */
+export const HISTORY_LATE_START = defineOperation({
+  kind: "history-late-start",
+  code: 109,
+  fields: { fromMs: varint },
+}).implement({
+  level: FEATURES.historyLosses,
+  isWrite: true,
+  apply: ({ history }, { fromMs }) => {
+    history.recordLoss(null, "clients were served before history could start", { fromMs });
+    return OK;
+  },
+});
