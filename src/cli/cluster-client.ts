@@ -1,6 +1,6 @@
 /** Opens the client that the lock commands of the CLI use, and maps its errors to exit codes. */
 import { formatEndpoint } from "../base/address.ts";
-import { Client } from "../client/client.ts";
+import type { Client } from "../client/client.ts";
 import {
   LockLostError,
   NotAcquiredError,
@@ -9,23 +9,30 @@ import {
   UnavailableError,
 } from "../client/errors.ts";
 import { fromBytes, quote } from "../config/values.ts";
-import { complain, EXIT } from "./complain.ts";
+import { complain, EXIT, UsageError } from "./complain.ts";
+import { Namespaces } from "./namespaces.ts";
 import type { SplitOptions } from "./own-options.ts";
 import { databaseOf, targetOf } from "./target.ts";
 import { tlsFailure } from "./tls-failure.ts";
 
 /**
- * Runs `use` with a client for the cluster and database that the options name. `clientOf` returns a client for another
- * database. Reports client errors, and closes the clients.
+ * Runs `use` with a client for the cluster and the database or tenant that the options name. Reports client errors, and
+ * closes all clients.
  */
 export async function withClient(
   options: SplitOptions,
   name: string,
-  use: (client: Client, clientOf: (db: number) => Client) => Promise<void>,
+  use: (client: Client, namespaces: Namespaces) => Promise<void>,
 ): Promise<void> {
   const { endpoints, user, userMayBePassword, password, tls } = targetOf(options);
   const prefix = userMayBePassword ? `redis://${encodeURIComponent(user ?? "")}@` : "";
   const db = databaseOf(options) ?? 0;
+  const tenant = options.own.get("tenant");
+  if (tenant === "") throw new UsageError("--tenant needs the name of a tenant");
+  if (tenant !== undefined && db !== 0)
+    throw new UsageError(
+      `--tenant cannot be used with database ${db}, because a tenant has only database 0`,
+    );
   const settings = {
     addresses: endpoints.map((endpoint) => prefix + formatEndpoint(endpoint)),
     name,
@@ -34,20 +41,15 @@ export async function withClient(
     ...(password === "" ? {} : { password: fromBytes(password) ?? password }),
     ...(tls === undefined ? {} : { tls }),
   };
-  const clients = new Map<number, Client>();
-  const clientOf = (number: number): Client => {
-    const client = clients.get(number) ?? new Client({ ...settings, db: number });
-    clients.set(number, client);
-    return client;
-  };
-  const first = clientOf(db);
+  const namespaces = new Namespaces(settings, tenant ?? db);
+  const first = namespaces.client(namespaces.selected);
   try {
-    await use(first, clientOf);
+    await use(first, namespaces);
   } catch (thrown) {
     if (!(thrown instanceof PaxlockError)) throw thrown;
     complain(messageOf(thrown), exitCodeOf(thrown));
   } finally {
-    await Promise.all([...clients.values()].map(async (client) => client.close()));
+    await namespaces.close();
   }
 }
 
@@ -67,9 +69,14 @@ export function messageOf(error: PaxlockError): string {
     return error.message.replace("addresses names them", "--address names them");
   }
   if (error instanceof RefusedError && error.message.includes("has the default databases;")) {
-    const advice = "to use the locks of this cluster, pass --user with a tenant's user";
+    const advice =
+      "to use the locks of this cluster, give info, locks or break a --tenant, or pass --user with a tenant's user";
     return error.message.replace(error.advice, advice);
   }
+  if (error.message.includes("unknown subcommand 'CALL'"))
+    return "--tenant needs a node that runs version 0.7.0 or later";
+  if (error.message.includes("'tenant|call' concerns the whole cluster"))
+    return "--tenant is for administrators; this user always sees the locks of its own tenant";
   return error.message;
 }
 

@@ -12,7 +12,8 @@ import { withClient } from "./cluster-client.ts";
 import { complain, EXIT, UsageError } from "./complain.ts";
 import { confirm } from "./confirm.ts";
 import { fetchLock } from "./lock-info.ts";
-import { infoText } from "./locks-text.ts";
+import { infoText, type ShownLock } from "./locks-text.ts";
+import { notesText, searchKey } from "./other-namespaces.ts";
 import { BREAK_COMMAND } from "./own-commands.ts";
 import { splitOptions } from "./own-options.ts";
 
@@ -20,32 +21,38 @@ export async function breakLock(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, BREAK_COMMAND);
   const [key = ""] = split.operands;
   const asks = !split.own.has("yes");
-  await withClient(split, "paxlock-break", async (client) => {
+  await withClient(split, "paxlock-break", async (client, namespaces) => {
     if (asks && !process.stdin.isTTY) {
       throw new UsageError(
         "cannot ask for confirmation without a terminal; add --yes to break the lock",
       );
     }
-    const target = asks ? await confirmedTarget(client, key) : await presentTarget(client, key);
-    if (target === null) return;
-    const count = await client.break(key, { ...target, reason: split.own.get("reason") ?? "" });
-    if (count > 0) process.stdout.write(`${quote(key)} was taken from ${holders(count)}.\n`);
-    else if (target.token === undefined) complain(`nobody holds ${quote(key)}`, EXIT.failed);
-    else complain(`${quote(key)} was not broken, because its holder has changed`, EXIT.failed);
+    const lock = asks ? await fetchLock(client, key) : null;
+    const target = asks ? targetOf(lock) : await presentTarget(client, key);
+    const coverage = await searchKey(namespaces, key);
+    process.stderr.write(notesText(coverage));
+    const name = quote(key) + coverage.where;
+    if (lock !== null && target !== null && !(await isConfirmed(lock, coverage.where))) {
+      complain("the lock was not broken", EXIT.failed);
+      return;
+    }
+    const reason = split.own.get("reason") ?? "";
+    const count = target === null ? 0 : await client.break(key, { ...target, reason });
+    if (count > 0) process.stdout.write(`${name} was taken from ${holders(count)}.\n`);
+    else if (target?.token === undefined) complain(`nobody holds ${name}`, EXIT.failed);
+    else complain(`${name} was not broken, because its holder has changed`, EXIT.failed);
   });
 }
 
-/** Names the oldest holder, so that the break cannot hit a later one. Reports a free lock, and returns null for it. */
-function targetOf(key: string, lock: LockInfo | null): InterveneOptions | null {
+/** Names the oldest holder, so that the break cannot hit a later one. Returns null for a free lock. */
+function targetOf(lock: LockInfo | null): InterveneOptions | null {
   const token = lock?.holders[0]?.token;
-  if (token !== undefined) return { token };
-  complain(`nobody holds ${quote(key)}`, EXIT.failed);
-  return null;
+  return token === undefined ? null : { token };
 }
 
 async function presentTarget(client: Client, key: string): Promise<InterveneOptions | null> {
   try {
-    return targetOf(key, await client.info(key));
+    return targetOf(await client.info(key));
   } catch (thrown) {
     // A user may have permission to break a lock, but not to inspect it.
     if (thrown instanceof RefusedError && thrown.serverCode === "NOPERM") return {};
@@ -54,17 +61,12 @@ async function presentTarget(client: Client, key: string): Promise<InterveneOpti
 }
 
 /** Prints the lock's holders and asks for confirmation. */
-async function confirmedTarget(client: Client, key: string): Promise<InterveneOptions | null> {
-  const lock = await fetchLock(client, key);
-  const target = targetOf(key, lock);
-  if (lock === null || target === null) return null;
-  process.stdout.write(infoText(key, lock));
+async function isConfirmed(lock: ShownLock, where: string): Promise<boolean> {
+  process.stdout.write(infoText(lock.key, lock, where));
   const question =
     "\nA holder may keep working as if it still had the lock. Take it from " +
     `${holders(lock.holders.length)}?`;
-  if (await confirm(question)) return target;
-  complain("the lock was not broken", EXIT.failed);
-  return null;
+  return confirm(question);
 }
 
 function holders(count: number): string {

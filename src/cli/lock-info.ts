@@ -2,6 +2,7 @@
 import type { Client } from "../client/client.ts";
 import { withClient } from "./cluster-client.ts";
 import { infoText, lockJson, type ShownLock } from "./locks-text.ts";
+import { notesText, searchKey } from "./other-namespaces.ts";
 import { INFO_COMMAND } from "./own-commands.ts";
 import { splitOptions } from "./own-options.ts";
 
@@ -11,9 +12,12 @@ const QUEUE_SHOWN = 20;
 export async function info(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, INFO_COMMAND);
   const [key = ""] = split.operands;
-  await withClient(split, "paxlock-info", async (client) => {
+  await withClient(split, "paxlock-info", async (client, namespaces) => {
     const lock = await fetchLock(client, key);
-    process.stdout.write(split.own.has("json") ? lockJson(lock) : infoText(key, lock));
+    const coverage = await searchKey(namespaces, key);
+    const isJson = split.own.has("json");
+    process.stdout.write(isJson ? lockJson(lock) : infoText(key, lock, coverage.where));
+    (isJson ? process.stderr : process.stdout).write(notesText(coverage));
   });
 }
 

@@ -23,8 +23,9 @@ const CELL_LENGTH_MAX = 48;
 export function locksText(
   locks: readonly ShownLock[],
   { limit, more }: { readonly limit: number; readonly more: boolean },
+  where = "",
 ): string {
-  if (locks.length === 0) return "No locks.\n";
+  if (locks.length === 0) return `No locks${where}.\n`;
   const first = locks.some(({ db = 0 }) => db !== 0) ? 0 : 1;
   const rows = locks.flatMap(lockRows).map((row) => row.slice(first));
   const head = [
@@ -40,7 +41,7 @@ export function locksText(
     "data",
   ].slice(first);
   const waiting = locks.reduce((sum, { waiters }) => sum + waiters, 0);
-  const count = `${plural(locks.length, "lock")}, ${waiting} waiting`;
+  const count = `${plural(locks.length, "lock")}${where}, ${waiting} waiting`;
   return [...table(head, rows), "", more ? moreText(limit) : count, ""].join("\n");
 }
 
@@ -69,11 +70,11 @@ export function locksSignature(locks: readonly ShownLock[]): string {
   );
 }
 
-/** All that is known of one lock. */
-export function infoText(key: string, lock: ShownLock | null): string {
-  if (lock === null) return `${shown(key)} is free: it has no holders and no waiters.\n`;
+/** The details of one lock. `where` names its namespace, see `Coverage`. */
+export function infoText(key: string, lock: ShownLock | null, where = ""): string {
+  if (lock === null) return `${shown(key)} is free${where}: it has no holders and no waiters.\n`;
   const { holders, queue, waiters, revoke, lastBreak, delayMs } = lock;
-  const lines = [`${shown(key)}: ${modeText(lock)}`];
+  const lines = [`${shown(key)}${where}: ${modeText(lock)}`];
   if (holders.length === 0) lines.push("", "No holders.");
   else {
     const head = ["holder", "token", "holds", "for", "left", "client", "session", "data"];
@@ -222,6 +223,6 @@ function left(remainingMs: number): string {
   return remainingMs < 0 ? "no expiry" : time(remainingMs);
 }
 
-function plural(count: number, noun: string): string {
+export function plural(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }

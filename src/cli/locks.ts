@@ -12,6 +12,8 @@ import { selectingPatterns } from "../machine/keyspace/pattern-list.ts";
 import { messageOf, withClient } from "./cluster-client.ts";
 import { UsageError, warn } from "./complain.ts";
 import { lockJson, locksSignature, locksText, moreText, type ShownLock } from "./locks-text.ts";
+import type { Namespace, Namespaces } from "./namespaces.ts";
+import { notesText, searchOthers, type Coverage } from "./other-namespaces.ts";
 import { LOCKS_COMMAND, LOCKS_SHOWN } from "./own-commands.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
 import { Screen } from "./screen.ts";
@@ -19,6 +21,8 @@ import { databaseOf } from "./target.ts";
 import { stopSignal, unlessStopped } from "./unless-stopped.ts";
 
 const WATCH_INTERVAL_MS = 1_000;
+/** A search of the other namespaces may scan all of their keys, so `--watch` repeats it less often. */
+const SEARCH_INTERVAL_MS = 10_000;
 /** The maximum number of waiters to show per lock. */
 const QUEUE_SHOWN = 5;
 /** The maximum number of concurrent LOCK.QUEUE requests. */
@@ -26,8 +30,9 @@ const QUEUES_AT_ONCE = 32;
 
 interface Query {
   /** Null for all databases. */
-  readonly db: number | null;
-  readonly clientOf: (db: number) => Client;
+  readonly only: Namespace | null;
+  readonly namespaces: Namespaces;
+  readonly searchRest: (covered: readonly Namespace[]) => Promise<Coverage>;
   readonly filter: ListOptions;
   readonly limit: number;
   readonly json: boolean;
@@ -37,6 +42,7 @@ interface Snapshot {
   readonly locks: readonly ShownLock[];
   /** True if `--limit` cut the list short. */
   readonly more: boolean;
+  readonly coverage: Coverage;
 }
 
 export async function locks(argv: readonly string[]): Promise<void> {
@@ -45,9 +51,17 @@ export async function locks(argv: readonly string[]): Promise<void> {
   const { default: otherwise, max } = LOCKS_SHOWN;
   const limit = ownNumber(own, { name: "limit", min: 1, max, otherwise });
   const filter = filterOf(own);
-  await withClient(split, "paxlock-locks", async (_, clientOf) => {
-    const db = databaseOf(split);
-    const query = { db, clientOf, filter, limit, json: own.has("json") };
+  await withClient(split, "paxlock-locks", async (_, namespaces) => {
+    const only = own.get("tenant") ?? databaseOf(split);
+    const json = own.has("json");
+    const query = {
+      only,
+      namespaces,
+      filter,
+      limit,
+      json,
+      searchRest: cachedSearch(namespaces, filter, json),
+    };
     if (own.has("watch")) await watch(query);
     else {
       const snapshot = await fetchLocks(query);
@@ -95,7 +109,8 @@ async function pollLocks(query: Query, stop: AbortSignal): Promise<readonly [str
   try {
     const snapshot = await unlessStopped(fetchLocks(query), stop);
     if (snapshot === null) return ["", ""];
-    return [locksSignature(snapshot.locks), text(snapshot, query) + end];
+    const notes = query.json ? "" : notesText(snapshot.coverage);
+    return [locksSignature(snapshot.locks) + notes, text(snapshot, query) + end];
   } catch (thrown) {
     if (!(thrown instanceof PaxlockError)) throw thrown;
     const message = messageOf(thrown);
@@ -104,36 +119,69 @@ async function pollLocks(query: Query, stop: AbortSignal): Promise<readonly [str
   }
 }
 
-function text({ locks: found, more }: Snapshot, { limit, json }: Query): string {
-  return json ? found.map(lockJson).join("") : locksText(found, { limit, more });
+function text({ locks: found, more, coverage }: Snapshot, { limit, json }: Query): string {
+  if (json) return found.map(lockJson).join("");
+  return locksText(found, { limit, more }, coverage.where) + notesText(coverage);
 }
 
 /** Fetches the locks, sorted by database and key. */
-async function fetchLocks({ db, clientOf, filter, limit }: Query): Promise<Snapshot> {
+async function fetchLocks({
+  only,
+  namespaces,
+  filter,
+  limit,
+  searchRest,
+}: Query): Promise<Snapshot> {
   let shown: ShownLock[] = [];
-  for (const number of db === null ? await databasesInUse(clientOf(0)) : [db]) {
-    const part = await fetchDatabase(clientOf(number), filter, limit - shown.length).catch(
-      (thrown: unknown): Snapshot => {
-        // The Cluster and Redlock ports have no other databases, and a user may lack the permission for SELECT.
-        if (db === null && number !== 0 && thrown instanceof RefusedError)
-          return { locks: [], more: false };
-        throw thrown;
-      },
-    );
-    shown = shown.concat(part.locks.map((lock) => ({ ...lock, db: number })));
-    if (part.more) return { locks: shown, more: true };
+  let more = false;
+  const covered: Namespace[] = [];
+  for (const namespace of only === null ? await databasesInUse(namespaces) : [only]) {
+    const part = await fetchDatabase(
+      namespaces.client(namespace),
+      filter,
+      limit - shown.length,
+    ).catch((thrown: unknown) => {
+      // The Cluster and Redlock ports have no other databases, and a user may lack the permission for SELECT.
+      if (only === null && namespace !== 0 && thrown instanceof RefusedError) return null;
+      throw thrown;
+    });
+    if (part === null) continue;
+    covered.push(namespace);
+    const db = typeof namespace === "number" ? namespace : 0;
+    shown = shown.concat(part.locks.map((lock) => ({ ...lock, db })));
+    ({ more } = part);
+    if (more) break;
   }
-  return { locks: shown, more: false };
+  return { locks: shown, more, coverage: await searchRest(covered) };
 }
 
 /** Always includes database 0. A user who may not run INFO sees only that one. */
-async function databasesInUse(client: Client): Promise<Iterable<number>> {
+async function databasesInUse(namespaces: Namespaces): Promise<number[]> {
   try {
-    return new Set([0, ...(await client.databases())]);
+    return await namespaces.databases();
   } catch (thrown) {
     if (thrown instanceof RefusedError) return [0];
     throw thrown;
   }
+}
+
+/** Returns a search for matching locks in the other namespaces. With JSON, it prints new notes to standard error. */
+function cachedSearch(
+  namespaces: Namespaces,
+  filter: ListOptions,
+  json: boolean,
+): Query["searchRest"] {
+  let last = { covered: "", untilMs: 0, coverage: { where: "", notes: [] } as Coverage };
+  return async (covered) => {
+    if (last.covered === covered.join() && performance.now() < last.untilMs) return last.coverage;
+    const coverage = await searchOthers(namespaces, covered, async (client) =>
+      (await client.list(filter).next()).done === true ? null : "matching locks",
+    );
+    if (json && notesText(coverage) !== notesText(last.coverage))
+      process.stderr.write(notesText(coverage));
+    last = { covered: covered.join(), untilMs: performance.now() + SEARCH_INTERVAL_MS, coverage };
+    return coverage;
+  };
 }
 
 /** Fetches up to `limit` locks of one database, sorted by key, with the first waiters of each. */
@@ -141,7 +189,7 @@ async function fetchDatabase(
   client: Client,
   filter: ListOptions,
   limit: number,
-): Promise<Snapshot> {
+): Promise<Omit<Snapshot, "coverage">> {
   const found = new Map<string, LockEntry>();
   let more = false;
   for await (const entry of listMatching(client, filter)) {

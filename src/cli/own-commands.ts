@@ -224,6 +224,13 @@ export const EXEC_COMMAND = {
 /** The number of locks that `paxlock locks` shows. */
 export const LOCKS_SHOWN = { default: 100, max: 100_000 } as const;
 
+const TENANT_OPTION = {
+  name: "tenant",
+  placeholder: "name",
+  meaning: "Uses the locks of this tenant. For administrators.",
+  default: "the user's own tenant, if any",
+} as const satisfies OwnOption;
+
 export const LOCKS_COMMAND = {
   name: "locks",
   options: [
@@ -234,6 +241,7 @@ export const LOCKS_COMMAND = {
       meaning: "Shows only the locks of this database, 0 to 15.",
       default: "the database in the --address URL, otherwise all",
     },
+    TENANT_OPTION,
     {
       name: "watch",
       meaning:
@@ -277,7 +285,11 @@ export const LOCKS_COMMAND = {
 export const INFO_COMMAND = {
   name: "info",
   operands: ["KEY"],
-  options: [...ADDRESS_OPTIONS, { name: "json", meaning: "Prints one line of JSON." }],
+  options: [
+    ...ADDRESS_OPTIONS,
+    TENANT_OPTION,
+    { name: "json", meaning: "Prints one line of JSON." },
+  ],
 } as const satisfies OwnCommand;
 
 export const BREAK_COMMAND = {
@@ -285,6 +297,7 @@ export const BREAK_COMMAND = {
   operands: ["KEY"],
   options: [
     ...ADDRESS_OPTIONS,
+    TENANT_OPTION,
     {
       name: "reason",
       placeholder: "text",

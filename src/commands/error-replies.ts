@@ -202,6 +202,14 @@ export function noSuchTenant(name: string): ErrorReply {
   return errorReply(`ERR there is no tenant ${cText(name, 128)}; make it with TENANT SET`);
 }
 
+export function unknownTenant(name: string): ErrorReply {
+  return errorReply(`ERR tenant ${cText(name, 128)} does not exist; TENANT LIST shows the tenants`);
+}
+
+export function notInTenantCall(commands: readonly string[]): ErrorReply {
+  return errorReply(`ERR TENANT CALL runs only ${commands.join(", ")}`);
+}
+
 export function tenantHasUser(name: string, user: string): ErrorReply {
   return errorReply(
     `ERR user ${cText(user, 128)} belongs to tenant ${name}; remove its users first, with ACL DELUSER`,

@@ -88,6 +88,7 @@ import { setrangeSpec } from "./setrange.ts";
 import { slowlogSpec } from "./slowlog.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
 import { refusing } from "./spec.ts";
+import { tenantCallSpec } from "./tenant-call.ts";
 import { argumentsCost, replyCost } from "./tenant-cost.ts";
 import { tenantSpec } from "./tenant.ts";
 import { isForTenants } from "./tenant-access.ts";
@@ -159,7 +160,7 @@ export const ALL: readonly CommandSpec[] = [
   infoSpec,
   monitorSpec,
   slowlogSpec,
-  tenantSpec,
+  { ...tenantSpec, subcommands: [tenantCallSpec(CATALOG, planCommand), ...tenantSpec.subcommands] },
   ...serverStateSpecs,
   ...moveSpecs,
   balanceSpec,

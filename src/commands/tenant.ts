@@ -232,6 +232,8 @@ function planShow(
 }
 
 const HELP_LINES = [
+  "CALL <name> <command> [<arg> ...]",
+  "    Run LOCK.INFO, LOCK.QUEUE, LOCK.LIST, LOCK.REVOKE or LOCK.BREAK in a tenant.",
   "DEL <name>",
   "    Delete a tenant and all its keys. The tenant must have no users.",
   "GET <name>",

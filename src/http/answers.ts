@@ -20,10 +20,14 @@ function list(items: Schema): Schema {
   return { type: "array", items };
 }
 
-/** A later version may add fields. */
-function object(required: Readonly<Record<string, Schema>>, optional: object = {}): Schema {
+/** Generated clients use `title` as a type name, so it must never change. A later version may add fields. */
+function object(
+  title: string,
+  required: Readonly<Record<string, Schema>>,
+  optional: object = {},
+): Schema {
   const properties = { ...required, ...optional };
-  return { type: "object", required: Object.keys(required), properties };
+  return { title, type: "object", required: Object.keys(required), properties };
 }
 
 function said(description: string, schema: Schema, media = "application/json"): Schema {
@@ -48,7 +52,7 @@ const REFUSALS: readonly (readonly [status: number, description: string, headers
   [507, "The memory limit is reached, or too few disks are writable"],
 ];
 
-const problem = object({
+const problem = object("Problem", {
   status: number,
   title: { ...text, description: "The error code, such as HELD or NOPERM" },
   detail: text,
@@ -66,13 +70,17 @@ function ofCommand(answers: Answers): Answers {
 }
 
 const notice = orNull(
-  object({ reason: text, by: text, agoMs: number }, { byClientName: text, byUser: text }),
+  object(
+    "Intervention",
+    { reason: text, by: text, agoMs: number },
+    { byClientName: text, byUser: text },
+  ),
 );
 
 /** These fields are optional, because they are missing until every node runs 0.4.0 or later. */
 const client = { clientName: text, user: text };
 
-const settings = object({
+const settings = object("LockOptions", {
   limit: number,
   policy: { ...text, enum: ["fifo", "priority"] },
   maxttl: number,
@@ -81,6 +89,7 @@ const settings = object({
 });
 
 const holder = object(
+  "Holder",
   {
     owner: text,
     token: text,
@@ -96,6 +105,7 @@ const holder = object(
 );
 
 const waiter = object(
+  "Waiter",
   {
     owner: text,
     mode: text,
@@ -129,31 +139,55 @@ const grant = { key: text, owner: text, token: text, remainingMs: number, holds:
 const state = { ...text, enum: ["pending", ...TICKET_STATES] };
 const place = { position: number, waitedMs: number, remainingMs: number };
 const ticketState = object(
+  "Ticket",
   { state, key: text, owner: text },
   { ...place, token: text, holds: number },
 );
 
 const usage = { name: text, rate: number, locks: number, waiters: number, bytes: number };
-const limits = object({ ...usage, lease: number });
+const limits = object("TenantLimits", { ...usage, lease: number });
 
 export const tenants = ofCommand({
   200: said(
     "All tenants; 0 means no limit",
-    object({ tenants: list(limits) }, { usage: list(object(usage)) }),
+    object("TenantList", { tenants: list(limits) }, { usage: list(object("TenantUsage", usage)) }),
   ),
 });
 
 export const me = ofCommand({
   200: said(
     "A tenant's user who may run INFO also receives the tenant's limits and usage",
-    object({ user: text, tenant: orNull(text) }, { limits, usage: object(usage) }),
+    object(
+      "CurrentUser",
+      {
+        user: text,
+        tenant: orNull(text),
+        seesAllTenants: { ...flag, description: "True if the user may select any tenant" },
+      },
+      { limits, usage: object("TenantUsage", usage) },
+    ),
   ),
 });
 
 export const tenantUsage = ofCommand({
   200: said(
     "The usage as known to this node; `rate` is in requests per second across all nodes",
-    object(usage),
+    object("TenantUsage", usage),
+  ),
+});
+
+const ofTenant = {
+  tenant: {
+    ...text,
+    description: "Set for a tenant's lock in a response that covers several tenants",
+  },
+};
+const listedLock = object("ListedLock", { ...lock, db: number }, ofTenant);
+
+export const matches = ofCommand({
+  200: said(
+    "The locks of this name that have holders or waiters",
+    object("LockMatches", { locks: list(listedLock) }),
   ),
 });
 
@@ -161,55 +195,56 @@ export const locks = ofCommand({
   200: said(
     "One page of locks; the cursor is 0 on the last page",
     object(
-      { cursor: text, locks: list(object({ ...lock, db: number })) },
+      "LockPage",
+      { cursor: text, locks: list(listedLock) },
       { examined: { ...number, description: "With `scan`, about how many keys were examined" } },
     ),
   ),
 });
 
 export const oneLock = ofCommand({
-  200: said("The lock", object({ ...lock, queue: list(waiter) })),
+  200: said("The lock", object("Lock", { ...lock, queue: list(waiter) })),
 });
 
 export const acquired = ofCommand({
-  200: said("The owner holds the lock", object(grant, { state })),
+  200: said("The owner holds the lock", object("Grant", grant, { state })),
   202: {
     ...said(
       "The request is queued (`Prefer: respond-async`); poll the ticket at `Location`",
-      object({ ticket: text, state, key: text, owner: text, ...place }),
+      object("QueuedTicket", { ticket: text, state, key: text, owner: text, ...place }),
     ),
     headers: { location: text, "preference-applied": text },
   },
 });
 
 export const renewed = ofCommand({
-  200: said("The lease was renewed", object({ token: text, remainingMs: number })),
+  200: said("The lease was renewed", object("Renewal", { token: text, remainingMs: number })),
 });
 
 export const released = ofCommand({
-  200: said("The lock was released", object({ released: flag })),
+  200: said("The lock was released", object("Release", { released: flag })),
 });
 
 export const intervened = ofCommand({
-  200: said("The number of holders affected", object({ holders: number })),
+  200: said("The number of holders affected", object("AffectedHolders", { holders: number })),
 });
 
 export const options = ofCommand({ 200: said("The options; 0 means not set", settings) });
 
 export const optionsSet = ofCommand({
-  200: said("The options are in effect", object({ set: flag })),
+  200: said("The options are in effect", object("OptionsUpdate", { set: flag })),
 });
 
 export const ticket = ofCommand({ 200: said("The state of the ticket", ticketState) });
 
-const member = object({
+const member = object("GroupMember", {
   node: number,
   voter: flag,
   chosenSlot: orNull(number),
   behind: orNull(number),
 });
 
-const certificate = object({
+const certificate = object("Certificate", {
   kind: { ...text, enum: Object.keys(CERTIFICATE_OPTIONS) },
   subject: text,
   validFromMs: number,
@@ -222,11 +257,13 @@ export const cluster = ofCommand({
   200: said(
     "The cluster status, from the nodes that responded",
     object(
+      "ClusterStatus",
       {
         cluster: text,
         asked: number,
         nodes: list(
           object(
+            "NodeStatus",
             {
               node: number,
               address: text,
@@ -243,13 +280,17 @@ export const cluster = ofCommand({
               rejected: flag,
               stopping: flag,
               reason: text,
-              sinkErrors: list(object({ sink: text, error: text })),
-              recovery: object({ state: { ...text, enum: RECOVERY_STATES }, holdMs: number }),
+              sinkErrors: list(object("SinkError", { sink: text, error: text })),
+              recovery: object("Recovery", {
+                state: { ...text, enum: RECOVERY_STATES },
+                holdMs: number,
+              }),
             },
           ),
         ),
         groups: list(
           object(
+            "GroupStatus",
             {
               group: number,
               leader: number,
@@ -263,7 +304,7 @@ export const cluster = ofCommand({
             { hosts: list(number), handedOver: flag },
           ),
         ),
-        tolerance: object({
+        tolerance: object("Tolerance", {
           failures: number,
           weakestGroup: number,
           workingVoters: number,
@@ -277,8 +318,8 @@ export const cluster = ofCommand({
         problems: list(text),
       },
       {
-        upgrade: object({ supportedLevel: number, heldBy: list(number) }),
-        preferredLeaders: object({ nodes: list(number), zones: list(text) }),
+        upgrade: object("HeldUpgrade", { supportedLevel: number, heldBy: list(number) }),
+        preferredLeaders: object("PreferredLeaders", { nodes: list(number), zones: list(text) }),
         lastBackupMs: number,
       },
     ),
@@ -288,21 +329,22 @@ export const cluster = ofCommand({
 export const layout = ofCommand({
   200: said(
     "The replies of PAXOS.GROUPS, PAXOS.MOVES and PAXOS.BALANCE; `balancer` is null without placement",
-    object({
+    object("Layout", {
       groups: list(
         object(
+          "GroupLayout",
           {
             group: number,
             state: text,
             slots: number,
             ranges: list(list(number)),
-            tenantSlots: list(object({ tenant: text, slots: number })),
+            tenantSlots: list(object("TenantSlots", { tenant: text, slots: number })),
           },
           { hosts: list(number) },
         ),
       ),
       moves: list(
-        object({
+        object("SlotMove", {
           id: number,
           subject: text,
           from: list(number),
@@ -316,16 +358,23 @@ export const layout = ofCommand({
         }),
       ),
       balancer: orNull(
-        object({
+        object("Balancer", {
           enabled: number,
           state: text,
           detail: text,
           warnings: list(text),
           desiredNodes: orNull(number),
           nodes: list(
-            object({ node: number, draining: number, requestsPerSecond: number, bytes: number }),
+            object("NodeLoad", {
+              node: number,
+              draining: number,
+              requestsPerSecond: number,
+              bytes: number,
+            }),
           ),
-          actions: list(object({ ageMs: number, action: text, reason: text, move: number })),
+          actions: list(
+            object("BalancerAction", { ageMs: number, action: text, reason: text, move: number }),
+          ),
         }),
       ),
     }),
@@ -335,14 +384,16 @@ export const layout = ofCommand({
 export const hottest = ofCommand({
   200: said(
     "The most frequently granted lock comes first",
-    object({ locks: list(object({ key: text, grants: number, db: number })) }),
+    object("HottestLocks", {
+      locks: list(object("HotLock", { key: text, grants: number, db: number }, ofTenant)),
+    }),
   ),
 });
 
 export const activity = ofCommand({
   200: said(
     "Counters and current totals",
-    object({
+    object("Activity", {
       node: number,
       commands: number,
       errors: number,
@@ -350,15 +401,15 @@ export const activity = ofCommand({
       keys: number,
       waiters: number,
       connections: number,
-      groups: list(object({ group: number, keys: number, leaderless: flag })),
+      groups: list(object("GroupActivity", { group: number, keys: number, leaderless: flag })),
       stateBytes: number,
       stateBytesMax: number,
-      history: object({
+      history: object("HistoryStatus", {
         isOn: flag,
         problem: text,
         bytes: number,
         sinks: list(
-          object({
+          object("SinkStatus", {
             name: text,
             pending: number,
             lagMs: { type: "number" },
@@ -388,7 +439,7 @@ export const metrics = {
 
 const unixMs = { ...number, description: "A Unix time in milliseconds" } as const;
 const period = { fromMs: orNull(unixMs), toMs: orNull(unixMs) };
-const pastClient = orNull(object({ address: text, name: text, user: text }));
+const pastClient = orNull(object("HistoryClient", { address: text, name: text, user: text }));
 const pastLock = {
   tenant: text,
   db: number,
@@ -398,7 +449,7 @@ const pastLock = {
   client: pastClient,
 };
 
-const pastEvent = object({
+const pastEvent = object("HistoryEvent", {
   timeMs: unixMs,
   kind: { ...text, enum: HISTORY_KINDS },
   ...pastLock,
@@ -413,7 +464,7 @@ const pastEvent = object({
   sequence: number,
 });
 
-const pastHold = object({
+const pastHold = object("HistoryHold", {
   ...pastLock,
   token: text,
   acquiredMs: orNull({ ...number, description: "Null if the grant was not recorded" }),
@@ -424,7 +475,7 @@ const pastHold = object({
   },
 });
 
-const historyPage = object({
+const historyPage = object("HistoryPage", {
   zone: { ...text, description: "The time zone in which the times of the query were read" },
   cluster: text,
   ...period,
@@ -433,7 +484,11 @@ const historyPage = object({
   waiters: list(pastEvent),
   cursor: orNull({ ...text, description: "Leads to older events; null on the last page" }),
   warnings: list(
-    object({ code: { ...text, enum: Object.keys(HISTORY_WARNINGS) }, message: text, ...period }),
+    object("HistoryWarning", {
+      code: { ...text, enum: Object.keys(HISTORY_WARNINGS) },
+      message: text,
+      ...period,
+    }),
   ),
 });
 

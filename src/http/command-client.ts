@@ -45,11 +45,14 @@ export interface ServingNode extends MetricsSource {
 /** Sends one command; an error reply ends the request with its problem. */
 export type Call = (...args: readonly string[]) => Promise<ClientReply>;
 
+/** Returns a {@link Call} in a tenant's database. The caller must check that the user may see the tenant. */
+export type Visit = (db: number) => Call;
+
 /** Runs `body` with a client that ends with the request, and sends what it returns. `waits` is true where it may take long. */
 export type Answer = (
   request: FastifyRequest,
   reply: FastifyReply,
-  body: (call: Call, node: ServingNode, db: number) => Promise<Json | Problem>,
+  body: (call: Call, node: ServingNode, db: number, visit: Visit) => Promise<Json | Problem>,
   waits?: boolean,
 ) => Promise<FastifyReply>;
 
@@ -86,23 +89,32 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
     const trace = traceOf(request);
     trace?.received();
     const user = { user: userOf(request), address: `${remoteAddress}:${remotePort}` };
-    const client = node.connect(visits === undefined ? user : { ...user, visits }, trace);
+    const clients = new Map<number | undefined, CommandClient>();
+    let isGone = false;
     const gone = (): void => {
-      client.close();
+      isGone = true;
+      for (const client of clients.values()) client.close();
     };
-    // Not the reply: one behind another on its connection hears of no end before its turn.
-    request.socket.once("close", gone);
-    try {
-      const call: Call = async (...args) => {
-        const denied = visits === undefined ? null : visitorProblem(request, args, node.server);
+    const visit =
+      (db: number | undefined): Call =>
+      async (...args) => {
+        if (isGone) throw new Error("the client has disconnected");
+        const denied = db === undefined ? null : visitorProblem(request, args, node.server);
         if (denied !== null) throw new ProblemError(denied);
+        const client =
+          clients.get(db) ?? node.connect(db === undefined ? user : { ...user, visits: db }, trace);
+        clients.set(db, client);
         const said = await client.call(...args);
         if (isErrorReply(said)) throw new ProblemError(problemOf(said));
         return said;
       };
+    // The reply of a pipelined request emits no close event before its turn, so listen on the socket.
+    request.socket.once("close", gone);
+    try {
+      const call = visit(visits);
       const { db = 0 } = request.query as { readonly db?: number };
       if (db !== 0) await call("SELECT", String(db));
-      const found = await body(call, node, visits ?? own?.db ?? db);
+      const found = await body(call, node, visits ?? own?.db ?? db, visit);
       if (isProblem(found)) return await sendProblem(reply, found);
       // A body that has set its own media type returns the text to send.
       if (reply.hasHeader("content-type")) return await reply.send(found);
@@ -114,7 +126,7 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
       return await sendProblem(reply, { status: 503, code: "CLOSED", detail });
     } finally {
       request.socket.off("close", gone);
-      client.close();
+      gone();
       waitEnds();
     }
   };

@@ -19,6 +19,7 @@ const text = (description: string): object => ({ type: "string", description });
 const flag = (description: string): object => ({ type: "boolean", description });
 
 const schema = {
+  operationId: "getHistory",
   summary: "Get recorded lock events, or the holders and waiters of a lock at a past time",
   querystring: {
     type: "object",

@@ -1,7 +1,9 @@
 /** Finds the most frequently acquired locks. Grants are counted only while a request for this list is running. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { listingDatabase, shownDatabase } from "../machine/namespace.ts";
+import { REDLOCK_LOCKS_DATABASE } from "../base/limits.ts";
+import { listingDatabase } from "../machine/namespace.ts";
 import type { Json } from "./json.ts";
+import { placeOf, type Scope } from "./lock-scope.ts";
 import type { MetricsSource } from "./metrics.ts";
 import type { Notation } from "./notation.ts";
 
@@ -11,16 +13,17 @@ const SHOWN = 5;
 /** Counts the grants in some databases for one second. Every node sees the events of the whole cluster. */
 export async function hottestLocks(
   source: Pick<MetricsSource, "events">,
-  databases: readonly number[],
+  scope: Scope,
   { text }: Notation,
 ): Promise<Json> {
+  const databases = new Set(scope.databases);
   const counts = new Map<string, { db: number; key: string; grants: number }>();
   const stop = source.events.subscribe({ kinds: ["acquired"] }, (events) => {
     for (const event of events) {
-      if (!databases.includes(listingDatabase(event.db))) continue;
-      const shown = shownDatabase(event.db);
-      const name = `${shown} ${event.key}`;
-      const count = counts.get(name) ?? { db: shown, key: event.key, grants: 0 };
+      if (!databases.has(listingDatabase(event.db))) continue;
+      const db = event.db === REDLOCK_LOCKS_DATABASE ? 0 : event.db;
+      const name = `${db} ${event.key}`;
+      const count = counts.get(name) ?? { db, key: event.key, grants: 0 };
       count.grants += 1;
       counts.set(name, count);
     }
@@ -31,6 +34,10 @@ export async function hottestLocks(
     .sort((one, other) => other.grants - one.grants)
     .slice(0, SHOWN);
   return {
-    locks: hottest.map((lock) => ({ key: text(lock.key), grants: lock.grants, db: lock.db })),
+    locks: hottest.map((lock) => ({
+      key: text(lock.key),
+      grants: lock.grants,
+      ...placeOf(scope, lock.db),
+    })),
   };
 }

@@ -2,7 +2,6 @@
  * The HTTP port: health probes, metrics, the dashboard and the lock API. Access is checked here.
  */
 import { Server as TlsServer } from "node:tls";
-import swagger from "@fastify/swagger";
 import fastify, { type FastifyError, type FastifyInstance, type FastifyRequest } from "fastify";
 import { isLoopback } from "../base/address.ts";
 import { HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
@@ -10,7 +9,6 @@ import { DEFAULT_USER } from "../commands/acl-user.ts";
 import { infoSpec } from "../commands/info.ts";
 import { mayRun } from "../commands/unconfirmed-users.ts";
 import type { Settings } from "../config/settings.ts";
-import { VERSION } from "../config/version.ts";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
 import { readiness, READINESS_QUERY, voting, type Phase } from "./health.ts";
 import * as answers from "./answers.ts";
@@ -25,6 +23,7 @@ import { lockRoutes } from "./lock-routes.ts";
 import { Metrics } from "./metrics.ts";
 import { nodeRoutes } from "./node-routes.ts";
 import { foreignUserProblem, historyFor, logIn, permissionProblem } from "./login.ts";
+import { serveOpenApi } from "./openapi.ts";
 import { ProblemError, sendProblem, type Problem } from "./problem.ts";
 import { traceRequests } from "./request-traces.ts";
 import { userRoute } from "./user-route.ts";
@@ -60,15 +59,6 @@ const NEEDS_INFO: ReadonlySet<string> = new Set(["/metrics", "/v1/activity"]);
 const FOR_TENANTS =
   /^\/(v1\/(locks|tickets|history|me)(\/|$)|(openapi\.json|dashboard\.(css|js))?$)/;
 
-/** For the OpenAPI document. */
-const LOGINS = {
-  basic: { type: "http", scheme: "basic" },
-  bearer: {
-    type: "http",
-    scheme: "bearer",
-    description: "`user:password`, or only the password for the default user",
-  },
-} as const;
 const OPEN = { security: [] };
 
 const HEALTH: ReadonlySet<string> = new Set(["/livez", "/readyz"]);
@@ -189,20 +179,7 @@ export class HttpServer {
         detail: "no such route; /openapi.json lists the routes, and the dashboard is at /",
       }),
     );
-    // Response schemas are documentation only.
-    routes.setSerializerCompiler(() => (data) => JSON.stringify(data));
-    await routes.register(swagger, {
-      openapi: {
-        openapi: "3.1.0",
-        info: { title: "Paxlock", version: VERSION },
-        components: { securitySchemes: LOGINS },
-        // Without a password for the default user, none is needed.
-        security: [{ basic: [] }, { bearer: [] }, {}],
-      },
-      transformObject: (document) =>
-        "openapiObject" in document ? withOptionalBodies(document.openapiObject) : {},
-    });
-    routes.get("/openapi.json", { schema: { hide: true } }, async () => routes.swagger());
+    await serveOpenApi(routes);
     // The OpenAPI document lists only routes that are registered after the plugin.
     await routes.register(async (inner) => {
       lockRoutes(inner, () => this.#serving, this.#connections);
@@ -216,13 +193,21 @@ export class HttpServer {
 
     routes.get(
       "/livez",
-      { schema: { summary: "Liveness probe", response: answers.alive, ...OPEN } },
+      {
+        schema: {
+          operationId: "checkLiveness",
+          summary: "Liveness probe",
+          response: answers.alive,
+          ...OPEN,
+        },
+      },
       async (_, reply) => reply.type("text/plain").send("ok\n"),
     );
     routes.get<{ Querystring: { voting?: boolean } }>(
       "/readyz",
       {
         schema: {
+          operationId: "checkReadiness",
           summary: "Readiness probe",
           querystring: READINESS_QUERY,
           response: answers.ready,
@@ -243,7 +228,13 @@ export class HttpServer {
     );
     routes.get(
       "/metrics",
-      { schema: { summary: "Get Prometheus metrics", response: answers.metrics } },
+      {
+        schema: {
+          operationId: "getMetrics",
+          summary: "Get Prometheus metrics",
+          response: answers.metrics,
+        },
+      },
       async (request, reply) => {
         if (this.#metrics === null || this.#serving === null) return sendProblem(reply, STARTING);
         const shown = historyFor(request, this.#serving.server);
@@ -276,17 +267,6 @@ export class HttpServer {
     if (!NEEDS_INFO.has(url)) return crossSiteProblem(request);
     return permissionProblem(request, { spec: infoSpec, args: ["info"] }, directory);
   }
-}
-
-/** The OpenAPI plugin marks every request body as required, but these two routes work without one. */
-function withOptionalBodies<Document extends { readonly paths?: object }>(
-  document: Document,
-): Document {
-  type Path = { readonly post: { readonly requestBody: { required: boolean } } };
-  for (const [url, path] of Object.entries(document.paths ?? {}) as [string, Path][]) {
-    if (/\/(break|revoke)$/.test(url)) path.post.requestBody.required = false;
-  }
-  return document;
 }
 
 function problemOfError(error: FastifyError, request: FastifyRequest): Problem {

@@ -8,6 +8,7 @@ import { toJson, type Json } from "./json.ts";
 import { fieldOf, listOf } from "./lock-commands.ts";
 
 const schema = {
+  operationId: "getLayout",
   summary: "Get the hash slots of each group, active and recent moves, and the balancer's state",
   response: answers.layout,
 } as const;

@@ -1,17 +1,17 @@
 /** Lists the locks of several databases for `GET /v1/locks`. LOCK.LIST itself covers only the selected database. */
 import {
-  DATABASES,
   GROUPS_MAX,
   LOCK_LIST_COUNT_DEFAULT,
   LOCK_LIST_LOOKED_MAX,
   LOCK_OWNER_BYTES_MAX,
 } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
-import type { ServerPort } from "../commands/server-port.ts";
+import { isTenantDatabase } from "../machine/namespace.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
-import type { Call } from "./command-client.ts";
+import type { Call, Visit } from "./command-client.ts";
 import { toJson, type Json } from "./json.ts";
 import { fieldOf, given, listOf } from "./lock-commands.ts";
+import { placeOf, type Scope } from "./lock-scope.ts";
 import { notationOf, type Notation } from "./notation.ts";
 import { ProblemError } from "./problem.ts";
 import type { ListQuery } from "./schemas.ts";
@@ -23,16 +23,7 @@ const STEP = 50;
 const PAGE_CHARACTERS = 2_000_000;
 
 /** The cursor of a database other than 0: its number, and the cursor of LOCK.LIST. */
-const DATABASE_CURSOR = /^(\d{1,2}):(.*)$/s;
-
-/** Returns 0 and the other databases that have keys, in ascending order. */
-export function databasesInUse(server: ServerPort): number[] {
-  const used = new Set([0]);
-  for (const { keyspace } of server.groupStatistics()) {
-    for (const [db, [keys]] of keyspace) if (db < DATABASES && keys > 0) used.add(db);
-  }
-  return [...used].sort((a, b) => a - b);
-}
+const DATABASE_CURSOR = /^(\d{1,3}):(.*)$/s;
 
 interface Page {
   readonly cursor: string;
@@ -43,16 +34,37 @@ export class LockListing {
   readonly #call: Call;
   readonly #query: ListQuery;
   readonly #notation: Notation;
-  readonly #databases: readonly number[];
+  readonly #visit: Visit;
+  readonly #scope: Scope;
   #selected: number;
 
-  /** `databases` must be in ascending order, and the client must have selected the first one. */
-  constructor(call: Call, query: ListQuery, databases: readonly number[]) {
+  /** The client of `call` must have selected the first database of the scope. */
+  constructor(call: Call, visit: Visit, query: ListQuery, scope: Scope) {
     this.#call = call;
+    this.#visit = visit;
     this.#query = query;
     this.#notation = notationOf(query);
-    this.#databases = databases;
-    this.#selected = databases[0] ?? 0;
+    this.#scope = scope;
+    this.#selected = scope.databases[0] ?? 0;
+  }
+
+  /** Returns the locks with exactly this name that have holders or waiters. */
+  async named(name: string): Promise<Json> {
+    const key = this.#notation.bytes(name);
+    const locks: Json[] = [];
+    for (const db of this.#scope.databases) {
+      const lock = await this.#callIn(db, "LOCK.INFO", key).catch((thrown: unknown) => {
+        if (thrown instanceof ProblemError && thrown.problem.code === "WRONGTYPE") return null;
+        throw thrown;
+      });
+      if (lock === null || (fieldOf(lock, "mode") === "free" && fieldOf(lock, "waiters") === 0))
+        continue;
+      locks.push({
+        key: this.#notation.text(key),
+        ...(this.#json(db, withShortOwners(lock)) as object),
+      });
+    }
+    return { locks };
   }
 
   /** Returns one page. It continues into the next database if the current one has ended without any lock. */
@@ -94,16 +106,16 @@ export class LockListing {
   async #pageAt(start: string, count: number | undefined): Promise<Page & { readonly db: number }> {
     const { state = "all" } = this.#query;
     const [, first = "0", inFirst = start] = DATABASE_CURSOR.exec(start) ?? [];
-    const left = this.#databases.filter((db) => db >= Number(first));
+    const left = this.#scope.databases.filter((db) => db >= Number(first));
     for (const [index, db] of left.entries()) {
-      if (!(await this.#select(db))) break;
       const isResumed = index === 0 && (db === Number(first) || !start.includes(":"));
-      const { cursor, locks } = await this.#step(isResumed ? inFirst : "0", state, count);
+      const { cursor, locks } = await this.#step(db, isResumed ? inFirst : "0", state, count);
       const next = left[index + 1];
       if (cursor === "0" && locks.length === 0) continue;
       const following = next === undefined ? "0" : `${next}:0`;
+      const isDefault = db === 0 || (isTenantDatabase(db) && !this.#scope.tenants.has(db));
       return {
-        cursor: cursor === "0" ? following : db === 0 ? cursor : `${db}:${cursor}`,
+        cursor: cursor === "0" ? following : isDefault ? cursor : `${db}:${cursor}`,
         locks,
         db,
       };
@@ -125,11 +137,11 @@ export class LockListing {
     };
     for (const scan of scans) {
       const isFull = (): boolean => scan !== scans[0] && found.size >= count;
-      for (const db of this.#databases) {
-        if (isFull() || !(await this.#select(db))) break;
+      for (const db of this.#scope.databases) {
+        if (isFull()) break;
         let cursor = "0";
         do {
-          const step = await this.#step(cursor, scan, STEP);
+          const step = await this.#step(db, cursor, scan, STEP);
           for (const lock of step.locks) {
             const waiters = Number(fieldOf(lock, "waiters"));
             found.set(`${db} ${String(fieldOf(lock, "key"))}`, { db, lock, waiters });
@@ -144,20 +156,14 @@ export class LockListing {
     return { cursor: "0", locks };
   }
 
-  /** Returns false for a user who may not run SELECT, and who therefore sees only database 0. */
-  async #select(db: number): Promise<boolean> {
-    if (db === this.#selected) return true;
-    try {
-      await this.#call("SELECT", String(db));
-    } catch (thrown) {
-      if (thrown instanceof ProblemError && thrown.problem.code === "NOPERM") return false;
-      throw thrown;
-    }
+  async #callIn(db: number, ...args: readonly string[]): Promise<ClientReply> {
+    if (this.#scope.tenants.has(db)) return this.#visit(db)(...args);
+    if (db !== this.#selected) await this.#call("SELECT", String(db));
     this.#selected = db;
-    return true;
+    return this.#call(...args);
   }
 
-  async #step(from: string, state: string, count: number | undefined): Promise<Page> {
+  async #step(db: number, from: string, state: string, count: number | undefined): Promise<Page> {
     const { match, owner } = this.#query;
     const { bytes } = this.#notation;
     const args = [
@@ -167,12 +173,12 @@ export class LockListing {
       ...(state === "all" ? [] : [state]),
       ...given("COUNT", count),
     ];
-    const [cursor = "0", locks = []] = listOf(await this.#call("LOCK.LIST", ...args));
+    const [cursor = "0", locks = []] = listOf(await this.#callIn(db, "LOCK.LIST", ...args));
     return { cursor: String(cursor), locks: listOf(locks) };
   }
 
   #json(db: number, lock: ClientReply): Json {
-    return { ...(toJson(lock, this.#notation.text) as object), db };
+    return { ...(toJson(lock, this.#notation.text) as object), ...placeOf(this.#scope, db) };
   }
 }
 

@@ -8,10 +8,10 @@ import { hottestLocks } from "./hottest-locks.ts";
 import type { HttpConnections } from "./http-connections.ts";
 import { toJson, type Json } from "./json.ts";
 import { fieldOf, given, listOf, sequenceOf, type Numbered } from "./lock-commands.ts";
-import { databasesInUse, LockListing } from "./lock-listing.ts";
-import { selectableDatabases } from "./login.ts";
+import { LockListing } from "./lock-listing.ts";
+import { inUse, scopeOf, type ScopeQuery } from "./lock-scope.ts";
 import { notationOf } from "./notation.ts";
-import { problemOf, ProblemError, type Problem } from "./problem.ts";
+import type { Problem } from "./problem.ts";
 import * as schemas from "./schemas.ts";
 
 interface Wanted extends Numbered {
@@ -60,15 +60,6 @@ const HOLDER_CHANGED: Problem = {
   detail: "no holder has this token; the lock has been released or has changed hands",
 };
 
-/** An administrator of a cluster that has left in a split has reached the right cluster, but must name a tenant. */
-function checkListable({ server }: ServingNode, db: number): void {
-  const error = isTenantDatabase(db) ? null : server.foreign.databaseError(db);
-  if (error === null) return;
-  const problem = problemOf(error);
-  const advice = "all locks of this cluster belong to tenants, so choose a tenant (?tenant=name)";
-  throw new ProblemError({ ...problem, detail: `${advice}; ${problem.detail}` });
-}
-
 /** Registers the routes of locks and of the tenants that have some; `serving` is null until the node serves. */
 export function lockRoutes(
   routes: FastifyInstance,
@@ -104,38 +95,56 @@ export function lockRoutes(
     "/v1/locks",
     { schema: schemas.list },
     async (request, reply) =>
-      answer(request, reply, async (call, node, db) => {
-        checkListable(node, db);
+      answer(request, reply, async (call, { server }, db, visit) => {
         const { query } = request;
-        const isOne = query.db !== undefined || isTenantDatabase(db);
-        const databases = isOne ? [query.db ?? 0] : databasesInUse(node.server);
-        const listing = new LockListing(call, query, databases);
+        const listing = new LockListing(
+          call,
+          visit,
+          query,
+          inUse(scopeOf(request, query, server, db), server),
+        );
         if (query.sort === "waiters") return listing.longestQueues();
         return query.scan === undefined ? listing.page() : listing.fullPage(query.scan);
       }),
   );
 
-  routes.get<{ Querystring: { db?: number } }>(
+  routes.get<{ Querystring: ScopeQuery }>(
     "/v1/hottest",
     { schema: schemas.hottest },
     async (request, reply) =>
-      answer(request, reply, async (call, node, db) => {
-        checkListable(node, db);
+      answer(request, reply, async (call, node, db, visit) => {
+        const scope = scopeOf(request, request.query, node.server, db);
+        const [first = 0] = scope.databases;
         // Refused for a user who may not see every lock.
-        await call("LOCK.LIST", "QUEUED", "COUNT", "1");
-        const isOne = request.query.db !== undefined || isTenantDatabase(db);
-        const databases = isOne ? [db] : selectableDatabases(request, node.server);
-        return hottestLocks(node, databases, notationOf(request.query));
+        await (scope.tenants.has(first) ? visit(first) : call)("LOCK.LIST", "QUEUED", "COUNT", "1");
+        return hottestLocks(node, scope, notationOf(request.query));
+      }),
+  );
+
+  routes.get<Key & { Querystring: schemas.ListQuery }>(
+    "/v1/locks/:key/matches",
+    { schema: schemas.matches },
+    async (request, reply) =>
+      answer(request, reply, async (call, { server }, db, visit) => {
+        const scope = inUse(scopeOf(request, { allTenants: true }, server, db), server);
+        return new LockListing(call, visit, request.query, scope).named(request.params.key);
       }),
   );
 
   routes.get<Key>("/v1/locks/:key", { schema: schemas.look }, async (request, reply) => {
     const { bytes, text } = notationOf(request.query);
     const key = bytes(request.params.key);
-    return answer(request, reply, async (call) => {
+    return answer(request, reply, async (call, _node, db) => {
       const info = await call("LOCK.INFO", key);
       if (info === null) {
-        return { status: 404, code: "FREE", detail: "the lock has no holders or waiters" };
+        const where = isTenantDatabase(db)
+          ? "this tenant"
+          : `database ${db}; /v1/locks/KEY/matches searches other databases and tenants`;
+        return {
+          status: 404,
+          code: "FREE",
+          detail: `the lock has no holders or waiters in ${where}`,
+        };
       }
       const queue = await call("LOCK.QUEUE", key);
       return { key: text(key), ...(toJson(info, text) as object), queue: toJson(queue, text) };

@@ -71,6 +71,13 @@ export function selectableDatabases(request: FastifyRequest, server: ServerPort)
   );
 }
 
+/** True if the user may read the locks of every tenant. */
+export function seesAllTenants(request: FastifyRequest, server: ServerPort): boolean {
+  const { spec } = present(commandNamed("tenant|get"), "there is such a command");
+  const user = findUser(userOf(request), server);
+  return user?.tenant === null && user.access.denial(spec, ["tenant", "get", ""]) === null;
+}
+
 /** Returns the status of the history as the user may see it. */
 export function historyFor(request: FastifyRequest, server: ServerPort): HistoryStatus {
   return visibleHistory(server.history(), findUser(userOf(request), server)?.bounds ?? null);

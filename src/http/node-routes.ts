@@ -15,6 +15,7 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
     "/v1/cluster",
     {
       schema: {
+        operationId: "getCluster",
         summary: "Get the cluster status: nodes, group leaders and problems",
         response: answers.cluster,
       },
@@ -46,6 +47,7 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
     "/v1/activity",
     {
       schema: {
+        operationId: "getActivity",
         summary: "Get this node's activity counters",
         response: answers.activity,
       },

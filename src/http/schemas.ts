@@ -21,6 +21,7 @@ export interface ListQuery {
   readonly sort?: "waiters";
   readonly scan?: number;
   readonly db?: number;
+  readonly allTenants?: boolean;
 }
 
 /** The most keys that one request for a full page examines. That takes a few tenths of a second, in short steps. */
@@ -92,6 +93,11 @@ const escaped = {
   description:
     "Keys and owners in the request and the response are written as in the lock history, with `\\xNN` for a byte",
 } as const;
+const allTenants = {
+  type: "boolean",
+  description:
+    "Also covers the tenants that the user may see, unless `tenant` or `db` selects one namespace",
+} as const;
 const anyKey = { type: "object", properties: { tenant, db, escaped } } as const;
 const ticketParams = {
   type: "object",
@@ -100,6 +106,7 @@ const ticketParams = {
 } as const;
 
 export const tenants = {
+  operationId: "listTenants",
   summary: "List tenants and their limits",
   querystring: {
     type: "object",
@@ -111,18 +118,21 @@ export const tenants = {
 } as const;
 
 export const tenantUsage = {
+  operationId: "getTenantUsage",
   summary: "Get a tenant's current usage",
   params: { type: "object", properties: { tenant: text }, required: ["tenant"] },
   response: answers.tenantUsage,
 } as const;
 
 export const hottest = {
+  operationId: "listHottestLocks",
   summary: "List the most frequently granted locks, sampled for one second",
-  querystring: { type: "object", properties: { tenant, db: anyDb, escaped } },
+  querystring: { type: "object", properties: { tenant, allTenants, db: anyDb, escaped } },
   response: answers.hottest,
 } as const;
 
 export const list = {
+  operationId: "listLocks",
   summary: "List locks that are held or have waiters, one page at a time",
   querystring: {
     type: "object",
@@ -134,6 +144,7 @@ export const list = {
       count: { type: "integer", minimum: 1, maximum: LOCK_LIST_COUNT_MAX },
       cursor: { ...text, description: "The cursor from the previous page" },
       tenant,
+      allTenants,
       db: anyDb,
       escaped,
       scan: {
@@ -155,13 +166,23 @@ export const list = {
 } as const;
 
 export const look = {
-  summary: "Get a lock's holders and waiters",
+  operationId: "getLock",
+  summary: "Get a lock's holders and waiters, in one database or tenant",
   params: keyParams,
   querystring: anyKey,
   response: answers.oneLock,
 } as const;
 
+export const matches = {
+  operationId: "findLock",
+  summary: "Find a lock by name in all databases and tenants that the user may see",
+  params: keyParams,
+  querystring: { type: "object", additionalProperties: false, properties: { escaped } },
+  response: answers.matches,
+} as const;
+
 export const acquire = {
+  operationId: "acquireLock",
   summary: "Acquire a lock, optionally waiting for it",
   params: keyParams,
   headers: {
@@ -176,6 +197,7 @@ export const acquire = {
   },
   querystring: inTenant,
   body: {
+    title: "AcquireRequest",
     type: "object",
     additionalProperties: false,
     required: ["owner", "ttlMs"],
@@ -203,10 +225,12 @@ export const acquire = {
 } as const;
 
 export const renew = {
+  operationId: "renewLock",
   summary: "Renew the lease of a held lock",
   params: keyParams,
   querystring: inTenant,
   body: {
+    title: "RenewRequest",
     type: "object",
     additionalProperties: false,
     required: ["owner", "ttlMs"],
@@ -216,6 +240,7 @@ export const renew = {
 } as const;
 
 export const release = {
+  operationId: "releaseLock",
   summary: "Release a lock",
   params: keyParams,
   querystring: {
@@ -241,6 +266,7 @@ export const release = {
 
 export const intervene = (verb: "break" | "revoke") =>
   ({
+    operationId: `${verb}Lock`,
     summary:
       verb === "break"
         ? "Break a lock: remove its holders immediately"
@@ -248,6 +274,7 @@ export const intervene = (verb: "break" | "revoke") =>
     params: keyParams,
     querystring: anyKey,
     body: {
+      title: "InterventionRequest",
       type: "object",
       additionalProperties: false,
       properties: {
@@ -263,6 +290,7 @@ export const intervene = (verb: "break" | "revoke") =>
   }) as const;
 
 export const options = {
+  operationId: "getLockOptions",
   summary: "Get a lock's options",
   params: keyParams,
   querystring: inTenant,
@@ -281,10 +309,12 @@ export interface OptionsBody {
 const setting = { type: "integer", minimum: 0 } as const;
 
 export const setOptions = {
+  operationId: "setLockOptions",
   summary: "Set a lock's options; 0 clears an option",
   params: keyParams,
   querystring: inTenant,
   body: {
+    title: "OptionsRequest",
     type: "object",
     additionalProperties: false,
     minProperties: 1,
@@ -316,6 +346,7 @@ export const setOptions = {
 } as const;
 
 export const ticket = {
+  operationId: "getTicket",
   summary: "Get a ticket's state, and claim the lock if it was granted",
   params: ticketParams,
   querystring: {
@@ -327,6 +358,7 @@ export const ticket = {
 } as const;
 
 export const cancel = {
+  operationId: "cancelTicket",
   summary: "Cancel a ticket, and release the lock if it was granted but not claimed",
   params: ticketParams,
   querystring: inTenant,

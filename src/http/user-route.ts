@@ -6,10 +6,14 @@ import { limitsReply, usageReply } from "../commands/tenant.ts";
 import * as answers from "./answers.ts";
 import { STARTING, type ServingNode } from "./command-client.ts";
 import { textOf, toJson } from "./json.ts";
-import { userOf } from "./login.ts";
+import { seesAllTenants, userOf } from "./login.ts";
 import { sendProblem } from "./problem.ts";
 
-const schema = { summary: "Get the current user and its tenant", response: answers.me } as const;
+const schema = {
+  operationId: "getCurrentUser",
+  summary: "Get the current user and its tenant",
+  response: answers.me,
+} as const;
 
 /** The route sends no command, so it also works for a tenant that has used up its request rate. */
 export function userRoute(routes: FastifyInstance, serving: () => ServingNode | null): void {
@@ -19,7 +23,11 @@ export function userRoute(routes: FastifyInstance, serving: () => ServingNode | 
     const name = userOf(request);
     const user = findUser(name, server);
     const tenant = user?.tenant?.name ?? null;
-    const identity = { user: textOf(name), tenant };
+    const identity = {
+      user: textOf(name),
+      tenant,
+      seesAllTenants: seesAllTenants(request, server),
+    };
     const record = server.tenants.records().find(([each]) => each === tenant)?.[1];
     const maySee =
       server.usersState(name) === "confirmed" && user?.access.denial(infoSpec, ["info"]) === null;

@@ -172,6 +172,8 @@ export const FEATURES = {
   longerAbandonHold: 9,
 
   // Level 10.
+  /** TENANT CALL exists: a script that calls it gets "not allowed" instead of "unknown command". */
+  tenantCall: 10,
   /** A client that polls with `SET … NX` keeps its place in the queue between attempts. */
   nxPlaces: 10,
   /** The key pattern in a node's history options may be a list. */

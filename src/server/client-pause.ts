@@ -114,6 +114,7 @@ export class ClientPause implements PausePort {
 function mayWrite(args: readonly string[], scripts: Scripts): boolean {
   const command = lookup(args);
   const name = command?.spec.name;
+  if (name === "tenant|call") return lookup(args.slice(3))?.write === true;
   if (name !== "eval" && name !== "evalsha") {
     return command?.write === true || name === "publish" || name === "spublish";
   }

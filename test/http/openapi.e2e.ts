@@ -22,6 +22,7 @@ interface Operation {
 
 interface Document {
   readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
+  readonly components: object;
   readonly security: readonly object[];
 }
 
@@ -45,7 +46,7 @@ class Reader {
   readonly document: Document;
   readonly seen = new Set<string>();
   readonly #origin: string;
-  readonly #ajv = new Ajv2020({ allErrors: true, allowUnionTypes: true });
+  readonly #ajv = new Ajv2020({ allErrors: true, allowUnionTypes: true, keywords: ["components"] });
 
   constructor(origin: string, document: Document) {
     this.#origin = origin;
@@ -70,7 +71,8 @@ class Reader {
     const type = (answer.headers.get("content-type") ?? "").split(";", 1)[0] ?? "";
     const { schema } = present(described.content[type], `${line} ${status} is ${type}`);
     const said: unknown = type === "text/plain" ? text : JSON.parse(text);
-    const isValid = this.#ajv.validate(closed(schema) as AnySchema, said);
+    const { components } = this.document;
+    const isValid = this.#ajv.validate(closed({ allOf: [schema], components }) as AnySchema, said);
     assert.ok(isValid, `${line} ${status}: ${this.#ajv.errorsText()} in ${text}`);
     for (const name of Object.keys(described.headers ?? {})) {
       assert.ok(answer.headers.has(name), `${line} ${status} has ${name}`);
@@ -142,6 +144,9 @@ suite(
         await ask(200, "get /v1/locks", "", { query: "?scan=100&escaped=true" });
         await redis.call("ACL", "SETUSER", "app", "on", ">x", "+info", "tenant=orders");
         await ask(200, "get /v1/me", "", { headers: { authorization: "Bearer app:x" } });
+        await ask(200, `post ${lock}`, "free", { body: me, query: "?tenant=orders" });
+        await ask(200, "get /v1/locks", "", { query: "?allTenants=true" });
+        await ask(200, `get ${lock}/matches`, "free");
         await ask(200, "get /v1/layout");
         await ask(200, "get /v1/tenants/{tenant}", "orders");
         await ask(404, "get /v1/tenants/{tenant}", "nobody");

@@ -44,6 +44,8 @@ export const DEV_DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["kubernetes-types", "checks the Kubernetes manifest"],
   ["mongodb", "lock history in MongoDB; users install it separately"],
   ["node-zookeeper-client", "ZooKeeper benchmark client without native code"],
+  ["oazapfts", "generates a client from the OpenAPI document in a test"],
+  ["@oazapfts/runtime", "used by the generated client"],
   ["oxfmt", "formatter"],
   ["oxlint", "linter"],
   ["oxlint-tsgolint", "type-aware lint rules"],
