@@ -84,6 +84,7 @@ export class Client implements AsyncDisposable {
       events: new EventSubscription(dialer),
       ledger: new OwnerLedger(clock, settings.requestTimeoutMs),
       server: { unnumberedUntilMs: -Infinity },
+      withdrawals: { pending: 0 },
       holdings: new Set(),
       closing: this.#abort.signal,
     };
@@ -220,13 +221,13 @@ export class Client implements AsyncDisposable {
   /** Removes all holders of a lock, so that the next waiter gets it. Returns the number of holders. */
   async break(key: string, options: InterveneOptions = {}): Promise<number> {
     this.#checkOpen();
-    return intervene(this.#tools.requester, "LOCK.BREAK", key, options);
+    return intervene(this.#tools, "LOCK.BREAK", key, options);
   }
 
   /** Asks the holders of a lock to release it, which aborts their `revoked` signals. Returns their number. */
   async revoke(key: string, options: InterveneOptions = {}): Promise<number> {
     this.#checkOpen();
-    return intervene(this.#tools.requester, "LOCK.REVOKE", key, options);
+    return intervene(this.#tools, "LOCK.REVOKE", key, options);
   }
 
   /** Sets options of a lock. They apply immediately, also to its waiters. The value 0 removes an option. */

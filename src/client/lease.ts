@@ -60,7 +60,7 @@ export class Lease {
   #overlap: { ttlMs: number } | null = null;
   #endMs = -Infinity;
   /** The last grant or renewal. */
-  #span: LeaseSpan | null = null;
+  #span: LeaseSpan;
   #state: "held" | "stopped" | LockLostError = "held";
   /** Only one renewal is in progress at a time. */
   readonly #inTurn = oneAtATime();
@@ -70,6 +70,7 @@ export class Lease {
     this.#options = options;
     this.#ttlMs = options.ttlMs;
     this.#requestedMs = options.ttlMs;
+    this.#span = granted;
     this.#renewal = new Alarm(clock, () => this.#renewAutomatically());
     this.#end = new Alarm(clock, () => this.lose("lease-over"));
     this.replace(granted);
@@ -136,11 +137,14 @@ export class Lease {
     if (this.#options.renews) this.#renewal.set(granted.sentMs + remainingMs / 3);
   }
 
-  /** Returns a function that calls {@link replace}, unless a renewal has succeeded in the meantime. */
+  /** Returns a function that starts the lease of an upgrade, or limits a renewal that has succeeded in the meantime. */
   replaceLater(granted: LeaseSpan): () => void {
     const before = this.#span;
     return () => {
-      if (this.#span === before) this.replace(granted);
+      // MAXTTL may have shortened the upgrade's lease, and a concurrent renewal may have been applied before it.
+      const overlap = this.#overlap;
+      if (overlap !== null) overlap.ttlMs = Math.min(overlap.ttlMs, granted.remainingMs);
+      this.replace(this.#span === before ? granted : this.#span);
     };
   }
 
@@ -221,7 +225,7 @@ export class Lease {
 
   /** Sends a renewal. A shorter lease may take effect before the reply arrives, so it counts immediately. */
   async #ask(ttlMs: number): Promise<LeaseSpan | null> {
-    const [nowMs, beforeMs] = [this.#clock.nowMs(), this.#endMs];
+    const [nowMs, beforeMs, span] = [this.#clock.nowMs(), this.#endMs, this.#span];
     this.#requestedMs = ttlMs;
     if (this.#overlap !== null) this.#overlap.ttlMs = Math.min(this.#overlap.ttlMs, ttlMs);
     const asked = { sentMs: nowMs, remainingMs: ttlMs === 0 ? Infinity : ttlMs };
@@ -231,7 +235,8 @@ export class Lease {
     } catch (thrown) {
       // With several keys, only some of the renewals may have been rejected.
       const isRefused = thrown instanceof RefusedError && this.#options.keys.length === 1;
-      if (isRefused && this.#state === "held") this.#endAt(beforeMs);
+      // If a mode change has set a new lease in the meantime, the previous deadline no longer applies.
+      if (isRefused && this.#state === "held" && this.#span === span) this.#endAt(beforeMs);
       // The loss is more important than the reason why the renewal failed.
       this.throwIfLost();
       throw thrown;

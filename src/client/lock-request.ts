@@ -39,6 +39,12 @@ const EARLY = { ms: 20, ratio: 0.02 } as const;
 /** The minimum interval between the polls of one request, and between those of all requests together. */
 const POLL_MS = { each: 100, together: 10 } as const;
 
+/**
+ * During an outage, each failed request leaves a withdrawal that is retried until the cluster replies. Dropping one
+ * would be unsafe, so from this number on, a request is sent only after its key has accepted a write.
+ */
+export const WITHDRAWALS_MAX = 256;
+
 export class LockRequest {
   /** The number of attempts that were granted, or may have been granted or queued. */
   openAttempts = 0;
@@ -71,9 +77,10 @@ export class LockRequest {
 
   /** Returns the grant. If it throws, the caller must withdraw the {@link openAttempts}. */
   async run(): Promise<Granted> {
-    const { ledger, lines, settings } = this.#tools;
+    const { ledger, lines, settings, withdrawals } = this.#tools;
     const { waitMs, bind } = this.#settings;
     try {
+      if (withdrawals.pending >= WITHDRAWALS_MAX) await this.#untilWritable();
       await ledger.enter(this.#acquisition, this.#stop.signal);
       if (waitMs === 0 && !bind)
         return (await this.#ask(settings.requestTimeoutMs)) ?? this.#deny();
@@ -81,6 +88,21 @@ export class LockRequest {
       return "tokens" in found ? found : await this.#wait(found);
     } finally {
       this.#stop.unlink();
+    }
+  }
+
+  /** Sends a write that never needs a withdrawal: a release by an unused owner. Throws if the key is unavailable. */
+  async #untilWritable(): Promise<void> {
+    const { requester, randomId, settings } = this.#tools;
+    const { signal } = this.#stop;
+    const waitMs = Math.max(this.#settings.waitMs || Infinity, settings.attemptTimeoutMs);
+    const options = { timeoutMs: Math.min(waitMs, settings.requestTimeoutMs), signal };
+    const args = ["LOCK.RELEASE", this.#acquisition.keys[0] ?? "", randomId()];
+    try {
+      await unlessAborted(requester.send("acquiring", args, options), signal);
+    } catch (thrown) {
+      // If the refusal also applies to the lock request, that request reports it.
+      if (!(thrown instanceof RefusedError)) throw thrown;
     }
   }
 

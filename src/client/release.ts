@@ -43,17 +43,19 @@ export async function release(acquisition: Acquisition, isLost: boolean): Promis
 
 /** Removes whatever a failed request has left behind, in the background. */
 export function abandon(acquisition: Acquisition, request: LockRequest): void {
-  const { ledger } = acquisition.tools;
+  const { ledger, withdrawals } = acquisition.tools;
   if (request.openAttempts === 0) {
     ledger.leave(acquisition);
     return;
   }
-  void ledger.cleanUp(acquisition, async () => {
+  withdrawals.pending += 1;
+  const withdrawn = ledger.cleanUp(acquisition, async () => {
     await request.lastAttempt;
     ledger.leave(acquisition);
     if (request.openAttempts > 0) await withdraw(acquisition);
     if (!acquisition.isNumbered) await withdrawUnnumbered(acquisition, request);
   });
+  withdrawn.finally(() => (withdrawals.pending -= 1)).catch(() => undefined);
 }
 
 /**

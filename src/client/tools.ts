@@ -20,6 +20,8 @@ export interface Tools {
   readonly ledger: OwnerLedger;
   /** New acquisitions omit request numbers until this time, because the server has rejected them. */
   readonly server: { unnumberedUntilMs: number };
+  /** Counts the failed requests that are being withdrawn in the background. */
+  readonly withdrawals: { pending: number };
   /** The locks that `close()` must release. */
   readonly holdings: Set<{ readonly owner: string; closeDown(): Promise<void> }>;
   /** Aborted with a `ClientClosedError` when `close()` is called. */

@@ -1,41 +1,63 @@
 /** A break or revoke is retried only if the server checks its token. */
 import * as assert from "uvu/assert";
-import { RefusedError, UnavailableError } from "../../src/client/errors.ts";
-import { intervene } from "../../src/client/intervene.ts";
-import type { Requester } from "../../src/client/requester.ts";
+import { UnavailableError } from "../../src/client/errors.ts";
 import { suite } from "../support/suite.ts";
+import {
+  errorOf,
+  LOST_REPLY,
+  replyError,
+  scriptedClient,
+  type Outcome,
+} from "./scripted-client.ts";
 
-/** Mocks a cluster older than 0.6.0 with a lock whose token is 7. A null `reply` simulates a lost reply. */
-function oldCluster(reply: number | null): { requester: Requester; breaks: string[] } {
+/** Mocks a cluster older than 0.6.0 with a lock whose token is 7. */
+function oldCluster(reply: Outcome) {
   const breaks: string[] = [];
-  const requester = {
-    info: async () => ({ holders: [{ token: 7n }] }),
-    send: async (verb: string, args: readonly string[]) => {
-      if (args.includes("TOKEN")) throw new RefusedError(verb, "ERR syntax error");
-      breaks.push(args.join(" "));
-      return { reply, sentMs: 0, doubt: reply === null };
-    },
-  };
-  return { requester: requester as unknown as Requester, breaks };
+  const { client } = scriptedClient((args) => {
+    if (args[0] === "LOCK.INFO") return ["holders", [["token", "7"]]];
+    if (args.includes("TOKEN")) return replyError("ERR syntax error");
+    breaks.push(args.join(" "));
+    return reply;
+  });
+  return { client, breaks };
+}
+
+/** Returns the result of a break whose first reply is lost, and whose retry finds the holder gone. */
+async function breakWithLostReply(info: Outcome): Promise<unknown> {
+  const replies = [LOST_REPLY, 0, info];
+  const { client } = scriptedClient(() => replies.shift() ?? null);
+  return errorOf(client.break("k", { token: 7n, reason: "stuck" }));
+}
+
+function lastBreak(reason: string, agoMs: number): Outcome {
+  return ["last-break", ["reason", reason, "ago-ms", agoMs]];
 }
 
 suite("client/intervene", (test) => {
   test("the client checks the token itself if the cluster cannot", async () => {
-    const { requester, breaks } = oldCluster(1);
+    const { client, breaks } = oldCluster(1);
 
-    assert.is(await intervene(requester, "LOCK.BREAK", "k", { token: 6n }), 0);
-    assert.is(await intervene(requester, "LOCK.BREAK", "k", { token: 7n }), 1);
+    assert.is(await client.break("k", { token: 6n }), 0);
+    assert.is(await client.break("k", { token: 7n }), 1);
     assert.equal(breaks, ["LOCK.BREAK k"]);
   });
 
   test("a lost reply to an unchecked break is reported", async () => {
-    const { requester } = oldCluster(null);
-
-    const thrown = await intervene(requester, "LOCK.BREAK", "k", {}).catch(
-      (error: unknown) => error,
-    );
+    const thrown = await errorOf(oldCluster(LOST_REPLY).client.break("k"));
 
     assert.instance(thrown, UnavailableError);
     assert.match(String(thrown), "may have taken effect");
+  });
+
+  test("after a lost reply, a break succeeds only if the lock has recorded it", async () => {
+    assert.is(await breakWithLostReply(lastBreak("stuck", 1)), 1);
+    assert.is(await breakWithLostReply(lastBreak("stuck", 600_000)), 0);
+    assert.is(await breakWithLostReply(null), 0);
+  });
+
+  test("after a lost reply, a break whose record is unreadable or replaced has an unknown outcome", async () => {
+    for (const info of [replyError("NOPERM no"), lastBreak("another reason", 1)]) {
+      assert.match(String(await breakWithLostReply(info)), "may have taken effect");
+    }
   });
 });
