@@ -7,31 +7,29 @@
 import { hasTerminalStream, onHangup } from "./terminal.ts";
 
 /**
- * - `stop`: the job gets it, and has --kill-after to end.
- * - `pass`: the job gets it, and decides.
- * - `resume`: the job gets it; it means nothing while there is no job.
- * - `shared`: the terminal sends it to both. Node does not tell who sent a signal, so one that was sent
- *   to us alone cannot be told from Ctrl-C. To pass on both, as `timeout --foreground` does, would have
- *   a command that asks "really?" at the first Ctrl-C end at once.
- * - `suspend`: the terminal sends it to both, `kill` to us alone; we stop when the job has.
+ * - `stop`: forwards the signal, and kills the job after --kill-after.
+ * - `pass`: only forwards the signal.
+ * - `resume`: forwards the signal, or ignores it if the job has not started.
+ * - `shared`: does not forward the signal, because the terminal sends it to both processes and Node does not report
+ *   the sender. A duplicate would terminate a command that asks for confirmation at the first Ctrl-C.
+ * - `suspend`: suspends `paxlock` once the job is suspended.
  */
 type Effect = "stop" | "pass" | "resume" | "shared" | "suspend";
 
 /**
- * The effect without a terminal, and on one. Other signals do nothing to Node, or report a fault that no
- * process survives (SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS): then the job is
- * ended by its guard, as after SIGKILL (`job-guard.ts`).
+ * The effect of each signal without a terminal, and with one. Node ignores the other signals, or crashes (SIGSEGV,
+ * SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS). After a crash, the guard process stops the job (`job-guard.ts`).
  */
 export const EFFECTS = {
   SIGTERM: ["stop", "stop"],
   SIGINT: ["stop", "shared"],
   SIGQUIT: ["pass", "shared"],
-  // Only the first process of a session hears that its terminal is gone.
+  // Only the session leader receives SIGHUP when the terminal closes.
   SIGHUP: ["pass", "pass"],
   SIGABRT: ["pass", "pass"],
   SIGALRM: ["pass", "pass"],
   SIGVTALRM: ["pass", "pass"],
-  // Node keeps it for its profiler while it is being debugged.
+  // Node reserves this signal for its profiler during debugging.
   SIGPROF: ["pass", "pass"],
   SIGXCPU: ["pass", "pass"],
   SIGIO: ["pass", "pass"],
@@ -45,15 +43,14 @@ export const EFFECTS = {
   SIGTTOU: ["resume", "suspend"],
 } as const satisfies Partial<Record<NodeJS.Signals, readonly [Effect, Effect]>>;
 
-/** Gets a signal, and what to do with it. */
 export type SignalReceiver = (signal: NodeJS.Signals, effect: Effect) => void;
 
-/** Does what SIGTSTP does to others, which is nothing where no shell could let this process go on. */
+/** Applies the default action of SIGTSTP, which does nothing if no shell could resume this process. */
 export function suspendSelf(): void {
   uncaught("SIGTSTP", () => process.kill(process.pid, "SIGTSTP"));
 }
 
-/** Lets a signal that comes of `action` do what it does to others. */
+/** Runs `action` with the signal's default handling. */
 function uncaught<T>(signal: NodeJS.Signals, action: () => T): T {
   const listeners = process.listeners(signal);
   process.removeAllListeners(signal);
@@ -63,17 +60,17 @@ function uncaught<T>(signal: NodeJS.Signals, action: () => T): T {
 }
 
 /**
- * A terminal may refuse what is written in the background (`stty tostop`): the system sends SIGTTOU and tries
- * again until the writer stops, so one that catches it would never come out of that.
+ * With `stty tostop`, a background write raises SIGTTOU and is retried until the writer is suspended. A process that
+ * catches the signal would loop forever.
  */
 function stopAtRefusedWrites(stream: NodeJS.WriteStream): void {
   const write = stream.write.bind(stream) as (...args: unknown[]) => boolean;
   stream.write = (...args: unknown[]) => uncaught("SIGTTOU", () => write(...args));
 }
 
-/** Listens from the beginning to the end of `paxlock exec`, so that no signal falls in between. */
+/** Listens for the whole lifetime of `paxlock exec`, so that no signal is missed when the job starts. */
 export class ExecSignals {
-  /** Gets what comes from now on. */
+  /** The current signal handler. */
   receiver: SignalReceiver = () => undefined;
 
   constructor() {

@@ -4,10 +4,11 @@
  * | event | result |
  * |---|---|
  * | the command exits | releases the lock and returns the command's exit code |
+ * | the command exits within `--min-hold` | leaves the lock to expire (`exec-min-hold.ts`) |
  * | the release fails | prints a warning and returns the command's exit code |
  * | the lock is not acquired within `--wait` | exit code 73; the command never starts |
  * | no node responds | exit code 69; the command never starts |
- * | the lock is lost or cannot be renewed in time | SIGTERM, then SIGKILL after `--kill-after`; exit code 75 |
+ * | the lock is lost, cannot be renewed or reaches `--max-hold` | SIGTERM, then SIGKILL after `--kill-after`; exit code 75 |
  * | another client requests the lock's release | prints a message and continues |
  * | a signal arrives while waiting | exit code 128 plus the signal number |
  * | a signal arrives while the command runs | forwards the signal (`exec-signals.ts`) |
@@ -24,6 +25,7 @@ import { quote } from "../config/values.ts";
 import { ChildCommand } from "./child-command.ts";
 import { messageOf, withClient } from "./cluster-client.ts";
 import { complain, EXIT, UsageError, warn } from "./complain.ts";
+import { MinimumHold } from "./exec-min-hold.ts";
 import { ExecSignals, suspendSelf } from "./exec-signals.ts";
 import { EXEC_COMMAND, EXEC_MS } from "./own-commands.ts";
 import { ownDuration, ownNumber, splitOptions, type SplitOptions } from "./own-options.ts";
@@ -36,6 +38,8 @@ const KILLING_MS = 200;
 interface Request {
   readonly key: string;
   readonly command: readonly string[];
+  readonly ttlMs: number;
+  readonly minHoldMs: number;
   readonly killAfterMs: number;
   /** How long the command may take to stop after a failed renewal. This is less than the remaining lease. */
   readonly unrenewedMs: number;
@@ -55,7 +59,10 @@ export async function exec(argv: readonly string[]): Promise<void> {
 function readRequest({ own, operands, command }: SplitOptions): Request {
   const { ttl, wait, killAfter } = EXEC_MS;
   const ttlMs = ownDuration(own, { name: "ttl", ...ttl, otherwise: ttl.default });
-  const waitMs = ownDuration(own, { name: "wait", min: 0, ...wait, otherwise: -1 });
+  const { minHoldMs, maxHoldMs } = readHoldTimes(own);
+  // A host that waited for the end of the minimum hold would run the job again.
+  const otherwise = minHoldMs > 0 ? 0 : Infinity;
+  const waitMs = ownDuration(own, { name: "wait", min: 0, ...wait, otherwise });
   const killAfterMs = ownDuration(own, {
     name: "kill-after",
     ...killAfter,
@@ -68,11 +75,14 @@ function readRequest({ own, operands, command }: SplitOptions): Request {
   return {
     key: operands[0] ?? "",
     command,
+    ttlMs,
+    minHoldMs,
     killAfterMs,
     unrenewedMs: Math.max(0, stopMs - KILLING_MS),
     options: {
-      ttlMs,
-      waitMs: waitMs === -1 ? Infinity : waitMs,
+      ttlMs: Math.max(ttlMs, minHoldMs),
+      maxHoldMs,
+      waitMs,
       stopMs,
       mode,
       priority,
@@ -80,6 +90,19 @@ function readRequest({ own, operands, command }: SplitOptions): Request {
       ...(owner === undefined ? {} : { owner }),
     },
   };
+}
+
+function readHoldTimes(own: ReadonlyMap<string, string>): { minHoldMs: number; maxHoldMs: number } {
+  const minHoldMs = ownDuration(own, { name: "min-hold", ...EXEC_MS.hold, otherwise: 0 });
+  const maxHoldMs = ownDuration(own, { name: "max-hold", ...EXEC_MS.hold, otherwise: Infinity });
+  if (minHoldMs > maxHoldMs) throw new UsageError("--min-hold cannot be longer than --max-hold");
+  const conflict = ["shared", "owner"].find((name) => own.has(name));
+  if (minHoldMs > 0 && conflict !== undefined) {
+    throw new UsageError(
+      `--min-hold and --${conflict} cannot be used together, because the same command would get the lock again`,
+    );
+  }
+  return { minHoldMs, maxHoldMs };
 }
 
 function readMode(own: ReadonlyMap<string, string>): LockMode {
@@ -127,7 +150,7 @@ async function acquire(
 
 async function runUnder(
   lock: Lock,
-  { key, command, killAfterMs, unrenewedMs }: Request,
+  { key, command, ttlMs, minHoldMs, killAfterMs, unrenewedMs }: Request,
   signals: ExecSignals,
 ): Promise<void> {
   const env = {
@@ -137,12 +160,14 @@ async function runUnder(
     PAXLOCK_TOKEN: String(lock.token),
   };
   const child = new ChildCommand(command, { env, killAfterMs, unrenewedMs });
+  const hold = new MinimumHold(lock, minHoldMs, ttlMs);
   signals.receiver = child.receive;
   const terminate = (): void => {
     warn(`${reasonOf(lock.signal)}; the command is being stopped`);
     // A broken lock may already have a new holder, while an unrenewed lock is still protected by the rest of its lease.
     const { reason } = lock.signal;
-    if (reason?.reason === "lease-over") child.stopUnrenewed(reason.lateMs);
+    const isUnrenewed = reason?.reason === "lease-over" || reason?.reason === "max-hold";
+    if (isUnrenewed) child.stopUnrenewed(reason.lateMs);
     else child.stop();
   };
   if (lock.signal.aborted) terminate();
@@ -154,11 +179,13 @@ async function runUnder(
   lock.signal.removeEventListener("abort", terminate);
   if (lock.signal.aborted) {
     process.exitCode = EXIT.lost;
+    // If the release fails, the lease expires.
+    if (lock.signal.reason?.reason === "max-hold") await lock.release().catch(() => false);
     return;
   }
   process.exitCode = code;
   try {
-    if (!(await lock.release())) {
+    if (!(await hold.release())) {
       complain(`the lock on ${quote(key)} was lost before the command ended`, EXIT.lost);
     }
   } catch (thrown) {

@@ -158,6 +158,7 @@ const ADDRESS_OPTIONS = [
 export const EXEC_MS = {
   ttl: { default: 30_000, min: 300, max: 86_400_000 },
   wait: { max: 2 ** 31 - 1 },
+  hold: { min: 100, max: 366 * 86_400_000 },
   killAfter: { default: 5_000, min: 0, max: 3_600_000 },
 } as const;
 
@@ -182,6 +183,20 @@ export const EXEC_COMMAND = {
       placeholder: "time",
       meaning:
         "How long to wait in the lock's queue, such as 30s, 5m or a number of milliseconds. With 0, the command does not wait.",
+      default: "no limit, or 0 with --min-hold",
+    },
+    {
+      name: "min-hold",
+      placeholder: "time",
+      meaning:
+        "Keeps the lock for at least this long after the grant, so that a cron job runs on only one host. paxlock still exits with the command, and the lock expires later.",
+      default: "none",
+    },
+    {
+      name: "max-hold",
+      placeholder: "time",
+      meaning:
+        "Stops renewing the lock this long after the grant. The command is stopped as if the lock could not be renewed, and the exit code is 75.",
       default: "no limit",
     },
     {

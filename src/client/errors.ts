@@ -76,6 +76,7 @@ export class NotAcquiredError extends PaxlockError {
  * - `not-holder`: the cluster no longer lists this holder, and no event gave the reason.
  * - `session-over`: the session of a bound lock could not be confirmed within its grace period.
  * - `client-closed`: `client.close()` released the lock.
+ * - `max-hold`: the lock was held for `maxHoldMs`, and is no longer renewed.
  * - `resigned`: the leader resigned.
  */
 export type LossReason =
@@ -84,6 +85,7 @@ export type LossReason =
   | "not-holder"
   | "session-over"
   | "client-closed"
+  | "max-hold"
   | "resigned";
 
 const LOSS_TEXT: Readonly<Record<LossReason, string>> = {
@@ -92,6 +94,7 @@ const LOSS_TEXT: Readonly<Record<LossReason, string>> = {
   "not-holder": "it was broken, released or overwritten, or it expired",
   "session-over": "its connection was down for longer than the session's grace period",
   "client-closed": "the client was closed",
+  "max-hold": "it reached its maximum hold time",
   resigned: "the leader resigned",
 };
 

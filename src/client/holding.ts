@@ -91,6 +91,7 @@ export class Holding implements Releasable {
         renews: settings.renew && (settings.ttlMs > 0 || granted.remainingMs !== Infinity),
         driftRatio: tools.settings.driftRatio,
         stopMs: settings.stopMs,
+        maxHoldMs: settings.maxHoldMs,
         renew: async (ttlMs, withinMs) => this.#sendRenewal(ttlMs, withinMs),
         longest: async (withinMs) => longestLease(acquisition, withinMs),
         lost: (error) => this.#onLost(error),
@@ -152,6 +153,17 @@ export class Holding implements Releasable {
     return this.#release;
   }
 
+  /** Sets a last lease instead of releasing the lock, which then outlives the client. Returns false if it was lost. */
+  async expireIn(ttlMs: number): Promise<boolean> {
+    const acquisition = this.#acquisition;
+    const { tools, tokens } = acquisition;
+    this.#stop();
+    tools.holdings.delete(this);
+    tools.ledger.leave(acquisition);
+    const renewal = { tokens, ttlMs, withinMs: RELEASE_MS_MAX, signal: tools.closing };
+    return (await renewAll(acquisition, renewal)) !== null;
+  }
+
   /** Tells the program to stop, because the client is closing, and then releases the lock. */
   async closeDown(): Promise<void> {
     this.#lease.lose("client-closed");
@@ -180,13 +192,17 @@ export class Holding implements Releasable {
     }
   }
 
+  #stop(): void {
+    this.#lease.stop();
+    this.#watch.stop();
+    this.#ended.abort(new TypeError("the lock has been released"));
+  }
+
   async #releaseOnce(): Promise<boolean> {
     const acquisition = this.#acquisition;
     const { clock, settings, holdings } = acquisition.tools;
     const leftMs = Math.max(this.#lease.remainingMs(), settings.attemptTimeoutMs);
-    this.#lease.stop();
-    this.#watch.stop();
-    this.#ended.abort(new TypeError("the lock has been released"));
+    this.#stop();
     const isLost = this.#lease.loss !== null;
     const released = this.#afterModeChanges(async () => release(acquisition, isLost));
     const said = "the lock becomes free when its lease or session ends, at the latest";

@@ -37,6 +37,8 @@ export interface LeaseOptions {
   readonly driftRatio: number;
   /** How much earlier the lock counts as lost, so that the program has time to stop. */
   readonly stopMs: number;
+  /** The lock counts as lost after this long, even if its lease lasts longer. */
+  readonly maxHoldMs: number;
   /** Sends a renewal. Returns null if the lock is no longer held. */
   readonly renew: (ttlMs: number, withinMs: number) => Promise<LeaseSpan | null>;
   /** Returns the lock's MAXTTL, or `Infinity` if it has none. */
@@ -53,6 +55,8 @@ export class Lease {
   readonly #options: LeaseOptions;
   readonly #renewal: Alarm;
   readonly #end: Alarm;
+  /** The end of the maximum hold time. */
+  readonly #limitMs: number;
   #ttlMs: number;
   /** The lease of the last renewal that was sent. */
   #requestedMs: number;
@@ -72,14 +76,15 @@ export class Lease {
     this.#requestedMs = options.ttlMs;
     this.#span = granted;
     this.#renewal = new Alarm(clock, () => this.#renewAutomatically());
-    this.#end = new Alarm(clock, () => this.lose("lease-over"));
+    this.#end = new Alarm(clock, () => this.check());
+    this.#limitMs = clock.nowMs() + options.maxHoldMs;
     this.replace(granted);
   }
 
   /** Returns 0 once the lock is lost or released. */
   remainingMs(): number {
     if (this.#state !== "held") return 0;
-    return Math.max(0, this.#endMs - this.#clock.nowMs());
+    return Math.max(0, Math.min(this.#endMs, this.#limitMs) - this.#clock.nowMs());
   }
 
   /** Null unless the lock was lost. */
@@ -114,7 +119,8 @@ export class Lease {
 
   /** Reports the loss if the deadline has passed, even if its timer has not fired yet. */
   check(): void {
-    if (this.#state === "held" && this.#clock.nowMs() >= this.#endMs) this.lose("lease-over");
+    if (this.remainingMs() > 0) return;
+    this.lose(this.#limitMs < this.#endMs ? "max-hold" : "lease-over");
   }
 
   throwIfLost(): void {
@@ -170,7 +176,8 @@ export class Lease {
   lose(reason: LossReason, said = ""): void {
     if (this.#state !== "held") return;
     this.stop();
-    const lateMs = reason === "lease-over" ? Math.max(0, this.#clock.nowMs() - this.#endMs) : 0;
+    const isExpiry = reason === "lease-over" || reason === "max-hold";
+    const lateMs = isExpiry ? Math.max(0, this.#clock.nowMs() - this.#endMs) : 0;
     const error = new LockLostError(this.#options.keys, reason, said, lateMs);
     this.#state = error;
     this.#options.lost(error);
@@ -245,7 +252,7 @@ export class Lease {
 
   #endAt(endMs: number): void {
     this.#endMs = endMs;
-    this.#end.set(endMs);
+    this.#end.set(Math.min(endMs, this.#limitMs));
   }
 
   #deadlineOf(span: LeaseSpan): number {

@@ -148,6 +148,11 @@ export class HeldLock extends HeldBase implements Lock {
     this.key = holding.keys[0] ?? "";
   }
 
+  /** Calls {@link Holding.expireIn} for `paxlock exec`. The lock must not be bound, reentrant or changing its mode. */
+  static async expireIn(lock: Lock, ttlMs: number): Promise<boolean> {
+    return (lock as HeldLock).#holding.expireIn(ttlMs);
+  }
+
   get token(): bigint {
     return this.#holding.tokens[0] ?? 0n;
   }

@@ -109,6 +109,12 @@ export interface AcquireOptions {
    * to stop. At most a third of `ttlMs`. @default 0
    */
   readonly stopMs?: number;
+  /**
+   * The maximum total hold time in ms, not counting the wait. After it, renewal stops and the lock's `signal` is aborted
+   * with the reason `max-hold`. The lock becomes free when it is released, or when its last lease or its session
+   * expires. @default Infinity
+   */
+  readonly maxHoldMs?: number;
   /** Cancels the request, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
@@ -182,8 +188,11 @@ export function acquireSettings(options: AcquireOptions, randomId: () => string)
   checkLease(ttlMs, bind, stopMs);
   const waitMs = options.waitMs ?? 0;
   if (waitMs !== Infinity) whole("waitMs", waitMs, { min: 0 });
+  const maxHoldMs = options.maxHoldMs ?? Infinity;
+  if (maxHoldMs !== Infinity) whole("maxHoldMs", maxHoldMs, { min: TTL_MS_MIN });
   return {
     ttlMs,
+    maxHoldMs,
     waitMs,
     owner: options.owner ?? randomId(),
     mode: checkedMode(options.mode ?? "exclusive"),

@@ -29,7 +29,8 @@ export async function runWhileHeld<T>(lock: Releasable, work: () => Promise<T>):
   try {
     lock.throwIfLost();
   } catch (lost) {
-    if (lock.isLeftAfterLoss) await release();
+    const isAtLimit = lost instanceof LockLostError && lost.reason === "max-hold";
+    if (lock.isLeftAfterLoss || isAtLimit) await release();
     throw lost;
   }
   if (!(await release())) throw new LockLostError(lock.keys, "not-holder");

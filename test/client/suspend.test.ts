@@ -38,6 +38,7 @@ function held(ttlMs: number): {
       renews: true,
       driftRatio: 0.001,
       stopMs: 0,
+      maxHoldMs: Infinity,
       renew: async (askedMs) => {
         sent.push(askedMs);
         return Promise.resolve({ sentMs: BOOTTIME.nowMs(), remainingMs: askedMs });

@@ -108,6 +108,13 @@ export const MUTANTS: readonly Mutant[] = [
     flags: CLIENTS,
   },
   {
+    title: "the client renews a lock beyond its maximum hold",
+    file: "client/lease.ts",
+    find: "clock.nowMs() + options.maxHoldMs;",
+    replace: "Infinity;",
+    flags: CLIENTS,
+  },
+  {
     title: "the client misses the break of a bound lock without a lease",
     file: "client/session-keeper.ts",
     find: '    if (replies.includes(0)) this.#lose("not-holder");\n',

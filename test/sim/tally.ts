@@ -36,6 +36,7 @@ export const OF_RECOVERIES = [
 export const OF_REAL_CLIENTS = [
   "client locks",
   "client locks lost",
+  "client maximum holds",
   "client upgrades",
   "client downgrades",
   "client leaders observed",

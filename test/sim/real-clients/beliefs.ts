@@ -11,6 +11,8 @@ export interface Belief {
   readonly mode: () => LockMode;
   /** 0 once the signal is aborted, the local deadline has passed, or the release has begun. */
   readonly remainingMs: () => number;
+  /** The rest of the maximum hold time. */
+  readonly allowedMs: () => number;
 }
 
 export class Beliefs {
@@ -42,6 +44,9 @@ export class Beliefs {
     const live: Belief[] = [];
     for (const [belief, before] of this.#beliefs) {
       if (belief.remainingMs() === 0) continue;
+      if (belief.remainingMs() > belief.allowedMs()) {
+        throw new Violation("no hold exceeds its maximum", describe(belief));
+      }
       const { key } = belief;
       const token = belief.token();
       this.#beliefs.set(belief, token);

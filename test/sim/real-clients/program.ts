@@ -112,6 +112,12 @@ export class Program {
       }
       await this.#sleep(random.pick([10, 40, 250]), lock.signal);
     }
+    if (terms.maxHoldMs !== undefined && random.chance(1, 3)) {
+      this.doing = `waiting for the end of the maximum hold of ${key}`;
+      await pause(this.#clock, LONG_TTL_MS, lock.signal);
+      // A hung program never releases its lock, which must then expire.
+      if (ttlMs < LONG_TTL_MS && terms.owner === undefined) return;
+    }
     const isNoticed = terms.bind === true || ttlMs < LONG_TTL_MS;
     if (isNoticed && this.#world.beliefs.isBroken(key, lock.token)) {
       this.doing = `waiting for the signal of the broken lock ${key}`;
@@ -161,7 +167,7 @@ export class Program {
       this.#client.acquireAll(LOCKS, options),
     );
     if (locks === null) return;
-    for (const [key, token] of locks.tokens) this.#believe(key, locks, () => token);
+    for (const [key, token] of locks.tokens) this.#believe(key, locks, () => token, options);
     await this.#sleep(100, locks.signal);
     await this.#release(locks);
   }
@@ -179,12 +185,13 @@ export class Program {
   async #acquire(key: string, options: AcquireOptions): Promise<Lock | null> {
     const doing = `acquiring ${key} ${JSON.stringify(options)}`;
     const lock = await this.#try(doing, async () => this.#client.acquire(key, options));
-    if (lock !== null) this.#believe(key, lock, () => lock.token);
+    if (lock !== null) this.#believe(key, lock, () => lock.token, options);
     return lock;
   }
 
   async #release(lock: Lock | LockSet): Promise<void> {
     if (lock.signal.aborted) this.#world.tally.add("client locks lost");
+    if (lock.signal.reason?.reason === "max-hold") this.#world.tally.add("client maximum holds");
     await this.#try("releasing", async () => lock.release());
   }
 
@@ -192,12 +199,15 @@ export class Program {
     key: string,
     held: { remainingMs: number; mode?: Lock["mode"] },
     token: () => bigint,
+    { maxHoldMs = Infinity }: AcquireOptions = {},
   ): void {
+    const limitMs = this.#clock.nowMs() + maxHoldMs;
     this.#world.tally.add("client locks");
     this.#world.beliefs.add({
       ...{ program: this.name, key, token },
       mode: () => held.mode ?? "exclusive",
       remainingMs: () => held.remainingMs,
+      allowedMs: () => limitMs - this.#clock.nowMs(),
     });
   }
 
@@ -229,11 +239,13 @@ export class Program {
     const random = this.#random;
     const bind = random.chance(1, 5);
     const isNamed = this.#world.scenario.isOrdered && random.chance(2, 3);
+    const isLimited = this.#world.scenario.limitsHolds && random.chance(1, 3);
     return {
       ...this.#drawWait(),
       ...(isNamed ? { owner: this.name } : {}),
       ttlMs: bind && random.chance(2, 3) ? 0 : this.#drawTtl(),
       bind,
+      ...(isLimited ? { maxHoldMs: random.pick([20, 100, 500]) } : {}),
     };
   }
 

@@ -16,6 +16,8 @@ export interface Scenario {
   /** True if an old request cannot undo a newer one. Otherwise programs never change a hold or reuse an owner. */
   readonly isOrdered: boolean;
   readonly isTenant: boolean;
+  /** True if programs set `maxHoldMs` on some locks. */
+  readonly limitsHolds: boolean;
   readonly faults: readonly ClientFault[];
   /** One in so many lock requests is delayed, has its reply delayed, or loses its reply. 0 means never. */
   readonly odds: { readonly late: number; readonly slow: number; readonly lost: number };
@@ -33,7 +35,7 @@ export function drawScenario(random: Prng): Scenario {
     isOrdered: isNumbered || theme === "prompt",
   } as const;
   if (theme === "restarts") {
-    return { ...base, faults: ["restart"], odds: { late: 0, slow: 0, lost: 0 } };
+    return { ...base, faults: ["restart"], odds: { late: 0, slow: 0, lost: 0 }, limitsHolds: true };
   }
   const faults: ClientFault[] = ["break", "break", "client-pause"];
   if (isTenant) faults.push("rate-limit", "rate-limit");
@@ -43,6 +45,7 @@ export function drawScenario(random: Prng): Scenario {
     ...base,
     faults: faults.filter(() => random.chance(2, 3)),
     odds: { late: theme === "all" ? odds() : 0, slow: odds(), lost: odds() },
+    limitsHolds: random.chance(1, 3),
   };
 }
 
