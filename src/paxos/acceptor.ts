@@ -25,7 +25,7 @@ export class Acceptor {
   readonly #bond: LeaseBond;
   readonly #outbox: Outbox;
   #promised: Ballot;
-  /** The highest ballot with a promise record. An acceptance promises too, but its record is cut. */
+  /** The highest ballot with a promise record. An accepted record also implies a promise, but may be truncated. */
   #recorded: Ballot;
 
   constructor(
@@ -41,17 +41,17 @@ export class Acceptor {
     this.#recorded = promised.recorded;
   }
 
-  /** This node takes part in no ballot below this one. */
+  /** This node rejects all ballots below this one. */
   get promised(): Ballot {
     return this.#promised;
   }
 
-  /** True when a prepare of `ballot` would be promised now, the cut of the log apart. */
+  /** True if this node would promise `ballot` now, ignoring log truncation. */
   wouldPromise(ballot: Ballot, nowMs: Millis): boolean {
     return ballot > this.#promised && !this.#bond.forbids(ballot, 0, nowMs);
   }
 
-  /** Promises, or says why not. Returns whether it did, also when it had done so before. */
+  /** Replies with a promise or a nack. Returns true for a promise, including a repeated one. */
   prepare(from: NodeId, message: PrepareMessage, nowMs: Millis): boolean {
     const { ballot } = message;
     const refusal = this.#refusal(message, nowMs);
@@ -64,7 +64,7 @@ export class Acceptor {
     return true;
   }
 
-  /** Accepts, or says why not. Returns whether it accepted, also when it had done so before. */
+  /** Accepts the value or replies with a nack. Returns true if the value is accepted, even if it is a duplicate. */
   accept(from: NodeId, message: AcceptMessage): boolean {
     const { ballot, slot, value } = message;
     if (ballot < this.#promised) {
@@ -72,30 +72,30 @@ export class Acceptor {
       return false;
     }
     if (slot <= this.#log.cut) {
-      // The value is chosen and durable in a checkpoint, and a prepare that asks for it is refused:
-      // this acceptor reports no other value there, which is all that an acceptance promises.
+      // The chosen value is in a checkpoint, and prepares for truncated entries are rejected. This acceptor can
+      // therefore never report another value for this log index, so it needs no record.
       this.#promise(ballot);
     } else if (this.#log.get(slot)?.ballot !== ballot) {
-      // A doubled message of the same ballot carries the same value [P1] and needs no new record.
+      // A duplicate message in the same ballot has the same value [P1], and needs no new record.
       this.#promise(ballot);
       this.#log.accept(slot, ballot, value);
     }
-    // Nobody counts votes for what is chosen.
+    // The leader needs no votes for an entry that is already chosen.
     if (slot <= message.chosen) return true;
     this.#outbox.send(from, { kind: "accepted", ballot, slot }, this.#outbox.barrier);
     return true;
   }
 
   /**
-   * Takes over a chosen value. It counts as accepted in the ballot it comes with, and so promises
-   * that ballot: a proposal of a lower one that is still on its way must not replace it.
+   * Stores a chosen value as if it had been accepted in its ballot. This also promises the ballot, so that a delayed
+   * proposal from a lower ballot cannot replace the value.
    */
   learn(learned: AcceptedEntry): void {
     this.#log.learn(learned);
     if (learned.ballot > this.#promised) this.#promised = learned.ballot;
   }
 
-  /** Binds itself to a leader, or says why not. Returns whether it did. */
+  /** Binds this node to the leader and returns true, or replies with a nack and returns false. */
   heartbeat(from: NodeId, message: HeartbeatMessage, nowMs: Millis): boolean {
     const { ballot, round, sentMs } = message;
     if (ballot < this.#promised || ballot < this.#bond.ballot) {
@@ -109,8 +109,8 @@ export class Acceptor {
   }
 
   /**
-   * Records the promise of a ballot once. Also when an acceptance implies it: that record goes with
-   * the cut, but who voted for a membership must never again take part in a lower ballot [P11].
+   * Writes one promise record per ballot, even if an accepted record implies the promise. Accepted records are
+   * truncated, but a node that voted for a membership change must reject lower ballots forever [P11].
    */
   #promise(ballot: Ballot): void {
     if (ballot > this.#promised) this.#promised = ballot;
@@ -122,15 +122,15 @@ export class Acceptor {
   #refusal(message: PrepareMessage, nowMs: Millis): NackReason | null {
     const { ballot, from, released } = message;
     if (ballot < this.#promised) return "ballot";
-    // The next page of a promise that was given. The slots can have been cut in between.
+    // This also applies to later pages of a promise, because the log may have been truncated in between.
     if (from <= this.#log.cut) return "cut";
     if (ballot === this.#promised) return null;
     return this.#bond.forbids(ballot, released, nowMs) ? "lease" : null;
   }
 
   /**
-   * Entries accepted from a log index on. Pages of one promise fit together: after the promise nothing is
-   * accepted in a lower ballot, and nothing in this one before the candidate has every page.
+   * Returns one page of accepted entries. The pages of a promise are consistent: lower ballots are rejected after the
+   * promise, and the candidate proposes nothing until it has every page.
    */
   #page(message: PrepareMessage): PromiseMessage {
     const { pageEntries, pageBytes } = this.#settings;
@@ -153,7 +153,7 @@ export class Acceptor {
 
   #nack(from: NodeId, ballot: Ballot, reason: NackReason): void {
     const { cut } = this.#log;
-    // A leader this node is bound to may have been elected without its promise.
+    // The current leader may have been elected without this node's promise.
     const promised = Math.max(this.#promised, this.#bond.ballot);
     this.#outbox.send(from, { kind: "nack", ballot, reason, promised, cut }, 0);
   }

@@ -14,12 +14,12 @@ export function ballotOf(round: number, node: NodeId): Ballot {
   return ballot;
 }
 
-/** The round of a ballot; 0 for "none yet". */
+/** Returns the ballot's round, or 0 for ballot 0. */
 export function roundOf(ballot: Ballot): number {
   return Math.floor(ballot / NODES);
 }
 
-/** The node whose ballot this is; 0 for "none yet". */
+/** Returns the node that owns the ballot, or 0 for ballot 0. */
 export function nodeOf(ballot: Ballot): NodeId {
   return ballot % NODES;
 }

@@ -10,7 +10,7 @@ import { isMembersValue } from "./members.ts";
 import type { Membership, VoterSet } from "./membership.ts";
 import type { PromiseMessage } from "./messages.ts";
 
-/** The value that a slot is bound to: of the highest ballot anyone reported [P5]. */
+/** The value that must be proposed for a log index: the one reported with the highest ballot [P5]. */
 export interface Finding {
   readonly ballot: Ballot;
   readonly value: Uint8Array;
@@ -20,12 +20,12 @@ export interface Finding {
 
 export class Candidacy {
   readonly ballot: Ballot;
-  /** The first slot asked for: everything below is chosen and known to this node. */
+  /** The first log index that phase 1 covers. This node has committed all earlier entries. */
   readonly from: Slot;
   /** The ballot whose lease was released for this candidacy, or 0. */
   readonly released: Ballot;
   readonly #membership: Membership;
-  /** By index of voter: the slot its next page starts at, 0 when it has sent everything. */
+  /** The log index of each voter's next page, by voter index. 0 means that all pages have arrived. */
   readonly #next: Slot[];
   readonly #findings = new Map<Slot, Finding>();
   #promised: VoterSet = 0;
@@ -43,7 +43,7 @@ export class Candidacy {
     this.#last = options.from - 1;
   }
 
-  /** The highest slot that anyone reported, or the one before `from`. */
+  /** The highest log index that any voter reported, or `from - 1`. */
   get last(): Slot {
     return this.#last;
   }
@@ -58,12 +58,12 @@ export class Candidacy {
     return this.#membership.isQuorum(this.#promised);
   }
 
-  /** Where the next page of `voter` starts; 0 when it has sent everything. */
+  /** Returns the log index at which the voter's next page starts, or 0 if all its pages have arrived. */
   nextPage(voter: NodeId): Slot {
     return present(this.#next[this.#membership.indexOf(voter)], "each voter has a next page");
   }
 
-  /** Takes in one page. Late and doubled pages change nothing [P4]; returns whether this was new. */
+  /** Records one page of a promise. Returns false for a late or duplicate page, which is ignored [P4]. */
   promise(voter: NodeId, page: PromiseMessage): boolean {
     const index = this.#membership.indexOf(voter);
     if (this.#next[index] !== page.from) return false;
@@ -83,7 +83,9 @@ export class Candidacy {
     return true;
   }
 
-  /** The first slot bound to a membership, which ends what this ballot may propose [P11]; or 0. */
+  /**
+   * Returns the log index of the first reported membership change, or 0. This ballot may not propose beyond it [P11].
+   */
   firstMembers(): Slot {
     let first: Slot = 0;
     for (const [slot, { value }] of this.#findings) {
@@ -92,7 +94,7 @@ export class Candidacy {
     return first;
   }
 
-  /** The value that the log index is bound to; undefined when no voter reported one and it is free. */
+  /** Returns the value that must be proposed at a log index, or undefined if no voter reported one. */
   finding(slot: Slot): Finding | undefined {
     return this.#findings.get(slot);
   }

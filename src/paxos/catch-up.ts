@@ -16,15 +16,15 @@ export class CatchUp {
   readonly #log: Log;
   readonly #acceptor: Acceptor;
   readonly #outbox: Outbox;
-  /** The highest slot heard to be chosen with all before it, and who said so. */
+  /** The commit index that a peer last reported, and that peer. */
   #known: Slot = 0;
   #source: NodeId | null = null;
   #tick = 0;
-  /** The tick and position of the last progress or question. */
+  /** The tick and commit index at the last progress or request. */
   #stuckSinceTick = 0;
   #stuckAt: Slot = 0;
   #asked = false;
-  /** The last tick by which something was learned since the one before, and how far. */
+  /** The last tick in which the commit index advanced, and its value then. */
   #progressTick = -Infinity;
   #progressAt: Slot = 0;
 
@@ -38,7 +38,7 @@ export class CatchUp {
     this.#outbox = parts.outbox;
   }
 
-  /** True when this node knows of chosen slots that it does not have. */
+  /** True if a peer has reported chosen entries that this node lacks. */
   get behind(): boolean {
     return this.#known > this.#log.chosen;
   }
@@ -48,15 +48,17 @@ export class CatchUp {
     return Math.max(0, this.#known - this.#log.chosen);
   }
 
-  /** True when it is behind and gets on: seeking to lead now would only disturb who tells it. */
+  /**
+   * True if this node is behind but making progress. An election would then only disturb the peer that it fetches from.
+   */
   get getsOn(): boolean {
     if (!this.behind) return false;
     return this.#tick - this.#progressTick <= 2 * this.#settings.retransmitTicks;
   }
 
   /**
-   * `source` says that every slot up to `chosen` is chosen. The last one to say so is asked, not the
-   * one who knows most: that one may have died.
+   * Records a peer's commit index. Entries are fetched from the peer that reported last, because the peer with the
+   * highest index may have failed.
    */
   heard(source: NodeId, chosen: Slot): void {
     if (chosen <= this.#log.chosen) return;
@@ -71,15 +73,15 @@ export class CatchUp {
     this.#progressTick = -Infinity;
   }
 
-  /** Asks `source` at once; it has said that every slot up to `chosen` is chosen. */
+  /** Like {@link heard}, but requests the missing entries immediately. */
   askNow(source: NodeId, chosen: Slot): void {
     this.heard(source, chosen);
     if (this.behind) this.#ask();
   }
 
   /**
-   * Asks when a gap stays: a value that is merely late arrives within a tick or two, and asking for
-   * it at once would send most values twice.
+   * Requests missing entries if a gap persists. A delayed entry arrives within a tick or two, so an immediate request
+   * would transfer most entries twice.
    */
   tick(tick: number): void {
     this.#tick = tick;
@@ -97,7 +99,7 @@ export class CatchUp {
     if (tick - this.#stuckSinceTick >= patience) this.#ask();
   }
 
-  /** Answers somebody who is behind. */
+  /** Sends one page of chosen entries to a lagging peer. */
   learn(from: NodeId, message: LearnMessage): void {
     const { pageEntries, pageBytes } = this.#settings;
     const { cut, chosen } = this.#log;
@@ -115,8 +117,8 @@ export class CatchUp {
   }
 
   /**
-   * Takes in a page of chosen values and asks for the next, or for a snapshot. `knowsMembers` is false on a
-   * joining node until it has learned a membership.
+   * Stores a page of chosen entries, and requests the next page or a snapshot. `knowsMembers` is false on a joining
+   * node until it has learned a membership.
    */
   learned(from: NodeId, message: LearnedMessage, knowsMembers: boolean): void {
     const removal = knowsMembers ? null : leadingRemoval(message.entries);
@@ -144,8 +146,8 @@ export class CatchUp {
 }
 
 /**
- * The slot of the first membership change, if that removes a node. An entry lists only the members that
- * remain, so a node that does not know the initial members cannot tell who left, and cannot apply it.
+ * Returns the log index of the first membership change if it removes a node. The entry lists only the remaining
+ * members, so a node that does not know the initial members cannot apply it.
  */
 function leadingRemoval(entries: readonly AcceptedEntry[]): Slot | null {
   const change = entries.find(({ value }) => isMembersValue(value));

@@ -9,14 +9,14 @@ import type { Member } from "./membership.ts";
 import type { PaxosMessage } from "./messages.ts";
 import type { PaxosRecord } from "./records.ts";
 
-/** Make `records` durable, in this order, then call `stored(mark)`. Marks rise by one. */
+/** Make `records` durable in order, then call `stored(mark)`. Marks are consecutive. */
 export interface PersistEffect {
   readonly kind: "persist";
   readonly mark: number;
   readonly records: readonly PaxosRecord[];
 }
 
-/** Send `message` once everything up to mark `after` is durable; 0 is at once. May get lost. */
+/** Send `message` once all records up to mark `after` are durable; 0 means immediately. The message may be lost. */
 export interface SendEffect {
   readonly kind: "send";
   readonly to: NodeId;
@@ -24,22 +24,18 @@ export interface SendEffect {
   readonly after: number;
 }
 
-/** `slot` is decided: apply it. In order of slot, each slot once. A value of length 0 is a no-op. */
+/** Apply a chosen entry. Each entry is committed once, in log order. An empty value is a no-op. */
 export interface CommitEffect {
   readonly kind: "commit";
   readonly slot: Slot;
   readonly value: Uint8Array;
-  /**
-   * Null, but for an entry that changed the membership: who is a member for the slots after this
-   * one. `value` is then a no-op.
-   */
+  /** For a membership change, the members for all later entries; `value` is then a no-op. Otherwise null. */
   readonly members: readonly Member[] | null;
 }
 
 /**
- * This node's part in the group changed. `leader` is the node known to lead in `ballot`; null while
- * nobody is. When this node ceases to lead, the fate of its open proposals is unknown: each may
- * still come back as a `commit`.
+ * This node's role has changed. `leader` is the leader of `ballot`, or null if none is known. After a leader steps
+ * down, any of its pending proposals may still be committed.
  */
 export interface RoleEffect {
   readonly kind: "role";
@@ -49,8 +45,8 @@ export interface RoleEffect {
 }
 
 /**
- * This node is behind the log that `from` still has: fetch a snapshot of at least `slot` and report
- * it with `installed`. Repeated while it holds; a fetch under way is a reason to ignore it.
+ * Node `from` has truncated entries that this node lacks. Fetch a snapshot that covers log index `slot`, then call
+ * `installed`. The effect is repeated until then, and can be ignored while a fetch is in progress.
  */
 export interface NeedSnapshotEffect {
   readonly kind: "needSnapshot";

@@ -22,7 +22,7 @@ import type { GroupSettings } from "./options.ts";
 import type { Outbox } from "./outbox.ts";
 import { NO_OP } from "./records.ts";
 
-/** A leader works with these parts of its group, which owns them. */
+/** The components that a leader borrows from its group. */
 export interface LeadershipParts {
   readonly settings: GroupSettings;
   readonly membership: Membership;
@@ -31,26 +31,29 @@ export interface LeadershipParts {
   readonly outbox: Outbox;
 }
 
-/** A membership on its way: it waits for the open slots, then it is the only one open [P10]. */
+/** A membership change in progress. It is proposed alone, after all pending proposals are chosen [P10]. */
 interface Change {
   readonly members: readonly Member[];
-  /** The slot it was proposed for; 0 while it waits. */
+  /** The log index of the change, or 0 until it is proposed. */
   slot: Slot;
 }
 
-/** Where a planned handover stands: open proposals drain, then the message leaves. */
+/** A leadership transfer in progress. The handover message is sent once all pending proposals are applied. */
 interface Handover {
   readonly to: NodeId;
   readonly sinceTick: number;
 }
 
-/** Ticks between races, and their slots. The last one decides: before it, who was spared makes up for that. */
+/**
+ * The ticks between races, and the proposals in each race. Only the last proposal selects the fastest followers,
+ * because spared followers are still catching up during the earlier ones.
+ */
 const RACE_TICKS = 4;
 const RACE_SLOTS = 3;
 
 export class Leadership {
   readonly ballot: Ballot;
-  /** The highest slot taken over from earlier ballots: applied state is current only from it on [P9]. */
+  /** The last log index recovered from earlier ballots. The state may be stale until this entry is applied [P9]. */
   readonly recoveredSlot: Slot;
   readonly #settings: GroupSettings;
   #membership: Membership;
@@ -58,14 +61,16 @@ export class Leadership {
   readonly #log: Log;
   readonly #outbox: Outbox;
   readonly #lease: LeaseRounds;
-  /** How far each member knows the log to be chosen. */
+  /** The commit index that each member last reported. */
   readonly #chosenAt = new Map<NodeId, Slot>();
-  /** Spared members, each with the last slot that was sent to it. */
+  /** The spared members, each with the last log index that was sent to it. */
   readonly #spared = new Map<NodeId, Slot>();
-  /** The last slot that was proposed before the last {@link relay}, and the last that this has sent to all. */
+  /**
+   * The last log index proposed before the previous {@link relay}, and the last one that was relayed to all members.
+   */
   #seenSlot: Slot = 0;
   #relayedSlot: Slot = 0;
-  /** Nobody is spared before this slot is chosen. */
+  /** No member is spared until the entry at this log index is chosen. */
   #raceSlot: Slot = 0;
   #nextSlot: Slot;
   #tick: number;
@@ -82,8 +87,8 @@ export class Leadership {
   #change: Change | null = null;
 
   /**
-   * `through` is the last slot to recover: all that anyone reported, or up to a membership beyond
-   * which this ballot may not propose [P11].
+   * `through` is the last log index to recover: the highest one reported in phase 1, or that of the first membership
+   * change, beyond which this ballot may not propose [P11].
    */
   constructor(parts: LeadershipParts, ballot: Ballot, at: { through: Slot; tick: number }) {
     this.#settings = parts.settings;
@@ -104,12 +109,12 @@ export class Leadership {
     });
   }
 
-  /** The slot of the next proposal. */
+  /** The log index of the next proposal. */
   get nextSlot(): Slot {
     return this.#nextSlot;
   }
 
-  /** To whom this leader is handing over, or null. */
+  /** The target of the current leadership transfer, or null. */
   get handoverTo(): NodeId | null {
     return this.#handover === null ? null : this.#handover.to;
   }
@@ -118,50 +123,50 @@ export class Leadership {
     return this.#lease;
   }
 
-  /** How far `member` knows the log to be chosen, as of its last heartbeat answer. */
+  /** Returns the commit index that `member` reported in its last heartbeat acknowledgement. */
   chosenAt(member: NodeId): Slot {
     return this.#chosenAt.get(member) ?? 0;
   }
 
-  /** True when a change of membership waits or is proposed. */
+  /** True while a membership change is waiting or proposed. */
   get isChanging(): boolean {
     return this.#change !== null;
   }
 
-  /** The slot of the membership that this leader proposed on its own account and that is open, or 0. */
+  /** The log index of the pending membership change that this leader started, or 0. */
   get changeSlot(): Slot {
     return this.#change === null ? 0 : this.#change.slot;
   }
 
-  /** True when `member` hears of new proposals only later. */
+  /** True if `member` receives proposals in delayed batches. */
   spares(member: NodeId): boolean {
     return this.#spared.has(member);
   }
 
-  /** True when something was proposed since {@link relay} has sent all. */
+  /** True if there are proposals that {@link relay} has not sent yet. */
   get mustRelay(): boolean {
     return this.#isThrifty && this.#relayedSlot < this.#nextSlot - 1;
   }
 
-  /** Sends the spared members what is chosen, and what is overdue: open since before the last call. */
+  /** Sends the spared members all chosen entries, and all entries that have been pending since the previous call. */
   relay(): void {
     this.#relayedSlot = Math.max(this.#log.chosen, this.#seenSlot);
     this.#seenSlot = this.#nextSlot - 1;
     for (const member of this.#spared.keys()) this.#sendThrough(member, this.#relayedSlot);
   }
 
-  /** Sends everybody what it was spared. */
+  /** Sends the spared members their outstanding entries, and stops sparing them. */
   spareNobody(): void {
     for (const member of this.#spared.keys()) this.#spareNoMore(member);
   }
 
-  /** Those voters of `membership` that answered within an election timeout, this node among them. */
+  /** Returns the voters of `membership` that replied within the last election timeout, including this node. */
   aliveOf(membership: Membership): readonly NodeId[] {
     const since = this.#tick - this.#settings.electionTicksMax;
     return membership.voters.filter((voter) => this.#lease.hasAnswered(voter, since));
   }
 
-  /** Proposes the open suffix again: what phase 1 found, and no-ops where it found nothing [P5]. */
+  /** Proposes the values found in phase 1 again, and fills gaps with no-ops [P5]. */
   recover(candidacy: Candidacy): void {
     assert(candidacy.ballot === this.ballot, "[P5] a ballot recovers what its own phase 1 found");
     for (let slot = candidacy.from; slot <= this.recoveredSlot; slot += 1) {
@@ -183,20 +188,20 @@ export class Leadership {
     return open < this.#settings.window;
   }
 
-  /** True when a thrifty leader has a slot open, and none that is overdue. */
+  /** True if a thrifty leader has pending proposals, none of which is overdue. */
   get expectsDecision(): boolean {
     const { chosen } = this.#log;
     return this.#isThrifty && chosen < this.#nextSlot - 1 && chosen >= this.#relayedSlot;
   }
 
-  /** Proposes `value` for the next slot. */
+  /** Proposes `value` at the next log index, and returns that index. */
   propose(value: Uint8Array): Slot {
     assert(this.canPropose(), "the window has room for a proposal");
     assert(!isMembersValue(value), "[P10] only a change of membership proposes a membership");
     return this.#proposeNext(value);
   }
 
-  /** Takes no more proposals, and proposes `members` alone when the open ones are chosen [P10]. */
+  /** Stops taking proposals, and proposes `members` once the pending ones are chosen [P10]. */
   change(members: readonly Member[]): void {
     assert(this.#change === null, "[P10] there is one change of membership at a time");
     assert(this.#handover === null, "a leader that hands over changes no membership");
@@ -206,8 +211,8 @@ export class Leadership {
   }
 
   /**
-   * The membership this leader proposed is chosen and in force. It goes on in its ballot [P11]: the
-   * votes and answers of the new voters count from now on, and those of others no more.
+   * Switches to the membership that this leader proposed, which is now chosen. The leader keeps its ballot [P11], and
+   * from now on counts only replies from the new voters.
    */
   adopt(membership: Membership, nowMs: Millis): void {
     assert(this.#log.chosen === this.#nextSlot - 1, "[P10] nothing is open beyond a membership");
@@ -219,14 +224,14 @@ export class Leadership {
     this.#lease.adopt(membership, this.#tick);
     const message = this.#nextHeartbeat(nowMs);
     for (const { id } of membership.members) this.#outbox.send(id, message, 0);
-    // A removed member is notified once, so that it need not seek to lead to find out.
+    // A removed member is notified once, so that it does not have to start an election to learn of its removal.
     for (const { id } of before.members) {
       if (!membership.includes(id)) this.#outbox.send(id, message, 0);
       if (!membership.includes(id)) this.#chosenAt.delete(id);
     }
   }
 
-  /** Counts an acceptance of this ballot; late and doubled ones change nothing [P4]. */
+  /** Counts a vote in this ballot. Late and duplicate votes are ignored [P4]. */
   accepted(voter: NodeId, slot: Slot): void {
     const entry = this.#log.get(slot);
     if (entry === undefined || entry.chosen || entry.ballot !== this.ballot) return;
@@ -238,7 +243,7 @@ export class Leadership {
     this.#proposeChange();
   }
 
-  /** Counts an answered heartbeat of this ballot. */
+  /** Counts a heartbeat acknowledgement in this ballot. */
   acknowledged(member: NodeId, message: HeartbeatAckMessage): void {
     const lease = this.#lease;
     const { confirmedRound } = lease;
@@ -252,7 +257,7 @@ export class Leadership {
     if (message.chosen > this.chosenAt(member)) this.#chosenAt.set(member, message.chosen);
   }
 
-  /** Sends a heartbeat to everybody, and returns its round. */
+  /** Sends a heartbeat to all members, and returns its round. */
   sendHeartbeat(nowMs: Millis): number {
     const message = this.#nextHeartbeat(nowMs);
     for (const { id } of this.#membership.members) {
@@ -277,8 +282,8 @@ export class Leadership {
   }
 
   /**
-   * Repeats the newest heartbeat to one member, so that it learns at once what is chosen. The round and
-   * its time are those that were sent: an answer counts for the lease from then on and no longer [P8].
+   * Resends the latest heartbeat to one member, so that it learns the commit index immediately. The heartbeat keeps its
+   * original round and send time, so the reply cannot extend the lease any further [P8].
    */
   tell(member: NodeId): void {
     if (this.#round === 0 || !this.#membership.includes(member)) return;
@@ -287,7 +292,7 @@ export class Leadership {
     this.#outbox.send(member, message, 0);
   }
 
-  /** Repeats what was not answered. Returns whether this node may go on leading. */
+  /** Sends heartbeats and retransmissions that are due. Returns false if the leader has lost its majority. */
   tick(tick: number, nowMs: Millis): boolean {
     this.#tick = tick;
     if (tick - this.#lease.heardTick > this.#settings.electionTicksMax) return false;
@@ -302,13 +307,13 @@ export class Leadership {
     return true;
   }
 
-  /** Repeats what was not answered, and nothing else: for a ballot that may not lead [P11]. */
+  /** Only retransmits proposals. Used by a candidate that is committing a recovered membership change [P11]. */
   repeat(tick: number): void {
     this.#tick = tick;
     this.#repeat();
   }
 
-  /** False when `to` could not take over at once: it is silent, or would need a snapshot first. */
+  /** Returns false if `to` could not take over immediately, because it is unresponsive or needs a snapshot. */
   mayHandOver(to: NodeId): boolean {
     if (this.#handover !== null || this.#change !== null) return false;
     const silentTicks = this.#tick - this.#lease.heardTickOf(to);
@@ -316,7 +321,7 @@ export class Leadership {
     return this.chosenAt(to) >= this.#log.cut;
   }
 
-  /** Begins to hand over: takes no more proposals and waits for the open ones to be chosen. */
+  /** Starts a leadership transfer: stops taking proposals and waits for the pending ones. */
   handOver(to: NodeId): void {
     this.#handover = { to, sinceTick: this.#tick };
     this.spareNobody();
@@ -365,7 +370,7 @@ export class Leadership {
     const { self } = this.#settings;
     const chosen = this.#log.chosen;
     const message: AcceptMessage = { kind: "accept", ballot, slot, value, chosen };
-    // The own acceptor first: its record must not wait for the messages to be made.
+    // Accept locally first, so that the disk write does not wait for the messages to be built.
     const taken = this.#acceptor.accept(self, message);
     assert(taken, "[P1] a leader's acceptor takes part in its ballot");
     for (const { id } of this.#membership.members) {
@@ -379,7 +384,7 @@ export class Leadership {
     return this.#settings.thrifty && this.#membership.quorum > 1;
   }
 
-  /** While members change or the group is handed over, everybody is kept up to date. */
+  /** Spares the followers that are not in `votes`, except during a membership change or leadership transfer. */
   #spareAllBut(votes: VoterSet): void {
     const { self } = this.#settings;
     if (!this.#isThrifty || this.#change !== null || this.#handover !== null) return;
@@ -395,7 +400,7 @@ export class Leadership {
     this.#spared.delete(member);
   }
 
-  /** Sends a member what it was spared, up to a slot. What is cut by now it asks for, like anything it misses. */
+  /** Sends a spared member its entries up to `through`. The member recovers truncated entries through catch-up. */
   #sendThrough(member: NodeId, through: Slot): void {
     const sent = this.#spared.get(member);
     if (sent === undefined || sent >= through) return;
@@ -424,9 +429,9 @@ export class Leadership {
     const chosen = this.#log.chosen;
     const message: AcceptMessage = { kind: "accept", ballot, slot, value, chosen };
     entry.sentTick = this.#tick;
-    // A learner that misses something asks for it; nobody waits for it.
+    // Learners are skipped: no commit waits for them, and they request missing entries themselves.
     for (const voter of this.#membership.voters) {
-      // The own acceptor answers when the disk does; asking it again would change nothing.
+      // This node's own vote needs no retry; it arrives when the disk write completes.
       if (voter === this.#settings.self) continue;
       if ((entry.votes & this.#membership.only(voter)) === 0) {
         this.#outbox.send(voter, message, 0);

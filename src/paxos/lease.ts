@@ -79,37 +79,37 @@ export class LeaseBond {
   }
 }
 
-/** For how long a leader may count on a lease of `leaseMs` since it sent the heartbeat. */
+/** Returns how long a leader may rely on a lease of `leaseMs`, counted from sending the heartbeat. */
 export function leaderLeaseMs(leaseMs: Millis, clockDriftPpm: number): Millis {
-  // An acceptor's fast clock ends the bond after leaseMs / (1 + d) of true time; the leader's slow
-  // clock shows only (1 - d) of what has passed.
+  // With drift d, a fast acceptor ends the lease after leaseMs / (1 + d) of real time, and a slow leader measures only
+  // (1 - d) of that time.
   return (leaseMs * (MILLION - clockDriftPpm)) / (MILLION + clockDriftPpm);
 }
 
-/** A member's last answer to its leader. */
+/** A member's latest heartbeat acknowledgement. */
 interface Answer {
-  /** Of the newest heartbeat it acknowledged: when that was sent, and its round; 0 before the first. */
+  /** The send time and round of the acknowledged heartbeat. The round is 0 before the first acknowledgement. */
   sentMs: Millis;
   round: number;
-  /** When it was last heard, or became a member. */
+  /** The tick in which the member last replied, or joined. */
   heardTick: number;
 }
 
 /**
- * The leader's side: which of its heartbeats each member has acknowledged. Only voters in force count
- * [P8]; a learner's answers are kept, for the moment it becomes one.
+ * The leader's side: tracks which heartbeats each member has acknowledged. Only current voters count [P8]. A learner's
+ * acknowledgements are kept in case it is promoted.
  */
 export class LeaseRounds {
   readonly #self: NodeId;
   readonly #leaseMs: Millis;
   readonly #answers = new Map<NodeId, Answer>();
   #membership: Membership;
-  /** When the newest heartbeat was sent that a majority acknowledged. */
+  /** The send time of the latest heartbeat that a majority acknowledged. */
   #provenMs: Millis = -Infinity;
   #confirmedRound = 0;
   #heardTickOfQuorum: number;
 
-  /** `self` is this node: its own acceptor promises nobody without its leader knowing. */
+  /** The leader (`self`) always counts as having acknowledged, because it steps down if it promises another ballot. */
   constructor(
     membership: Membership,
     options: { readonly self: NodeId; readonly leaseMs: Millis; readonly tick: number },
@@ -122,16 +122,16 @@ export class LeaseRounds {
   }
 
   /**
-   * The lease is valid before this time of the leader's clock, if that has not stood still since the
-   * heartbeat was sent. For ever in a group of one.
+   * When the lease expires on the leader's clock, unless that clock has stopped since the heartbeat. `Infinity` for a
+   * sole voter.
    */
   get validUntilMs(): Millis {
     return this.#provenMs + this.#leaseMs;
   }
 
   /**
-   * True when the lease is valid at `nowMs`. The leader's clock has counted all time since `awakeSinceMs`;
-   * it may have stood still before, so what was sent by then proves nothing any more [P8].
+   * True if the lease is valid at `nowMs`. Heartbeats sent before `awakeSinceMs` do not count, because the clock may
+   * have stopped while the machine was suspended [P8].
    */
   isValid(nowMs: Millis, awakeSinceMs: Millis): boolean {
     return this.#provenMs > awakeSinceMs && nowMs < this.validUntilMs;
@@ -152,7 +152,7 @@ export class LeaseRounds {
     return this.#heardTickOfQuorum;
   }
 
-  /** The last tick in which this member was heard from, or became one; -Infinity for others. */
+  /** Returns the tick in which a member last replied or joined, or `-Infinity` for a non-member. */
   heardTickOf(node: NodeId): number {
     return this.#answers.get(node)?.heardTick ?? -Infinity;
   }
@@ -163,7 +163,7 @@ export class LeaseRounds {
     return answer !== undefined && answer.round > 0 && answer.heardTick >= sinceTick;
   }
 
-  /** From now on these members count, with the answers they have given already. */
+  /** Switches to a new membership, keeping the acknowledgements of the remaining members. */
   adopt(membership: Membership, tick: number): void {
     this.#membership = membership;
     for (const known of [...this.#answers.keys()]) {
@@ -181,7 +181,7 @@ export class LeaseRounds {
     this.#refresh();
   }
 
-  /** Counts an acknowledgement; a late or doubled one changes nothing [P4]. */
+  /** Counts an acknowledgement. Late and duplicate ones are ignored [P4]. */
   acknowledged(
     node: NodeId,
     heartbeat: { readonly round: number; readonly sentMs: Millis },

@@ -19,17 +19,17 @@ import { NO_OP } from "./records.ts";
 /** The newest applied entries keep their buffers, because the leader may still relay them to a follower. */
 const UNARCHIVED_ENTRIES = 8;
 
-/** One slot. `ballot` and `value` are the accepted ones; they only ever rise in ballot [P2]. */
+/** The accepted ballot and value at one log index. The ballot never decreases [P2]. */
 export class LogEntry {
   readonly slot: Slot;
   ballot: Ballot;
   chosen = false;
-  /** While this node leads in `ballot`: who accepted. */
+  /** The voters that have accepted the entry. Used only by the leader of `ballot`. */
   votes: VoterSet = 0;
-  /** While this node leads in `ballot`: the tick it was last sent in. */
+  /** The tick in which the entry was last sent. Used only by the leader of `ballot`. */
   sentTick = 0;
   #value: Uint8Array | ByteQueue;
-  /** The place of the value in the archive, once it is there. */
+  /** The offset and length of the value once it is archived. */
   #position = 0;
   #length = 0;
 
@@ -61,7 +61,7 @@ export class LogEntry {
   }
 }
 
-/** Told of a membership when the slot that holds it is committed, before any later slot is. */
+/** Called when a membership change is committed, before any later entry is committed. */
 export type MembersCommitted = (slot: Slot, members: readonly Member[]) => void;
 
 export class Log {
@@ -85,32 +85,32 @@ export class Log {
     this.#chosen = recovered.appliedSlot;
     this.#last = recovered.appliedSlot;
     for (const { slot, ballot, value } of recovered.accepted) {
-      // Entries that the checkpoint covers may never have been chosen in this form.
+      // An accepted value that the checkpoint covers may differ from the chosen one, so it is ignored.
       if (slot > this.#cut) this.#put(slot, ballot, value);
     }
   }
 
-  /** Slots up to here are gone. */
+  /** The last log index that was removed by truncation. */
   get cut(): Slot {
     return this.#cut;
   }
 
-  /** Slots up to here are applied by the replica. */
+  /** The last log index that the replica has applied. */
   get applied(): Slot {
     return this.#applied;
   }
 
-  /** Every slot up to here is known to be chosen, and handed out as a commit. */
+  /** The commit index: all entries up to this one are chosen and have been emitted as commits. */
   get chosen(): Slot {
     return this.#chosen;
   }
 
-  /** The highest slot in which anything was accepted, or `cut`. */
+  /** The highest log index with an accepted value, or `cut`. */
   get last(): Slot {
     return this.#last;
   }
 
-  /** The memberships in slots beyond the chosen ones, chosen or not. */
+  /** Returns the membership changes after the commit index, whether chosen or not. */
   openMembers(): readonly (readonly Member[])[] {
     const open: (readonly Member[])[] = [];
     for (const entry of this.#entries.values()) {
@@ -130,7 +130,7 @@ export class Log {
     return this.#entries.get(slot);
   }
 
-  /** Accepts a value: recorded in the open mark, which must be durable before anyone is told [P3]. */
+  /** Accepts a value and queues its record, which must be durable before the vote is sent [P3]. */
   accept(slot: Slot, ballot: Ballot, value: Uint8Array): LogEntry {
     assert(slot > this.#cut, "only slots above the cut are accepted");
     const entry = this.#put(slot, ballot, value);
@@ -139,8 +139,8 @@ export class Log {
   }
 
   /**
-   * Takes over a value that another node knows to be chosen. It is recorded as if accepted, so that
-   * a restart finds it; its ballot never falls, since this node may have told somebody of it.
+   * Stores a value that a peer reports as chosen. It is recorded like an accepted value, so that it survives a restart.
+   * The entry's ballot is never lowered, because this node may already have reported it.
    */
   learn(learned: AcceptedEntry): void {
     const { slot, ballot, value } = learned;
@@ -149,15 +149,15 @@ export class Log {
     if (known === undefined || known.ballot < ballot) {
       this.accept(slot, ballot, value).chosen = true;
     } else {
-      // Accepted in a ballot not below one that carried the chosen value: so it is that value.
+      // A value accepted in the chosen value's ballot, or a higher one, must be the chosen value.
       assert(sameBytes(known.value, value), "[P2] a slot has one chosen value");
       known.chosen = true;
     }
   }
 
   /**
-   * The leader of `ballot` says that every slot up to `through` is chosen. Only what was accepted in
-   * this very ballot is known to be the value it speaks of; the first slot with another ends it.
+   * Adopts the commit index of the leader of `ballot`. Stops at the first entry that is missing or was accepted in
+   * another ballot, because its value may differ from the chosen one.
    */
   chooseThrough(through: Slot, ballot: Ballot): void {
     for (let slot = this.#chosen + 1; slot <= through; slot += 1) {
@@ -168,7 +168,7 @@ export class Log {
     this.advanceCommitIndex();
   }
 
-  /** Emits commits for every slot that now follows the chosen ones without a gap [P6]. */
+  /** Commits the chosen entries that follow the commit index without a gap [P6]. */
   advanceCommitIndex(): void {
     let entry = this.#entries.get(this.#chosen + 1);
     while (entry?.chosen === true) {
@@ -178,7 +178,7 @@ export class Log {
     }
   }
 
-  /** The replica has applied up to `slot`. */
+  /** Records that the replica has applied all entries up to `slot`. */
   apply(slot: Slot): void {
     assert(slot >= this.#applied, "[P6] slots are applied in order");
     assert(slot <= this.#chosen, "[P6] only chosen slots are applied");
@@ -189,7 +189,7 @@ export class Log {
     }
   }
 
-  /** Forgets the slots up to `slot`, which a checkpoint covers. */
+  /** Truncates the log up to `slot`, which a checkpoint must cover. */
   cutThrough(slot: Slot): void {
     assert(slot <= this.#applied, "[P7] only applied slots are cut");
     for (let gone = this.#cut + 1; gone <= slot; gone += 1) this.#entries.delete(gone);
@@ -197,14 +197,14 @@ export class Log {
     this.#trimArchive();
   }
 
-  /** A snapshot of slots that are all chosen here took the place of applying them. */
+  /** Marks committed entries as applied and truncates them, because a snapshot has covered them. */
   cover(slot: Slot): void {
     assert(slot <= this.#chosen, "what a snapshot covers here is chosen");
     if (slot > this.#applied) this.#applied = slot;
     this.cutThrough(slot);
   }
 
-  /** A snapshot has replaced everything up to `slot`. */
+  /** Moves the log forward to a snapshot that is ahead of the commit index. */
   install(slot: Slot): void {
     assert(slot > this.#chosen, "[P12] a snapshot that replaces is ahead of the log");
     for (const known of [...this.#entries.keys()]) {

@@ -15,7 +15,7 @@ import { MEMBERS_MAX } from "./membership.ts";
 
 export type { Member } from "./membership.ts";
 
-/** One step from a membership to the next. One voter more or fewer at most, see [P10]. */
+/** A membership change, which adds or removes at most one voter [P10]. */
 export type MemberChange =
   | { readonly kind: "add"; readonly id: NodeId; readonly address: string }
   /** Changes no quorum. Addresses need not be unique: nodes can swap them, or replace a lost node at its address. */
@@ -25,19 +25,19 @@ export type MemberChange =
   | { readonly kind: "demote"; readonly id: NodeId }
   | { readonly kind: "remove"; readonly id: NodeId };
 
-/** Begins every membership value, and no other value. */
+/** The first byte of a membership entry. No other entry starts with it. */
 export const MEMBERS_MARK = 0xff;
 const VERSION = 1;
 const NODE_ID_MAX = 255;
-/** A host name has at most 253 characters; a port six with its colon. */
+/** Enough for a host name of 253 characters, a colon and a port. */
 const ADDRESS_BYTES_MAX = 300;
 
-/** True when a value of the log is a membership. */
+/** True if a log entry's value is a membership change. */
 export function isMembersValue(value: Uint8Array): boolean {
   return value[0] === MEMBERS_MARK;
 }
 
-/** The value that puts `members` in force once it is chosen. */
+/** Encodes the log entry that makes `members` the group's membership. */
 export function encodeMembers(members: readonly Member[]): Uint8Array {
   const writer = new ByteWriter();
   writer.u8(MEMBERS_MARK);
@@ -51,7 +51,7 @@ export function encodeMembers(members: readonly Member[]): Uint8Array {
   return writer.take();
 }
 
-/** The members of a membership value; null when it is not well formed. */
+/** Returns null if the entry is malformed. */
 export function decodeMembers(value: Uint8Array): readonly Member[] | null {
   const reader = new ByteReader(value);
   if (reader.u8() !== MEMBERS_MARK || reader.u8() !== VERSION) return null;
@@ -70,12 +70,12 @@ export function decodeMembers(value: Uint8Array): readonly Member[] | null {
   return members;
 }
 
-/** Members in ascending order of id, which is the order of the log. */
+/** Sorts members by ID, as they are stored in the log. */
 export function inOrder(members: readonly Member[]): readonly Member[] {
   return members.slice().sort((left, right) => left.id - right.id);
 }
 
-/** The members after `change`, or why there cannot be such a change. */
+/** Returns the members after `change`, or an error message if the change is invalid. */
 export function changed(
   members: readonly Member[],
   change: MemberChange,

@@ -7,28 +7,28 @@
 import { assert, present } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 
-/** Most members of a group. Masks are 32-bit integers, and the sign bit is left alone. */
+/** Voter sets are 32-bit masks, and the sign bit is not used. */
 export const MEMBERS_MAX = 31;
 
 /** A node of a group. */
 export interface Member {
   readonly id: NodeId;
-  /** True when it votes; a member that does not only learns what is chosen. */
+  /** False for a learner, which receives entries but does not vote. */
   readonly voter: boolean;
-  /** Where it is reached, latin-1; opaque here. */
+  /** The node's peer address in latin-1. Paxos does not interpret it. */
   readonly address: string;
 }
 
 /** A set of voters: bit n is the voter at index n. */
 export type VoterSet = number;
 
-/** The members of a group. Never changes; a change of membership makes a new one. */
+/** The members of a group. Immutable: a membership change creates a new instance. */
 export class Membership {
   /** Voters and learners, in ascending order of id. */
   readonly members: readonly Member[];
-  /** In ascending order. None only on a node that joins and has not learned who is there. */
+  /** In ascending order. Empty only on a joining node that has not learned the membership yet. */
   readonly voters: readonly NodeId[];
-  /** How many voters are a majority. */
+  /** The size of a majority. */
   readonly quorum: number;
   readonly #indexOf: ReadonlyMap<NodeId, number>;
 
@@ -41,17 +41,17 @@ export class Membership {
     this.quorum = Math.floor(this.voters.length / 2) + 1;
   }
 
-  /** True when `node` votes. */
+  /** True if `node` is a voter. */
   has(node: NodeId): boolean {
     return this.#indexOf.has(node);
   }
 
-  /** True when `node` votes or learns. */
+  /** True if `node` is a voter or a learner. */
   includes(node: NodeId): boolean {
     return this.members.some(({ id }) => id === node);
   }
 
-  /** True when `node` is the only one that votes. */
+  /** True if `node` is the only voter. */
   isAlone(node: NodeId): boolean {
     return this.voters.length === 1 && this.has(node);
   }
@@ -61,7 +61,7 @@ export class Membership {
     return present(this.#indexOf.get(node), "the node is a voter");
   }
 
-  /** The set of one voter. */
+  /** Returns the set that contains only this voter. */
   only(node: NodeId): VoterSet {
     return 1 << this.indexOf(node);
   }
@@ -73,10 +73,7 @@ export class Membership {
     return count >= this.quorum;
   }
 
-  /**
-   * The highest value that a majority has reached, given one value per voter by index: "a majority
-   * answered a heartbeat sent at this time or later".
-   */
+  /** Returns the highest value that a majority has reached or exceeded, given one value per voter. */
   reachedByQuorum(values: readonly number[]): number {
     assert(values.length === this.voters.length, "there is one value per voter");
     const descending = values
@@ -85,7 +82,7 @@ export class Membership {
     return present(descending[this.quorum - 1], "a majority is not larger than the whole");
   }
 
-  /** The voters, those in `set` in brackets: `[1] 2 [3]`. */
+  /** Formats the voters, with those in `set` in brackets: `[1] 2 [3]`. */
   describe(set: VoterSet = 0): string {
     return this.voters
       .map((voter, index) => ((set & (1 << index)) === 0 ? `${voter}` : `[${voter}]`))

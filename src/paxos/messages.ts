@@ -18,42 +18,42 @@
 import type { Ballot, Millis, Slot } from "../base/ids.ts";
 import type { AcceptedEntry } from "./records.ts";
 
-/** "Would you promise me `ballot`?" Changes nothing, so that a node that cannot win disturbs nobody. */
+/** A pre-vote: asks whether the acceptor would promise `ballot`. It changes no state, so it cannot depose a leader. */
 export interface ProbeMessage {
   readonly kind: "probe";
   readonly ballot: Ballot;
 }
 
-/** The answer to a probe of `ballot`. */
+/** The reply to a probe. */
 export interface ProbeAckMessage {
   readonly kind: "probe-ack";
   readonly ballot: Ballot;
   readonly granted: boolean;
-  /** The highest ballot the answering node has promised. */
+  /** The highest ballot that the sender has promised. */
   readonly promised: Ballot;
-  /** Every slot up to here is chosen, as far as the answering node knows. */
+  /** The sender's commit index. */
   readonly chosen: Slot;
 }
 
-/** Phase 1a, for every slot from `from` on. Repeated with a higher `from` to ask for the next page. */
+/** Phase 1a, for all log indexes starting at `from`. Sent again with a higher `from` to request the next page. */
 export interface PrepareMessage {
   readonly kind: "prepare";
   readonly ballot: Ballot;
   readonly from: Slot;
   /**
-   * The ballot whose leader gave up its lease in favour of this candidate, 0 for none. An acceptor
-   * bound to the lease of this ballot, or a lower one, is free of it.
+   * The ballot whose leader transferred the leadership to this candidate, or 0. Acceptors may ignore a lease of that
+   * ballot or a lower one.
    */
   readonly released: Ballot;
 }
 
-/** Phase 1b: the promise, with one page of what was accepted from `from` on, in order of slot. */
+/** Phase 1b: the promise, with one page of accepted entries starting at `from`, in log order. */
 export interface PromiseMessage {
   readonly kind: "promise";
   readonly ballot: Ballot;
   readonly from: Slot;
   readonly entries: readonly AcceptedEntry[];
-  /** Where the next page starts; 0 when this is the last. */
+  /** The log index at which the next page starts, or 0 on the last page. */
   readonly next: Slot;
 }
 
@@ -63,7 +63,7 @@ export interface AcceptMessage {
   readonly ballot: Ballot;
   readonly slot: Slot;
   readonly value: Uint8Array;
-  /** Every slot up to here is chosen. */
+  /** The leader's commit index. */
   readonly chosen: Slot;
 }
 
@@ -80,7 +80,7 @@ export interface HeartbeatMessage {
   readonly ballot: Ballot;
   /** Counts the heartbeats of a leader, from 1. */
   readonly round: number;
-  /** The leader's monotonic clock when it sent this. Means nothing to anybody else. */
+  /** The send time on the leader's monotonic clock. Only the leader interprets it. */
   readonly sentMs: Millis;
   readonly chosen: Slot;
   /** Set if the leader takes no leases. It is the same in all heartbeats of a ballot. */
@@ -93,45 +93,45 @@ export interface HeartbeatAckMessage {
   readonly ballot: Ballot;
   readonly round: number;
   readonly sentMs: Millis;
-  /** How far the answering node knows the log to be chosen; for showing its lag. */
+  /** The sender's commit index, from which the leader calculates its lag. */
   readonly chosen: Slot;
 }
 
 /**
- * Why something was refused: a higher ballot is promised; another leader's lease (or the wait after
- * a restart) is running; or the slots asked for are cut and only a snapshot has them.
+ * Why a request was rejected. `ballot`: the acceptor has promised a higher ballot. `lease`: it is bound to another
+ * leader, or has just restarted. `cut`: the requested entries were truncated, so a snapshot is needed.
  */
 export type NackReason = "ballot" | "lease" | "cut";
 
-/** Refuses a prepare, accept or heartbeat of `ballot`. */
+/** Rejects a prepare, accept or heartbeat of `ballot`. */
 export interface NackMessage {
   readonly kind: "nack";
   readonly ballot: Ballot;
   readonly reason: NackReason;
-  /** The highest ballot the refusing node has promised or is bound to. */
+  /** The highest ballot that the sender has promised or is bound to. */
   readonly promised: Ballot;
-  /** The refusing node's log is cut up to here. */
+  /** The last log index that the sender has truncated. */
   readonly cut: Slot;
 }
 
-/** "Which values were chosen from `from` on?" */
+/** Requests the chosen entries starting at `from`. */
 export interface LearnMessage {
   readonly kind: "learn";
   readonly from: Slot;
 }
 
-/** Chosen values in order, from the slot asked for, as many as fit a page. */
+/** One page of chosen entries, starting at the requested log index. */
 export interface LearnedMessage {
   readonly kind: "learned";
   readonly from: Slot;
   readonly entries: readonly AcceptedEntry[];
-  /** Every slot up to here is chosen. */
+  /** The sender's commit index. */
   readonly chosen: Slot;
-  /** The log of the answering node is cut up to here: at or above `from` only a snapshot helps. */
+  /** The last log index that the sender has truncated. If it is at least `from`, the receiver needs a snapshot. */
   readonly cut: Slot;
 }
 
-/** "I have given up leading in `ballot`; take over now." */
+/** Reports that the leader of `ballot` has stepped down, and asks the receiver to start an election immediately. */
 export interface HandoverMessage {
   readonly kind: "handover";
   readonly ballot: Ballot;

@@ -13,27 +13,27 @@ import type { Member } from "./membership.ts";
 export interface GroupOptions {
   readonly self: NodeId;
   /**
-   * The members as of `Recovered.appliedSlot`: as in the checkpoint, or those the cluster began with.
-   * This node need not be among them: it then answers, learns, and never seeks to lead.
+   * The members at `Recovered.appliedSlot`: those in the checkpoint, or the cluster's initial members. If this node is
+   * not among them, it replies to requests and learns entries, but starts no election.
    */
   readonly members: readonly Member[];
-  /** Most slots proposed and not yet chosen, at least 1. More hides latency and lengthens recovery. */
+  /** The maximum number of pending proposals, at least 1. A larger window hides latency, but slows failover. */
   readonly window: number;
   /**
-   * True asks no more members than a majority needs, until a slot is overdue. The owner
-   * must then call `relay` every few milliseconds while `mustRelay`: a slot is overdue after two calls. Default false.
+   * Sends proposals only to a majority until they are overdue. The caller must then call `relay` every few milliseconds
+   * while `mustRelay` is true; a proposal is overdue after two calls. Default false.
    */
   readonly thrifty?: boolean;
   /** Ticks between heartbeats. Default 2. */
   readonly heartbeatTicks?: number;
   /**
-   * A follower that hears no leader for a number of ticks drawn from this range, both included,
-   * seeks to lead. The least should last about as long as `stickyMs`; below it probes are refused.
-   * A wide range avoids duels, a short one shortens failover. Defaults 12 and 20.
+   * The inclusive range from which the election timeout is drawn. The minimum should be about `stickyMs`, because
+   * earlier pre-votes are rejected. A wide range avoids competing candidates, and a narrow one shortens failover.
+   * Defaults 12 and 20.
    */
   readonly electionTicksMin?: number;
   readonly electionTicksMax?: number;
-  /** Ticks after which something unanswered is sent again. Default 4. */
+  /** The ticks after which an unanswered message is sent again. Default 4. */
   readonly retransmitTicks?: number;
   /**
    * Whether this node asks for a lease while it is the leader. Nodes may differ in this option, because every node
@@ -51,17 +51,17 @@ export interface GroupOptions {
    */
   readonly stickyMs?: Millis;
   /**
-   * How far the rate of any node's monotonic clock may be from true, in parts per million. A clock
-   * that is further off breaks [P8]. Default 1000; quartz is within 100, a slewed clock within 600.
+   * The maximum rate error of any node's monotonic clock, in parts per million. A larger error breaks [P8]. Default
+   * 1000; a quartz clock is within 100, and a slewed clock within 600.
    */
   readonly clockDriftPpm?: number;
-  /** Most entries in one page of a promise or of catch-up. Default 1024. */
+  /** The maximum number of entries in one `promise` or `learned` message. Default 1024. */
   readonly pageEntries?: number;
-  /** Bytes of values after which a page ends; one entry always fits. Default 1 MiB. */
+  /** A page ends once its values reach this size, but always has at least one entry. Default 1 MiB. */
   readonly pageBytes?: number;
   /**
-   * Where election timeouts are drawn from. Default: a stream seeded by the node's id. A node with
-   * several groups gives each its own, or all of them seek to lead in the same tick.
+   * The source of random election timeouts; by default, it is seeded with the node's ID. Each group of a node needs its
+   * own, or all groups would start their elections in the same tick.
    */
   readonly random?: Prng;
 }
@@ -71,7 +71,7 @@ export type GroupSettings = Required<Omit<GroupOptions, "members" | "thrifty">> 
   thrifty: boolean;
 };
 
-/** Fills in the defaults and checks the bounds. */
+/** Fills in the defaults and validates the options. */
 export function settle(options: GroupOptions): GroupSettings {
   const leaseMs = options.leaseMs ?? 600;
   const settings: GroupSettings = {

@@ -15,17 +15,17 @@ import type { PaxosRecord } from "./records.ts";
 export class Outbox {
   readonly #self: NodeId;
   #effects: Effect[] = [];
-  /** The records of the open mark, already part of a persist effect that was not taken yet. */
+  /** The records of the latest `persist` effect. More can be added until the effect is taken. */
   #open: PaxosRecord[] | null = null;
   #lastMark = 0;
   #storedMark = 0;
   /** The highest mark that a message has waited for. */
   #awaitedMark = 0;
-  /** Messages to this node itself, by rising mark; from `#head` on. */
+  /** This node's messages to itself that wait for a disk write, ordered by mark. The queue starts at `#head`. */
   #ownMessages: PaxosMessage[] = [];
   #ownMarks: number[] = [];
   #head = 0;
-  /** Messages to this node itself that wait for nothing. */
+  /** This node's messages to itself that can be delivered immediately. */
   #ownReady: PaxosMessage[] = [];
 
   constructor(self: NodeId) {
@@ -33,8 +33,8 @@ export class Outbox {
   }
 
   /**
-   * The mark that makes everything recorded so far durable; 0 if it is already. Answers that speak
-   * of durable state name it.
+   * The mark that covers all records so far, or 0 if they are already durable. A reply that reports durable state must
+   * wait for it.
    */
   get barrier(): number {
     return this.#lastMark > this.#storedMark ? this.#lastMark : 0;
@@ -45,7 +45,7 @@ export class Outbox {
     return this.#awaitedMark > this.#storedMark;
   }
 
-  /** Adds a record to the open mark. All records of one turn share it. */
+  /** Queues a record. All records until the next {@link take} share one `persist` effect. */
   record(record: PaxosRecord): void {
     if (this.#open === null) {
       this.#lastMark += 1;
@@ -55,7 +55,7 @@ export class Outbox {
     this.#open.push(record);
   }
 
-  /** Sends a message, to this node itself by way of {@link takeOwn}. */
+  /** Queues a message. Messages to this node are delivered through {@link takeOwn}. */
   send(to: NodeId, message: PaxosMessage, after: number): void {
     if (after > this.#awaitedMark) this.#awaitedMark = after;
     if (to !== this.#self) {
@@ -90,7 +90,7 @@ export class Outbox {
     if (mark > this.#storedMark) this.#storedMark = mark;
   }
 
-  /** The next message of this node to itself whose record is durable, or null. */
+  /** Returns this node's next message to itself whose records are durable, or null. */
   takeOwn(): PaxosMessage | null {
     const ready = this.#ownReady.shift();
     if (ready !== undefined) return ready;
@@ -107,7 +107,7 @@ export class Outbox {
     return message;
   }
 
-  /** Hands over the effects since the last call and closes the open mark. */
+  /** Returns the effects since the previous call. Later records get a new mark. */
   take(): readonly Effect[] {
     const taken = this.#effects;
     this.#effects = [];

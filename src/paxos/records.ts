@@ -1,15 +1,15 @@
 /** The records that an acceptor must write to disk before it replies. Their values are opaque bytes. */
 import type { Ballot, Slot } from "../base/ids.ts";
 
-/** "I take part in no ballot below this one." The newest replaces all before it. */
+/** A promise to reject all lower ballots. It replaces all earlier promise records. */
 export interface PromiseRecord {
   readonly kind: "promise";
   readonly ballot: Ballot;
 }
 
 /**
- * "I accepted `value` for `slot` in `ballot`", which also promises `ballot`. Several records of one
- * slot may exist; the one written last counts.
+ * An accepted value, which also implies a promise of its ballot. If a log index has several records, the last one
+ * written applies.
  */
 export interface AcceptedRecord {
   readonly kind: "accepted";
@@ -21,21 +21,21 @@ export interface AcceptedRecord {
 
 export type PaxosRecord = PromiseRecord | AcceptedRecord;
 
-/** One slot as an acceptor knows it: the highest ballot it accepted there, and the value. */
+/** The highest ballot that an acceptor has accepted at one log index, with its value. */
 export interface AcceptedEntry {
   readonly slot: Slot;
   readonly ballot: Ballot;
   readonly value: Uint8Array;
 }
 
-/** The state that a node found on its disk. All zero and empty on a new one. */
+/** The state that a node read from its disk. On a new node, all fields are zero or empty. */
 export interface Recovered {
   readonly promised: Ballot;
-  /** In the order written: of several entries of a slot the last counts. */
+  /** In write order. If a log index has several entries, the last one applies. */
   readonly accepted: readonly AcceptedEntry[];
-  /** The checkpoint holds every slot up to here; entries at or below are ignored. */
+  /** The last log index that the checkpoint covers. Entries up to it are ignored. */
   readonly appliedSlot: Slot;
 }
 
-/** The value that fills a gap. */
+/** The value that a new leader proposes to fill a gap in the log. */
 export const NO_OP: Uint8Array = new Uint8Array(0);

@@ -4,28 +4,28 @@ import type { Candidacy } from "./candidacy.ts";
 import type { Leadership } from "./leadership.ts";
 import type { Membership, VoterSet } from "./membership.ts";
 
-/** Follows a leader or waits for one; `probe` while it asks whether it could lead. */
+/** A follower. `probe` is set while it runs a pre-vote. */
 export interface Following {
   readonly kind: "follower";
   probe: Probe | null;
 }
 
-/** Seeks to lead: phase 1. */
+/** A candidate, which runs phase 1. */
 export interface Campaigning {
   readonly kind: "candidate";
   readonly candidacy: Candidacy;
-  /** When it began or last got a page of a promise. */
+  /** The tick in which the election started or last made progress. */
   progressTick: number;
   /** When its prepares were last sent. */
   sentTick: number;
   /**
-   * Phase 1 is done and has found a membership: this ballot gets the slots up to it decided and does
-   * not lead. Then phase 1 begins anew, under that membership [P11].
+   * Set if phase 1 found a membership change. The candidate commits the log up to that change without becoming the
+   * leader, and then repeats phase 1 among the new members [P11].
    */
   restoring: Leadership | null;
 }
 
-/** Leads: phase 2. */
+/** A leader, which runs phase 2. */
 export interface Leading {
   readonly kind: "leader";
   readonly leadership: Leadership;
@@ -33,7 +33,7 @@ export interface Leading {
 
 export type RoleState = Following | Campaigning | Leading;
 
-/** One round of asking whether a majority would promise a ballot. */
+/** A pre-vote, which checks whether a majority would promise a ballot. */
 export class Probe {
   readonly ballot: Ballot;
   readonly sentTick: number;
@@ -47,15 +47,15 @@ export class Probe {
     this.sentTick = sentTick;
   }
 
-  /** `voter` would promise; `knowsMore` if it knows of chosen slots that this node lacks. */
+  /** Counts a granted pre-vote. `knowsMore` is true if the voter has committed entries that this node lacks. */
   grant(voter: NodeId, knowsMore: boolean): void {
     this.#granted |= this.#membership.only(voter);
     if (knowsMore) this.#upToDate = false;
   }
 
   /**
-   * True when to bid now. A node that is behind learns first, and asks again in the next round:
-   * phase 1 would fetch all it lacks in promises.
+   * True if this node should start phase 1. A lagging node first catches up and repeats the pre-vote, because the
+   * promises would otherwise have to carry all its missing entries.
    */
   get succeeded(): boolean {
     return this.#upToDate && this.#membership.isQuorum(this.#granted);

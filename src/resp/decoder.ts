@@ -5,7 +5,7 @@
  * feed(chunk) ──▶ queue ──▶ chunk ──▶ [count] *3␍␊ ──▶ [length] $5␍␊ ──▶ [bulk] hello␍␊ ──▶ string[]
  *                             │            │                 └──────◀──────────┘
  *                             │            └ [inline] a line without `*`
- *                             └ what ends inside a token is carried over; nothing is scanned twice
+ *                             └ an incomplete token is carried over to the next chunk; nothing is scanned twice
  * ```
  *
  * **Why not `redis-parser`.** That package parses replies, not requests. It has no inline commands, allocates
@@ -35,17 +35,17 @@ import { splitInline } from "./inline.ts";
 import { parseInteger } from "./integer.ts";
 import type { LatinBuffer } from "./latin-buffer.ts";
 
-/** Bounds of requests. One object serves all connections; a change holds from the next header on. */
+/** Request size limits, shared by all connections. A change applies from the next header on. */
 export interface DecoderLimits {
-  /** Bytes of one argument: `proto-max-bulk-len`. */
+  /** The maximum size of one argument: `proto-max-bulk-len`. */
   maxBulkBytes: number;
-  /** Arguments of one request. */
+  /** The maximum number of arguments in one request. */
   maxArguments: number;
-  /** Bytes of one request on the wire, headers included: `client-query-buffer-limit`. */
+  /** The maximum encoded size of one request, including headers: `client-query-buffer-limit`. */
   maxRequestBytes: number;
 }
 
-/** The bounds of `base/limits`, as a fresh object. */
+/** Returns a new object with the defaults from `base/limits`. */
 export function defaultDecoderLimits(): DecoderLimits {
   return {
     maxBulkBytes: REQUEST_BULK_BYTES_MAX,
@@ -59,41 +59,40 @@ const LF = 10;
 const DOLLAR = 36;
 const STAR = 42;
 
-/** Part of a request that the decoder waits for. */
+/** The part of a request that the decoder expects next. */
 type Expect = "request" | "count" | "length" | "bulk" | "inline";
 
-/** Below this V8 copies a substring, from here on it points into the string it was cut from. */
+/** V8 copies substrings below this length. Longer ones keep a reference to the original string. */
 const SUBSTRING_COPIED_BELOW = 13;
 
-/** A longer chunk is taken in pieces, so that the string of a piece stays small. */
+/** Longer chunks are split, to limit the size of the string that each is converted to. */
 const PIECE_BYTES = 1024 * 1024;
 
-/** Announced arguments for which the array is made at once. */
+/** The argument array is preallocated only up to this length. */
 const ARGUMENTS_ALLOCATED_MAX = 32;
 
 const CARRY_BYTES_MIN = 256;
 
-/** Never written to: a request without arguments to come. */
+/** The placeholder between requests. It must not be modified. */
 const NO_ARGUMENTS: string[] = [];
 
 const EMPTY = Buffer.alloc(0) as LatinBuffer;
 
 /**
- * An incremental decoder of one connection's requests.
+ * Decodes one connection's requests incrementally.
  *
- * After each {@link feed} call {@link next} until it gives `null`; a caller that stops earlier
- * (back-pressure, a command that must be answered first) goes on later where it stopped. Limits are
- * read when a header is reached, so what a command changes (AUTH, CONFIG SET) holds for the very
- * next one in the same chunk.
+ * After each {@link feed}, call {@link next} until it returns null. The caller may stop earlier, for example for
+ * back-pressure, and resume later. Limits are read at each header, so the effect of AUTH or CONFIG SET applies to the
+ * next command, even in the same chunk.
  */
 export class RequestDecoder {
-  /** Lifts the bounds of a client that has not authenticated. May change between commands. */
+  /** While false, the stricter limits for unauthenticated clients apply. May change between commands. */
   authenticated: boolean;
 
   readonly #limits: Readonly<DecoderLimits>;
   #error: string | null = null;
 
-  // The chunk being read. `#text` is all of it as a string, made when it is first needed.
+  // The current chunk. `#text` is the chunk as a string, created on first use.
   #chunk: LatinBuffer = EMPTY;
   #text = "";
   #at = 0;
@@ -101,8 +100,7 @@ export class RequestDecoder {
   #queueHead = 0;
   #queuedBytes = 0;
 
-  // The request being read. It began at `#start` of this chunk, after `#earlierBytes` of it came in
-  // chunks that are gone.
+  // The current request. It starts at `#start` in this chunk, after `#earlierBytes` bytes in earlier chunks.
   #expect: Expect = "request";
   #start = 0;
   #earlierBytes = 0;
@@ -111,8 +109,7 @@ export class RequestDecoder {
   #count = 0;
   #bulkBytes = 0;
 
-  // The beginning of a token (a line, a bulk) whose end has not arrived. `#carryLineEnd` is where
-  // the line's terminator was seen, or -1.
+  // The start of an incomplete line or bulk string. `#carryLineEnd` is the offset of the line's terminator, or -1.
   #carry: LatinBuffer = EMPTY;
   #carried = 0;
   #carryLineEnd = -1;
@@ -126,22 +123,21 @@ export class RequestDecoder {
   }
 
   /**
-   * Null, or the text of the protocol error that ended the stream, `ERR Protocol error: …`. The
-   * server writes it as an error reply, in order after the replies of the commands before, and
-   * closes; the decoder ignores everything fed from then on.
+   * The protocol error that ended the stream, or null. The server must send it after the replies to earlier commands,
+   * and then close the connection. The decoder ignores all further input.
    */
   get error(): string | null {
     return this.#error;
   }
 
-  /** Bytes fed that do not belong to a command handed out yet, whether parsed or not. */
+  /** The number of received bytes that have not been returned as a command yet. */
   get bufferedBytes(): number {
     return this.#earlierBytes + (this.#chunk.length - this.#start) + this.#queuedBytes;
   }
 
   /**
-   * Takes bytes as they arrived. The decoder reads from `chunk` itself, so the caller must not
-   * change it before {@link next} has given `null`; from then on the decoder no longer needs it.
+   * Adds received bytes. The decoder does not copy `chunk`, so the caller must not modify it until {@link next} has
+   * returned null.
    */
   feed(chunk: Buffer): void {
     if (this.#error !== null || chunk.length === 0) return;
@@ -155,8 +151,8 @@ export class RequestDecoder {
   }
 
   /**
-   * The next complete command, at least its name, one character per byte and the name as it was
-   * sent; or null when more bytes are needed or the stream has ended with an {@link error}.
+   * Returns the next complete command as latin-1 strings, starting with its name as it was sent. Returns null if more
+   * input is needed, or after an {@link error}.
    */
   next(): string[] | null {
     while (this.#at < this.#chunk.length || this.#advance()) {
@@ -176,7 +172,7 @@ export class RequestDecoder {
     this.#queuedBytes += chunk.length;
   }
 
-  /** Lets go of the chunk that was read and turns to the next; false when there is none. */
+  /** Discards the current chunk and moves to the next. Returns false if there is none. */
   #advance(): boolean {
     this.#earlierBytes += this.#chunk.length - this.#start;
     this.#start = 0;
@@ -201,14 +197,14 @@ export class RequestDecoder {
     this.#expect = this.#chunk[this.#at] === STAR ? "count" : "inline";
   }
 
-  /** Forgets the request that ended just before `#at`. */
+  /** Resets the state after a request that ended just before `#at`. */
   #finish(): void {
     this.#expect = "request";
     this.#earlierBytes = 0;
     this.#start = this.#at;
   }
 
-  /** Ends the stream. Returns null for the convenience of callers that have no result then. */
+  /** Ends the stream with a protocol error. Returns null, so that callers can return its result. */
   #fail(problem: string): null {
     this.#error = `ERR Protocol error: ${problem}`;
     this.#chunk = EMPTY;
@@ -227,11 +223,10 @@ export class RequestDecoder {
   // --- multibulk requests ---
 
   /**
-   * Reads on in a `*` request until it is complete or the chunk ends.
+   * Continues reading a multibulk request until it is complete or the chunk ends.
    *
-   * Headers of the usual form are read in place, by {@link shortHeader}; whatever that does not
-   * recognise (cut by the end of the chunk, unusual, or wrong) goes through {@link #line}, which
-   * is exact and slow.
+   * {@link shortHeader} is the fast path for ordinary headers. Split, unusual and invalid headers take the slow path
+   * through {@link #line}.
    */
   #multibulk(): string[] | null {
     if (this.#expect === "bulk" && !this.#bulkAcrossChunks()) return null;
@@ -239,7 +234,7 @@ export class RequestDecoder {
     const chunk = this.#chunk;
     const text = this.#textOfChunk();
     const maxBulkBytes = this.#limits.maxBulkBytes;
-    // Behind this position the request would be too big, or the chunk has ended.
+    // The fast path stops at the end of the chunk, or at the request size limit.
     const stop = Math.min(
       chunk.length,
       this.#start - this.#earlierBytes + this.#limits.maxRequestBytes,
@@ -277,7 +272,7 @@ export class RequestDecoder {
     return this.#text;
   }
 
-  /** `*3␍␊`; false when it is not complete, wrong, or announces nothing. */
+  /** Reads a header such as `*3␍␊`. Returns false if it is incomplete, invalid or announces no arguments. */
   #countHeader(): boolean {
     const header = this.#carried === 0 ? shortHeader(this.#textOfChunk(), this.#at, STAR) : -1;
     const fits = header >= 0 && this.#at + (header & 15) <= this.#chunk.length;
@@ -289,7 +284,7 @@ export class RequestDecoder {
       if (line === null) return false;
       count = parseInteger(line, 1);
     }
-    // Redis takes up to INT_MAX and only then looks at who asks; the order shows in the text.
+    // Redis checks INT_MAX before authentication. The order determines which error the client receives.
     if (Number.isNaN(count) || count > 0x7fffffff) {
       this.#fail("invalid multibulk length");
       return false;
@@ -313,12 +308,12 @@ export class RequestDecoder {
     return true;
   }
 
-  /** `$5␍␊`; false when it is not complete or wrong. */
+  /** Reads a header such as `$5␍␊`. Returns false if it is incomplete or invalid. */
   #lengthHeader(): boolean {
     const line = this.#line(CR, "too big bulk count string");
     if (line === null) return false;
     if (line.charCodeAt(0) !== DOLLAR) {
-      // The line that begins with its CR is empty; Redis prints the CR, as a space.
+      // For an empty line, Redis reports the CR, printed as a space.
       const got = line === "" ? " " : line.charAt(0).replace("\n", " ");
       this.#fail(`expected '$', got '${got}'`);
       return false;
@@ -343,7 +338,7 @@ export class RequestDecoder {
     return true;
   }
 
-  /** The announced bytes and two more, in one chunk or over many; false while some are missing. */
+  /** Reads a bulk string and its CRLF, which may span several chunks. Returns false while it is incomplete. */
   #bulkAcrossChunks(): boolean {
     const chunk = this.#chunk;
     const wanted = this.#bulkBytes + 2;
@@ -380,11 +375,10 @@ export class RequestDecoder {
   // --- tokens over several chunks ---
 
   /**
-   * The line up to `terminator`, without it, or null when its end has not arrived or it is too long.
-   * For a CR, one byte more must have arrived and is skipped.
+   * Returns the next line without its terminator, or null if it is incomplete or too long. After a CR, one more byte is
+   * required and skipped.
    *
-   * The bound counts the bytes before the terminator, so that it does not depend on how the bytes
-   * were split.
+   * The length limit counts only the bytes before the terminator, so it does not depend on chunk boundaries.
    */
   #line(terminator: typeof CR | typeof LF, tooBig: string): string | null {
     const chunk = this.#chunk;
@@ -412,7 +406,7 @@ export class RequestDecoder {
     return line;
   }
 
-  /** Carries the rest of the chunk over, as the next part of a token of `wanted` bytes at most. */
+  /** Saves the rest of the chunk as part of an incomplete token of at most `wanted` bytes. */
   #carryRest(wanted: number): void {
     const to = this.#chunk.length;
     this.#appendCarry({ from: this.#at, to, wanted });
@@ -420,8 +414,8 @@ export class RequestDecoder {
   }
 
   /**
-   * Appends a part of the chunk to the carried bytes. Memory grows by doubling with what has
-   * arrived, never with what was announced, and never past `wanted`.
+   * Appends part of the chunk to the incomplete token. The buffer doubles as bytes arrive, up to `wanted`, so a client
+   * cannot allocate memory just by announcing a large size.
    */
   #appendCarry({ from, to, wanted }: { from: number; to: number; wanted: number }): void {
     const size = this.#carried + to - from;
@@ -443,13 +437,13 @@ export class RequestDecoder {
 }
 
 /**
- * Reads a header of one to four digits in place: `number << 4 | bytes of the header`, or -1 when it
- * is anything else. One number, since an object per argument would cost more than the rest.
+ * Parses a header of one to four digits. Returns `value << 4 | header length`, or -1 for any other input. The result is
+ * packed into one number, because allocating an object would cost more than the parsing.
  */
 function shortHeader(text: string, at: number, kind: number): number {
   if (text.charCodeAt(at) !== kind) return -1;
   let number = text.charCodeAt(at + 1) - 48;
-  // A leading zero is an error unless it stands alone; NaN behind the end fails the comparison.
+  // A leading zero is valid only in "0". Reading past the end gives NaN, which fails the comparison.
   if (!(number >= 0 && number <= 9)) return -1;
   const digitsEnd = number === 0 ? at + 2 : at + 5;
   for (let cursor = at + 2; ; cursor += 1) {

@@ -6,7 +6,7 @@ export function formatDouble(value: number): string {
   if (value === Infinity) return "inf";
   if (value === -Infinity) return "-inf";
   if (value === 0) return Object.is(value, -0) ? "-0" : "0";
-  // Redis prints what fits into its integers (with a margin) as one, exactly and without exponent.
+  // Redis prints whole numbers up to 2^62 exactly, without an exponent.
   if (Number.isInteger(value) && Math.abs(value) <= 2 ** 62) return String(BigInt(value));
 
   const [mantissa = "", exponentText = ""] = Math.abs(value).toExponential().split("e");

@@ -41,27 +41,27 @@ const STAR = 42;
 const PLUS = 43;
 const MINUS = 45;
 
-/** A block for one or two short replies. */
+/** The initial buffer size, which fits one or two short replies. */
 const BLOCK_BYTES_MIN = 128;
 
-/** A connection that had a large reply starts small again, or it would hold its peak for ever. */
+/** Limits the initial buffer size, so that one large reply does not make later buffers large. */
 const BLOCK_BYTES_MAX = 16 * 1024;
 
-/** `$`, the digits of any length, CRLF and the CRLF behind the text. */
+/** Room for `$`, the length and both CRLFs of a bulk string. */
 const BULK_OVERHEAD_BYTES = 24;
 
-/** Up to here a loop over the characters is faster than the call into `latin1Write`. */
+/** Up to this length, a loop is faster than calling `latin1Write`. */
 const LOOP_CHARACTERS_MAX = 20;
 
 const EMPTY = Buffer.alloc(0) as LatinBuffer;
 
-/** Gathers replies as bytes. */
+/** Encodes replies into a growing buffer. */
 export class ReplyWriter {
   #block: LatinBuffer = EMPTY;
   #length = 0;
   #firstBlockBytes = BLOCK_BYTES_MIN;
 
-  /** Aggregates whose header is written, outermost first; empty between replies. */
+  /** The stack of partly written aggregates, outermost first. Empty between replies. */
   readonly #open: { readonly items: readonly Reply[]; next: number }[] = [];
 
   /** Bytes written since the last {@link take}. */
@@ -76,27 +76,24 @@ export class ReplyWriter {
     this.#finishAggregates(protocol);
   }
 
-  /** Appends what was encoded elsewhere, for replies that many connections get. */
+  /** Appends an already encoded reply, so that a reply to many connections is encoded only once. */
   copy(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
     this.#block.set(bytes, this.#length);
     this.#length += bytes.length;
   }
 
-  /**
-   * Hands over what was written; the caller owns it, and the writer starts anew. Empty when nothing
-   * was written.
-   */
+  /** Returns the written bytes, which may be none, and resets the writer. The caller owns the returned buffer. */
   take(): Buffer {
     const bytes = this.#block.subarray(0, this.#length);
-    // The next turn will likely need as much as this one.
+    // The next batch of replies is likely to have a similar size.
     this.#firstBlockBytes = Math.min(BLOCK_BYTES_MAX, Math.max(BLOCK_BYTES_MIN, this.#length));
     this.#block = EMPTY;
     this.#length = 0;
     return bytes;
   }
 
-  /** Writes the replies of the hot path; false when it is another one. */
+  /** Writes the reply if it has one of the most common types. Returns false otherwise. */
   #frequent(reply: Reply, protocol: Protocol): reply is string | number | null {
     if (typeof reply === "string") this.#bulk(reply);
     else if (typeof reply === "number") this.#integer(reply);
@@ -106,7 +103,7 @@ export class ReplyWriter {
     return true;
   }
 
-  /** Writes any other reply; of an aggregate only the header, its items are left open. */
+  /** Writes any other reply. For an aggregate, writes only the header and pushes the items onto the stack. */
   #rare(reply: Exclude<Reply, string | number | null>, protocol: Protocol): void {
     if (typeof reply === "bigint") {
       this.#bigInteger(reply, protocol);
@@ -163,8 +160,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Writes the items of the open aggregates, innermost first. A loop and not a recursion: a script
-   * may return tables nested as deep as it likes, and a stack overflow here would end the process.
+   * Writes the items of the aggregates on the stack, innermost first. It avoids recursion, because a script can return
+   * tables of any depth, and a stack overflow would crash the process.
    */
   #finishAggregates(protocol: Protocol): void {
     const open = this.#open;
@@ -174,7 +171,7 @@ export class ReplyWriter {
       for (let next = frame.next; next < items.length; next += 1) {
         const item = items[next] ?? null;
         if (this.#frequent(item, protocol)) continue;
-        // Another aggregate comes first; this one goes on behind it.
+        // The item may be a nested aggregate, so save the position and resume after it.
         frame.next = next + 1;
         open.push(frame);
         this.#rare(item, protocol);
@@ -217,7 +214,7 @@ export class ReplyWriter {
     this.#length += 2;
   }
 
-  /** A type byte, an integer and CRLF. */
+  /** Writes a type byte, an integer and CRLF. */
   #header(type: number, value: number): void {
     if (value >= 0 && value <= 99) {
       this.#reserve(5);
@@ -234,7 +231,7 @@ export class ReplyWriter {
     this.#line(type, String(value));
   }
 
-  /** A type byte, a line of text and CRLF. A line cannot hold CR or LF; they become spaces. */
+  /** Writes a type byte, a line of text and CRLF. CR and LF in the text become spaces. */
   #line(type: number, text: string): void {
     this.#reserve(text.length + 3);
     const block = this.#block;
@@ -254,7 +251,7 @@ export class ReplyWriter {
     this.#text(text);
   }
 
-  /** Writes the low byte of each character; the space is reserved. */
+  /** Writes the low byte of each character. */
   #text(text: string): void {
     if (text.length > LOOP_CHARACTERS_MAX) {
       this.#reserve(text.length);
@@ -268,7 +265,7 @@ export class ReplyWriter {
     this.#length = at + text.length;
   }
 
-  /** Makes room for `bytes` more. Blocks double, so that a byte is copied less than twice. */
+  /** Makes room for `bytes` more. The buffer doubles, so each byte is copied less than twice on average. */
   #reserve(bytes: number): void {
     const wanted = this.#length + bytes;
     if (wanted <= this.#block.length) return;
@@ -279,7 +276,7 @@ export class ReplyWriter {
   }
 }
 
-/** The bytes of one reply, for callers that have just one. */
+/** Encodes a single reply. */
 export function encodeReply(reply: Reply, protocol: Protocol): Buffer {
   const writer = new ReplyWriter();
   writer.write(reply, protocol);

@@ -12,11 +12,11 @@ const DOUBLE_QUOTE = 34;
 const SINGLE_QUOTE = 39;
 const LETTER_X = 120;
 
-/** The words of a line, or null when quotes are unbalanced. */
+/** Splits a line into words. Returns null if its quotes are unbalanced. */
 export function splitInline(line: string): string[] | null {
   const words: string[] = [];
-  // Words are gathered as bytes and cut from there: a string built character by character would
-  // stay a tree of pieces for as long as the key lives.
+  // Words are collected in a buffer. V8 would store a string that is built one character at a time as a tree of
+  // fragments, for as long as the key exists.
   const bytes = Buffer.allocUnsafe(line.length) as LatinBuffer;
   let filled = 0;
   let at = 0;
@@ -63,7 +63,7 @@ function isSpace(code: number): boolean {
   return code === 32 || (code >= 9 && code <= 13);
 }
 
-/** Redis's list is shorter inside a word: \v and \f belong to it. */
+/** As in Redis, \v and \f do not end a word. */
 function endsWord(code: number): boolean {
   return code === 32 || code === 9 || code === 10 || code === 13;
 }

@@ -4,10 +4,10 @@
 const DIGITS_MAX = 20;
 
 /**
- * The decimal integer that `text` is from `from` on, by the rules of Redis's `string2ll`: an
- * optional minus, no plus, no leading zero, no space, within 64 bits. NaN for anything else.
+ * Parses `text` from offset `from` by the rules of Redis's `string2ll`: a 64-bit decimal integer with an optional
+ * minus, and no plus, leading zero or space. Returns NaN for other input.
  *
- * Past 2^53 the result is rounded; callers compare it with bounds that are far below.
+ * Results above 2^53 are rounded, which is harmless because the callers' limits are much lower.
  */
 export function parseInteger(text: string, from: number): number {
   const negative = text.charCodeAt(from) === 45;

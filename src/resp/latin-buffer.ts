@@ -15,10 +15,10 @@ export interface LatinBuffer extends Buffer {
 
 const { latin1Slice } = Buffer.prototype as LatinBuffer;
 
-/** Up to here a loop over the characters is faster than the call into `latin1Slice`. */
+/** Up to this length, a loop is faster than calling `latin1Slice`. */
 const LOOP_BYTES_MAX = 10;
 
-/** As {@link latin1}, in half the time for names and owners of locks. */
+/** Like {@link latin1}, but twice as fast for typical keys and owner names. */
 export function nativeLatin1(bytes: Uint8Array, start: number, end: number): string {
   if (end - start <= LOOP_BYTES_MAX) return latin1(bytes, start, end);
   return latin1Slice.call(bytes, start, end);

@@ -2,14 +2,14 @@
 import type { ErrorReply, MapReply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
 
-/** A reply; status replies are texts. */
+/** A parsed reply. Status replies become strings. */
 export type ClientReply = null | number | string | ErrorReply | MapReply | readonly ClientReply[];
 
-/** Past this a reply is not one of this server. */
+/** A larger reply is treated as malformed. */
 export const CLIENT_REPLY_BYTES_MAX = 64 * 1024 * 1024;
 const DEPTH_MAX = 16;
 
-/** The first reply of `text` and where it ends; null while it is not whole. */
+/** Returns the first reply in `text` and its end offset, or null if the reply is incomplete. */
 export function parseReply(
   text: string,
   start = 0,
@@ -81,7 +81,6 @@ function parseList(
   return { reply: items, end };
 }
 
-/** True when a reply is an error. */
 export function isErrorReply(reply: ClientReply): reply is ErrorReply {
   return typeof reply === "object" && reply !== null && "kind" in reply && reply.kind === "error";
 }

@@ -1,12 +1,12 @@
 /** Calculates the encoded size of a reply without encoding it. */
 import type { Reply } from "../base/reply.ts";
 
-/** A type byte, the digits of a length or number, and line ends, at most as a rule. */
+/** The estimated overhead of one item: its type byte, length or number, and CRLFs. */
 const ITEM_BYTES = 16;
 
 /**
- * Bytes of a reply on the wire, to within some bytes per item; past `bytesMax` it may stop counting
- * and give any number above. A loop and not a recursion, as in the encoder.
+ * Estimates the encoded size of a reply, to within a few bytes per item. Counting may stop once the size exceeds
+ * `bytesMax`. Like the encoder, it avoids recursion.
  */
 export function replyBytes(reply: Reply, bytesMax: number): number {
   if (typeof reply === "string") return reply.length + ITEM_BYTES;
@@ -25,7 +25,7 @@ export function replyBytes(reply: Reply, bytesMax: number): number {
   return bytes;
 }
 
-/** Leaves the items of an aggregate to be counted; gives the bytes of any other reply's text. */
+/** Pushes an aggregate's items onto `open`. For other replies, returns the length of their text. */
 function openReply(reply: Reply & object, open: (readonly Reply[])[]): number {
   if (isArray(reply)) {
     open.push(reply);

@@ -30,7 +30,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { StorageOpenError } from "./open-error.ts";
 
-/** The only record in folders before format 4. */
+/** Before format 4, this was the only owner record. */
 export const OWNER_FILE = "owner.json";
 
 const SPARE_FILE = "owner-next.json";
@@ -39,16 +39,16 @@ const RECORD_NAME = /^owner-(\d{8})\.json$/;
 
 interface OwnerRecord {
   readonly pid: number;
-  /** Name of the socket in the folder, or null on a file system without sockets. */
+  /** The socket's file name, or null on a file system without sockets. */
   readonly socket: string | null;
 }
 
-/** The longest path that fits into a socket address everywhere. */
+/** The longest Unix socket path that all platforms accept. */
 const SOCKET_PATH_BYTES = 100;
 
 /**
- * Makes this process the owner of the folder until it calls what it gets, or rejects with {@link StorageOpenError} `locked`
- * while another one is, having changed nothing.
+ * Locks the data directory and returns the unlock function. If another process has locked it, rejects with
+ * {@link StorageOpenError} `locked` and changes nothing.
  */
 export async function ownFolder(directory: string): Promise<() => void> {
   await refuseLiveOwner(directory, newestRecord(directory));
@@ -83,12 +83,14 @@ export async function ownFolder(directory: string): Promise<() => void> {
   }
 }
 
-/** Takes the owner out of a record, which keeps its block of the disk: the next start needs one for its spare file. */
+/**
+ * Overwrites an owner record with spaces. The file keeps its disk block, which the next start needs for its spare file.
+ */
 function blank(path: string): void {
   writeFileSync(path, " ".repeat(statSync(path).size), { flag: "r+" });
 }
 
-/** Makes the spare file a draft, if there is one. */
+/** Renames the preallocated spare file to `draft`, if it exists. */
 function takeSpare(directory: string, draft: string): void {
   try {
     renameSync(join(directory, SPARE_FILE), draft);
@@ -97,22 +99,22 @@ function takeSpare(directory: string, draft: string): void {
   }
 }
 
-/** Makes sure that the spare file is there and has a block of the disk, if there is one left. */
+/** Preallocates the spare file, unless the disk is full. */
 function keepSpare(directory: string): void {
   try {
     appendFileSync(join(directory, SPARE_FILE), "\n", { mode: 0o600 });
   } catch {
-    // The next start may find room even so.
+    // The spare file is optional: the disk may have space again by the next start.
   }
 }
 
-/** The name of the record that counts. */
+/** Returns the file name of the authoritative owner record. */
 function newestRecord(directory: string): string {
   const records = readdirSync(directory).filter((name) => RECORD_NAME.test(name));
   return records.sort().at(-1) ?? OWNER_FILE;
 }
 
-/** Makes the record after another one; null when some other process was faster. */
+/** Creates the owner record that follows `before`. Returns null if another process won the race. */
 function takeNext(directory: string, draft: string, before: string): string | null {
   const number = Number(RECORD_NAME.exec(before)?.[1] ?? 0) + 1;
   const record = `owner-${String(number).padStart(8, "0")}.json`;
@@ -122,13 +124,13 @@ function takeNext(directory: string, draft: string, before: string): string | nu
     if ((thrown as NodeJS.ErrnoException).code === "EEXIST") return null;
     throw thrown;
   }
-  // One that is not the newest any more was made, used and removed meanwhile.
+  // If a newer record exists, another process has already used this number, and its record was deleted.
   if (newestRecord(directory) === record) return record;
   rmSync(join(directory, record));
   return null;
 }
 
-/** Removes the records and sockets of owners that are gone. */
+/** Removes the records and sockets of previous owners. */
 function removeOlder(directory: string, record: string): void {
   for (const name of readdirSync(directory)) {
     if (name === record || (name !== OWNER_FILE && !RECORD_NAME.test(name))) continue;
@@ -150,7 +152,7 @@ function readOwner(file: string): OwnerRecord | null {
   try {
     const { pid, socket } = JSON.parse(readFileSync(file, "utf8")) as Partial<OwnerRecord>;
     if (typeof pid !== "number") return null;
-    // Nothing but a name as written here may be connected to, or removed.
+    // Validate the name, because the socket will be connected to and later deleted.
     const named = typeof socket === "string" && /^owner-[0-9a-f]{12}\.sock$/.test(socket);
     return { pid, socket: named ? socket : null };
   } catch {
@@ -178,10 +180,10 @@ async function refuseLiveOwner(directory: string, record: string): Promise<void>
 async function lives(directory: string, owner: OwnerRecord): Promise<boolean> {
   if (owner.socket !== null) {
     const answer = await withShortPath(directory, owner.socket, knock);
-    // Without the socket's file nothing can be told from it; any other trouble counts as life.
+    // A missing socket file is inconclusive. Otherwise only a refused connection proves that the owner has died.
     if (answer !== "ENOENT") return answer !== "ECONNREFUSED";
-    // Archives leave sockets out, and where one is unpacked any process may have that id. Linux lists a socket
-    // for as long as somebody listens on it, also a deleted one.
+    // Archives omit sockets, and an unrelated process may have the same ID where one is unpacked. Linux lists a socket
+    // for as long as a process listens on it, even if its file was deleted.
     const sockets = readText(`/proc/${owner.pid}/net/unix`);
     if (sockets !== null) return sockets.includes(owner.socket);
   }
@@ -194,7 +196,7 @@ async function lives(directory: string, owner: OwnerRecord): Promise<boolean> {
   }
 }
 
-/** Connects and hangs up; the error code of a failure, else null. */
+/** Connects and disconnects. Returns the error code, or null on success. */
 function knock(path: string): Promise<string | null> {
   return new Promise((resolve) => {
     const connection = connect(path);
@@ -208,7 +210,7 @@ function knock(path: string): Promise<string | null> {
   });
 }
 
-/** A server on a socket in the folder, or null where the file system has none. */
+/** Listens on a Unix socket. Returns null if the file system does not support sockets. */
 function listen(path: string): Promise<Server | null> {
   return new Promise((resolve) => {
     const server = createServer((connection) => {
@@ -224,7 +226,7 @@ function listen(path: string): Promise<Server | null> {
   });
 }
 
-/** Calls `use` with a path to the socket that fits into an address, by a short link if need be. */
+/** Calls `use` with the socket's path. If the path is too long for a socket address, uses a temporary symlink. */
 async function withShortPath<T>(
   directory: string,
   socket: string,

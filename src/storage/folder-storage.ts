@@ -65,26 +65,26 @@ export interface OpenedStorage {
   /** Valid until the first write. */
   readonly recovery: Recovery;
   readonly meta: FolderMeta;
-  /** How often this folder was started, with this time; durable. */
+  /** The durable boot counter: the number of starts with this directory, including this one. */
   readonly boot: number;
-  /** How much `recovery` is going to read as rows. */
+  /** The estimated number and size of the rows that `recovery` will load. */
   readonly stored: StoredState;
 }
 
-/** Figures for INFO and metrics. */
+/** Storage metrics for INFO and Prometheus. */
 export interface StorageStatistics {
   readonly commits: number;
   /** The time that the commits have spent in write and fsync, in microseconds. */
   readonly totalCommitUs: number;
-  /** Segments that hold the log. */
+  /** The number of log segments in use. */
   readonly segments: number;
 }
 
 /**
- * Opens a data folder, creating it if it is missing or empty.
+ * Opens a data directory, creating it if it is missing or empty.
  *
- * Rejects with {@link StorageOpenError} when the folder cannot be used, having changed nothing in
- * it. `close` must be called at the end; a process that dies without it loses nothing acknowledged.
+ * If the directory cannot be used, rejects with {@link StorageOpenError} and changes nothing. The caller must call
+ * `close`, although a crash loses no acknowledged write.
  */
 export async function openStorage(options: StorageOptions): Promise<OpenedStorage> {
   const { segmentBytes = LOG_SEGMENT_BYTES } = options;
@@ -97,7 +97,7 @@ export async function openStorage(options: StorageOptions): Promise<OpenedStorag
     const files = new SegmentFiles(directory, segmentBytes, read.logEnd);
     files.deleteBelow(read.logHead.firstSegment);
     files.prepareNext();
-    // A new log waits for its first segment, so that already the first commits are fast.
+    // Wait until a new log's first segment is preallocated, so that the first commits are fast too.
     if (read.logEnd.position === 0) await files.settled();
     const storage = new FolderStorage(folder, read, files, options);
     return { storage, recovery: read.recovery, meta, boot, stored };
@@ -107,7 +107,7 @@ export async function openStorage(options: StorageOptions): Promise<OpenedStorag
   }
 }
 
-/** What the checkpoints hold, by their own count; the bytes as what was written has them on average. */
+/** Returns the row count that the checkpoints record, and estimates the bytes from the average row size. */
 function storedState({ state }: OpenFolder, { recovery }: Scan): StoredState {
   let rows = 0;
   for (let group = 0; group < recovery.groups; group++) {
@@ -118,7 +118,7 @@ function storedState({ state }: OpenFolder, { recovery }: Scan): StoredState {
   return { rows, bytes: Math.ceil((rows * written.bytes) / Math.max(1, written.rows)) };
 }
 
-/** Counts the start, durably, and clears away what an interrupted process has left in the way. */
+/** Durably increments the boot counter, and cleans up after an interrupted process. Returns the new counter. */
 function takeOver(folder: OpenFolder, read: Scan): number {
   const { directory, state, meta } = folder;
   rewriteLogEnd(directory, read.logEnd);
@@ -141,10 +141,10 @@ function otherSide(side: Side): Side {
 }
 
 function nothing(): void {
-  // For writes whose failure leaves everything as it was.
+  // The callback for writes whose failure is harmless.
 }
 
-/** {@link Storage} in a folder; made by {@link openStorage}. */
+/** Implements {@link Storage} with a data directory. Create it with {@link openStorage}. */
 export class FolderStorage implements Storage {
   readonly #folder: OpenFolder;
   readonly #recovery: FolderRecovery;
@@ -160,7 +160,7 @@ export class FolderStorage implements Storage {
   #committing = false;
   #checkpointing = false;
   #commits = 0;
-  /** A shorter head of the log is on its way to the disk. */
+  /** True while a log head that excludes obsolete segments is being written. */
   #trimming = false;
 
   constructor(folder: OpenFolder, read: Scan, files: SegmentFiles, options: StorageOptions) {
@@ -175,7 +175,7 @@ export class FolderStorage implements Storage {
     this.#log = new LogWriter(read, {
       thread: threads.log,
       files,
-      // A segment that goes missing is missed from then on, also before the next checkpoint.
+      // Record each new segment immediately, so that its loss is detected even before the next checkpoint.
       onBegun: () => {
         this.#listLogHead(nothing);
       },
@@ -238,7 +238,7 @@ export class FolderStorage implements Storage {
     assert(!this.#installing.has(group), "a group gets one new state at a time");
     this.#installing.add(group);
     const old = this.#sides[group] ?? 0;
-    // The new rows are gathered where those of the checkpoint are not.
+    // Write the snapshot to the inactive side, so that the current checkpoint stays intact.
     const place = { group, side: otherSide(old) };
     let isCleared = false;
     let isInFlight = false;
@@ -268,7 +268,7 @@ export class FolderStorage implements Storage {
       rows: (rows, done) => run((writer) => listRows(writer, place, rows), done),
       finish: ({ appliedSlot, meta, cutThrough }, done) => {
         assert(cutThrough <= appliedSlot, "a cut is at most applied");
-        // Log entries up to here were accepted but perhaps not chosen, and must not come back.
+        // Log records that the snapshot covers may never have been chosen, so a restart must not load them.
         const head = { ...place, appliedSlot, cutThrough: appliedSlot };
         run(
           (writer) => listCheckpoint(writer, head, meta),
@@ -304,12 +304,12 @@ export class FolderStorage implements Storage {
     );
   }
 
-  /** By node: the start of its folder that was last remembered. */
+  /** Returns the last recorded start of each peer. */
   peerStarts(): ReadonlyMap<NodeId, PeerStart> {
     return this.#peers;
   }
 
-  /** Remembers a start of another node's folder, at once, and durably once `done` says so. */
+  /** Records a peer's start. It is visible immediately, and durable once `done` reports success. */
   rememberPeer(node: NodeId, start: PeerStart, done: Stored): void {
     assert(this.#closing === null, "the storage is open");
     this.#peers.set(node, start);
@@ -318,7 +318,7 @@ export class FolderStorage implements Storage {
     }, done);
   }
 
-  /** Figures since the folder was opened, without a look at the disk: that may fail, or take its time. */
+  /** Returns the metrics since the directory was opened. Does not access the disk, which may be slow or failing. */
   statistics(): StorageStatistics {
     return {
       commits: this.#commits,
@@ -327,13 +327,13 @@ export class FolderStorage implements Storage {
     };
   }
 
-  /** Waits for the writes in flight, then closes everything. May be called again. */
+  /** Waits for the writes in flight, then closes all files and threads. Idempotent. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
   }
 
-  /** Without `head` it is that of the log when the write has its turn. */
+  /** Stores the log's extent. `head` defaults to the extent at the time when the write runs. */
   #listLogHead(done: Stored, head?: LogHead): void {
     this.#state.run((writer) => {
       listLogHead(writer, head ?? this.#log.head);
@@ -345,7 +345,7 @@ export class FolderStorage implements Storage {
     this.#trim();
   }
 
-  /** Deletes segments that nobody needs, once it is durable that they need not be there. */
+  /** Deletes obsolete segments, after durably recording that the log no longer includes them. */
   #trim(): void {
     const head = this.#log.headWithoutOld;
     if (head === null || this.#trimming || this.#closing !== null) return;
@@ -356,7 +356,7 @@ export class FolderStorage implements Storage {
     }, head);
   }
 
-  /** A failure leaves rows that nobody reads; they go at the next start or install. */
+  /** Deletes the rows of one side. After a failure, the next start or snapshot installation deletes them. */
   #clear(group: GroupId, side: Side): void {
     this.#state.run((writer) => {
       listClear(writer, { group, side });
@@ -372,7 +372,7 @@ export class FolderStorage implements Storage {
     while (this.#committing || !this.#state.idle) {
       await new Promise((resolve) => setImmediate(resolve));
     }
-    // How far the log goes: nothing of it can go missing unnoticed after that.
+    // Record the end of the log, so that the next start detects any missing commit.
     if (this.#commits > 0) await new Promise((resolve) => this.#listLogHead(resolve));
     for (const thread of this.#threads) await thread.close();
     await this.#files.close();

@@ -48,19 +48,19 @@ import { StateDamage } from "./state-rows.ts";
 export interface StorageOptions {
   /** Absolute or relative to the working directory; created if missing. */
   readonly directory: string;
-  /** Identity that a new folder gets. Ignored for an existing one. */
+  /** The identity of a new directory. Ignored for an existing one. */
   readonly create: FolderMeta;
-  /** Identity that an existing folder must have, as far as given. */
+  /** The identity that an existing directory must have. Omitted fields are not checked. */
   readonly expect?: {
     readonly clusterId?: string;
     readonly nodeId?: NodeId;
     readonly groups?: number;
   };
-  /** Bytes of a segment of the log; {@link LOG_SEGMENT_BYTES} if left out. */
+  /** The size of a log segment. Defaults to {@link LOG_SEGMENT_BYTES}. */
   readonly segmentBytes?: number;
-  /** Told when a thread of the storage has died: every write fails from then on, for ever. */
+  /** Called when a storage thread has died. All later writes to that thread fail. */
   readonly onFatal?: (error: Error) => void;
-  /** Told right before the process is killed, since a write holds up its exit. */
+  /** Called just before the process kills itself because a stalled write blocks its exit. */
   readonly onKill?: (reason: string) => void;
 }
 
@@ -68,17 +68,17 @@ export interface OpenFolder {
   readonly directory: string;
   readonly meta: FolderMeta;
   readonly state: StateFile;
-  /** The folder's own values, by row. */
+  /** The directory's metadata, by row ID. */
   readonly values: ReadonlyMap<number, Uint8Array>;
-  /** Makes a new or an older folder one of this format, once its state has its first write. */
+  /** Gives a new or migrated state file its final name. Call it after this start has been written to the file. */
   readonly nameState: () => void;
-  /** Closes the file of the state, keeps the folder owned. May be called again. */
+  /** Closes the state file, but keeps the directory locked. Idempotent. */
   readonly closeState: () => void;
-  /** Closes what is open and gives the folder free. */
+  /** Closes the state file and unlocks the directory. */
   readonly close: () => void;
 }
 
-/** Opens the folder or rejects with {@link StorageOpenError}. */
+/** Opens the data directory, or rejects with {@link StorageOpenError}. */
 export async function openFolder(options: StorageOptions): Promise<OpenFolder> {
   const { directory, create } = options;
   assert(create.groups >= 1 && create.groups <= GROUPS_MAX, "the number of groups is in bounds");
@@ -96,7 +96,7 @@ export async function openFolder(options: StorageOptions): Promise<OpenFolder> {
   }
 }
 
-/** Returns whether it made the directory. */
+/** Returns true if the directory had to be created. */
 function makeDirectory(directory: string): boolean {
   if (!existsSync(directory)) {
     makeMissing(directory);
@@ -108,8 +108,8 @@ function makeDirectory(directory: string): boolean {
 }
 
 /**
- * Makes a folder and the missing ones above it. Node's `recursive` would do, but it never ends where
- * the system says "no such file" for a folder whose parent is there, as it does in `/proc`.
+ * Creates a directory and its missing ancestors. Node's `recursive` option loops forever if mkdir returns ENOENT
+ * although the parent exists, as it does in `/proc`.
  */
 function makeMissing(directory: string): void {
   const parent = dirname(directory);
@@ -117,7 +117,7 @@ function makeMissing(directory: string): void {
   mkdirSync(directory, { mode: 0o700 });
 }
 
-/** Refuses a folder that holds something else, by the names of its files. */
+/** Rejects a directory that has no state file, but contains log segments or unrelated files. */
 function checkNames(directory: string): void {
   const names = readdirSync(directory);
   if (names.some((name) => name === DATA_FILE || name === LMDB_FILE)) return;
@@ -145,7 +145,7 @@ async function openOwned(options: StorageOptions): Promise<OpenFolder> {
   };
   try {
     restrict(directory);
-    // Of a merge, or a first start, that was interrupted.
+    // An interrupted merge or first start may have left this file behind.
     rmSync(newPath, { force: true });
     const opened = (state = openState(options));
     const values = opened.values();
@@ -163,11 +163,11 @@ async function openOwned(options: StorageOptions): Promise<OpenFolder> {
   }
 }
 
-/** Opens the file of the state. That of a new or an older folder is made, and has another name at first. */
+/** Opens the state file. For a new directory or an older format, creates it under a temporary name. */
 function openState({ directory, create }: StorageOptions): StateFile {
   const [path, old] = [join(directory, DATA_FILE), join(directory, LMDB_FILE)];
   if (existsSync(path)) return StateFile.open(path);
-  // An empty one is what an interrupted first start has left.
+  // An empty LMDB file is left over from an interrupted first start.
   const isOld = existsSync(old) && statSync(old).size > 0;
   if (isOld && !isLmdb(old)) {
     throw notOurs(
@@ -189,7 +189,7 @@ function openState({ directory, create }: StorageOptions): StateFile {
   });
 }
 
-/** Takes the rights of all other users away from the folder and its files: owners and keys may be secrets. */
+/** Removes other users' permissions from the directory and its files, because owners and keys may be secrets. */
 function restrict(directory: string): void {
   const own = readdirSync(directory).filter(
     (name) => OWN_FILES.test(name) || segmentNumber(name) !== null,
@@ -200,12 +200,12 @@ function restrict(directory: string): void {
     try {
       chmodSync(path, mode & OWNER);
     } catch {
-      // It belongs to another user, as a volume does that is shared with this one through its group.
+      // The file belongs to another user, for example on a volume that is shared through a group.
     }
   }
 }
 
-/** The identity of the folder. */
+/** Decodes the directory's identity, and throws unless it matches the expected one. */
 export function checkIdentity(
   bytes: Uint8Array | undefined,
   options: Pick<StorageOptions, "directory" | "expect">,
@@ -271,7 +271,7 @@ function removeIfEmpty(directory: string): void {
   try {
     rmdirSync(directory);
   } catch {
-    // Somebody else has put something into it.
+    // Another process has created a file in the directory.
   }
 }
 
@@ -291,14 +291,16 @@ function unwritable(directory: string, thrown: unknown): StorageOpenError {
   );
 }
 
-/** The file of the state before its first write, and while it is merged. */
+/** The temporary name of a state file that is being created or merged. */
 const NEW_DATA_FILE = `${DATA_FILE}.new`;
 
-/** Files of a folder besides the segments of its log. `paxlock local --nodes 1` creates `embedded-history` first. */
+/**
+ * The names in a data directory, other than log segments. `paxlock local --nodes 1` creates `embedded-history` first.
+ */
 const OWN_FILES = new RegExp(
   `^(${DATA_FILE}(\\.new)?|${LMDB_FILE}|${LMDB_LOCK_FILE}|owner(-[0-9a-f]+|-next)?\\.(json|sock)(\\.new)?|${JOIN_FILE}|embedded-history|lost\\+found)$`,
 );
 
-/** Rights of a file's owner, and of everybody else. */
+/** The permission bits of a file's owner, and of all other users. */
 const OWNER = 0o700;
 const OTHERS = 0o077;

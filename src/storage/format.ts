@@ -55,24 +55,24 @@ export const JOIN_FILE = "join-request";
 export const LMDB_FILE = "data.mdb";
 export const LMDB_LOCK_FILE = "lock.mdb";
 
-/** Identity of a data folder, fixed when it is created. */
+/** The identity of a data directory, fixed when it is created. */
 export interface FolderMeta {
   /** Lower-case hex digits, drawn at random when the cluster is created. */
   readonly clusterId: string;
   readonly nodeId: NodeId;
   readonly groups: number;
-  /** The version of Paxlock that created the folder. */
+  /** The Paxlock version that created the directory. */
   readonly createdBy: string;
-  /** Lower-case hex digits, drawn at random when the folder is created: tells it from one lost. */
+  /** A random ID in lower-case hex, which distinguishes this directory from earlier ones of the same node. */
   readonly incarnation: string;
   /** `1=host:port,2=host:port…` of a new cluster; empty for a node that joins one or is alone. */
   readonly initialMembers: string;
 }
 
-/** The two sides that a group's rows may be on. */
+/** Selects one of a group's two row tables. */
 export type Side = 0 | 1;
 
-/** Segments and turns that the log must hold; see the top of this file. */
+/** The extent of the log: the segments and commits that must exist at startup. */
 export interface LogHead {
   readonly firstSegment: number;
   readonly firstSequence: number;
@@ -81,16 +81,16 @@ export interface LogHead {
 
 export const NEW_LOG: LogHead = { firstSegment: 1, firstSequence: 1, lastSequence: 0 };
 
-/** Fields that precede the machine's own meta in a stored checkpoint. */
+/** The fields that precede the state machine's metadata in a stored checkpoint. */
 export interface CheckpointHead {
   readonly group: GroupId;
   readonly appliedSlot: Slot;
   readonly cutThrough: Slot;
-  /** Where the rows are. */
+  /** The row table that holds the checkpoint's rows. */
   readonly side: Side;
 }
 
-/** The table of the folder's own values, and its rows. */
+/** The table of directory metadata, and its row IDs. */
 export const FOLDER_TABLE = 0;
 export const META_ROW = 0;
 export const BOOT_ROW = 1;
@@ -100,7 +100,7 @@ const CHECKPOINT_ROWS = 2 ** 17;
 const DROP_ROWS = 2 ** 18;
 const PEER_LOG_END_ROWS = 2 ** 19;
 
-/** The row of what is known of another node. */
+/** Returns the ID of the row that stores a peer's last start. */
 export function peerRow(node: NodeId): number {
   return PEER_ROWS + node;
 }
@@ -122,7 +122,7 @@ export function checkpointRow(group: GroupId): number {
   return CHECKPOINT_ROWS + group;
 }
 
-/** Where rows of a group are. */
+/** Identifies a row table. */
 export type RowsPlace = Pick<CheckpointHead, "group" | "side">;
 
 export function rowsTable({ group, side }: RowsPlace): number {
@@ -136,7 +136,7 @@ export function encodeFolderMeta(meta: FolderMeta, hasDropMarks = false): Uint8A
   return checked(format, clusterId, nodeId, groups, createdBy, incarnation, initialMembers);
 }
 
-/** Numbers as varints and strings as texts, with their check. */
+/** Encodes the fields, followed by their checksum. */
 function checked(...fields: readonly (number | string)[]): Uint8Array {
   const writer = new ByteWriter(128);
   for (const field of fields) {
@@ -147,7 +147,7 @@ function checked(...fields: readonly (number | string)[]): Uint8Array {
   return writer.take();
 }
 
-/** True when what was read ends with its check and nothing behind it. */
+/** True if the bytes read so far are followed by a valid checksum and nothing else. */
 function isChecked(reader: ByteReader, bytes: Uint8Array): boolean {
   const end = reader.position;
   const check = reader.u32();
@@ -158,12 +158,12 @@ export type DecodedFolderMeta =
   | { readonly kind: "meta"; readonly meta: FolderMeta }
   | { readonly kind: "newer" | "older"; readonly format: number };
 
-/** The identity of the bytes, or the number of another format; null when damaged. */
+/** Returns the identity, or only the format number if the format is unsupported. Returns null for damaged bytes. */
 export function decodeFolderMeta(bytes: Uint8Array): DecodedFolderMeta | null {
   const reader = new ByteReader(bytes);
   const format = reader.varint();
   if (reader.failed() || format === 0) return null;
-  // A later format may have any bytes after its number, so nothing else is looked at.
+  // The layout of a newer format is unknown, so only its number is read.
   if (format > FOLDER_FORMAT) return { kind: "newer", format };
   const clusterId = reader.text();
   const nodeId = reader.varint();
@@ -193,7 +193,7 @@ export function encodeLogHead(head: LogHead): Uint8Array {
   return checked(head.firstSegment, head.firstSequence, head.lastSequence);
 }
 
-/** The log's head; null when damaged. */
+/** Returns null if the bytes are damaged. */
 export function decodeLogHead(bytes: Uint8Array): LogHead | null {
   const reader = new ByteReader(bytes);
   const firstSegment = reader.varint();
@@ -202,17 +202,17 @@ export function decodeLogHead(bytes: Uint8Array): LogHead | null {
   return isChecked(reader, bytes) ? { firstSegment, firstSequence, lastSequence } : null;
 }
 
-/** Another node, and the last start of its folder that was met. */
+/** A peer and its last known start. */
 export interface Peer extends PeerStart {
   readonly node: NodeId;
 }
 
-/** A start of another node's folder. */
+/** Identifies one start of a peer with one data directory. */
 export interface PeerStart {
   readonly incarnation: string;
-  /** Counts the starts of the folder; 0: not known. */
+  /** The peer's boot counter, or 0 if it is unknown. */
   readonly boot: number;
-  /** Drawn by the process of that start; empty: not known. */
+  /** The random ID of the peer's process, or an empty string if it is unknown. */
   readonly session: string;
   /** A log end that the node has reached, see `Storage.logEnd`. It has a row of its own. */
   readonly logEnd?: number;
@@ -222,12 +222,12 @@ export function encodePeer(peer: Peer): Uint8Array {
   return checked(peer.node, peer.incarnation, peer.boot, peer.session);
 }
 
-/** The peer; null when damaged. */
+/** Returns null if the bytes are damaged. */
 export function decodePeer(bytes: Uint8Array): Peer | null {
   const reader = new ByteReader(bytes);
   const node = reader.varint();
   const incarnation = reader.text();
-  // Values of the first builds of this format end here.
+  // Records from the earliest builds of this format have no boot counter or session.
   if (reader.remaining === CHECK_BYTES) {
     return isChecked(reader, bytes) ? { node, incarnation, boot: 0, session: "" } : null;
   }
@@ -236,15 +236,15 @@ export function decodePeer(bytes: Uint8Array): Peer | null {
   return isChecked(reader, bytes) ? { node, incarnation, boot, session } : null;
 }
 
-/** Appends a checkpoint's head; the machine's meta follows it in the same value. */
+/** Appends a checkpoint's header. The caller appends the state machine's metadata to the same row. */
 export function writeCheckpointHead(writer: ByteWriter, head: CheckpointHead): void {
-  // The version is small enough to be the same byte as a varint.
+  // The version is below 128, so its varint and u8 encodings are identical.
   writer.bytes(
     checked(CHECKPOINT_VERSION, head.group, head.appliedSlot, head.cutThrough, head.side),
   );
 }
 
-/** The head of a stored checkpoint and the machine's meta after it; null when damaged. */
+/** Returns a checkpoint's header and the state machine's metadata, or null if the header is damaged. */
 export function decodeCheckpoint(
   bytes: Uint8Array,
 ): { readonly head: CheckpointHead; readonly meta: Uint8Array } | null {

@@ -33,13 +33,13 @@ const LEAF = 0x02;
 const LARGE_VALUE = 0x01;
 const TABLE_VALUE = 0x02;
 
-/** Page sizes that LMDB may have chosen: that of the kernel when the file was made. */
+/** LMDB uses the page size of the kernel on which the file was created. */
 const PAGE_BYTES: ReadonlySet<number> = new Set([4096, 8192, 16384, 32768, 65536]);
 
-/** Told each value of a table, by ascending key. */
+/** Called for each value of a table, in key order. */
 export type LmdbVisitor = (table: string, key: Buffer, value: Buffer) => void;
 
-/** True when a file begins as LMDB's do. */
+/** True if the file has LMDB's magic number. */
 export function isLmdb(path: string): boolean {
   const magic = Buffer.alloc(4);
   withFile(path, "r", (file) => readSync(file, magic, { position: PAGE_HEAD_BYTES }));
@@ -61,7 +61,7 @@ export function readLmdb(path: string, visit: LmdbVisitor): void {
       if (!isMeta) throw damaged(place);
     });
     const ahead = numberAt(first, TRANSACTION_PLACE) - numberAt(second, TRANSACTION_PLACE);
-    // Transactions take the two in turn.
+    // Transactions alternate between the two meta pages.
     if (Math.abs(ahead) > 1) throw damaged(0);
     readTable({ file, pageBytes, visit }, "", (ahead > 0 ? first : second).subarray(TABLES_PLACE));
   });
@@ -99,7 +99,7 @@ function readTable(source: Source, name: string, table: Buffer): void {
         const position = numberAt(node, start) * pageBytes + PAGE_HEAD_BYTES;
         visit(name, key, read(file, position, size));
       } else if ((flags & TABLE_VALUE) !== 0) {
-        // The package ends some names with a zero.
+        // The lmdb package terminates some table names with NUL.
         readTable(source, key.toString("latin1").replace("\0", ""), value);
       } else {
         visit(name, key, value);
@@ -119,7 +119,7 @@ function read(file: number, position: number, length: number): Buffer {
   return Buffer.from(readWhole(file, position, length).buffer);
 }
 
-/** Exact for every number that a whole page can hold; another one is wrong anyhow. */
+/** Reads a u64. Values above 2^53 are rounded, but occur only in damaged pages. */
 function numberAt(bytes: Buffer, at: number): number {
   return bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32;
 }

@@ -13,14 +13,14 @@ import { ByteQueue } from "../base/byte-queue.ts";
 import type { Ballot, GroupId, Slot } from "../base/ids.ts";
 import type { AcceptedRecord } from "../base/ports.ts";
 
-/** Bytes that a record takes besides its value, roughly. */
+/** The approximate size of a record without its value. */
 const RECORD_HEAD_BYTES = 20;
 
 interface NeededRecord {
   readonly slot: Slot;
   readonly ballot: Ballot;
   readonly segment: number;
-  /** The place of the value in {@link GroupRecords.values}. */
+  /** The offset of the value in {@link GroupRecords.values}. */
   readonly position: number;
   readonly length: number;
 }
@@ -35,31 +35,31 @@ interface GroupRecords {
 
 export class LogIndex {
   readonly #groups: GroupRecords[] = [];
-  /** Segments with records that are still needed, oldest first, with the bytes of those. */
+  /** The bytes of needed records in each segment that has any, oldest segment first. */
   readonly #segments = new Map<number, number>();
 
-  /** Bytes of records that all groups need. */
+  /** The total size of the needed records of all groups. */
   get totalBytes(): number {
     return this.#groups.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** The oldest segment of which anything is needed, or null. */
+  /** The oldest segment that contains a needed record, or null. */
   get oldestSegment(): number | null {
     for (const segment of this.#segments.keys()) return segment;
     return null;
   }
 
-  /** Bytes of records that the group has not cut. */
+  /** Returns the size of the group's records that have not been truncated. */
   bytes(group: GroupId): number {
     return this.#of(group).bytes;
   }
 
-  /** Bytes of records that are needed of a segment. */
+  /** Returns the size of the needed records in a segment. */
   segmentBytes(segment: number): number {
     return this.#segments.get(segment) ?? 0;
   }
 
-  /** Takes note of stored records. Segments never go down from call to call. */
+  /** Registers stored records. `segment` must not decrease between calls. */
   add(segment: number, records: readonly AcceptedRecord[]): void {
     for (const { group: id, slot, ballot, value } of records) {
       const group = this.#of(id);
@@ -70,7 +70,7 @@ export class LogIndex {
     }
   }
 
-  /** The group needs no record at or below `through` any more. */
+  /** Truncates a group's records up to log index `through`. */
   cut(id: GroupId, through: Slot): void {
     const group = this.#of(id);
     group.cut = Math.max(group.cut, through);
@@ -83,7 +83,7 @@ export class LogIndex {
     return this.#groups.flatMap((group) => frontRecords(group, oldest));
   }
 
-  /** Records of the oldest segment that are still needed lie in the newest one now. */
+  /** Records that the needed records of the oldest segment were copied to the newest one. */
   move(from: number, to: number): void {
     for (const group of this.#groups) {
       const moved = frontRecords(group, from);
@@ -109,7 +109,7 @@ export class LogIndex {
   }
 
   #of(group: GroupId): GroupRecords {
-    // Groups are founded while the node runs.
+    // Groups can be created while the node runs.
     for (let id = this.#groups.length; id <= group; id += 1) {
       this.#groups.push({ id, queue: [], values: new ByteQueue(), bytes: 0, cut: 0 });
     }
@@ -117,7 +117,7 @@ export class LogIndex {
   }
 }
 
-/** The records of a queue before the first that does not match. */
+/** Returns the longest prefix of the queue whose records all match. */
 function front(
   { queue }: GroupRecords,
   matches: (needed: NeededRecord) => boolean,

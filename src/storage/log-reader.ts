@@ -5,19 +5,19 @@ import type { LogHead } from "./format.ts";
 import { readSegment, segmentName, segmentNumber, type FrameContent } from "./log-segment.ts";
 import { corrupt } from "./open-error.ts";
 
-/** Where the log goes on. */
+/** The position at which writing continues. */
 export interface LogEnd {
-  /** Of the last turn, or 0. */
+  /** The sequence number of the last commit, or 0. */
   readonly lastSequence: number;
-  /** The segment that takes the next turn; it may not be there yet. */
+  /** The segment for the next commit. Its file may not exist yet. */
   readonly segment: number;
-  /** Where in it; 0 when the segment has no turn yet. */
+  /** The offset of the next commit, or 0 if the segment has no commit yet. */
   readonly position: number;
-  /** The bytes before `position` that were written with the last turn. */
+  /** The bytes of the last commit, which end at `position`. */
   readonly lastWrite: Uint8Array;
-  /** The last segment that is there and blank behind its head, or `segment` itself. */
+  /** The last preallocated empty segment, or `segment` if there is none. */
   readonly preparedThrough: number;
-  /** The first sequence of each segment that has turns, oldest first. */
+  /** The first sequence number in each non-empty segment, oldest segment first. */
   readonly firstSequences: ReadonlyMap<number, number>;
 }
 
@@ -28,8 +28,8 @@ export interface LogSource {
 }
 
 /**
- * Calls `visit` with every frame of the log, in order, and changes nothing. Throws the error that ends
- * a start where something that was written is missing or damaged.
+ * Calls `visit` with every frame of the log, in order, without modifying any file. Throws `StorageOpenError` if written
+ * data is missing or damaged.
  */
 export function readLog(
   source: LogSource,
@@ -40,7 +40,7 @@ export function readLog(
   let nextSequence = head.firstSequence;
   let end = { segment: head.firstSegment, position: 0, lastWrite: new Uint8Array(0) };
   let preparedThrough = head.firstSegment;
-  /** An unfinished frame was found: it is damage if anything but zeros comes after it. */
+  /** Set at an incomplete frame, and thrown if any data follows that frame. */
   let damage: Error | null = null;
   for (const segment of listSegments(source)) {
     const bytes = readFileSync(join(directory, segmentName(segment)));
@@ -60,7 +60,7 @@ export function readLog(
     }
     if (hasTurns || segment === head.firstSegment || rest.kind !== "zeros") {
       const position = hasTurns ? read.position : 0;
-      // A copy, since it is written again: the file may be read anew by then, from a disk that lacks it.
+      // Keep a copy for the rewrite. Reading the file again could miss data that was only in the page cache.
       end = {
         segment,
         position,
@@ -83,7 +83,7 @@ export function readLog(
   return { ...end, preparedThrough, lastSequence, firstSequences };
 }
 
-/** The segments from the first that is needed, without a gap. */
+/** Returns the segment numbers from the first needed one on. Throws if a segment is missing. */
 function listSegments({ directory, head }: LogSource): readonly number[] {
   const numbers = readdirSync(directory)
     .flatMap((name) => segmentNumber(name) ?? [])

@@ -30,7 +30,7 @@ import { crc32c } from "../base/crc32c.ts";
 import type { AcceptedRecord, PromiseRecord } from "../base/ports.ts";
 import { decodePromise, decodeTurn, writePromise, writeTurn } from "../wire/log-codec.ts";
 
-/** Bytes of a segment before its first frame. */
+/** The size of the segment header, which precedes the first frame. */
 export const SEGMENT_HEAD_BYTES = 32;
 
 const MAGIC = Uint8Array.from("PAXLOG\r\n", (letter) => letter.charCodeAt(0));
@@ -43,23 +43,22 @@ const SECTOR_BYTES = 512;
 
 const SEGMENT_NAME = /^log-(\d{10})\.plx$/;
 
-/** Name of a segment's file. */
 export function segmentName(number: number): string {
   return `log-${String(number).padStart(10, "0")}.plx`;
 }
 
-/** The number in the name of a segment's file, or null for another file. */
+/** Returns the segment number in a file name, or null if the file is not a segment. */
 export function segmentNumber(name: string): number | null {
   const digits = SEGMENT_NAME.exec(name)?.[1];
   return digits === undefined ? null : Number(digits);
 }
 
-/** The seed of the checks of frames in the folder of this incarnation. */
+/** Derives the seed of the frame checksums from the directory's incarnation. */
 export function frameSeed(incarnation: string): number {
   return crc32c(Uint8Array.from(incarnation, (letter) => letter.charCodeAt(0)));
 }
 
-/** Appends the head of a segment to an empty writer. */
+/** Appends a segment header to an empty writer. */
 export function writeSegmentHead(writer: ByteWriter, number: number): void {
   const start = writer.length;
   writer.bytes(MAGIC);
@@ -69,7 +68,7 @@ export function writeSegmentHead(writer: ByteWriter, number: number): void {
   while (writer.length < start + SEGMENT_HEAD_BYTES) writer.u8(0);
 }
 
-/** Where a frame is. */
+/** The location of a frame, which its header checksum covers. */
 export interface Place {
   readonly seed: number;
   readonly segment: number;
@@ -82,7 +81,6 @@ export interface FrameContent {
   readonly promises: readonly PromiseRecord[];
 }
 
-/** Appends a frame to what the writer holds. */
 export function writeFrame(writer: ByteWriter, place: Place, content: FrameContent): void {
   const start = writer.length;
   writer.u8(BEGIN_MARK);
@@ -123,17 +121,17 @@ function headCheck({ seed, segment, position }: Place, length: number): number {
 
 /** Result of {@link readSegment}; the frames themselves go to `visit`. */
 export interface ReadSegment {
-  /** Where the next frame would begin; 0 when there is no head either. */
+  /** The offset of the next frame, or 0 if the segment has no valid header. */
   readonly position: number;
-  /** Where the last frame begins, with the first one the segment; `position` when there is no frame. */
+  /** The offset of the last frame. It is 0 for a segment's first frame, and `position` if there is no frame. */
   readonly lastWrite: number;
-  /** The sequence after the last frame's; as given when there is no frame. */
+  /** The sequence number that the next frame must have. */
   readonly nextSequence: number;
-  /** Nothing but zeros from `position` on, or what is there instead of a frame. */
+  /** Describes the bytes from `position` to the end of the segment. */
   readonly rest: { readonly kind: "zeros" } | Remainder;
 }
 
-/** Bytes where the next frame would begin that are neither zeros nor a frame. */
+/** Non-zero bytes after the last valid frame. */
 interface Remainder {
   readonly kind: "unfinished" | "damaged";
   readonly reason: string;
@@ -194,7 +192,7 @@ function hasSegmentHead(bytes: Uint8Array, segment: number): boolean {
   return expected.written().every((byte, at) => bytes[at] === byte);
 }
 
-/** Behind the frame at a place, by its head; null when there is no head. */
+/** Returns the end offset that a frame's header states, or null if there is no valid header. */
 function frameEndAt(bytes: Uint8Array, place: Place): number | null {
   const { position } = place;
   if (bytes[position] !== BEGIN_MARK) return null;
@@ -221,19 +219,16 @@ function decodeFrame(bytes: Uint8Array, position: number, end: number): FrameCon
   return { sequence: turn.sequence, records: turn.records, promises };
 }
 
-/** Where a frame is due, in bytes that begin with a sector. */
+/** The location of an expected frame, in a buffer that starts at a sector boundary. */
 export interface DueFrame {
   readonly position: number;
-  /** Behind the head that is due there. */
+  /** The end offset of the expected header. */
   readonly headEnd: number;
-  /** Behind the frame that begins at a position, by its head; null when there is none. */
+  /** Returns the end offset of the frame at `position`, or null if there is no valid header. */
   readonly frameEnd: (position: number) => number | null;
 }
 
-/**
- * True when what begins at a place, and is no frame, was being written when the writer was stopped. Behind
- * `end` there are zeros only.
- */
+/** True if an invalid frame is a torn write, and not corruption. All bytes from `end` on must be zeros. */
 export function isUnfinished(bytes: Uint8Array, place: DueFrame, end: number): boolean {
   const { position, headEnd } = place;
   const frameEnd = place.frameEnd(position);
@@ -246,7 +241,7 @@ export function isUnfinished(bytes: Uint8Array, place: DueFrame, end: number): b
   return true;
 }
 
-/** True when all bytes that a sector has of a range are zeros. Past the end of the file all are. */
+/** True if the range is all zeros within at least one sector. Bytes past the end of the file count as zeros. */
 function lacksSector(bytes: Uint8Array, start: number, end: number): boolean {
   for (let from = start; from < end;) {
     const to = Math.min(end, from - (from % SECTOR_BYTES) + SECTOR_BYTES);
@@ -261,10 +256,10 @@ function areZeros(bytes: Uint8Array, start: number, end: number): boolean {
   return true;
 }
 
-/** Behind the last byte that is not zero. */
+/** Returns the offset just after the last non-zero byte. */
 export function endOfBytes(bytes: Uint8Array): number {
   let end = bytes.length;
-  // A segment is mostly zeros when it is young, and long: eight at a time.
+  // A new segment ends with megabytes of zeros, so scan eight bytes at a time.
   const aligned = bytes.byteOffset % 8 === 0;
   if (aligned) {
     const words = new BigUint64Array(bytes.buffer, bytes.byteOffset, Math.floor(end / 8));

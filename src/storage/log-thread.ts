@@ -33,7 +33,7 @@ serveRequests({
     }
     writeAll(file, bytes, position);
     fdatasyncSync(file);
-    // A segment that nobody prepared begins with its own head, and its name must be durable too.
+    // A write at offset 0 has created the segment, so its directory entry needs an fsync too.
     if (position === 0) syncFolder(threadData.directory);
   },
   close,

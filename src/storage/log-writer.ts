@@ -15,20 +15,20 @@ import type { Scan } from "./recovery.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import type { WorkThread } from "./work-thread.ts";
 
-/** The log may be so many times what is needed of it, and some segments more, before it is tidied up. */
+/** The log is compacted when it exceeds this multiple of its needed bytes, plus this many segments. */
 const SLACK_FACTOR = 4;
 const SLACK_SEGMENTS = 8;
 
 /**
- * Records of the oldest segment are written again, though the log is not too long, if they take at most a
- * segment's bytes divided by this: deleting the segment then frees far more than they take.
+ * The oldest segment is also compacted if its needed records take at most the segment size divided by this. Deleting it
+ * then frees far more space than the copies take.
  */
 const CHEAP_PART = 16;
 
 export interface LogWriterOptions {
   readonly thread: WorkThread;
   readonly files: SegmentFiles;
-  /** Called when a segment has got its first turn. */
+  /** Called after the first commit to a segment. */
   readonly onBegun: () => void;
 }
 
@@ -37,21 +37,21 @@ export class LogWriter {
   readonly #files: SegmentFiles;
   readonly #index: LogIndex;
   readonly #seed: number;
-  /** By group; 0 where there is none. */
+  /** Each group's promised ballot, or 0. */
   readonly #promises: Ballot[];
   readonly #onBegun: () => void;
-  /** The first sequence of each segment that has turns, oldest first. */
+  /** The first sequence number in each non-empty segment, oldest segment first. */
   readonly #firstSequences: Map<number, number>;
   #firstSegment: number;
   #segment: number;
-  /** Where the next frame begins; 0 in a segment without a head. */
+  /** The offset of the next frame, or 0 if the segment has no header yet. */
   #position: number;
-  /** Of the last durable turn. */
+  /** The sequence number of the last durable commit. */
   #sequence: number;
-  /** Bytes of failed commits may lie in the segment before this position. */
+  /** Failed commits may have left bytes in the segment up to this offset. */
   #failedThrough = 0;
 
-  /** Goes on with the log that a start has read. */
+  /** Continues the log that was read at startup. */
   constructor({ index, seed, promises, logHead, logEnd }: Scan, options: LogWriterOptions) {
     this.#thread = options.thread;
     this.#files = options.files;
@@ -71,19 +71,19 @@ export class LogWriter {
     return this.#sequence;
   }
 
-  /** How many segments hold the log. */
+  /** The number of segments in use. */
   get segments(): number {
     return this.#segment - this.#firstSegment + 1;
   }
 
-  /** Segments and turns that the log must hold now. */
+  /** The current extent of the log. */
   get head(): LogHead {
     const firstSegment = this.#firstSegment;
     const firstSequence = this.#firstSequences.get(firstSegment) ?? this.#sequence + 1;
     return { firstSegment, firstSequence, lastSequence: this.#sequence };
   }
 
-  /** The head once segments that nobody needs are deleted; null when all are needed. */
+  /** The extent of the log without its obsolete segments, or null if there are none. */
   get headWithoutOld(): LogHead | null {
     const firstSegment = Math.min(this.#index.oldestSegment ?? this.#segment, this.#segment);
     const firstSequence = this.#firstSequences.get(firstSegment);
@@ -91,7 +91,7 @@ export class LogWriter {
     return { firstSegment, firstSequence, lastSequence: this.#sequence };
   }
 
-  /** Deletes the segments before a head that is durable. */
+  /** Deletes the segments before the given extent, which must already be stored durably. */
   deleteBefore({ firstSegment }: LogHead): void {
     assert(firstSegment <= this.#segment, "the segment in use is kept");
     this.#firstSegment = firstSegment;
@@ -101,7 +101,7 @@ export class LogWriter {
     this.#files.deleteBelow(firstSegment);
   }
 
-  /** Makes a commit durable. One is in flight at a time. */
+  /** Makes a commit durable. Only one commit may be in flight at a time. */
   write(commit: Commit, done: Stored): void {
     const { bytes } = this.#thread;
     this.#list(this.#segment, this.#position, commit);
@@ -119,7 +119,7 @@ export class LogWriter {
     this.#write(segment, position, { commit, carriedFrom }, done);
   }
 
-  /** Where the first write to a segment begins: one that nobody prepared lacks its head. */
+  /** Returns the offset of the first write to a segment. Unless it was preallocated, that write includes the header. */
   #startOf(segment: number): number {
     return this.#files.isReady(segment) ? SEGMENT_HEAD_BYTES : 0;
   }
@@ -127,7 +127,7 @@ export class LogWriter {
   #list(segment: number, position: number, commit: Commit): void {
     const { bytes } = this.#thread;
     const { log } = commit;
-    // Nothing but records keeps an old segment, so that each segment has all promises in its first frame.
+    // A segment's first frame repeats all promises, so that no old segment is needed for its promises.
     const first = position <= SEGMENT_HEAD_BYTES;
     const promises = first ? this.#inForce(commit.promises) : commit.promises;
     bytes.reset();
@@ -177,15 +177,17 @@ export class LogWriter {
     this.#position = position;
   }
 
-  /** All promises, with those that are about to be made. */
+  /** Returns the current promise of each group, updated with `promises`. */
   #inForce(promises: readonly PromiseRecord[]): PromiseRecord[] {
-    // A group that was founded later leaves a gap where one before it has promised nothing yet.
+    // The array may be sparse, because a new group can promise before a group with a lower ID does.
     const ballots = this.#promises.slice();
     for (const { group, ballot } of promises) ballots[group] = ballot;
     return ballots.flatMap((ballot, group) => (ballot === 0 ? [] : [{ group, ballot }]));
   }
 
-  /** The oldest segment, when what is needed of it should be written again so that it can go. */
+  /**
+   * Returns the oldest segment if its needed records should be copied forward so that it can be deleted, or else null.
+   */
   #worthCarrying(): number | null {
     const oldest = this.#index.oldestSegment;
     if (oldest === null || oldest === this.#segment) return null;

@@ -20,10 +20,10 @@ import type { Transaction } from "./state-transaction.ts";
 
 const ROWS_TABLE = /^rows-(\d+)-([01])$/;
 
-/** Keys of the folder's own values, by the rows that they have now. */
+/** The LMDB keys of the directory's metadata, indexed by their new row IDs. */
 const FOLDER_KEYS = ["meta", "boot", "log"];
 
-/** Puts what a `data.mdb` holds into a transaction. Throws {@link StateDamage}. */
+/** Copies the contents of a `data.mdb` into a transaction. Throws {@link StateDamage}. */
 export function migrate(path: string, transaction: Transaction): void {
   const values = new Map<number, Uint8Array>();
   let [lastTable, lastRow] = [0, 0];
@@ -54,7 +54,7 @@ export function migrate(path: string, transaction: Transaction): void {
   }
 }
 
-/** The row of a value of the folder or a group; null for one of another program. */
+/** Returns the row ID for a value of directory or group metadata, or null if Paxlock did not write the value. */
 function valueRow(table: string, key: Buffer, value: Buffer): number | null {
   if (table === "groups")
     return checkpointRow(decodeCheckpoint(value)?.head.group ?? key.readUInt16BE());

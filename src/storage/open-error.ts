@@ -1,26 +1,26 @@
 /** The errors that prevent a data directory from being opened. Each describes a problem that an operator can fix. */
 
 export type StorageOpenCode =
-  /** Another running process has it open. */
+  /** Another running process uses the directory. */
   | "locked"
-  /** It cannot be created, read or written. */
+  /** The directory cannot be created, read or written. */
   | "unwritable"
-  /** It holds something else than Paxlock's data. */
+  /** The directory contains data that is not Paxlock's. */
   | "not-ours"
-  /** A later version of Paxlock has written it. */
+  /** The directory has the format of a newer Paxlock version. */
   | "newer-format"
-  /** An earlier version of Paxlock has written it, in a format that is not read any more. */
+  /** The directory has an old format that is no longer supported. */
   | "older-format"
-  /** It belongs to another cluster than asked for. */
+  /** The directory belongs to another cluster. */
   | "other-cluster"
-  /** It belongs to another node than asked for. */
+  /** The directory belongs to another node. */
   | "other-node"
-  /** It has another number of groups than asked for. */
+  /** The directory was created with a different number of groups. */
   | "other-groups"
-  /** Its content is damaged. */
+  /** The directory's data is damaged. */
   | "corrupt";
 
-/** A data folder that cannot be opened. The message is one line and says what to do. */
+/** The data directory cannot be opened. The one-line message says how to fix the problem. */
 export class StorageOpenError extends Error {
   override readonly name = "StorageOpenError";
   readonly code: StorageOpenCode;
@@ -31,7 +31,7 @@ export class StorageOpenError extends Error {
   }
 }
 
-/** The refusal of a folder that lacks, at `place`, what was written. */
+/** Returns the error for data that is missing or damaged at `place`. */
 export function corrupt(directory: string, place: string, reason: string): StorageOpenError {
   return new StorageOpenError(
     "corrupt",

@@ -21,7 +21,7 @@ export interface StoppedFolder {
   readonly visitLogFiles: (visit: (record: AcceptedRecord) => void) => void;
 }
 
-/** Calls `read`, which must not keep the folder. Rejects with {@link StorageOpenError} or a file system error. */
+/** Calls `read`, which must not keep its argument. Rejects with {@link StorageOpenError} or a file system error. */
 export async function readStoppedFolder<T>(
   directory: string,
   read: (folder: StoppedFolder) => T,

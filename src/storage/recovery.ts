@@ -42,11 +42,11 @@ interface RecoveredGroup {
   /** Log records up to this index are obsolete. */
   readonly cutThrough: Slot;
   readonly log: AcceptedRecord[];
-  /** By slot: the highest ballot in `log`. */
+  /** The highest ballot in `log` for each log index. */
   readonly ballots: Map<Slot, Ballot>;
 }
 
-/** Checkpoints and log are in memory; state rows stay in the file of the state and are read when asked for. */
+/** Keeps the log and the checkpoint headers in memory, and reads state rows from the state file on demand. */
 export class FolderRecovery implements Recovery {
   readonly #groups: RecoveredGroup[];
   readonly #directory: string;
@@ -96,7 +96,7 @@ export class FolderRecovery implements Recovery {
     for (const record of this.#of(group).log) visit(record);
   }
 
-  /** Forgets everything: the recovery is over. */
+  /** Frees the data that was read at startup. No other method may be called afterwards. */
   end(): void {
     this.#groups.length = 0;
     this.#state = null;
@@ -111,14 +111,14 @@ export class FolderRecovery implements Recovery {
 export interface Scan {
   readonly recovery: FolderRecovery;
   readonly index: LogIndex;
-  /** Of the checks of frames. */
+  /** The seed of the frame checksums. */
   readonly seed: number;
   readonly logHead: LogHead;
   readonly logEnd: LogEnd;
-  /** Of the start before. */
+  /** The boot counter of the previous start. */
   readonly boot: number;
   readonly peers: ReadonlyMap<NodeId, PeerStart>;
-  /** By group. */
+  /** Each group's active row table. */
   readonly sides: readonly Side[];
   readonly promises: readonly Ballot[];
   readonly hasDropMarks: boolean;
@@ -150,10 +150,10 @@ export function scan(folder: ReadableFolder): Scan {
     for (const record of records) {
       const { cutThrough, log, ballots } = of(record.group);
       if (record.slot <= cutThrough) continue;
-      // A record that was carried on into a newer segment may come after one that replaced it.
+      // A record that was copied to a newer segment may appear after the record that replaced it.
       if (record.ballot <= (ballots.get(record.slot) ?? -1)) continue;
       ballots.set(record.slot, record.ballot);
-      // A copy, so that what is needed does not keep the whole segment in memory.
+      // Copy the value, because a view would keep the whole segment in memory.
       const kept = { ...record, value: Uint8Array.from(record.value) };
       log.push(kept);
       index.add(segment, [kept]);

@@ -19,12 +19,12 @@ import { dirname, join } from "node:path";
 import type { LogEnd } from "./log-reader.ts";
 import { segmentName } from "./log-segment.ts";
 
-/** Zeros written by one call; see `segment-files.ts`. */
+/** The size of each write of zeros; see `segment-files.ts`. */
 const CALL_BYTES = 128 * 1024;
 
 /**
- * Writes the last turn again as it was read, and zeros from there to the end of its segment. A segment
- * without a turn is deleted instead, to be made anew.
+ * Rewrites the last commit, and fills the rest of its segment with zeros. A segment without commits is deleted instead,
+ * and created again later.
  */
 export function rewriteLogEnd(
   directory: string,
@@ -44,7 +44,7 @@ export function rewriteLogEnd(
   syncFolder(directory);
 }
 
-/** Makes the names in a folder durable. */
+/** Fsyncs a directory, which makes its entries durable. */
 export function syncFolder(directory: string): void {
   withFile(directory, "r", fsyncSync);
 }
@@ -75,7 +75,7 @@ export function syncAncestors(directory: string): void {
   }
 }
 
-/** Opens a file for the time of `use`. */
+/** Opens a file, calls `use` and closes the file. */
 export function withFile<T>(path: string, flags: string, use: (file: number) => T): T {
   const file = openSync(path, flags);
   try {
@@ -85,7 +85,7 @@ export function withFile<T>(path: string, flags: string, use: (file: number) => 
   }
 }
 
-/** Writes all of the bytes; a full disk may take a part. */
+/** Repeats partial writes, which can occur when the disk is nearly full. */
 export function writeAll(file: number, bytes: Uint8Array, position: number): void {
   for (let written = 0; written < bytes.length;) {
     written += writeSync(file, bytes, written, bytes.length - written, position + written);
@@ -99,13 +99,13 @@ export function writeZeros(file: number, start: number, end: number): void {
   }
 }
 
-/** True when the file system said that it has no room. */
+/** True if the error means that the disk or the quota is full. */
 export function isFull(thrown: unknown): boolean {
   const { code } = thrown instanceof Error ? (thrown as NodeJS.ErrnoException) : {};
   return code === "ENOSPC" || code === "EDQUOT";
 }
 
-/** Writes and flushes. Of a flush that failed when its process was dead, the next one is told, whatever it flushes. */
+/** Writes and fsyncs, with one retry: the first fsync may report a write-back error of the previous process. */
 export function writeThrough(file: number, write: (file: number) => void): void {
   try {
     write(file);

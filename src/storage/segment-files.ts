@@ -9,16 +9,16 @@ import { ByteWriter } from "../base/bytes.ts";
 import type { LogEnd } from "./log-reader.ts";
 import { segmentName, segmentNumber, writeSegmentHead } from "./log-segment.ts";
 
-/** Zeros written and flushed at a time, so that commits do not queue behind all of a segment. */
+/** Preallocation fsyncs after this many bytes, so that a commit never waits for a whole segment to be written. */
 const STEP_BYTES = 1024 * 1024;
 
 /**
- * Bytes of a step that one call writes. Linux caches them in pieces as large as the call, and each commit
- * walks over all of the piece that it lies in: 3 µs of a commit's 43 with calls of a megabyte.
+ * The size of each write. Linux caches data in folios as large as the write, and each commit scans its whole folio.
+ * With writes of 1 MB, that takes 3 µs of a commit's 43 µs.
  */
 const CALL_BYTES = 128 * 1024;
 
-/** End of the name of a segment that is being prepared. */
+/** The file name suffix of a segment that is being preallocated. */
 const PREPARATION = ".new";
 
 export class SegmentFiles {
@@ -26,12 +26,12 @@ export class SegmentFiles {
   readonly #directory: string;
   /** The newest segment that is ready for use. */
   #ready: number;
-  /** The highest segment in use: not to be prepared any more. */
+  /** The highest segment in use. Only later segments may be preallocated. */
   #used: number;
   #work: Promise<void> = Promise.resolve();
   #closed = false;
 
-  /** A segment without a turn at the end of the log is not there: `rewriteLogEnd` has deleted it. */
+  /** If the log's last segment has no commits, `rewriteLogEnd` has already deleted it. */
   constructor(directory: string, segmentBytes: number, end: LogEnd) {
     this.#directory = directory;
     this.segmentBytes = segmentBytes;
@@ -39,25 +39,28 @@ export class SegmentFiles {
     this.#ready = end.position === 0 ? this.#used : end.preparedThrough;
   }
 
-  /** True when a segment is there, full of zeros behind its head. */
+  /** True if the segment has been preallocated. */
   isReady(segment: number): boolean {
     return segment <= this.#ready;
   }
 
-  /** From now on the segment is written to and prepared no more. */
+  /** Marks a segment as in use, which cancels its preallocation. */
   use(segment: number): void {
     this.#used = Math.max(this.#used, segment);
   }
 
-  /** Begins to prepare the segment after the one in use. Where that fails it is made when it is used, growing as it is written. */
+  /**
+   * Starts preallocating the next segment. If that fails, the segment is created on first use and grows with each
+   * write.
+   */
   prepareNext(): void {
     const segment = this.#used + 1;
     this.#then(() => this.#prepare(segment));
   }
 
   /**
-   * Begins to delete all segments below one, and what an interrupted preparation has left. What cannot be deleted
-   * is left to the next start.
+   * Starts deleting all segments before `segment`, and any partly preallocated ones. The next start retries failed
+   * deletions.
    */
   deleteBelow(segment: number): void {
     this.#then(async () => {
@@ -67,18 +70,18 @@ export class SegmentFiles {
     });
   }
 
-  /** Resolves when everything that was begun so far is over. */
+  /** Resolves when all tasks queued so far have ended. */
   settled(): Promise<void> {
     return this.#work;
   }
 
-  /** Stops what is under way. */
+  /** Cancels the queued tasks, and waits for the running one to stop. */
   close(): Promise<void> {
     this.#closed = true;
     return this.#work;
   }
 
-  /** One thing after the other. A failure costs speed or space, never safety, so it is not reported. */
+  /** Runs tasks in order. Failures are ignored, because they cost only speed or disk space. */
   #then(task: () => Promise<void>): void {
     this.#work = this.#work.then(() => (this.#closed ? undefined : task())).catch(() => undefined);
   }
@@ -89,7 +92,7 @@ export class SegmentFiles {
     try {
       const file = await open(path, "w", 0o600);
       await this.#fill(file, segment).finally(() => file.close());
-      // Nothing can come in between: a segment in use must not be replaced.
+      // The check and the rename are synchronous, so a segment that is in use is never replaced.
       if (this.#wanted(segment)) {
         renameSync(path, join(this.#directory, segmentName(segment)));
         await this.#syncFolder();
@@ -97,7 +100,7 @@ export class SegmentFiles {
         return;
       }
     } catch {
-      // Without room for it there may still be room for a few turns.
+      // A disk without space for a whole segment may still have space for some commits.
     }
     await rm(path, { force: true });
   }

@@ -11,8 +11,8 @@ import { checkpointRow, DATA_FILE, decodeCheckpoint, rowsTable } from "./format.
 import { StateFile } from "./state-file.ts";
 
 /**
- * A view of the group's newest checkpoint, or null without one; `sequence` is that of the last durable
- * transaction. The file that it opens is read to the end, also when a merge has put another in its place.
+ * Opens a view of the group's latest checkpoint, or returns null if it has none. `sequence` identifies the last durable
+ * transaction. The view stays valid even if a merge replaces the state file.
  */
 export function openView(directory: string, sequence: number, group: GroupId): SnapshotView | null {
   return reading(() => {
@@ -27,7 +27,7 @@ export function openView(directory: string, sequence: number, group: GroupId): S
   });
 }
 
-/** Runs what reads the disk. */
+/** Runs `read`, and converts its I/O errors to `ReadFailure`. */
 function reading<T>(read: () => T): T {
   try {
     return read();

@@ -47,22 +47,22 @@ const VERSION = 1;
 const FILE_HEAD_BYTES = 32;
 const SECTOR_BYTES = 512;
 
-/** The least output of one merge step. It takes a few milliseconds, during which transactions wait. */
+/** The minimum output of one merge step. A step takes a few milliseconds, during which transactions wait. */
 const STEP_BYTES = 256 * 1024;
 
-/** Bytes that may be replaced before a merge is worth its own flushes, however small the state is. */
+/** The file must grow by this much before a merge is worth its fsyncs, even if the state is small. */
 const MERGE_BYTES = 4 * 1024 * 1024;
 
 /** A merge writes at least this many bytes for each appended byte, however rarely its steps run. */
 const MERGE_PACE = 4;
 
-/** Room behind the last frame, besides that for another one of the largest. */
+/** The space reserved after the last frame, in addition to the size of the largest frame so far. */
 const SPARE_BYTES = 1024 * 1024;
 
-/** Part of that room that only starts may use: some two hundred of them, while the disk is full. */
+/** The part of the reserved space that only startup may use. It allows about 200 starts on a full disk. */
 const STARTS_BYTES = 64 * 1024;
 
-/** More than a transaction leaves that was not finished. */
+/** An incomplete transaction is never larger than this. */
 const UNFINISHED_BYTES_MAX = 1024 * 1024 * 1024;
 
 interface Amount {
@@ -71,20 +71,20 @@ interface Amount {
 }
 
 export class StateFile {
-  /** By table: its runs, oldest first. */
+  /** The sorted runs of each table, oldest first. */
   readonly #tables = new Map<number, Block[][]>();
   readonly #file: number;
   readonly #scratch = new ByteWriter();
   #path: string;
   #seed = 0;
-  /** Where the last frame begins, and where the next one will. */
+  /** The offsets of the last frame and of the next one. */
   #lastFrame = FILE_HEAD_BYTES;
   #end = FILE_HEAD_BYTES;
   #sequence = 0;
-  /** Bytes of a transaction that was not finished may lie before this position. */
+  /** An incomplete transaction may have left bytes up to this offset. */
   #unfinishedThrough = 0;
   #largestFrame = 0;
-  /** No merge is tried before the file is so long. */
+  /** The file size below which no background merge starts. */
   #mergeFrom = 0;
 
   private constructor(path: string, flags: string) {
@@ -92,7 +92,7 @@ export class StateFile {
     this.#file = openSync(path, flags, 0o600);
   }
 
-  /** Makes a file with one transaction, in place of another of that name. */
+  /** Creates a state file with one transaction, overwriting any file at `path`. */
   static create(path: string, seed: number, fill: (transaction: Transaction) => void): StateFile {
     return StateFile.#opened(path, "w+", (state) => {
       state.#writeHead(seed);
@@ -101,8 +101,8 @@ export class StateFile {
   }
 
   /**
-   * Opens a file and reads its catalogues. Throws {@link StateDamage} when something that was written is
-   * missing. With `through`, which was durable, what follows that sequence is left out, whole or not.
+   * Opens a state file and reads its catalogues. Throws {@link StateDamage} if written data is missing. If `through` is
+   * given, it must be the sequence number of a durable transaction, and later transactions are ignored.
    */
   static open(path: string, through: number | null = null): StateFile {
     return StateFile.#opened(path, "r+", (state) => {
@@ -128,12 +128,12 @@ export class StateFile {
     }
   }
 
-  /** Of the last transaction. */
+  /** The sequence number of the last transaction. */
   get sequence(): number {
     return this.#sequence;
   }
 
-  /** All that was written and not cleared, replaced and removed rows included. */
+  /** The number and size of the rows in all tables, including replaced and deleted rows. */
   get written(): Amount {
     return this.#amount(Infinity);
   }
@@ -143,7 +143,7 @@ export class StateFile {
     return this.#tables.has(table);
   }
 
-  /** Reads a table as it is now. */
+  /** Returns a reader of the table's current rows. Later transactions do not affect it. */
   rows(table: number, options?: { readonly reusesBuffers: boolean }): RowReader {
     const runs = this.#tables.get(table) ?? [];
     return new RowReader(
@@ -153,7 +153,7 @@ export class StateFile {
     );
   }
 
-  /** The folder's own values, by row. */
+  /** Returns the directory's metadata, by row ID. */
   values(): ReadonlyMap<number, Uint8Array> {
     const values = new Map<number, Uint8Array>();
     this.visit(FOLDER_TABLE, (row, bytes) => values.set(row, bytes));
@@ -168,12 +168,12 @@ export class StateFile {
     }
   }
 
-  /** Appends a transaction, durably. One that throws has changed nothing, and may be tried again. */
+  /** Appends and fsyncs a transaction. If this throws, nothing has changed and the caller may retry. */
   append(fill: (transaction: Transaction) => void): void {
     this.#append(fill, STARTS_BYTES);
   }
 
-  /** As {@link append}, also where the disk is full: there is room for what each start has to write. */
+  /** Like {@link append}, but may use the space reserved for startup, so it succeeds on a full disk. */
   appendStart(fill: (transaction: Transaction) => void): void {
     this.#append(fill, 0);
   }
@@ -189,7 +189,7 @@ export class StateFile {
     try {
       fill(transaction);
       const frame = transaction.finish(this.#sequence + 1);
-      // The first may be the whole state.
+      // The first frame may contain the whole state, so its size must not determine the reserved space.
       if (this.#sequence > 0) this.#keepRoom(frame.end, roomBytes);
       fdatasyncSync(file);
       this.#take(frame);
@@ -202,11 +202,11 @@ export class StateFile {
   }
 
   /**
-   * Writes the last transaction again, since it may be in the page cache only: see `rewrite.ts`. It is flushed
-   * before another begins, for a reader takes one that is followed by another for whole.
+   * Rewrites and fsyncs the last transaction, which may exist only in the page cache (see `rewrite.ts`). Call it before
+   * appending, because readers assume that every transaction except the last is complete.
    */
   rewriteLast(): void {
-    // The first was flushed before the file got its name, and may be the whole state.
+    // The first frame was fsynced before the file got its final name, and may be very large.
     if (this.#lastFrame === FILE_HEAD_BYTES) return;
     const bytes = readWhole(this.#file, this.#lastFrame, this.#end - this.#lastFrame);
     writeThrough(this.#file, (file) => {
@@ -215,8 +215,8 @@ export class StateFile {
   }
 
   /**
-   * Gives the file, which is flushed, its name, and takes it from the one that has it. The folder must be flushed
-   * before the next transaction.
+   * Renames the fsynced file, replacing any file at `path`. The caller must fsync the directory before the next
+   * transaction.
    */
   rename(path: string): void {
     if (path === this.#path) return;
@@ -228,7 +228,9 @@ export class StateFile {
     closeSync(this.#file);
   }
 
-  /** True when as much was replaced as is left, or when readers would need much memory. */
+  /**
+   * True if about half of the file is obsolete, or a table has so many runs that readers would need too much memory.
+   */
   get isMergeDue(): boolean {
     if (this.#end < this.#mergeFrom) return false;
     if ([...this.#tables.values()].some((runs) => runs.length > STATE_RUNS_MAX)) return true;
@@ -239,8 +241,9 @@ export class StateFile {
   }
 
   /**
-   * So much is live for certain, and a merge of a state that has only grown would gain nothing. A block above all
-   * before it has new rows alone; a row of any other block ends one row at most, which is no longer than its block.
+   * A lower bound on the live bytes, which avoids merging a state that has only grown. A block whose IDs exceed all
+   * earlier ones has only new rows. Each row of any other block replaces at most one row, which is no larger than the
+   * largest block.
    */
   get #liveBytesMin(): number {
     let live = 0;
@@ -258,14 +261,15 @@ export class StateFile {
   }
 
   /**
-   * True when the file would grow, by a transaction of so many bytes, into the room that a merge needs: the
-   * disk could end up full of rows that were replaced long ago.
+   * True if appending `bytes` would leave too little disk space for a merge. The disk could then fill up with obsolete
+   * rows.
    */
   isMergeUrgent(bytes: number): boolean {
     const growth = this.#end + bytes + STARTS_BYTES - fstatSync(this.#file).size;
     const oldest = this.#amount(1).bytes;
     if (growth <= 0 || this.#end <= oldest + MERGE_BYTES) return false;
-    // Once the later runs outweigh the oldest, those no longer tell what a merge leaves: all may be live.
+    // Once the newer runs outweigh the oldest, the oldest no longer predict the merged size, so assume that all rows
+    // are live.
     const needed = this.#end > 2 * oldest ? this.written.bytes : oldest;
     return this.#free < needed + MERGE_BYTES + growth;
   }
@@ -275,7 +279,7 @@ export class StateFile {
     return bavail * bsize;
   }
 
-  /** What the oldest runs of each table have. A merge leaves about as much as the first of them. */
+  /** Sums the oldest `count` runs of each table. With a count of 1, this estimates the size after a merge. */
   #amount(count: number): Amount {
     let [rows, bytes] = [0, 0];
     for (const runs of this.#tables.values()) {
@@ -290,16 +294,16 @@ export class StateFile {
   }
 
   /**
-   * Merges the runs of each table, a step at a time; transactions may be appended in between. When it is
-   * over another file has this one's name: this one must be closed, the folder flushed, and that one opened. One
-   * that throws has changed nothing.
+   * Merges the runs of each table in steps, between which transactions may be appended. At the end, a new file has
+   * replaced this one: the caller must close this file, fsync the directory and open the new file. If a step throws,
+   * nothing has changed.
    */
   *merge(): Generator<void, void, void> {
     if (this.#free < Math.max(this.#amount(1).bytes, this.#liveBytesMin) + MERGE_BYTES) {
       const message = "ENOSPC: no space left on device to compact the state file";
       throw Object.assign(new Error(message), { code: "ENOSPC" });
     }
-    // One that finds damage is not tried again at once.
+    // If the merge fails because of damage, do not retry it immediately.
     this.#mergeFrom = this.#end + MERGE_BYTES;
     const path = `${this.#path}.new`;
     const next = new StateFile(path, "w+");
@@ -319,7 +323,7 @@ export class StateFile {
           const block = rows.takeBlock();
           if (block === null) transaction.row(table, row);
           else transaction.block(table, { ...block, bytes: row.bytes }, block.check);
-          // Faster than what is appended meanwhile, which takes room and is copied in the end.
+          // The merge must outpace new transactions, which take disk space and have to be copied at the end.
           const least = Math.max(flushed + STEP_BYTES, MERGE_PACE * (this.#end - copied));
           if (transaction.written < least) continue;
           flushed = transaction.written;
@@ -341,7 +345,7 @@ export class StateFile {
       }
       writeZeros(next.#file, end, end + STARTS_BYTES);
       fdatasyncSync(next.#file);
-      // The last step that may fail: the old file must not be appended to once it has no name.
+      // Nothing may fail after the rename, or the caller would keep appending to the unlinked file.
       next.rename(this.#path);
     } catch (thrown) {
       if (isFull(thrown)) this.#mergeFrom = 0;
@@ -379,7 +383,7 @@ export class StateFile {
     while (through === null || this.#sequence < through) {
       const frame = readFrame(this.#placeAt(this.#end), size);
       if (frame === null || (this.#sequence > 0 && frame.sequence !== this.#sequence + 1)) break;
-      // One that is followed by another was flushed before that was begun, and the first one, too.
+      // The first frame is known to be fsynced, and so is any frame that is followed by another.
       const isFlushed = this.#sequence === 0 || readFrameHead(this.#placeAt(frame.end)) !== null;
       if (through === null && !isFlushed && !this.#isWhole(frame)) break;
       this.#take(frame);
@@ -391,7 +395,7 @@ export class StateFile {
     if (through === null) this.#checkRest(size);
   }
 
-  /** Throws unless what lies behind the last frame is nothing, or what an unfinished one leaves. */
+  /** Throws unless the last frame is followed only by zeros or a torn write. */
   #checkRest(size: number): void {
     const damage = new StateDamage(`the transaction at byte ${this.#end} is damaged`);
     if (size - this.#end > UNFINISHED_BYTES_MAX) throw damage;
@@ -418,7 +422,7 @@ export class StateFile {
     for (const block of blocks) {
       const runs = block.rows === 0 ? [] : (this.#tables.get(block.table) ?? []);
       const run = runs.at(-1);
-      // New rows have higher ids than all before, so they make the newest run longer, not one more.
+      // New rows have higher IDs than all earlier rows, so they extend the newest run instead of starting another.
       if ((run?.at(-1)?.last ?? Infinity) < block.first) run?.push(block);
       else if (block.rows > 0) runs.push([block]);
       if (runs.length > 0) this.#tables.set(block.table, runs);
@@ -429,7 +433,7 @@ export class StateFile {
     this.#end = end;
   }
 
-  /** Writes zeros behind the frame that ends there: so many bytes at least, and more as far as there is room. */
+  /** Reserves disk space by writing zeros after `end`: at least `leastBytes`, and more if the disk has room. */
   #keepRoom(end: number, leastBytes: number): void {
     this.#largestFrame = Math.max(this.#largestFrame, end - this.#end);
     const spare = this.#largestFrame + SPARE_BYTES;

@@ -8,25 +8,25 @@ import { readSync } from "node:fs";
 import { crc32c } from "../base/crc32c.ts";
 import { BLOCK_BYTES } from "../wire/row-blocks.ts";
 
-/** Bytes of a file that are not what was written there. */
+/** A file's contents are corrupt or truncated. */
 export class StateDamage extends Error {}
 
-/** Rows of one table that lie one behind the other, by ascending id. */
+/** Rows of one table that are stored contiguously, in ID order. */
 export interface Block {
   readonly table: number;
   readonly first: number;
   readonly last: number;
-  /** How many there are, removed ones included. */
+  /** The number of rows, including deletion markers. */
   readonly rows: number;
   readonly position: number;
   readonly bytes: number;
   readonly check: number;
 }
 
-/** Blocks by ascending id, none of which overlaps with another. */
+/** Blocks in ID order, whose ID ranges do not overlap. */
 export type Run = readonly Block[];
 
-/** Reads bytes that must be there. */
+/** Reads exactly `length` bytes. Throws {@link StateDamage} if the file is too short. */
 export function readWhole(file: number, position: number, length: number): Uint8Array {
   return readInto(new Uint8Array(length), file, position);
 }
@@ -49,7 +49,7 @@ function readBlock(file: number, block: Block, buffer: Uint8Array): Uint8Array {
   throw new StateDamage(`the rows from byte ${position} on are damaged`);
 }
 
-/** A row where it was read: `bytes` from `start` to `end`, or a removed one when that is nothing. */
+/** A row, as the range of `bytes` from `start` to `end`. An empty range marks a deleted row. */
 export interface RowPlace {
   readonly row: number;
   readonly bytes: Uint8Array;
@@ -68,7 +68,7 @@ class RunReader implements RowPlace {
   block: Block | null = null;
   readonly #file: number;
   readonly #blocks: Iterator<Block>;
-  /** Its place among the runs: a higher one is newer. */
+  /** The run's index. A newer run has a higher index. */
   readonly #age: number;
   /** Holds each block in turn; null if each block gets a new buffer. */
   #buffer: Uint8Array | null;
@@ -80,7 +80,7 @@ class RunReader implements RowPlace {
     this.#age = age;
   }
 
-  /** Goes to the next row; false at the end. */
+  /** Advances to the next row. Returns false at the end of the run. */
   next(): boolean {
     if (this.end === this.bytes.length) {
       const { value: block, done } = this.#blocks.next();
@@ -97,7 +97,7 @@ class RunReader implements RowPlace {
     return true;
   }
 
-  /** Goes to the last row of the block, unless one up to there is removed. */
+  /** Advances to the block's last row. If that would pass a deleted row, stays in place and returns false. */
   skipBlock(): boolean {
     const { row, start, end } = this;
     while (this.end < this.bytes.length && this.end > this.start) this.next();
@@ -116,7 +116,7 @@ class RunReader implements RowPlace {
     return this.#buffer;
   }
 
-  /** As `ByteReader` has it, of bytes that were checked: a view for each row would cost more than the row. */
+  /** Reads a varint from verified bytes. Creating a `ByteReader` would cost more than reading the row. */
   #varint(): number {
     let byte = this.bytes[this.end++] as number;
     let value = byte & 0x7f;
@@ -130,7 +130,7 @@ class RunReader implements RowPlace {
 
 /** Reads the rows of a table. */
 export class RowReader {
-  /** A heap: the first one has the lowest row, and of several such the newest. */
+  /** A min-heap, ordered by each run's current row ID. For equal IDs, the newest run comes first. */
   readonly #runs: RunReader[];
   #last = -1;
 
@@ -141,7 +141,7 @@ export class RowReader {
   constructor(file: number, runs: readonly Run[], { reusesBuffers = false } = {}) {
     this.#runs = runs.map((run, age) => new RunReader(file, run, age, reusesBuffers));
     for (const run of this.#runs) run.next();
-    // Sorted is a heap, too.
+    // A sorted array is a valid heap.
     this.#runs.sort((a, b) => (a.isBefore(b) ? -1 : 1));
   }
 
@@ -160,8 +160,9 @@ export class RowReader {
   }
 
   /**
-   * The block that begins with the last row, which is passed over; null where it is small, or where not all of
-   * its rows may count. Locks end much in the order in which they came, so most blocks are all live or all gone.
+   * If the row just returned starts a large block whose rows are all live, skips that block and returns it. Otherwise
+   * returns null. Locks tend to end in the order of their creation, so most blocks are entirely live or entirely
+   * obsolete.
    */
   takeBlock(): Block | null {
     const runs = this.#runs;
@@ -174,7 +175,7 @@ export class RowReader {
     return block;
   }
 
-  /** Puts a run in the place of the first, and those before it above it. */
+  /** Replaces the root of the heap with `moved`, and sifts it down. */
   #sink(moved: RunReader): void {
     const runs = this.#runs;
     let at = 0;

@@ -12,11 +12,11 @@ import { runWriteList, sequenceOf } from "./write-list.ts";
 const path = join(threadData.directory, DATA_FILE);
 
 let state: StateFile | null = null;
-/** Of the last durable transaction. */
+/** The sequence number of the last durable transaction. */
 let sequence = 0;
 let merge: Iterator<void, void, void> | null = null;
 
-/** Flushes the folder first: it may have the name of the file in the page cache only, as a merge has left it. */
+/** Fsyncs the directory first, because the rename at the end of a merge may not be durable yet. */
 function open(): StateFile {
   syncFolder(threadData.directory);
   return StateFile.open(path, sequence);
@@ -31,7 +31,7 @@ function close(): void {
 
 serveRequests({
   write(list) {
-    // What a write that failed has left is not to be found: the same sequence comes again.
+    // A retry reuses the sequence number, so reopening the file must ignore the failed write's data.
     sequence = sequenceOf(list) - 1;
     state ??= open();
     if (state.isMergeUrgent(list.length)) {
@@ -51,7 +51,7 @@ serveRequests({
       if (merge.next().done !== true) return true;
       close();
     } catch {
-      // Nothing has changed but that the file is longer than it need be.
+      // A failed merge only leaves the file larger than necessary.
       merge = null;
     }
     return false;

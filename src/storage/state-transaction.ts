@@ -26,31 +26,31 @@ const END_MARK = 0xa5;
 const FRAME_END_BYTES = 9;
 const CHECK_BYTES = 4;
 
-/** Bytes written by one call. */
+/** The buffer is written to the file once it reaches this size. */
 const WRITE_BYTES = 256 * 1024;
 
 export interface Frame {
   readonly sequence: number;
   readonly blocks: readonly Block[];
-  /** Where the next one begins. */
+  /** The offset of the next frame. */
   readonly end: number;
 }
 
-/** Where a frame begins. */
+/** The location of a frame. */
 export interface FramePlace {
   readonly file: number;
   readonly seed: number;
   readonly start: number;
 }
 
-/** A transaction on its way into the file. */
+/** Writes one transaction to the state file. */
 export class Transaction {
   readonly #place: FramePlace;
   readonly #bytes: ByteWriter;
   readonly #blocks: Block[] = [];
-  /** Where the buffer goes. */
+  /** The file offset at which the buffer will be written. */
   #position: number;
-  /** Where in it the block begins that is being filled. */
+  /** The offset of the current block within the buffer. */
   #start = 0;
   #table = 0;
   #first = 0;
@@ -65,7 +65,7 @@ export class Transaction {
     this.#position = place.start + FRAME_HEAD_BYTES;
   }
 
-  /** Behind all that was written to the file. */
+  /** The file offset up to which the transaction has been written. */
   get written(): number {
     return this.#position;
   }
@@ -75,7 +75,7 @@ export class Transaction {
     this.block(table, { first: 0, last: 0, rows: 0, bytes: new Uint8Array(0) });
   }
 
-  /** Puts or removes the rows of a block; `check` is that of its bytes, where it is known. */
+  /** Adds an encoded block. Pass its checksum as `check` if it is already known. */
   block(table: number, { first, last, rows, bytes }: RowBlock, check?: number): void {
     this.#beginBlock(table, first);
     this.#bytes.bytes(bytes);
@@ -84,12 +84,12 @@ export class Transaction {
     this.#addBlock(check);
   }
 
-  /** Puts a value of the folder, by ascending row. */
+  /** Adds a row of directory metadata. Rows must be added in ID order. */
   value(row: number, bytes: Uint8Array): void {
     this.row(FOLDER_TABLE, { row, bytes, start: 0, end: bytes.length });
   }
 
-  /** Puts or removes a row. Those of a table come one after the other, by ascending id. */
+  /** Adds a row or a deletion marker. A table's rows must be added together, in ID order. */
   row(table: number, { row, bytes, start, end }: RowPlace): void {
     const isFull = this.#bytes.length - this.#start >= BLOCK_BYTES;
     if (this.#rows === 0 || this.#table !== table || isFull) this.#beginBlock(table, row);
@@ -100,7 +100,7 @@ export class Transaction {
     this.#rows += 1;
   }
 
-  /** Writes what is left, and the head last. */
+  /** Writes the remaining blocks and the catalogue, and then the frame header. */
   finish(sequence: number): Frame {
     if (this.#rows > 0) this.#addBlock();
     const bytes = this.#bytes;
@@ -149,7 +149,7 @@ export class Transaction {
   }
 }
 
-/** Sequence and end of the frame that begins at a place, by its head; null when there is none. */
+/** Reads a frame's sequence number and end offset from its header. Returns null if there is no valid header. */
 export function readFrameHead({ file, seed, start }: FramePlace): Omit<Frame, "blocks"> | null {
   const head = new Uint8Array(FRAME_HEAD_BYTES);
   readSync(file, head, 0, FRAME_HEAD_BYTES, start);
@@ -163,7 +163,7 @@ export function readFrameHead({ file, seed, start }: FramePlace): Omit<Frame, "b
     : null;
 }
 
-/** The frame at a place, or null when its head or its catalogue is not whole. */
+/** Reads a frame's header and catalogue. Returns null if either is incomplete or damaged. */
 export function readFrame(place: FramePlace, size: number): Frame | null {
   const head = readFrameHead(place);
   const body = place.start + FRAME_HEAD_BYTES;

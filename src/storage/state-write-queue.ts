@@ -19,19 +19,19 @@ export class StateWriteQueue {
     this.#sequence = sequence;
   }
 
-  /** Of the last durable transaction. */
+  /** The sequence number of the last durable transaction. */
   get sequence(): number {
     return this.#sequence;
   }
 
-  /** True when nothing is in flight and nothing waits. */
+  /** True if no write is running or queued. */
   get idle(): boolean {
     return !this.#running;
   }
 
   /**
-   * Runs what `list` lists as one transaction, after those before it, and calls `done` when it is
-   * durable or has failed. `list` is called when its turn comes.
+   * Queues a transaction. `list` is called to encode it when the earlier ones have ended, and `done` is called when it
+   * is durable or has failed.
    */
   run(list: (writer: ByteWriter) => void, done: Stored): void {
     this.#jobs.push({ list, done });

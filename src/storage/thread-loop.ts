@@ -13,13 +13,13 @@ import {
   type ThreadMessage,
 } from "./thread-protocol.ts";
 
-/** Job of a thread: it stores the bytes of each write. */
+/** The operations that a storage thread implements. */
 export interface Work {
   /** Makes the bytes durable before it returns; throws when that fails. The bytes are shared memory. */
   write(bytes: Uint8Array): void;
-  /** Does a part of what need not be done at once, at least one after each write; false when there is none. */
+  /** Runs one step of background work, and returns false if none is left. Called at least once after each write. */
   tidy?(): boolean;
-  /** Lets go of what is open, also after a failure: the next write opens it again. */
+  /** Closes the open files. Also called after a failed write, so the next write must reopen them. */
   close(): void;
 }
 
@@ -31,7 +31,7 @@ const TIDY_PAUSE_MS = 40;
 
 export const threadData = workerData as ThreadData;
 
-/** Does the work until it is told to close. */
+/** Handles requests until it receives CLOSE. */
 export function serveRequests(work: Work): void {
   const port = present(parentPort, "this module is run in a thread");
   const { control, buffers } = threadData;

@@ -10,10 +10,10 @@ import type { MessagePort } from "node:worker_threads";
 /** Words of the shared control block. */
 export const REQUEST_WORD = 0;
 export const LENGTH_WORD = 1;
-/** For the log: which segment, and where in it. */
+/** The segment and offset of a log write. */
 export const SEGMENT_WORD = 2;
 export const POSITION_WORD = 3;
-/** Set by the thread while it works; see `WorkThread`, which waits for its end at an exit. */
+/** 1 while the thread is working. At process exit, `WorkThread` waits until it is 0. */
 export const BUSY_WORD = 4;
 export const CONTROL_WORDS = 5;
 
@@ -26,7 +26,7 @@ export const CLOSE = 2;
 export interface ThreadData {
   readonly directory: string;
   readonly control: Int32Array;
-  /** Where a new shared buffer comes in, before the request that uses it. */
+  /** Delivers each new shared buffer before the first request that uses it. */
   readonly buffers: MessagePort;
 }
 

@@ -18,13 +18,13 @@ import {
   type ThreadMessage,
 } from "./thread-protocol.ts";
 
-/** A first buffer; a turn under load is some tens of kilobytes. */
+/** The initial buffer size. Under load, a commit has tens of kilobytes. */
 const BUFFER_BYTES = 256 * 1024;
 
-/** How long an exit of the process waits for a write; then the process is killed. */
+/** How long an exiting process waits for a write before it kills itself. */
 const EXIT_WAIT_MS = 10_000;
 
-/** The threads there are, by the names of their modules. */
+/** The module names of the storage threads. */
 type ThreadName = "log-thread" | "state-thread";
 
 export interface ThreadOptions extends Pick<StorageOptions, "directory" | "onFatal" | "onKill"> {
@@ -32,11 +32,11 @@ export interface ThreadOptions extends Pick<StorageOptions, "directory" | "onFat
 }
 
 /**
- * A thread that is started by its first write, which waits for it in shared memory: a start that is
- * refused has started none, and the thread of the state starts beside the first commits.
+ * A worker thread that starts with its first write. A failed startup therefore creates no threads, and the state
+ * thread's startup does not delay the first commits.
  */
 export class WorkThread {
-  /** Bytes of the next write. They belong to the thread from {@link write} until its `done`. */
+  /** The bytes of the next write. The caller must not modify them between {@link write} and its callback. */
   readonly bytes = new ByteWriter(BUFFER_BYTES, sharedBytes);
   /** The total time of successful writes. It excludes the thread's startup and waits for the event loop. */
   writeUs = 0;
@@ -49,7 +49,7 @@ export class WorkThread {
   #sentBuffer: ArrayBufferLike | null = null;
   #done: Stored | null = null;
   #closing: Promise<void> | null = null;
-  /** Why the thread is gone; every write fails with it. */
+  /** The reason why the thread has died, or null. All later writes fail with this error. */
   #broken: Error | null = null;
 
   constructor(name: ThreadName, options: ThreadOptions) {
@@ -74,7 +74,7 @@ export class WorkThread {
     this.#request(WRITE, this.#started.buffers);
   }
 
-  /** Ends the thread; no write may be in flight. May be called again. */
+  /** Stops the thread. No write may be in flight. Idempotent. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -125,10 +125,9 @@ export class WorkThread {
   }
 
   /**
-   * Node stops its threads at an exit and waits until they are gone, which one that waits for its disk
-   * never is. So a write in hand ends first, and one that has not begun is left out. One that takes too
-   * long is cut off by SIGKILL, which alone ends a process without its threads. Nothing acknowledged
-   * depends on it.
+   * At exit, Node waits for its threads, so a thread that is blocked on a stalled disk would hang the process. This
+   * handler cancels a write that has not started, and waits for a running one. After a timeout it sends SIGKILL, the
+   * only way to exit without the thread. That is safe, because the write was never acknowledged.
    */
   readonly #onExit = (exitCode: number): void => {
     if (this.#broken !== null) return;
@@ -162,8 +161,8 @@ function newWorker(name: ThreadName, options: WorkerOptions): Worker {
   if (!import.meta.url.endsWith(".ts")) {
     return new Worker(new URL(`./${name}.js`, import.meta.url), options);
   }
-  // Run from the sources, in tests and development: what loads TypeScript in the main thread is not
-  // inherited by other threads, so it is registered there again. As CommonJS, which takes half as long.
+  // Tests and development run from source. Worker threads do not inherit the TypeScript loader, so it is registered
+  // again. The CommonJS loader starts twice as fast as the ESM one.
   const pathOf = (url: string): string => JSON.stringify(fileURLToPath(url));
   const loader = pathOf(import.meta.resolve("tsx/cjs/api"));
   const thread = pathOf(new URL(`./${name}.ts`, import.meta.url).href);

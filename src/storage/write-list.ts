@@ -37,12 +37,12 @@ import type { StateFile } from "./state-file.ts";
 
 const scratch = new ByteWriter();
 
-/** Appends what the log must hold. */
+/** Appends the extent of the log. */
 export function listLogHead(writer: ByteWriter, head: LogHead): void {
   listTable(writer, FOLDER_TABLE, [{ row: LOG_ROW, bytes: encodeLogHead(head) }]);
 }
 
-/** Appends what is known of another node. */
+/** Appends a peer's last known start and log end. */
 export function listPeer(writer: ByteWriter, peer: Peer): void {
   const { node, logEnd } = peer;
   listTable(writer, FOLDER_TABLE, [
@@ -51,7 +51,7 @@ export function listPeer(writer: ByteWriter, peer: Peer): void {
   ]);
 }
 
-/** Appends a checkpoint without its rows: its head and the meta. */
+/** Appends a checkpoint's header and metadata, without its rows. */
 export function listCheckpoint(writer: ByteWriter, head: CheckpointHead, meta: Uint8Array): void {
   scratch.reset();
   writeCheckpointHead(scratch, head);
@@ -59,12 +59,12 @@ export function listCheckpoint(writer: ByteWriter, head: CheckpointHead, meta: U
   listTable(writer, FOLDER_TABLE, [{ row: checkpointRow(head.group), bytes: scratch.take() }]);
 }
 
-/** Appends rows that are put or removed. */
+/** Appends row updates and deletions. */
 export function listRows(writer: ByteWriter, place: RowsPlace, rows: Iterable<RowWrite>): void {
   listTable(writer, rowsTable(place), rows);
 }
 
-/** Appends the removal of all rows of a place. */
+/** Appends the deletion of all rows in a table. */
 export function listClear(writer: ByteWriter, place: RowsPlace): void {
   listBlock(writer, rowsTable(place), { first: 0, last: 0, rows: 0, bytes: new Uint8Array(0) });
 }
@@ -92,12 +92,12 @@ function listBlock(writer: ByteWriter, table: number, block: RowBlock): void {
   writer.bytes(bytes);
 }
 
-/** The sequence that the transaction is to have. */
+/** Returns the sequence number of the encoded transaction. */
 export function sequenceOf(list: Uint8Array): number {
   return new ByteReader(list).ordered();
 }
 
-/** Appends what a list says to the file, as one transaction, and returns when it is durable. */
+/** Appends the encoded transaction to the state file, and returns when it is durable. */
 export function runWriteList(state: StateFile, list: Uint8Array): void {
   const reader = new ByteReader(list);
   assert(reader.ordered() === state.sequence + 1, "transactions come one after the other");
