@@ -201,7 +201,7 @@ function startUnderShell({ command, args, ...rest }: SpawnOptions): ManagedProce
 suite(
   "cli/exec",
   together((test) => {
-    test("the command runs under the lock and finds key, token and owner; its exit code is ours", async () => {
+    test("the command runs under the lock, receives key, token and owner, and determines the exit code", async () => {
       await withFakeCluster(1, async (cluster) => {
         const script = 'echo "$PAXLOCK_KEY $PAXLOCK_TOKEN $PAXLOCK_OWNER"; echo out >&2; exit 7';
         const result = await runExec(cluster, "a b", "--", "sh", "-c", script);
@@ -213,7 +213,7 @@ suite(
       });
     });
 
-    test("exit codes tell what happened", async () => {
+    test("each kind of failure has its documented exit code", async () => {
       await withFakeCluster(1, async (cluster) => {
         const codes: Record<string, number | null> = {};
         const run = async (what: string, ...args: readonly string[]): Promise<string> => {
@@ -269,7 +269,7 @@ suite(
       });
     });
 
-    test("without any node nothing is run, and it says so", async () => {
+    test("without a reachable node, exec reports an error and does not run the command", async () => {
       const address = `127.0.0.1:${await freePort()}`;
       const { code, stdout, stderr } = await runPaxlock(execArgs([address], "a", "echo", "ran"));
 
@@ -277,7 +277,7 @@ suite(
       assert.match(stderr, /^paxlock: .*no node could serve.*--address.*\n$/);
     });
 
-    test("no signal ends or stops paxlock alone: the command gets each, and decides", async () => {
+    test("exec forwards every catchable signal to the command", async () => {
       await withFakeCluster(1, async (cluster) => {
         const args = execArgs(cluster.addresses, "--kill-after", "1m", "a", "--", ...hearing(0));
         // What starts the test may have been started with nohup.
@@ -289,7 +289,7 @@ suite(
       });
     });
 
-    test("a signal while it waits ends the wait, and nothing is run", async () => {
+    test("a signal cancels the wait for the lock, and the command does not run", async () => {
       await withFakeCluster(1, async (cluster) => {
         cluster.occupy("a");
         for (const [signal, code] of [
@@ -306,7 +306,7 @@ suite(
       });
     });
 
-    test("a lock that was taken away unseen is found lost by the next renewal", async () => {
+    test("the next renewal detects a break whose notification was missed", async () => {
       await withFakeCluster(1, async (cluster) => {
         const child = startExec(cluster, "--ttl", "6s", "a", "--", "sleep", "60");
         await until(child, () => cluster.listeners("a") === 1);
@@ -318,7 +318,7 @@ suite(
       });
     });
 
-    test("what has a process group of its own, as below timeout, ends with the others", async () => {
+    test("descendants in their own process group, as under timeout, are stopped too", async () => {
       await withTemporaryDirectory(async (directory) => {
         await withFakeCluster(1, async (cluster) => {
           for (const signal of ["SIGTERM", "SIGKILL"] as const) {
@@ -339,7 +339,7 @@ suite(
       });
     });
 
-    test("a command ends though paxlock is killed before it has learned its pid", async () => {
+    test("the command is stopped even if paxlock is killed before it learns the command's PID", async () => {
       await withTemporaryDirectory(async (directory) => {
         await withFakeCluster(1, async (cluster) => {
           const [file, preload] = [join(directory, "begun"), join(directory, "killed.cjs")];
@@ -356,7 +356,7 @@ suite(
       });
     });
 
-    test("a lock that is asked for back ends nothing, one that is taken away ends at once all that the command has started", async () => {
+    test("a revoke does not stop the command, but a break stops it and its descendants immediately", async () => {
       await withTemporaryDirectory(async (directory) => {
         await withFakeCluster(1, async (cluster) => {
           const file = join(directory, "written");
@@ -381,7 +381,7 @@ suite(
       });
     });
 
-    test("after SIGTERM the lock is released when all that the command has started is gone", async () => {
+    test("after SIGTERM, the lock is released once the command's descendants have exited", async () => {
       await withTemporaryDirectory(async (directory) => {
         await withFakeCluster(1, async (cluster) => {
           const file = join(directory, "written");
@@ -437,7 +437,7 @@ suite(
       });
     });
 
-    test("a job that is being stopped has no more time for it when the machine was suspended", async () => {
+    test("time during which the machine was suspended counts towards --kill-after", async () => {
       await withTemporaryDirectory(async (directory) => {
         await withFakeCluster(1, async (cluster) => {
           const [preload, suspended] = [
@@ -466,7 +466,7 @@ suite(
       });
     });
 
-    test("what a command leaves in the background goes on when it exits, not when a signal ended it", async () => {
+    test("background processes survive a normal exit of the command, but not its death by a signal", async () => {
       await withTemporaryDirectory(async (directory) => {
         await withFakeCluster(1, async (cluster) => {
           for (const [end, code, goesOn] of [
@@ -494,7 +494,7 @@ suite(
       });
     });
 
-    test("a lock that was lost unseen is told at the end", async () => {
+    test("a loss that only the release detects is reported", async () => {
       await withFakeCluster(1, async (cluster) => {
         cluster.fate = ({ args }) => (args[0] === "subscribe" ? { error: "ERR no" } : "answered");
         const script = `trap "exit 0" USR1; ${TELL_PIDS}; while :; do sleep 0.05; done`;
@@ -604,7 +604,7 @@ suite(
 suite(
   "cli/exec on a terminal",
   together((test) => {
-    test("Ctrl-C reaches the command once, and its exit code is ours", async () => {
+    test("Ctrl-C reaches the command once, and exec returns the command's exit code", async () => {
       await withTemporaryDirectory(async (cwd) => {
         await withFakeCluster(1, async (cluster) => {
           const script =
@@ -635,7 +635,7 @@ suite(
       });
     });
 
-    test("when the lock was taken away, what the command has started is gone when paxlock leaves", async () => {
+    test("after a break, the command's descendants exit before paxlock does", async () => {
       await withTemporaryDirectory(async (directory) => {
         await withFakeCluster(1, async (cluster) => {
           const workers = {
@@ -673,7 +673,7 @@ suite(
       });
     });
 
-    test("no signal ends or stops paxlock alone: the command gets each, or both stop until SIGCONT", async () => {
+    test("on a terminal, each signal is forwarded, or suspends both processes until SIGCONT", async () => {
       await withTemporaryDirectory(async (cwd) => {
         await withFakeCluster(1, async (cluster) => {
           const args = execArgs(cluster.addresses, "--kill-after", "1m", "a", "--", ...hearing(1));
@@ -707,7 +707,7 @@ suite(
       });
     });
 
-    test("what paxlock says in the background of a terminal that refuses it stops both, as all that write there", async () => {
+    test("a background write by paxlock under stty tostop suspends both processes", async () => {
       await withTemporaryDirectory(async (cwd) => {
         await withFakeCluster(1, async (cluster) => {
           const script = `echo $PPID $$ > pids; mv pids on; until [ -e end ]; do ${STOPPABLE_SLEEP}; done`;
@@ -800,7 +800,7 @@ suite(
     const firstOf = ({ pid }: ManagedProcess): number =>
       Number(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"));
 
-    test("no signal ends or stops it alone: the command gets each, and decides", async () => {
+    test("as PID 1, exec forwards every catchable signal to the command", async () => {
       await withFakeCluster(1, async (cluster) => {
         const container = start(cluster, ...hearing(0));
         await sendAll(container, 0, () => firstOf(container));
@@ -814,7 +814,7 @@ suite(
       ["SIGTERM", 143, /^term\n(x\n){10}done\n$/],
       ["SIGKILL", null, /^(term\n(x\n)*)?$/],
     ] as const) {
-      test(`${signal} to it ends all that the command has started`, async () => {
+      test(`${signal} to paxlock stops the command and its descendants`, async () => {
         await withTemporaryDirectory(async (directory) => {
           await withFakeCluster(1, async (cluster) => {
             const file = join(directory, "written");
@@ -840,7 +840,7 @@ suite(
 suite(
   "cli/exec on three nodes",
   (test) => {
-    test("the kill of the node it is connected to costs neither the lock nor the place in the queue", async () => {
+    test("the lock and queue positions survive the kill of the connected node", async () => {
       await withTemporaryDirectory(async (directory) => {
         await withPaxlockCluster({ args: ["--groups", "2"] }, async (cluster) => {
           const addresses = cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`);

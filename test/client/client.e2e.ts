@@ -128,7 +128,7 @@ async function untilSubscribed(
 suite(
   "client/real nodes",
   (test) => {
-    test("modes exclude and admit one another as they say", async () => {
+    test("each lock mode admits compatible holders and excludes the others", async () => {
       await withOneNode(async (client, other) => {
         const writer = await client.acquire("a");
         assert.instance(await rejection(other.acquire("a")), NotAcquiredError);
@@ -151,7 +151,7 @@ suite(
       });
     });
 
-    test("whoever waits gets the lock in the order of the queue, each with a higher token", async () => {
+    test("waiters get the lock in queue order, each with a higher token", async () => {
       await withOneNode(async (client, other) => {
         const held = await client.acquire("a");
         const order: string[] = [];
@@ -185,7 +185,7 @@ suite(
       });
     });
 
-    test("a wait that its signal ends leaves the queue at once", async () => {
+    test("an aborted wait leaves the queue immediately", async () => {
       await withOneNode(async (client, other) => {
         const held = await client.acquire("a");
         const stop = new AbortController();
@@ -227,7 +227,7 @@ suite(
       });
     });
 
-    test("what is reentrant is free after as many releases", async () => {
+    test("a reentrant lock is free after as many releases as acquisitions", async () => {
       await withOneNode(async (client, other) => {
         const options = { owner: "me", reentrant: true };
         const [one, two] = [await client.acquire("a", options), await client.acquire("a", options)];
@@ -240,7 +240,7 @@ suite(
       });
     });
 
-    test("what is reentrant is free although a request was given up, and a lease lost", async () => {
+    test("a reentrant lock becomes free even after a cancelled request and a lost lease", async () => {
       await withOneNode(async (client, other) => {
         const terms = { owner: "me", reentrant: true, ttlMs: 30_000 };
         for (const waitMs of [0, 5_000]) {
@@ -301,7 +301,7 @@ suite(
       });
     });
 
-    test("owners that wait for one another are told of the deadlock, one of them", async () => {
+    test("one of the owners in a deadlock receives DeadlockError", async () => {
       await withOneNode(async (client, other) => {
         await client.acquire("a", { owner: "x" });
         const b = await other.acquire("b", { owner: "y" });
@@ -316,7 +316,7 @@ suite(
       });
     });
 
-    test("more pieces of work than connections take one lock inside another", async () => {
+    test("nested locks work with more tasks than wait connections", async () => {
       await withOneNode(async (client) => {
         const waitMs = Infinity;
         const work = Array.from({ length: 100 }, async (_, index) =>
@@ -329,7 +329,7 @@ suite(
       });
     });
 
-    test("options are set and obeyed, and refusals have their kinds", async () => {
+    test("lock options are stored and enforced, with a specific error for each rejection", async () => {
       await withOneNode(async (client, other) => {
         await client.setOptions("with-options", { maxWaiters: 1, policy: "priority", delayMs: 20 });
         const options = await client.options("with-options");
@@ -350,7 +350,7 @@ suite(
       });
     });
 
-    test("a lock whose leases become shorter is kept, by who holds it and by who waits for it", async () => {
+    test("holders and waiters keep their lock when its MAXTTL is lowered", async () => {
       await withOneNode(async (client, other) => {
         const lock = await client.acquire("shorter", { ttlMs: 4_500 });
         const waiting = other.acquire("shorter", { ttlMs: 4_500, waitMs: 60_000 });
@@ -368,7 +368,7 @@ suite(
       });
     });
 
-    test("a lease that one of several locks cannot have costs none of them", async () => {
+    test("a lock set stays held when one of its keys rejects a new lease", async () => {
       await withOneNode(async (client) => {
         const locks = await client.acquireAll(["x", "y"], { ttlMs: 60_000 });
         await client.setOptions("y", { maxTtlMs: 600 });
@@ -381,7 +381,7 @@ suite(
       });
     });
 
-    test("a holder is told at once that its lock is asked for back, and that it is broken", async () => {
+    test("a holder is notified immediately of a revoke and of a break", async () => {
       await withOneNode(async (client, other, at) => {
         // A renewal would find it out after twenty minutes.
         const lock = await client.acquire("a", { ttlMs: HOUR_MS });
@@ -424,7 +424,7 @@ suite(
       });
     });
 
-    test("a holder is told at once that its lock was deleted or overwritten, or expired", async () => {
+    test("a holder is notified immediately when its lock is deleted, overwritten or expired", async () => {
       await withOneNode(async (client, _, { port, db }) => {
         const redis = await RespClient.connect({ port });
         try {
@@ -448,7 +448,7 @@ suite(
       });
     });
 
-    test("a lock is upgraded when it is shared no more, with a new token, and downgraded at once", async () => {
+    test("an upgrade waits for the other readers and gets a new token; a downgrade is immediate", async () => {
       await withOneNode(async (client, other) => {
         const lock = await client.shared("a", { owner: "me", ttlMs: 1_500, data: "kept" });
         const reader = await other.shared("a");
@@ -493,7 +493,7 @@ suite(
       });
     });
 
-    test("of two that would upgrade one lock, the second is told of the deadlock and shares on", async () => {
+    test("the second of two concurrent upgrades fails with a deadlock and keeps its shared lock", async () => {
       await withOneNode(async (client, other) => {
         const one = await client.shared("a", { owner: "one", ttlMs: HOUR_MS });
         const two = await other.shared("a", { owner: "two", ttlMs: HOUR_MS });
@@ -729,7 +729,7 @@ suite(
       });
     });
 
-    test("permits and bound locks have one mode, and say so", async () => {
+    test("permits and bound locks reject mode changes", async () => {
       await withOneNode(async (client) => {
         const permit = await client.semaphore("pool", 2).acquire();
         const bound = await client.shared("a", { bind: true });
@@ -745,7 +745,7 @@ suite(
       });
     });
 
-    test("a wait that is given up is forgotten by the cluster at once, in every mode", async () => {
+    test("a cancelled wait is removed from the cluster immediately, in every mode", async () => {
       await withOneNode(async (client, other) => {
         await other.acquire("a");
         await other.semaphore("pool", 1).acquire();
@@ -902,7 +902,7 @@ suite(
 suite(
   "client/three nodes",
   (test) => {
-    test("a node that freezes is left: locks stay held, news of them comes, waits go on elsewhere", async () => {
+    test("locks, notifications and waits fail over from a frozen node", async () => {
       await threeNodes(async (cluster) => {
         const addresses = addressesOf(cluster);
         await withClients(
@@ -936,7 +936,7 @@ suite(
       });
     });
 
-    test("a node that freezes for a while leaves nothing held or waited for by nobody", async () => {
+    test("a temporarily frozen node leaves no orphaned holder or waiter", async () => {
       await threeNodes(async (cluster) => {
         const addresses = addressesOf(cluster);
         const options = { attemptTimeoutMs: 1_000, db: 2 };
@@ -983,7 +983,7 @@ suite(
       });
     });
 
-    test("the kill of the node it is connected to costs no lock, no place in a queue and no upgrade", async () => {
+    test("locks, queue positions and upgrades survive the kill of the connected node", async () => {
       await threeNodes(async (cluster) => {
         const addresses = addressesOf(cluster);
         await withClients(

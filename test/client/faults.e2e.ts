@@ -136,7 +136,7 @@ suite("client/lock", (test) => {
     });
   });
 
-  test("whoever waits gets the lock when it is free", async () => {
+  test("a waiter gets the lock when it becomes free", async () => {
     await withClient({}, async ({ cluster, client }) => {
       cluster.occupy("a");
       const waiting = client.acquire("a", { waitMs: Infinity });
@@ -174,7 +174,7 @@ suite("client/lock", (test) => {
     });
   });
 
-  test("a lease that has become longer than the lock allows is renewed for what it does allow", async () => {
+  test("a lease that exceeds a lowered MAXTTL is renewed for that MAXTTL", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { ttlMs: 600 });
       cluster.maxTtlMs = 300;
@@ -192,7 +192,7 @@ suite("client/lock", (test) => {
     });
   });
 
-  test("renewing by hand sets another lease", async () => {
+  test("renew() can change the lease duration", async () => {
     await withClient({}, async ({ client }) => {
       const lock = await client.acquire("a", { ttlMs: 100 });
       await lock.renew(10_000);
@@ -202,7 +202,7 @@ suite("client/lock", (test) => {
     });
   });
 
-  test("a lease that is refused leaves the lock with the one it has", async () => {
+  test("a rejected renewal keeps the current lease", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { ttlMs: 300, stopMs: 50 });
       for (const ttlMs of [300.5, 0, 100, Infinity, Number.NaN]) {
@@ -219,7 +219,7 @@ suite("client/lock", (test) => {
     });
   });
 
-  test("a lock that has been released is not renewed, and says so", async () => {
+  test("renewing a released lock throws", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.acquire("a");
       cluster.fate = first(1, "LOCK.RENEW", { answeredAfterMs: 50 });
@@ -235,7 +235,7 @@ suite("client/lock", (test) => {
     });
   });
 
-  test("wrong options are told at once", async () => {
+  test("invalid options are rejected immediately", async () => {
     await withClient({}, async ({ client }) => {
       for (const options of [
         { ttlMs: 0 },
@@ -255,7 +255,7 @@ suite("client/lock", (test) => {
     });
   });
 
-  test("each refusal is an error of its own kind, and says what to do", async () => {
+  test("each server error has its own error class and advice", async () => {
     await withClient({}, async ({ cluster, client }) => {
       for (const [text, kind] of [
         ["DEADLOCK a -> b -> a", DeadlockError],
@@ -281,7 +281,7 @@ suite("client/lock", (test) => {
 
 suite("client/lock: lost, late and missing answers", (test) => {
   for (const waitMs of [0, 1_000]) {
-    test(`a lost answer is asked for again, with the same owner (waitMs ${waitMs})`, async () => {
+    test(`an acquisition is retried with the same owner after a lost reply (waitMs ${waitMs})`, async () => {
       await withClient({ nodes: 2 }, async ({ cluster, client }) => {
         cluster.fate = first(1, "LOCK.ACQUIRE", "reply-lost");
         const lock = await client.acquire("a", { waitMs });
@@ -338,7 +338,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     }
   });
 
-  test("a grant that is told late is renewed before it is handed out", async () => {
+  test("a grant whose reply is late is renewed before acquire() returns", async () => {
     await withClient({ attemptTimeoutMs: 1_000 }, async ({ cluster, client }) => {
       cluster.fate = first(1, "LOCK.ACQUIRE", { answeredAfterMs: 200 });
       const lock = await client.acquire("a", { ttlMs: 300 });
@@ -348,7 +348,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("a grant that is told after its lease is none", async () => {
+  test("a grant whose reply arrives after its lease has expired is not used", async () => {
     await withClient({ attemptTimeoutMs: 1_000 }, async ({ cluster, client }) => {
       cluster.fate = first(1, "LOCK.ACQUIRE", { answeredAfterMs: 200 });
 
@@ -359,7 +359,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("the time that a grant was waited for is not taken off its lease", async () => {
+  test("time spent in the queue does not shorten the lease", async () => {
     await withClient({}, async ({ cluster, client }) => {
       cluster.occupy("a");
       const waiting = client.acquire("a", { ttlMs: 150, waitMs: 2_000 });
@@ -375,7 +375,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("the loss is told before the cluster can give the lock to another", async () => {
+  test("a loss is reported before the cluster can grant the lock to another owner", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       // Long enough that one percent of it is more than a pause of this process, which is both sides.
       const lock = await client.acquire("a", { ttlMs: 4_000 });
@@ -406,7 +406,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("a shorter lease counts from when it is asked for, whatever becomes of the answer", async () => {
+  test("a shorter lease applies as soon as it is requested, even without a reply", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { ttlMs: 60_000 });
       cluster.fate = ({ args }) =>
@@ -424,7 +424,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("an answer to a renewal that comes after the end does not revive the lock", async () => {
+  test("a renewal reply that arrives after the local deadline does not revive the lock", async () => {
     await withClient({ attemptTimeoutMs: 1_000 }, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { ttlMs: 150 });
       cluster.fate = ({ args }) =>
@@ -454,7 +454,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     }
   });
 
-  test("a renewal that finds another holder tells of the loss at once", async () => {
+  test("a renewal that finds another holder reports the loss immediately", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { ttlMs: 60_000 });
       cluster.occupy("a");
@@ -467,7 +467,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("by the clock a lock is lost even before a timer has had its turn", async () => {
+  test("an expired lock counts as lost even before its timer fires", async () => {
     await withFakeCluster(1, async (cluster) => {
       let aheadMs = 0;
       const clock = { ...BOOTTIME, nowMs: () => performance.now() + aheadMs };
@@ -486,7 +486,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("a lost answer to a release is no failure", async () => {
+  test("a release succeeds even if its first reply is lost", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       const lock = await client.acquire("a");
       cluster.fate = first(1, "LOCK.RELEASE", "reply-lost");
@@ -496,7 +496,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("what is reentrant is not counted twice, nor released twice, when an answer is lost", async () => {
+  test("a lost reply does not acquire or release a reentrant lock twice", async () => {
     for (const waitMs of [0, 500]) {
       await withClient({ nodes: 2 }, async ({ cluster, client }) => {
         const options = { owner: "me", reentrant: true, waitMs };
@@ -532,7 +532,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("without any node a request fails in time and says so", async () => {
+  test("a request fails with UnavailableError within its timeout if no node is reachable", async () => {
     await withClient({ nodes: 2, requestTimeoutMs: 250 }, async ({ cluster, client }) => {
       const lock = await client.acquire("held", { ttlMs: 5_000 });
       cluster.kill(0);
@@ -548,7 +548,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("a wait that no node could serve does not end as if the lock were held", async () => {
+  test("a wait that no node could serve reports an outage, not a held lock", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       cluster.fate = first(Infinity, "LOCK.ACQUIRE", { error: "CLUSTERDOWN x" });
       assert.instance(await rejection(client.acquire("a", { waitMs: 80 })), UnavailableError);
@@ -559,7 +559,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("a wait leaves a node that is no member, or cut off, and says so", async () => {
+  test("a wait fails over from a non-member or partitioned node, and reports the reason", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       const refused = { error: "CLUSTERDOWN this node is not a member of the cluster" };
       cluster.fate = ({ node, args }) =>
@@ -572,7 +572,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("a bound lock that no node can give is refused in time", async () => {
+  test("a request for a bound lock times out if no node can serve it", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       cluster.fate = ({ args }) =>
         args[0] === "LOCK.ACQUIRE" ? { error: "CLUSTERDOWN the group had no leader" } : "answered";
@@ -585,7 +585,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     });
   });
 
-  test("what will pass is tried again", async () => {
+  test("temporary errors are retried", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       for (const error of ["CLUSTERDOWN x", "TRYAGAIN x", "UNKNOWN x", "MISCONF x"]) {
         cluster.fate = first(3, "LOCK.ACQUIRE", { error });
@@ -699,7 +699,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("a grant that came too late for whoever asked is given back", async () => {
+  test("a grant that arrives after its request was cancelled is released", async () => {
     await withClient({ attemptTimeoutMs: 1_000 }, async ({ cluster, client }) => {
       for (const waitMs of [0, 1_000]) {
         cluster.fate = first(1, "LOCK.ACQUIRE", { answeredAfterMs: 100 });
@@ -713,7 +713,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("giving up leaves alone what the same owner holds already", async () => {
+  test("cancelling a request does not release the owner's existing hold", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const held = await client.acquire("a", { owner: "me" });
       const stop = new AbortController();
@@ -796,7 +796,7 @@ suite("client/lock: giving up", (test) => {
       }
     });
 
-    test(`what a node grants late leaves alone what its owner has since (${counts})`, async () => {
+    test(`a delayed grant does not affect the owner's newer hold (${counts})`, async () => {
       await withClient({ nodes: 2 }, async ({ cluster, client }) => {
         await client.info("a");
         cluster.freeze(0);
@@ -814,7 +814,7 @@ suite("client/lock: giving up", (test) => {
     });
   }
 
-  test("nothing of a wait that was given up keeps the process alive", async () => {
+  test("a cancelled wait does not keep the process alive", async () => {
     await withFakeCluster(1, async (cluster) => {
       cluster.occupy("a");
       const { href } = new URL("../../src/client/client.ts", import.meta.url);
@@ -837,7 +837,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("nothing that still connects to a frozen node keeps the process alive", async () => {
+  test("a pending connection to a frozen node does not keep the process alive", async () => {
     await withFakeCluster(1, async (cluster) => {
       cluster.freeze(0);
       const { href } = new URL("../../src/client/client.ts", import.meta.url);
@@ -860,7 +860,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("a frozen node is left once by all who asked it, without a warning of a leak", async () => {
+  test("concurrent requests fail over from a frozen node once, without a listener leak warning", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       const warnings = await warningsOf(async () => {
         await client.info("a");
@@ -894,7 +894,7 @@ suite("client/lock: giving up", (test) => {
   for (const waitMs of [0, 1_000]) {
     const inner = { owner: "me", reentrant: true, waitMs } as const;
 
-    test(`what was counted for nobody is taken back, once (waitMs ${waitMs})`, async () => {
+    test(`a surplus reentrant hold is released exactly once (waitMs ${waitMs})`, async () => {
       for (const [fate, released] of [
         [{ answeredAfterMs: 60 }, "answered"],
         [{ answeredAfterMs: 60 }, "reply-lost"],
@@ -925,7 +925,7 @@ suite("client/lock: giving up", (test) => {
       }
     });
 
-    test(`giving up leaves what the same owner is just being granted (waitMs ${waitMs})`, async () => {
+    test(`cancelling a request does not release the owner's concurrent grant (waitMs ${waitMs})`, async () => {
       await withClient({ attemptTimeoutMs: 500 }, async ({ cluster, client }) => {
         const outer = await client.acquire("a", { owner: "me", reentrant: true });
         const stop = new AbortController();
@@ -948,7 +948,7 @@ suite("client/lock: giving up", (test) => {
     });
   }
 
-  test("more waits than connections stand in line, and one too many is refused", async () => {
+  test("waits queue for a connection, and are rejected beyond maxQueuedWaits", async () => {
     await withClient({ maxWaitConnections: 1, maxQueuedWaits: 1 }, async ({ cluster, client }) => {
       for (const key of ["a", "b", "c"]) cluster.occupy(key);
       const one = client.acquire("a", { waitMs: 2_000 });
@@ -967,7 +967,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("a connection that is being made for a wait that is given up serves nobody else", async () => {
+  test("a connection that is still opening for a cancelled wait is not reused", async () => {
     await withClient({ maxWaitConnections: 1 }, async ({ cluster, client }) => {
       cluster.occupy("a");
       for (let round = 0; round < 20; round += 1) {
@@ -983,7 +983,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("without a connection to wait on, a lock is granted that is free or becomes so", async () => {
+  test("a request gets a free lock even while all wait connections are in use", async () => {
     await withClient({ maxWaitConnections: 1 }, async ({ cluster, client }) => {
       await client.acquire("a", { bind: true, ttlMs: 5_000 });
       cluster.occupy("c");
@@ -999,7 +999,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("the time in line for a connection counts as time of the wait", async () => {
+  test("time spent queueing for a connection counts towards waitMs", async () => {
     await withClient({ maxWaitConnections: 1 }, async ({ cluster, client }) => {
       for (const key of ["a", "b"]) cluster.occupy(key);
       const before = rejection(client.acquire("a", { waitMs: 400 }));
@@ -1014,7 +1014,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("who holds a lock waits for another although all connections wait for the first", async () => {
+  test("a holder can wait for a second lock while all wait connections wait for its first", async () => {
     await withClient({ maxWaitConnections: 2 }, async ({ cluster, client }) => {
       const waitMs = Infinity;
       cluster.occupy("inner");
@@ -1036,7 +1036,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("a shared lock is upgraded although all connections wait", async () => {
+  test("a shared lock can be upgraded while all wait connections are in use", async () => {
     await withClient({ maxWaitConnections: 1 }, async ({ cluster, client }) => {
       cluster.occupy("a");
       const stop = new AbortController();
@@ -1051,7 +1051,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("in line for a connection, a lost answer costs no lock that is granted later", async () => {
+  test("a lost reply while queueing for a connection does not release a later grant", async () => {
     await withClient({ maxWaitConnections: 1, nodes: 2 }, async ({ cluster, client }) => {
       cluster.occupy("a");
       await client.acquire("b", { bind: true, ttlMs: 5_000 });
@@ -1081,7 +1081,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("in line for a connection, a short wait has its grant given back after a longer outage", async () => {
+  test("a wait that times out while queueing for a connection releases its grant after the outage", async () => {
     const options = { maxWaitConnections: 1, requestTimeoutMs: 5_000 };
     await withClient(options, async ({ cluster, client }) => {
       cluster.occupy("a");
@@ -1105,7 +1105,7 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("close() tells holders, gives back what they held, ends waits and refuses what comes", async () => {
+  test("close() notifies holders, releases their locks, cancels waits and rejects new requests", async () => {
     await withClient({}, async ({ cluster, client }) => {
       cluster.occupy("b");
       const lock = await client.acquire("a");
@@ -1126,7 +1126,7 @@ suite("client/lock: giving up", (test) => {
 suite("client/lock: bound to the connection", (test) => {
   const bound = { bind: true, ttlMs: 0 } as const;
 
-  test("a bound lock has no end of its own, and its connection shows that it lives", async () => {
+  test("a bound lock needs no lease, and its connection sends keep-alives", async () => {
     const times = { sessionGraceMs: 150, attemptTimeoutMs: 1_000 };
     await withClient(times, async ({ cluster, client }) => {
       const lock = await client.acquire("a", bound);
@@ -1140,7 +1140,7 @@ suite("client/lock: bound to the connection", (test) => {
     });
   });
 
-  test("it comes back with its session on another node", async () => {
+  test("a bound lock resumes its session on another node", async () => {
     await withClient({ nodes: 2, sessionGraceMs: 400 }, async ({ cluster, client }) => {
       const lock = await client.acquire("a", bound);
       const [opened] = cluster.sent("LOCK.SESSION");
@@ -1154,7 +1154,7 @@ suite("client/lock: bound to the connection", (test) => {
     });
   });
 
-  test("it is lost when the node is silent for longer than the grace", async () => {
+  test("a bound lock is lost when its node is silent for longer than the grace period", async () => {
     await withClient({ sessionGraceMs: 1_000 }, async ({ cluster, client }) => {
       const lock = await client.acquire("a", bound);
       cluster.fate = () => "silent";
@@ -1167,7 +1167,7 @@ suite("client/lock: bound to the connection", (test) => {
     });
   });
 
-  test("it leaves a node that is cut off from the others, and is lost when all are", async () => {
+  test("a bound lock fails over from a partitioned node, and is lost if all nodes are partitioned", async () => {
     await withClient({ nodes: 2, sessionGraceMs: 400 }, async ({ cluster, client }) => {
       const lock = await client.acquire("a", bound);
       const cutOff = new Set([0]);
@@ -1188,7 +1188,7 @@ suite("client/lock: bound to the connection", (test) => {
     });
   });
 
-  test("by the clock it is lost even before a timer has had its turn", async () => {
+  test("a bound lock counts as lost after the grace period, even before its timer fires", async () => {
     await withFakeCluster(1, async (cluster) => {
       let aheadMs = 0;
       const clock = { ...BOOTTIME, nowMs: () => performance.now() + aheadMs };
@@ -1206,7 +1206,7 @@ suite("client/lock: bound to the connection", (test) => {
     });
   });
 
-  test("it is lost when its session came back without it, or not at all", async () => {
+  test("a bound lock is lost if its session cannot be resumed, or no longer holds it", async () => {
     for (const gone of ["LOCK.CHECK", "LOCK.SESSION"]) {
       await withClient({ nodes: 2, sessionGraceMs: 400 }, async ({ cluster, client }) => {
         const lock = await client.acquire("a", bound);
@@ -1226,7 +1226,7 @@ suite("client/lock: bound to the connection", (test) => {
 });
 
 suite("client/lock: news of it", (test) => {
-  test("who holds a lock for long listens, and hears at once that it is broken", async () => {
+  test("a long-held lock subscribes to its events, and detects a break immediately", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { ttlMs: 60_000 });
       await until("it listens", () => cluster.listeners("a") === 1);
@@ -1257,7 +1257,7 @@ suite("client/lock: news of it", (test) => {
     });
   });
 
-  test("what was told before anybody listened is looked at", async () => {
+  test("a holder reads the lock's state to detect events from before its subscription", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { ttlMs: 60_000 });
       cluster.occupy("a");
@@ -1268,7 +1268,7 @@ suite("client/lock: news of it", (test) => {
     });
   });
 
-  test("it is listened to at another node when one is killed or silent, and looked at again", async () => {
+  test("a subscription fails over from a killed or silent node, and reads the lock's state again", async () => {
     for (const how of ["killed", "silent"]) {
       await withClient({ nodes: 2 }, async ({ cluster, client }) => {
         const lock = await client.acquire("a", { ttlMs: 60_000 });
@@ -1291,7 +1291,7 @@ suite("client/lock: news of it", (test) => {
     }
   });
 
-  test("where messages are refused, renewals find out", async () => {
+  test("renewals detect a loss if the subscription is rejected", async () => {
     await withClient({}, async ({ cluster, client }) => {
       cluster.fate = ({ args }) =>
         args[0] === "subscribe" ? { error: "ERR unknown command" } : "answered";
@@ -1305,7 +1305,7 @@ suite("client/lock: news of it", (test) => {
     });
   });
 
-  test("the loss of one of several locks is the loss of all, a wish for one is told", async () => {
+  test("a lock set is lost with any of its keys, and reports the revoke of any key", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const owner = "me";
       const one = await client.acquire("a", { owner, ttlMs: 60_000, reentrant: true });
@@ -1330,7 +1330,7 @@ suite("client/lock: news of it", (test) => {
 });
 
 suite("client/lock: another mode", (test) => {
-  test("renewals go on while an upgrade is granted and not told yet, with neither token", async () => {
+  test("renewals name no token while the reply to a granted upgrade is pending", async () => {
     await withClient({ attemptTimeoutMs: 2_000 }, async ({ cluster, client }) => {
       const lock = await client.shared("a", { ttlMs: 600 });
       cluster.fate = first(1, "LOCK.ACQUIRE", { answeredAfterMs: 1_500 });
@@ -1345,7 +1345,7 @@ suite("client/lock: another mode", (test) => {
     });
   });
 
-  test("a lost answer is asked for again, and the grant is one and the same", async () => {
+  test("an upgrade that is retried after a lost reply gets the same grant", async () => {
     for (const waitMs of [0, 1_000]) {
       await withClient({ nodes: 2 }, async ({ cluster, client }) => {
         const lock = await client.shared("a", { owner: "me", reentrant: true, waitMs });
@@ -1424,7 +1424,7 @@ suite("client/lock: another mode", (test) => {
     });
   });
 
-  test("a lease that ends during the wait ends the wait, and tells of the loss", async () => {
+  test("an upgrade's wait ends with LockLostError if the shared lease expires", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.shared("a", { ttlMs: 300 });
       cluster.fate = () => "silent";
@@ -1437,7 +1437,7 @@ suite("client/lock: another mode", (test) => {
     });
   });
 
-  test("a downgrade that finds another grant is a loss, and gives that back", async () => {
+  test("a downgrade that receives a new grant reports a loss and releases that grant", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { ttlMs: 60_000 });
       cluster.free("a");
@@ -1451,7 +1451,7 @@ suite("client/lock: another mode", (test) => {
 });
 
 suite("client/withLock", (test) => {
-  test("gives what the work gives, and releases whatever it does", async () => {
+  test("withLock returns the callback's result, and releases the lock even if the callback throws", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const result = await client.withLock("a", {}, async (lock) => {
         assert.is(cluster.owner("a"), lock.owner);
@@ -1480,7 +1480,7 @@ suite("client/withLock", (test) => {
     });
   });
 
-  test("work that lost its lock is no success, even if it did not notice", async () => {
+  test("withLock rejects if the lock was lost, even if the callback did not notice", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const work = client.withLock("a", { ttlMs: 60_000 }, async () => {
         cluster.occupy("a");
@@ -1497,7 +1497,7 @@ suite("client/withLock", (test) => {
     });
   });
 
-  test("a counted lock that is lost is released when the work has ended, not before", async () => {
+  test("a lost reentrant lock is released only after the callback has ended", async () => {
     const terms = { owner: "me", reentrant: true } as const;
     const short = { ...terms, ttlMs: 100, renew: false } as const;
     await withClient({}, async ({ cluster, client }) => {
@@ -1516,7 +1516,7 @@ suite("client/withLock", (test) => {
     });
   });
 
-  test("a counted lock that is lost is counted until it is released", async () => {
+  test("a lost reentrant hold still counts until it is released", async () => {
     const terms = { owner: "me", reentrant: true } as const;
     await withClient({}, async ({ cluster, client }) => {
       const lost = await client.acquire("a", { ...terms, ttlMs: 100, renew: false });
@@ -1551,7 +1551,7 @@ suite("client/withLock", (test) => {
     });
   });
 
-  test("close() releases a counted lock that was lost", async () => {
+  test("close() releases a lost reentrant lock", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const terms = { owner: "me", reentrant: true } as const;
       const lost = await client.acquire("a", { ...terms, ttlMs: 100, renew: false });
@@ -1579,7 +1579,7 @@ suite("client/elect", (test) => {
     });
   });
 
-  test("what a leader's work gives counts if it led until the end, whatever resigning says", async () => {
+  test("lead() returns the result of work that ended as the leader, even if resigning fails", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const election = client.elect("leader", { candidate: "one", ttlMs: 400 });
       const taken = election.lead(async () => {
@@ -1618,7 +1618,7 @@ suite("client/elect", (test) => {
     });
   });
 
-  test("who resigns stops first, and then the next leads with a higher epoch", async () => {
+  test("a resigning leader stops before the next one starts with a higher epoch", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const one = await client.elect("leader", { candidate: "same" }).campaign();
       const next = client.elect("leader", { candidate: "same" }).campaign();

@@ -143,7 +143,7 @@ suite(
       });
     });
 
-    test("a program that both requires and imports it gets the same classes, also from a bundler", async () => {
+    test("require and import return the same client classes, also through a bundler", async () => {
       await withTemporaryDirectory((folder) => {
         install(folder);
         for (const [name, text] of Object.entries(MIXED)) writeFileSync(join(folder, name), text);
@@ -166,7 +166,7 @@ suite(
       });
     });
 
-    test("the password is given; a wrong one and none are refused at once", async () => {
+    test("the client sends its password, and fails immediately with a wrong or missing one", async () => {
       await withPaxlock(
         { args: ["--groups", "2", "--requirepass", "s3cret"] },
         async ({ port }) => {

@@ -58,7 +58,7 @@ function held(ttlMs: number): {
 }
 
 suite("client/suspend", (test) => {
-  test("a lease that ended while the machine was suspended is over with the first question", () => {
+  test("a lease that expired during a suspend counts as lost at the first check", () => {
     const questions: readonly ((lock: ReturnType<typeof held>) => boolean)[] = [
       ({ lease }) => lease.remainingMs() === 0,
       ({ lease }) =>
@@ -83,7 +83,7 @@ suite("client/suspend", (test) => {
     }
   });
 
-  test("without a question it is told at once, and not renewed before", async () => {
+  test("a lease that expired during a suspend is reported on resume, and is not renewed", async () => {
     const before = timers();
     const { losses, sent, signal } = held(60_000);
 
@@ -98,7 +98,7 @@ suite("client/suspend", (test) => {
     assert.is(timers(), before, "nothing keeps the process");
   });
 
-  test("what is left of a longer lease counts on, and is renewed when that is due", async () => {
+  test("a lease that outlasts a suspend keeps its remaining time, and is renewed when due", async () => {
     const { lease, losses, sent } = held(60_000);
 
     suspend(30_000);

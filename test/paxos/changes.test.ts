@@ -99,7 +99,7 @@ suite("paxos/changes: the value of a membership", (test) => {
     assert.match(node.changeMembers({ kind: "demote", id: 4 }) ?? "", "already a learner");
   });
 
-  test("reads back as written, whatever the order", () => {
+  test("a member list round-trips through its encoding, in any order", () => {
     fc.assert(
       fc.property(lists, (list) => {
         assert.equal(decodeMembers(encodeMembers(list)), inOrder(list));
@@ -107,7 +107,7 @@ suite("paxos/changes: the value of a membership", (test) => {
     );
   });
 
-  test("decodes or is refused, never anything else", () => {
+  test("decoding arbitrary bytes returns a member list or null", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         const read = decodeMembers(Uint8Array.of(0xff, 1, ...bytes));
@@ -135,7 +135,7 @@ suite("paxos/changes: the value of a membership", (test) => {
     }
   });
 
-  test("one step changes one voter at most, and what makes no sense is refused in words", () => {
+  test("a membership change affects at most one voter, and an invalid change returns an error", () => {
     const now = [...members("1 2?"), { id: 7, voter: false, address: "a:1" }];
 
     const refusals = [
@@ -165,7 +165,7 @@ suite("paxos/changes: the value of a membership", (test) => {
 });
 
 suite("paxos/changes: a leader", (test) => {
-  test("lets the open slots be chosen, proposes the membership alone, and goes on when it is chosen [P10]", () => {
+  test("a leader proposes a membership change alone, between pending and later proposals [P10]", () => {
     const node = leader();
     node.propose(value("x"));
     settle(node);
@@ -195,7 +195,7 @@ suite("paxos/changes: a leader", (test) => {
     assert.is(node.canPropose(), true);
   });
 
-  test("sends everything to learners, and counts nothing of theirs [P13]", () => {
+  test("a leader sends all entries to learners, but does not count their votes [P13]", () => {
     const node = leaderOf("1 2 3 4? 5?");
     node.propose(value("x"));
 
@@ -213,7 +213,7 @@ suite("paxos/changes: a leader", (test) => {
     assert.equal(commits(node.takeEffects()), [[1, "x"]]);
   });
 
-  test("knows how far a learner is", () => {
+  test("a leader tracks a learner's commit index", () => {
     const node = leaderOf("1 2 3 4?");
 
     const ack = { kind: "heartbeat-ack", ballot: B11, round: 10, sentMs: AWAKE_MS } as const;
@@ -222,7 +222,7 @@ suite("paxos/changes: a leader", (test) => {
     assert.is(node.chosenAt(4), 7);
   });
 
-  test("counts the lease by who is in force, with the answers they have given [P8]", () => {
+  test("the leader lease counts the current voters, including their earlier acknowledgements [P8]", () => {
     const node = leaderOf("1 2 3 4?");
     heard(node, [2], 10, AWAKE_MS + 100);
     const byTwo = node.confirmedUntil;
@@ -238,7 +238,7 @@ suite("paxos/changes: a leader", (test) => {
     assert.is(node.confirmedUntil, byTwo);
   });
 
-  test("does not count who is removed: neither votes nor answers nor refusals", () => {
+  test("a leader ignores the votes, acknowledgements and nacks of a removed member", () => {
     const node = leaderOf("1 2 3 4 5");
     node.changeMembers({ kind: "remove", id: 5 });
     settle(node);
@@ -258,7 +258,7 @@ suite("paxos/changes: a leader", (test) => {
     assert.equal(commits(node.takeEffects()), [[2, "x"]]);
   });
 
-  test("refuses a change that it cannot make, in words, and changes nothing", () => {
+  test("a leader rejects an impossible membership change with an error, and changes nothing", () => {
     const node = leaderOf("1 2 3 4?");
     const silent = leader({ options: { members: members("1 2 3 4?") } });
     const handsOver = leaderOf("1 2 3 4?");
@@ -294,7 +294,7 @@ suite("paxos/changes: a leader", (test) => {
     assert.is(changing.handOver(2), false);
   });
 
-  test("of a group of one reads and chooses alone until a second one votes [P8]", () => {
+  test("a sole voter reads and commits alone until a second voter is added [P8]", () => {
     const node = group({ members: [1] });
     node.stored(1);
     node.changeMembers({ kind: "add", id: 2, address: "" });
@@ -318,7 +318,7 @@ suite("paxos/changes: a leader", (test) => {
     assert.is(node.confirmedUntil, Infinity);
   });
 
-  test("proposes no value that looks like a membership [P10]", () => {
+  test("a leader rejects a proposal that looks like a membership entry [P10]", () => {
     assert.throws(() => leader().propose(Uint8Array.of(0xff, 1)), /P10/);
   });
 });
@@ -339,7 +339,7 @@ function elected(
 suite("paxos/changes: a candidate", (test) => {
   const four = encodeMembers(members("1 2 3 4"));
 
-  test("that finds a membership gets it decided and proposes nothing beyond it [P11]", () => {
+  test("a candidate that finds a membership change commits it, and proposes nothing after it [P11]", () => {
     const node = elected([
       [1, value("x")],
       [2, four],
@@ -359,7 +359,7 @@ suite("paxos/changes: a candidate", (test) => {
     assert.is(node.confirmedUntil, -Infinity);
   });
 
-  test("and when it is chosen begins phase 1 anew in a higher ballot, with the new members [P11]", () => {
+  test("a candidate repeats phase 1 with the new members after committing a membership change [P11]", () => {
     const node = elected([[1, four]]);
     settle(node);
     const { ballot } = node;
@@ -386,7 +386,7 @@ suite("paxos/changes: a candidate", (test) => {
     assert.is(node.isLeader, true);
   });
 
-  test("repeats what it gets decided, and gives up when nobody answers", () => {
+  test("a candidate retransmits a recovered membership change, and gives up without replies", () => {
     const node = elected([[1, four]]);
     settle(node);
 
@@ -398,7 +398,7 @@ suite("paxos/changes: a candidate", (test) => {
     assert.is(node.role, "follower");
   });
 
-  test("that turns out to be removed follows, and seeks nothing more [P10]", () => {
+  test("a candidate that learns of its removal becomes a follower and starts no election [P10]", () => {
     const node = elected([[1, encodeMembers(members("2 3"))]]);
     settle(node);
 
@@ -410,7 +410,7 @@ suite("paxos/changes: a candidate", (test) => {
     assert.equal(sends(node.takeEffects()), []);
   });
 
-  test("asks around before it bids when its log speaks of a membership: others may know more", () => {
+  test("a node with an unresolved membership change asks for missing entries before an election", () => {
     const node = follower({
       recovered: { accepted: [{ slot: 1, ballot: B12, value: encodeMembers(members("1 2 3 4")) }] },
     });
@@ -426,7 +426,7 @@ suite("paxos/changes: a candidate", (test) => {
     assert.is(sent(node.takeEffects(), "probe").length, 2);
   });
 
-  test("seeks nothing while it catches up, as that would only disturb who tells it", () => {
+  test("a node starts no election while it is catching up", () => {
     const node = follower();
     const page = (from: number): void => {
       const entries = [{ slot: from, ballot: B12, value: value("x") }];
@@ -444,7 +444,7 @@ suite("paxos/changes: a candidate", (test) => {
     assert.is(sent(node.takeEffects(), "probe").length, 2);
   });
 
-  test("a probe that was answered under other members is void [P10]", () => {
+  test("a membership change invalidates a pre-vote in progress [P10]", () => {
     const node = follower();
     tick(node, 8);
     node.takeEffects();
@@ -461,7 +461,7 @@ suite("paxos/changes: a candidate", (test) => {
 suite("paxos/changes: a node without a vote", (test) => {
   const joining = { self: 4, members: [1, 2, 3] } as const;
 
-  test("answers and learns, and never seeks to lead [P13]", () => {
+  test("a learner replies and learns entries, but never starts an election [P13]", () => {
     const node = follower(joining);
 
     const accept = { kind: "accept", ballot: B12, slot: 1, value: value("x"), chosen: 0 } as const;
@@ -476,7 +476,7 @@ suite("paxos/changes: a node without a vote", (test) => {
     assert.is(node.role, "follower");
   });
 
-  test("may begin without knowing anybody", () => {
+  test("a joining node can start with an empty member list", () => {
     const node = follower({ self: 4, members: [] });
 
     const entries = [{ slot: 1, ballot: B12, value: encodeMembers(members("1 4?")) }];
@@ -485,7 +485,7 @@ suite("paxos/changes: a node without a vote", (test) => {
     assert.equal(node.members, members("1 4?"));
   });
 
-  test("catches up from a leader whose ballot is lower than what it promised", () => {
+  test("a learner catches up from a leader whose ballot is lower than its promise", () => {
     const node = follower({ ...joining, recovered: { promised: B13 } });
 
     node.step(1, { kind: "heartbeat", ballot: B11, round: 1, sentMs: 5, chosen: 3 }, AWAKE_MS);
@@ -496,7 +496,7 @@ suite("paxos/changes: a node without a vote", (test) => {
 });
 
 suite("paxos/changes: restarts and snapshots", (test) => {
-  test("who voted alone and whose log speaks of others waits out the lease [P8]", () => {
+  test("a restarted sole voter waits for one lease if its log has a membership change [P8]", () => {
     const accepted = [
       { slot: 1, ballot: B11, value: encodeMembers(members("1 2?")) },
       { slot: 2, ballot: B11, value: encodeMembers(members("1 2")) },
@@ -515,7 +515,7 @@ suite("paxos/changes: restarts and snapshots", (test) => {
     );
   });
 
-  test("it then learns from its own log what it alone chose, and asks the second one [P11]", () => {
+  test("a restarted sole voter recovers its membership change, then asks the new voter [P11]", () => {
     const accepted = [
       { slot: 1, ballot: B11, value: encodeMembers(members("1 2?")) },
       { slot: 2, ballot: B11, value: encodeMembers(members("1 2")) },
@@ -533,7 +533,7 @@ suite("paxos/changes: restarts and snapshots", (test) => {
     );
   });
 
-  test("a vote writes its promise once, which outlives the cut of its slot [P11]", () => {
+  test("a vote writes one promise record, which survives log truncation [P11]", () => {
     const node = follower();
     const accept = { kind: "accept", ballot: B12, slot: 1, value: value("x"), chosen: 0 } as const;
 
@@ -549,7 +549,7 @@ suite("paxos/changes: restarts and snapshots", (test) => {
     );
   });
 
-  test("a snapshot brings its members, and what was accepted up to it is forgotten [P12]", () => {
+  test("a snapshot replaces the members and the entries that it covers [P12]", () => {
     const node = follower();
     const accept = { kind: "accept", ballot: B12, value: value("x"), chosen: 0 } as const;
     for (const slot of [1, 2, 3]) node.step(2, { ...accept, slot }, AWAKE_MS);
@@ -568,7 +568,7 @@ suite("paxos/changes: restarts and snapshots", (test) => {
     );
   });
 
-  test("a snapshot that entries have overtaken changes no member and takes nothing back [P12]", () => {
+  test("a snapshot behind the commit index reverts neither members nor entries [P12]", () => {
     const node = follower();
     const entries = [1, 2, 3].map((slot) => ({ slot, ballot: B12, value: value("x") }));
     node.step(2, { kind: "learned", from: 1, entries, chosen: 3, cut: 0 }, AWAKE_MS);
@@ -582,7 +582,7 @@ suite("paxos/changes: restarts and snapshots", (test) => {
     node.applied(3);
   });
 
-  test("a leader that a snapshot overtakes steps back [P12]", () => {
+  test("a leader steps down when it installs a snapshot that is ahead of its log [P12]", () => {
     const node = leader();
 
     node.installed(5, voters([1, 2, 3]));
@@ -591,7 +591,7 @@ suite("paxos/changes: restarts and snapshots", (test) => {
     assert.is(node.chosenSlot, 5);
   });
 
-  test("a cut that lags behind what is applied leaves entries to hand out, page by page [P7]", () => {
+  test("applied entries are served to peers in pages until they are truncated [P7]", () => {
     const node = leader({ options: { pageEntries: 2 } });
     for (let slot = 1; slot <= 6; slot += 1) {
       node.propose(value(`v${slot}`));
@@ -621,7 +621,7 @@ suite("paxos/changes: restarts and snapshots", (test) => {
 suite("paxos/changes: a hint that the leader is gone", (test) => {
   const heartbeat = { kind: "heartbeat", ballot: B12, round: 1, sentMs: 7, chosen: 0 } as const;
 
-  test("lets a follower ask as soon as its bond has ended, and never before [P8]", () => {
+  test("a follower that loses its link to the leader starts a pre-vote only once its bond ends [P8]", () => {
     const node = follower();
     node.step(2, heartbeat, 1_000);
     node.takeEffects();
@@ -635,7 +635,7 @@ suite("paxos/changes: a hint that the leader is gone", (test) => {
     assert.is(sent(node.takeEffects(), "probe").length, 2);
   });
 
-  test("changes nothing when somebody else is gone, or the leader is heard again", () => {
+  test("a lost link starts no election if it is not the leader's, or if the leader is heard again", () => {
     const node = follower();
     node.step(2, heartbeat, 1_000);
     node.suspect(3);

@@ -201,7 +201,7 @@ suite(
         assert.ok(p99 < 100, `p99 ${p99} ms`);
       });
 
-      test(`with a lease, it is replaced when the lease is over (n=${nodes}, 200 kills)`, () => {
+      test(`a killed leader with a lease is replaced when the lease expires (n=${nodes}, 200 kills)`, () => {
         const { p50, p99 } = measure(200, { ...options, withHint: true, leases: true });
 
         assert.ok(p50 > 500 && p50 < 650, `p50 ${p50} ms`);
@@ -218,7 +218,7 @@ suite(
       });
     }
 
-    test("on a busy machine it takes less than 0.5 s at the 99th percentile, or 1.5 s with a lease (n=3, 200 kills)", () => {
+    test("on a busy machine, failover takes less than 0.5 s at the 99th percentile, or 1.5 s with a lease (n=3, 200 kills)", () => {
       const p99Of = (leases: boolean): number =>
         measure(200, { nodes: 3, place: BUSY, withHint: true, leases }).p99;
 

@@ -25,7 +25,7 @@ function leading(recovered: Partial<Recovered> = {}, window = 4): PaxosGroup {
 const value = (text: string): Uint8Array => Uint8Array.from(text, (char) => char.charCodeAt(0));
 
 suite("paxos/group of one", (test) => {
-  test("seeks to lead at once, and first makes its own promise durable [P1]", () => {
+  test("a sole voter starts an election immediately, and first stores its own promise [P1]", () => {
     const group = lone();
 
     group.start();
@@ -38,7 +38,7 @@ suite("paxos/group of one", (test) => {
     assert.is(group.isLeader, false);
   });
 
-  test("leads when its promise is durable, and not before [P3]", () => {
+  test("a sole voter becomes the leader only once its promise is durable [P3]", () => {
     const group = lone();
     group.start();
     group.takeEffects();
@@ -50,7 +50,7 @@ suite("paxos/group of one", (test) => {
     assert.is(group.canPropose(), true);
   });
 
-  test("chooses a value when it is durable, and gives back the very object", () => {
+  test("a sole voter commits a value once it is durable, without copying it", () => {
     const group = leading();
     group.takeEffects();
     const proposed = value("a");
@@ -68,7 +68,7 @@ suite("paxos/group of one", (test) => {
     assert.ok(commit?.kind === "commit" && commit.value === proposed);
   });
 
-  test("proposals of one turn share a mark, those of the next have their own", () => {
+  test("proposals share one disk write until the effects are taken", () => {
     const group = leading();
     group.takeEffects();
 
@@ -94,7 +94,7 @@ suite("paxos/group of one", (test) => {
     );
   });
 
-  test("the window bounds what is proposed and not yet chosen (window=2)", () => {
+  test("the window limits the number of pending proposals (window=2)", () => {
     const group = leading({}, 2);
     group.propose(value("a"));
     group.propose(value("b"));
@@ -106,7 +106,7 @@ suite("paxos/group of one", (test) => {
     assert.is(group.canPropose(), true);
   });
 
-  test("after a restart leads in a higher ballot, and what it had accepted is chosen without a second write", () => {
+  test("a restarted sole voter uses a higher ballot, and commits its entries without rewriting them", () => {
     const ballot = ballotOf(3, 1);
     const accepted = [
       { slot: 5, ballot, value: value("five") },
@@ -126,7 +126,7 @@ suite("paxos/group of one", (test) => {
     assert.is(group.nextSlot, 7);
   });
 
-  test("after a restart fills a gap with a no-op before it commits what lies behind [P6]", () => {
+  test("a restarted sole voter fills a gap with a no-op before it commits later entries [P6]", () => {
     const ballot = ballotOf(3, 1);
     const group = leading({
       promised: ballot,
@@ -158,7 +158,7 @@ suite("paxos/group of one", (test) => {
     assert.is(group.ballot, ballotOf(10, 1));
   });
 
-  test("of several records of a slot the last one counts, and those a checkpoint covers do not", () => {
+  test("the last record of a log index applies, unless a checkpoint covers it", () => {
     const group = leading({
       promised: 0,
       accepted: [
@@ -174,7 +174,7 @@ suite("paxos/group of one", (test) => {
     ]);
   });
 
-  test("sends its learner a valid time, although it is elected before it has read the clock", () => {
+  test("a sole voter sends its learner a valid heartbeat time before its first clock reading", () => {
     const members = [...voters([1]), { id: 2, voter: false, address: "" }];
     const stored = { promised: 0, accepted: [], appliedSlot: 0 };
     const group = new PaxosGroup({ self: 1, members, window: 4 }, stored);
@@ -185,7 +185,7 @@ suite("paxos/group of one", (test) => {
     assert.equal(times, [[2, 0]]);
   });
 
-  test("reads as soon as what it recovered is applied, with no lease to wait for [P9]", () => {
+  test("a sole voter serves reads once its recovered entries are applied, without a lease wait [P9]", () => {
     const ballot = ballotOf(1, 1);
     const group = leading({
       promised: ballot,
@@ -198,7 +198,7 @@ suite("paxos/group of one", (test) => {
     assert.is(group.confirmedUntil, Infinity);
   });
 
-  test("goes on leading however long it hears from nobody else", () => {
+  test("a sole voter stays the leader without hearing from other nodes", () => {
     const group = leading();
     group.takeEffects();
 
@@ -208,7 +208,7 @@ suite("paxos/group of one", (test) => {
     assert.is(group.isLeader, true);
   });
 
-  test("cuts only what is applied [P7]", () => {
+  test("only applied entries can be truncated [P7]", () => {
     const group = leading();
     group.propose(value("a"));
     group.takeEffects();
@@ -222,7 +222,7 @@ suite("paxos/group of one", (test) => {
     assert.is(group.cutSlot, 1);
   });
 
-  test("believes nothing durable that was not handed out [P3]", () => {
+  test("records cannot be reported as durable before their effect is taken [P3]", () => {
     const group = leading();
     group.propose(value("a"));
 
@@ -234,7 +234,7 @@ suite("paxos/group of one", (test) => {
     }, /P3/);
   });
 
-  test("says in one line where it stands", () => {
+  test("describe() summarises the group's state in one line", () => {
     const group = leading();
     group.propose(value("a"));
 

@@ -28,7 +28,7 @@ const prepare = { kind: "prepare", ballot: B13, from: 1, released: 0 } as const;
 const accept = { kind: "accept", ballot: B12, slot: 1, value: value("x"), chosen: 0 } as const;
 
 suite("paxos/group: elections", (test) => {
-  test("a node that hears nobody asks before it bids: no record, no higher ballot for anyone", () => {
+  test("a node without a leader starts with a pre-vote, which writes no record and raises no ballot", () => {
     const node = follower();
 
     tick(node, 8);
@@ -39,7 +39,7 @@ suite("paxos/group: elections", (test) => {
     ]);
   });
 
-  test("a probe is answered, and leaves no trace", () => {
+  test("replying to a pre-vote changes no state", () => {
     const node = follower({ recovered: { promised: B12 } });
 
     node.step(3, { kind: "probe", ballot: B13 }, AWAKE_MS);
@@ -53,7 +53,7 @@ suite("paxos/group: elections", (test) => {
     assert.is(node.promised, B12);
   });
 
-  test("a node that a majority would not promise goes on asking and disturbs nobody", () => {
+  test("a node that loses its pre-vote repeats it without starting phase 1", () => {
     const node = follower();
     tick(node, 8);
     const refusal = { kind: "probe-ack", ballot: B11, granted: false, promised: 0, chosen: 0 };
@@ -66,7 +66,7 @@ suite("paxos/group: elections", (test) => {
     assert.is(node.promised, 0);
   });
 
-  test("a node that is behind learns what its voters know before it bids", () => {
+  test("a lagging node catches up before it starts phase 1", () => {
     const node = follower();
     tick(node, 8);
     node.takeEffects();
@@ -85,7 +85,7 @@ suite("paxos/group: elections", (test) => {
     ]);
   });
 
-  test("a follower that hears its leader seeks nothing", () => {
+  test("a follower that hears its leader starts no election", () => {
     const node = follower();
 
     for (let beat = 1; beat < 40; beat += 1) {
@@ -183,7 +183,7 @@ suite("paxos/group: elections", (test) => {
     );
   });
 
-  test("a slot that a majority reports in one ballot is chosen, and not proposed again [P5]", () => {
+  test("a value that a majority reports in one ballot is chosen, and not proposed again [P5]", () => {
     const entry = { slot: 1, ballot: B12, value: value("x") };
     const node = candidate({ recovered: { promised: B12, accepted: [entry] } });
     settle(node);
@@ -236,7 +236,7 @@ suite("paxos/group: elections", (test) => {
     assert.equal(commits(node.takeEffects()), [[1, "x"]]);
   });
 
-  test("a leader that meets a higher promise asks at once whether it may go on, in a higher ballot", () => {
+  test("a leader that sees a higher promise immediately starts a pre-vote for a higher ballot", () => {
     const node = leader();
 
     node.step(3, { kind: "nack", ballot: B11, reason: "ballot", promised: B23, cut: 0 }, AWAKE_MS);
@@ -262,7 +262,7 @@ suite("paxos/group: elections", (test) => {
     assert.is(node.canPropose(), false);
   });
 
-  test("a leader follows whoever leads in a higher ballot", () => {
+  test("a leader becomes the follower of a leader with a higher ballot", () => {
     const node = leader();
 
     node.step(3, { ...heartbeat, ballot: B23 }, AWAKE_MS + LEASE_MS);
@@ -270,7 +270,7 @@ suite("paxos/group: elections", (test) => {
     assert.equal(node.takeEffects()[1], { kind: "role", role: "follower", ballot: B23, leader: 3 });
   });
 
-  test("anybody is answered, as who asks may know a later membership", () => {
+  test("requests from non-members are answered, because the sender may know a newer membership", () => {
     const node = follower();
 
     node.step(9, { ...prepare, ballot: ballotOf(7, 9) }, AWAKE_MS);
@@ -280,7 +280,7 @@ suite("paxos/group: elections", (test) => {
 });
 
 suite("paxos/group: lease [P8]", (test) => {
-  test("an acceptor that answered a heartbeat promises nobody else for a lease, then does", () => {
+  test("an acceptor promises no other node for one lease period after a heartbeat", () => {
     const node = follower();
     node.step(2, heartbeat, 1_000);
     node.takeEffects();
@@ -297,7 +297,7 @@ suite("paxos/group: lease [P8]", (test) => {
     assert.is(sent(late, "promise").length, 1);
   });
 
-  test("it answers with what the leader sent, and writes nothing", () => {
+  test("a heartbeat acknowledgement echoes the round and send time, and writes no record", () => {
     const node = follower();
 
     node.step(2, heartbeat, 1_000);
@@ -315,7 +315,7 @@ suite("paxos/group: lease [P8]", (test) => {
     ]);
   });
 
-  test("it promises the very node it is bound to, in a higher ballot", () => {
+  test("an acceptor promises a higher ballot to the leader that it is bound to", () => {
     const node = follower();
     node.step(2, heartbeat, 1_000);
     node.takeEffects();
@@ -325,7 +325,7 @@ suite("paxos/group: lease [P8]", (test) => {
     assert.is(sent(node.takeEffects(), "promise").length, 1);
   });
 
-  test("it answers no heartbeat of a lower ballot than it promised or is bound to", () => {
+  test("an acceptor rejects a heartbeat below the ballot that it has promised or is bound to", () => {
     const promised = follower({ recovered: { promised: B13 } });
     const bound = follower();
     bound.step(3, { ...heartbeat, ballot: B13 }, 1_000);
@@ -344,7 +344,7 @@ suite("paxos/group: lease [P8]", (test) => {
     }
   });
 
-  test("a restarted acceptor promises nobody for one lease from the first time it is told the time", () => {
+  test("a restarted acceptor makes no promise for one lease period after its first clock reading", () => {
     const node = group();
     node.tick(5_000);
 
@@ -360,7 +360,7 @@ suite("paxos/group: lease [P8]", (test) => {
     assert.is(sent(late, "promise").length, 1);
   });
 
-  test("nor itself: it seeks nothing before the lease is over", () => {
+  test("a restarted node starts no election for one lease period", () => {
     const node = group();
 
     tick(node, 50, 5_000);
@@ -371,7 +371,7 @@ suite("paxos/group: lease [P8]", (test) => {
     assert.is(sent(node.takeEffects(), "probe").length, 2);
   });
 
-  test("a leader counts from when it sent what a majority answered, shortened by the drift", () => {
+  test("a leader lease starts when the acknowledged heartbeat was sent, and is shortened by the drift", () => {
     const node = leader({ options: { clockDriftPpm: 100_000 } });
     const shortened = (LEASE_MS * 900_000) / 1_100_000;
     tick(node, 2, 1_000);
@@ -396,7 +396,7 @@ suite("paxos/group: lease [P8]", (test) => {
     assert.is(node.canRead(1_000 + shortened, -Infinity), false);
   });
 
-  test("no lease reaches across a time in which the leader's clock stood still [P8]", () => {
+  test("a leader lease does not survive a suspend of the leader's clock [P8]", () => {
     const node = leader();
     const ack = { kind: "heartbeat-ack", ballot: B11, chosen: 0 } as const;
     node.step(2, { ...ack, round: 1, sentMs: 700 }, 701);
@@ -409,7 +409,7 @@ suite("paxos/group: lease [P8]", (test) => {
     assert.is(node.canRead(707, 705), true);
   });
 
-  test("an answer that comes twice or late moves nothing (n=5) [P4]", () => {
+  test("a duplicate or late acknowledgement does not extend the lease (n=5) [P4]", () => {
     const node = leader({ members: [1, 2, 3, 4, 5] });
     const ack = { kind: "heartbeat-ack", ballot: B11, chosen: 0 } as const;
 
@@ -472,7 +472,7 @@ suite("paxos/group: lease [P8]", (test) => {
     assert.is(node.confirmedRound, round);
   });
 
-  test("one member can be told what is chosen; its answer counts from the heartbeat before [P8]", () => {
+  test("resending the commit index to one member extends the lease only from the original heartbeat [P8]", () => {
     const node = leader();
     const round = node.confirm(700);
     node.propose(value("x"));
@@ -492,7 +492,7 @@ suite("paxos/group: lease [P8]", (test) => {
 });
 
 suite("paxos/group: handover", (test) => {
-  test("waits until the open proposals are applied, then ceases to lead, then says so", () => {
+  test("a leadership transfer applies pending proposals, steps down, and then notifies the successor", () => {
     const node = leader();
     node.propose(value("x"));
     settle(node);
@@ -513,7 +513,7 @@ suite("paxos/group: handover", (test) => {
     assert.is(node.confirmedUntil, -Infinity);
   });
 
-  test("the next leader bids at once, without a probe, and names the released ballot", () => {
+  test("the successor skips the pre-vote, and names the released ballot in its prepare", () => {
     const node = follower();
     node.step(2, heartbeat, AWAKE_MS);
     node.takeEffects();
@@ -547,7 +547,7 @@ suite("paxos/group: handover", (test) => {
     assert.equal(kinds, [["promise"], ["nack"]]);
   });
 
-  test("a handover of a leader that is outvoted already changes nothing", () => {
+  test("a handover from an already deposed leader is ignored", () => {
     const node = follower({ recovered: { promised: B13 } });
 
     node.step(2, { kind: "handover", ballot: B12 }, AWAKE_MS);
@@ -555,7 +555,7 @@ suite("paxos/group: handover", (test) => {
     assert.equal(node.takeEffects(), []);
   });
 
-  test("nobody but the leader of a ballot can give it up", () => {
+  test("only the leader of a ballot can send its handover", () => {
     const node = follower();
     node.step(2, heartbeat, AWAKE_MS);
     node.takeEffects();
@@ -565,7 +565,7 @@ suite("paxos/group: handover", (test) => {
     assert.equal(node.takeEffects(), []);
   });
 
-  test("is refused towards itself, a stranger, a silent node, and one that would need a snapshot", () => {
+  test("leadership is not transferred to the leader, a non-member, a silent node or one that needs a snapshot", () => {
     const busy = leader();
     const silent = leader();
     const cut = leader();
@@ -586,7 +586,7 @@ suite("paxos/group: handover", (test) => {
     assert.is(alone.handOver(2), false);
   });
 
-  test("is given up when the open proposals are not chosen within an election timeout", () => {
+  test("a leadership transfer is abandoned if pending proposals outlast an election timeout", () => {
     const node = leader();
     node.propose(value("x"));
     node.handOver(2);
@@ -603,7 +603,7 @@ suite("paxos/group: handover", (test) => {
 });
 
 suite("paxos/group: repeats and catch-up", (test) => {
-  test("a leader repeats what was not accepted, to those who have not [liveness]", () => {
+  test("a leader retransmits a proposal to the voters that have not accepted it [liveness]", () => {
     const node = leader({ members: [1, 2, 3, 4, 5] });
     node.propose(value("x"));
     settle(node);
@@ -619,7 +619,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     ]);
   });
 
-  test("and stops when it is chosen", () => {
+  test("a leader stops retransmitting a proposal once it is chosen", () => {
     const node = leader();
     node.propose(value("x"));
     settle(node);
@@ -630,7 +630,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     assert.equal(sent(node.takeEffects(), "accept"), []);
   });
 
-  test("what was accepted before is answered again and not written again", () => {
+  test("a duplicate accept is acknowledged again without another write", () => {
     const node = follower();
     node.step(2, accept, AWAKE_MS);
     settle(node);
@@ -647,7 +647,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     ]);
   });
 
-  test("a doubled accept before the first is durable waits for it as well [P3]", () => {
+  test("the reply to a duplicate accept also waits until the record is durable [P3]", () => {
     const node = follower();
     node.step(2, accept, AWAKE_MS);
     node.takeEffects();
@@ -660,7 +660,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     );
   });
 
-  test("a value that is merely late is not asked for", () => {
+  test("a follower does not request an entry that is only briefly delayed", () => {
     const node = follower();
     node.step(2, { ...heartbeat, chosen: 1 }, AWAKE_MS);
     node.step(2, accept, AWAKE_MS);
@@ -674,7 +674,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     assert.equal(sent(effects, "learn"), []);
   });
 
-  test("whoever has chosen values hands them out in pages; the asker asks on", () => {
+  test("a lagging node fetches chosen entries page by page", () => {
     const accepted = [1, 2, 3].map((slot) => ({ slot, ballot: B11, value: value(`v${slot}`) }));
     const knows = leader({ options: { pageEntries: 2 } });
     for (const entry of accepted) knows.propose(entry.value);
@@ -721,7 +721,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     assert.is(node.promised, B13);
   });
 
-  test("a learned value that contradicts an accepted one of no lower ballot is a bug, not a message [P2]", () => {
+  test("a learned value that conflicts with one accepted in the same or a higher ballot fails an assertion [P2]", () => {
     const node = follower();
     node.step(2, accept, AWAKE_MS);
     settle(node);
@@ -746,7 +746,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     );
   });
 
-  test("behind the cut of a log a snapshot is needed, and after it the rest is learned [P7]", () => {
+  test("a node that lacks truncated entries needs a snapshot, and then fetches the rest [P7]", () => {
     const node = follower();
 
     node.step(3, { kind: "learned", from: 1, entries: [], chosen: 90, cut: 60 }, AWAKE_MS);
@@ -759,7 +759,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     assert.equal(sent(node.takeEffects(), "learn"), [[3, { kind: "learn", from: 76 }]]);
   });
 
-  test("what was accepted beyond a snapshot and is chosen commits right after it [P6]", () => {
+  test("chosen entries after a snapshot are committed as soon as it is installed [P6]", () => {
     const node = follower();
     node.step(2, { ...accept, slot: 3 }, AWAKE_MS);
     settle(node);
@@ -770,7 +770,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     assert.equal(commits(node.takeEffects()), [[3, "x"]]);
   });
 
-  test("an acceptor that has cut the slots refuses their candidate, who then needs a snapshot [P7]", () => {
+  test("a candidate that asks for truncated entries is rejected, and requests a snapshot [P7]", () => {
     const acceptor = follower({ recovered: { appliedSlot: 60 } });
     const node = candidate({ self: 3 });
     settle(node);
@@ -788,7 +788,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     assert.is(acceptor.promised, 0);
   });
 
-  test("a leader has nothing to learn: what is chosen above its log would mean that it is outvoted", () => {
+  test("a leader ignores learned entries", () => {
     const node = leader();
 
     const entries = [{ slot: 1, ballot: B23, value: value("x") }];
@@ -798,7 +798,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     assert.is(node.promised, node.ballot);
   });
 
-  test("what a checkpoint covers is not handed out: it may never have been chosen [P7]", () => {
+  test("accepted values that a checkpoint covers are not served, because they may not be chosen [P7]", () => {
     const accepted = [{ slot: 1, ballot: B12, value: value("never chosen") }];
     const node = follower({ recovered: { accepted, appliedSlot: 1 } });
 
@@ -808,7 +808,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     assert.equal(node.takeEffects(), [{ kind: "send", to: 3, message, after: 0 }]);
   });
 
-  test("an accept at or below the cut promises its ballot, durably [P3]", () => {
+  test("an accept for a truncated entry durably promises its ballot [P3]", () => {
     const node = follower({ recovered: { promised: B12, appliedSlot: 5 } });
 
     node.step(3, { ...accept, ballot: B13 }, AWAKE_MS);
@@ -824,7 +824,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     ]);
   });
 
-  test("an accept at or below the cut is answered: its value is in the checkpoint", () => {
+  test("an accept for a truncated entry is acknowledged, because its value is in the checkpoint", () => {
     const node = follower({ recovered: { promised: B12, appliedSlot: 5 } });
 
     node.step(2, accept, AWAKE_MS);
@@ -837,7 +837,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     });
   });
 
-  test("a leader knows how far each member is", () => {
+  test("a leader tracks each member's commit index", () => {
     const node = leader();
 
     node.step(

@@ -6,7 +6,7 @@ import { LeaseBond, leaderLeaseMs } from "../../src/paxos/lease.ts";
 import { suite } from "../support/suite.ts";
 
 suite("paxos/lease", (test) => {
-  test("the leader's lease ends in true time before the bond does, whatever the clocks within the drift", () => {
+  test("the leader's lease ends before the acceptor's, for all clock rates within the drift limit", () => {
     const drift = fc.integer({ min: 0, max: 400_000 });
     const cases = drift.chain((ppm) =>
       fc.record({
@@ -29,7 +29,7 @@ suite("paxos/lease", (test) => {
     );
   });
 
-  test("and is no shorter than that demands: the worst clocks meet to the instant", () => {
+  test("with the worst allowed clock rates, the leader's and the acceptor's lease end together", () => {
     const ppm = 50_000;
     const leaderEndsMs = leaderLeaseMs(1_000, ppm) / (1 - ppm / 1_000_000);
     const bondEndsMs = 1_000 / (1 + ppm / 1_000_000);
@@ -37,7 +37,7 @@ suite("paxos/lease", (test) => {
     assert.ok(Math.abs(leaderEndsMs - bondEndsMs) < 1e-6);
   });
 
-  test("a bond forbids others, until it ends", () => {
+  test("an acceptor's bond to its leader excludes other candidates until it ends", () => {
     const bond = new LeaseBond(100);
     bond.bind(ballotOf(4, 2), true, 1_000);
 
@@ -49,7 +49,7 @@ suite("paxos/lease", (test) => {
     assert.is(bond.forbids(ballotOf(5, 3), 0, 1_100), false);
   });
 
-  test("a wait after a restart forbids everybody, whatever was released", () => {
+  test("the wait after a restart excludes all candidates, even after a leadership transfer", () => {
     const bond = new LeaseBond(100);
     bond.restarted(1_000);
     bond.bind(ballotOf(4, 2), true, 1_000);
@@ -72,7 +72,7 @@ suite("paxos/ballot", (test) => {
     );
   });
 
-  test("the ballot above is the node's own, higher, and the lowest such [P1]", () => {
+  test("ballotAbove returns the node's lowest higher ballot [P1]", () => {
     fc.assert(
       fc.property(
         fc.oneof(ballots, fc.constant(0)),
@@ -88,12 +88,12 @@ suite("paxos/ballot", (test) => {
     );
   });
 
-  test("prints as round and node", () => {
+  test("a ballot is formatted as its round and node", () => {
     assert.is(describeBallot(ballotOf(12, 3)), "12.3");
     assert.is(describeBallot(0), "-");
   });
 
-  test("refuses what is no node or no round", () => {
+  test("a ballot with an invalid node or round is rejected", () => {
     assert.throws(() => ballotOf(1, 0), /node/);
     assert.throws(() => ballotOf(1, 256), /node/);
     assert.throws(() => ballotOf(0, 1), /round/);

@@ -66,14 +66,14 @@ suite("paxos/membership", (test) => {
     assert.is(membership.isQuorum(membership.only(2) | membership.only(3)), true);
   });
 
-  test("refuses doubles, and more members than bits; nobody is no quorum", () => {
+  test("duplicate members and too many members are rejected, and an empty set is not a quorum", () => {
     const many = Array.from({ length: 32 }, (_, index) => index + 1);
     assert.throws(() => new Membership(all([1, 1])), /distinct/);
     assert.throws(() => new Membership(all(many)), /31/);
     assert.is(new Membership([]).isQuorum(0), false);
   });
 
-  test("describes itself, those in a set in brackets", () => {
+  test("describe() lists the voters, with those in the given set in brackets", () => {
     const membership = new Membership(all([3, 1, 2]));
 
     assert.is(membership.describe(), "1 2 3");

@@ -28,7 +28,7 @@ const B23 = ballotOf(2, 3);
 const B32 = ballotOf(3, 2);
 
 suite("paxos/paper: acceptor", (test) => {
-  test("responds to a prepare numbered higher than any it responded to with a promise [Simple §2.2 phase 1b]", () => {
+  test("an acceptor promises a prepare with a higher number than any earlier one [Simple §2.2 phase 1b]", () => {
     const acceptor = follower();
 
     acceptor.step(2, { kind: "prepare", ballot: B12, from: 1, released: 0 }, AWAKE_MS);
@@ -45,7 +45,7 @@ suite("paxos/paper: acceptor", (test) => {
     ]);
   });
 
-  test("and with the highest-numbered proposal, if any, that it has accepted [Simple §2.2 phase 1b]", () => {
+  test("a promise includes the highest-numbered accepted proposal, if any [Simple §2.2 phase 1b]", () => {
     const acceptor = follower();
     for (const [ballot, text] of [
       [B12, "old"],
@@ -104,7 +104,7 @@ suite("paxos/paper: acceptor", (test) => {
     ]);
   });
 
-  test("may ignore a prepare for a number it has already responded to, and here answers it alike [Simple §2.2]", () => {
+  test("an acceptor gives the same reply to a repeated prepare [Simple §2.2]", () => {
     const acceptor = follower();
     acceptor.step(2, { kind: "prepare", ballot: B12, from: 1, released: 0 }, AWAKE_MS);
     const first = sends(settle(acceptor));
@@ -118,7 +118,7 @@ suite("paxos/paper: acceptor", (test) => {
     );
   });
 
-  test("remembers what it intends to answer on stable storage before it answers [Simple §2.5]", () => {
+  test("an acceptor stores its reply durably before sending it [Simple §2.5]", () => {
     const acceptor = follower();
 
     acceptor.step(
@@ -139,7 +139,7 @@ suite("paxos/paper: acceptor", (test) => {
     assert.ok(answer?.kind === "send" && answer.after === 1);
   });
 
-  test("remembers it even if it fails and then restarts [Simple §2.2]", () => {
+  test("an acceptor keeps its state across a restart [Simple §2.2]", () => {
     const accepted = [{ slot: 1, ballot: B12, value: value("x") }];
     const acceptor = follower({ recovered: { promised: B23, accepted } });
 
@@ -370,7 +370,7 @@ suite("paxos/paper: learner", (test) => {
     assert.equal(commits(proposer.takeEffects()), []);
   });
 
-  test("never learns that a value is chosen unless it is: another ballot's value in the slot is not taken for it [Simple §2.1]", () => {
+  test("a value accepted in another ballot is not mistaken for the chosen one [Simple §2.1]", () => {
     const learner = follower();
     const accept = { kind: "accept", ballot: B12, slot: 1, value: value("x"), chosen: 0 } as const;
     learner.step(2, accept, AWAKE_MS);

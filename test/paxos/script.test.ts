@@ -37,7 +37,7 @@ function perform(script: string): string {
 
 suite("paxos/script", (test) => {
   for (const file of readdirSync(folder).sort()) {
-    test(`the story of ${file} goes as it is written`, () => {
+    test(`the script ${file} produces its recorded output`, () => {
       const script = readFileSync(new URL(file, folder), "utf8");
 
       const told = perform(script);

@@ -29,7 +29,7 @@ function sparing3(): PaxosGroup {
 }
 
 suite("paxos/thrifty", (test) => {
-  test("asks who answered first, and relays what is chosen to the other", () => {
+  test("a thrifty leader sends proposals to the fastest follower, and relays chosen entries to the other", () => {
     const node = sparing3();
     assert.not.ok(node.mustRelay);
     for (const slot of [2, 3]) {
@@ -46,7 +46,7 @@ suite("paxos/thrifty", (test) => {
     assert.not.ok(node.mustRelay);
   });
 
-  test("a slot that is overdue goes to all, and who decides it is asked from then on", () => {
+  test("an overdue proposal goes to all followers, and the one that commits it gets later proposals", () => {
     const node = sparing3();
     node.propose(value("b"));
     node.relay();
@@ -62,7 +62,7 @@ suite("paxos/thrifty", (test) => {
     assert.equal(accepts(node), ["3→2", "3→3", "4→3"]);
   });
 
-  test("a leader that spares nobody any more sends what it has held back, and all from then on", () => {
+  test("a leader that stops being thrifty sends its delayed entries and all later ones to every follower", () => {
     const node = sparing3();
     node.propose(value("b"));
     assert.equal(accepts(node), ["2→2"]);
@@ -76,7 +76,7 @@ suite("paxos/thrifty", (test) => {
     assert.equal([node.mustRelay, node.expectsDecision], [false, false]);
   });
 
-  test("now and then all are asked again, and the third slot of that race decides", () => {
+  test("a thrifty leader periodically sends three proposals to all followers, and the third selects the fastest", () => {
     const node = sparing3();
     tick(node, 4);
     const asked = [2, 2, 3, 3].map((first, index) => {
@@ -89,7 +89,7 @@ suite("paxos/thrifty", (test) => {
     assert.equal(asked, ["2→2 2→3", "3→2 3→3", "4→2 4→3", "5→3"]);
   });
 
-  test("both others are asked while the leader's own disk is the slowest", () => {
+  test("both followers get proposals while the leader's own disk is the slowest", () => {
     const node = sparing3();
     node.propose(value("b"));
     node.relay();
@@ -110,7 +110,7 @@ suite("paxos/thrifty", (test) => {
     ["a handover", (node) => node.handOver(3)],
   ];
   for (const [occasion, come] of occasions) {
-    test(`who is spared gets what is chosen before ${occasion}`, () => {
+    test(`a skipped follower receives the chosen entries before ${occasion}`, () => {
       const node = sparing3();
       node.propose(value("b"));
       settle(node);
@@ -131,7 +131,7 @@ suite("paxos/thrifty", (test) => {
     });
   }
 
-  test("of five, two others are asked; without a relay the rest is asked by a repeat", () => {
+  test("with five nodes, two followers get proposals, and retransmissions reach the others", () => {
     const node = leader({ members: [1, 2, 3, 4, 5], options: { thrifty: true } });
     node.propose(value("a"));
     settle(node);
@@ -145,7 +145,7 @@ suite("paxos/thrifty", (test) => {
     assert.equal([...new Set(accepts(node))], ["2→2", "2→4", "2→5"]);
   });
 
-  test("a follower records what comes as chosen, without a vote and without a hurry", () => {
+  test("a follower stores an already chosen entry without a vote or an immediate fsync", () => {
     const node = follower({ self: 3 });
     const accept = { kind: "accept", ballot: ballotOf(1, 1), value: value("a") } as const;
 

@@ -38,7 +38,7 @@ const nearlyRequests = fc
   .map((parts) => parts.join(""));
 
 suite("resp/decoder fuzz", (test) => {
-  test("valid requests are what redis-parser makes of them, however they are cut", () => {
+  test("valid requests decode as in redis-parser, for any chunk boundaries", () => {
     fc.assert(
       fc.property(fc.array(command, { maxLength: 12 }), cutAt, (commands, cuts) => {
         const bytes = commands.map((args) => multibulk(...args)).join("");
@@ -56,7 +56,7 @@ suite("resp/decoder fuzz", (test) => {
     );
   });
 
-  test("any bytes give the same commands and error however they are cut, and never a throw", () => {
+  test("arbitrary bytes give the same commands and error for any chunk boundaries, and never throw", () => {
     fc.assert(
       fc.property(fc.oneof(nearlyRequests, argument), cutAt, fc.boolean(), (bytes, cuts, known) => {
         const subject = decoder({}, { authenticated: known });
@@ -80,7 +80,7 @@ suite("resp/decoder fuzz", (test) => {
     );
   });
 
-  test("what is buffered and what was handed out add up, for valid requests", () => {
+  test("buffered bytes and returned commands account for all valid input", () => {
     fc.assert(
       fc.property(fc.array(command, { minLength: 1, maxLength: 6 }), fc.nat(), (commands, at) => {
         const requests = commands.map((args) => multibulk(...args));

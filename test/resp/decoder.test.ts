@@ -49,7 +49,7 @@ suite("resp/decoder limits", (test) => {
     assert.is(subject.next()?.length, 11);
   });
 
-  test("a decoder takes its client for a stranger unless told otherwise", () => {
+  test("a decoder treats its client as unauthenticated by default", () => {
     const { error } = decode(new RequestDecoder(), "*11\r\n");
 
     assert.is(error, "ERR Protocol error: unauthenticated multibulk length");
@@ -69,7 +69,7 @@ suite("resp/decoder limits", (test) => {
     );
   });
 
-  test("the bound on arguments counts the name", () => {
+  test("the argument limit includes the command name", () => {
     assert.is(decode(decoder({ maxArguments: 3 }), multibulk("a", "b", "c")).error, null);
     assert.is(
       decode(decoder({ maxArguments: 3 }), multibulk("a", "b", "c", "d")).error,
@@ -77,7 +77,7 @@ suite("resp/decoder limits", (test) => {
     );
   });
 
-  test("the bound on a request counts every byte of it and nothing else (any cut)", () => {
+  test("the request size limit counts exactly the request's bytes, for any chunk boundaries", () => {
     const request = multibulk("name", "a".repeat(20), "b");
     const stream = multibulk("before") + request + multibulk("after");
     for (let cut = 0; cut < stream.length; cut += 1) {
@@ -108,7 +108,7 @@ suite("resp/decoder limits", (test) => {
 });
 
 suite("resp/decoder streams", (test) => {
-  test("a caller may stop between two commands and feed on meanwhile", () => {
+  test("a caller may pause between two commands while more input arrives", () => {
     const subject = decoder();
     subject.feed(Buffer.from(multibulk("a") + multibulk("b") + "*1\r\n$1\r"));
 
@@ -120,7 +120,7 @@ suite("resp/decoder streams", (test) => {
     assert.is(subject.bufferedBytes, 0);
   });
 
-  test("the bytes buffered are those of commands not handed out", () => {
+  test("bufferedBytes counts the commands that have not been returned yet", () => {
     const subject = decoder();
     const request = multibulk("SET", "key", "value");
     for (const cut of everyCut(request)) {
@@ -185,7 +185,7 @@ suite("resp/decoder memory", (test) => {
     return heapUsed + arrayBuffers;
   };
 
-  test("a thousand clients that announce 60 MB and a million arguments hold next to nothing", () => {
+  test("a thousand clients that announce 60 MB and a million arguments use almost no memory", () => {
     const before = heldBytes();
     const clients = Array.from({ length: 1_000 }, (_, index) => {
       const subject = decoder();

@@ -136,7 +136,7 @@ suite("resp/encoder vectors", (test) => {
     });
   }
 
-  test("a number that is no safe integer is a bug, not a reply", () => {
+  test("encoding a number that is not a safe integer fails an assertion", () => {
     for (const value of [0.5, NaN, Infinity, 2 ** 53]) {
       assert.throws(
         () => encodeReply(value, 2),
@@ -185,7 +185,7 @@ suite("resp/double", (test) => {
     });
   }
 
-  test("what is printed reads back as the same number", () => {
+  test("a formatted double parses back to the same number", () => {
     fc.assert(
       fc.property(fc.double({ noNaN: true, noDefaultInfinity: true }), (value) => {
         assert.is(Number(formatDouble(value)), value);
@@ -196,7 +196,7 @@ suite("resp/double", (test) => {
 });
 
 suite("resp/encoder writer", (test) => {
-  test("replies are gathered in order and handed over once", () => {
+  test("take() returns the written replies once, in order", () => {
     const writer = new ReplyWriter();
     writer.write(OK, 2);
     writer.write(null, 3);
@@ -208,7 +208,7 @@ suite("resp/encoder writer", (test) => {
     assert.is(writer.take().length, 0);
   });
 
-  test("bytes that were handed over are never written again", () => {
+  test("a buffer that take() has returned is never modified", () => {
     const writer = new ReplyWriter();
     const taken: { readonly bytes: Buffer; readonly expected: string }[] = [];
     for (let round = 0; round < 200; round += 1) {
@@ -246,7 +246,7 @@ suite("resp/encoder writer", (test) => {
     assert.is(encodeReply(reply, 2).length, 100_000 * "*1\r\n".length + "$1\r\nx\r\n".length);
   });
 
-  test("a million small replies take blocks that double, not one each", () => {
+  test("a million small replies share buffers that double in size", () => {
     const writer = new ReplyWriter();
     for (let round = 0; round < 1_000_000; round += 1) writer.write(7, 2);
     const bytes = writer.take();

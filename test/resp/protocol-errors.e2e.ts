@@ -60,7 +60,7 @@ function unknownTo(bytes: string): string {
 suite(
   "resp/protocol beside Redis",
   (test) => {
-    test("each vector is read alike, and errors have Redis's text", async () => {
+    test("each test vector is parsed as in Redis, with the same error text", async () => {
       await withRedisServer({}, async ({ port }) => {
         for (const vector of requestVectors) {
           if (vector.unlikeRedis !== undefined || vector.stranger === true) continue;
@@ -73,7 +73,7 @@ suite(
       });
     });
 
-    test("each vector of a stranger is refused alike", async () => {
+    test("each test vector of an unauthenticated client is rejected as in Redis", async () => {
       await withRedisServer({}, async ({ port, client }) => {
         assert.is(await (await client()).call("CONFIG", "SET", "requirepass", "pw"), "OK");
         for (const vector of requestVectors) {
@@ -87,7 +87,7 @@ suite(
       });
     });
 
-    test("generated inline lines have the same words", async () => {
+    test("random inline commands are split into the same words as in Redis", async () => {
       const piece = fc.constantFrom(
         ...['"', "'", "\\", " ", "x", "4", "f", "n", "z", "\t", "\v", "\r", "\xe9", '" ', ' "'],
         ...["\\x41", "\\n", "\\a", "' ", " '", "\\'", '\\"', "word"],
@@ -110,7 +110,7 @@ suite(
       });
     });
 
-    test("generated streams are read alike up to the same error", async () => {
+    test("random streams are parsed as in Redis, up to the same error", async () => {
       const piece = fc.constantFrom(
         ...["*", "$", "\r\n", "\r\n", "\r", "\n", "-1", "0", "1", "2", "3", "ab", '"', "'", " "],
         ...["*1\r\n", "*2\r\n", "$1\r\na\r\n", "$2\r\nbc\r\n", "$0\r\n\r\n", "*3\r\n", "$-1\r\n"],

@@ -26,7 +26,7 @@ const replies: readonly Reply[] = [
 ];
 
 suite("resp/reply-size", (test) => {
-  test("all text of a reply is counted, and little besides", () => {
+  test("the size estimate includes all text of a reply, with little overhead", () => {
     for (const reply of [...replies, replies]) {
       const encoded = encodeReply(reply, 3).length;
       const estimate = replyBytes(reply, 1e9);
@@ -35,14 +35,14 @@ suite("resp/reply-size", (test) => {
     }
   });
 
-  test("counting stops past the bound, so that a long reply costs no more than a short one", () => {
+  test("the size estimate stops counting at its limit", () => {
     const items = new Array<string>(1000).fill(text);
     const bytes = replyBytes(items, 5_000);
 
     assert.ok(bytes > 5_000 && bytes < 10_000, String(bytes));
   });
 
-  test("a reply nested without end is counted without a deep stack", () => {
+  test("estimating a deeply nested reply does not overflow the stack", () => {
     let nested: Reply = "end";
     for (let depth = 0; depth < 100_000; depth += 1) nested = [nested];
 

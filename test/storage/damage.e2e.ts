@@ -249,7 +249,7 @@ async function checkAll(port: number, held: ReadonlyMap<string, string>): Promis
 suite(
   "storage/damage",
   (test) => {
-    test(`damage of every kind is refused, or means nothing (${ROUNDS} places each, seed ${SEED})`, () =>
+    test(`every kind of file damage is detected or harmless (${ROUNDS} places each, seed ${SEED})`, () =>
       withTemporaryDirectory(async (scratch) => {
         const [closed, crashed, other] = ["closed", "crashed", "other"].map((name) =>
           join(scratch, name),
@@ -291,7 +291,7 @@ suite(
         assert.equal(wrong, []);
       }));
 
-    test(`a node in a damaged folder serves all keys, or ends with one line (${STARTS} starts, seed ${SEED})`, () =>
+    test(`a node with a damaged directory serves all keys, or exits with a one-line error (${STARTS} starts, seed ${SEED})`, () =>
       withTemporaryDirectory(async (scratch) => {
         const [whole, other, directory] = ["whole", "other", "victim"].map((name) =>
           join(scratch, name),

@@ -28,7 +28,7 @@ suite(
         }));
     }
 
-    test("a process whose write does not end is killed, and says so", () =>
+    test("an exiting process with a stalled write reports it and kills itself", () =>
       withTemporaryDirectory(async (directory) => {
         const child = await start("stuck-exit-process.ts", directory);
 

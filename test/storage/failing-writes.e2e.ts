@@ -56,7 +56,7 @@ suite(
       return;
     }
 
-    test("a commit whose flush has failed is written again, not only flushed", () =>
+    test("after a failed fsync, a commit is written again before the next fsync", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { log: [accepted(0, 1)] });
@@ -74,7 +74,7 @@ suite(
         });
       }));
 
-    test("after a write of the state has failed while a snapshot is read, checkpoints go on behind it", () =>
+    test("checkpoints continue after a state write fails while a snapshot is being read", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           const rows = Array.from({ length: 200 }, (_, row) => stringRow(row));
@@ -101,7 +101,7 @@ suite(
         });
       }));
 
-    test("checkpoints after a merge are in the file that has the name, and count once the folder is flushed", () =>
+    test("checkpoints after a merge go to the new state file, and are acknowledged after the directory's fsync", () =>
       withFolder(async (directory) => {
         let trace = "";
         await withStorage(directory, async ({ storage }) => {

@@ -210,7 +210,7 @@ suite(
         }
       }));
 
-    test("a node that was stopped or killed comes back on a disk without one free byte, time and again", () =>
+    test("a stopped or killed node restarts repeatedly on a completely full disk", () =>
       withFolder(async (directory) => {
         if (!mountSmallDisk(directory, "24m")) return;
         try {
@@ -255,7 +255,7 @@ suite(
       }));
 
     if (spawnSync("strace", ["-V"]).status === 0) {
-      test("a commit is acknowledged when one write to the log is followed by one flush, no sooner", () =>
+      test("a commit is acknowledged only after one log write and one fsync", () =>
         withFolder(async (directory) => {
           const trace = join(dirname(directory), "trace");
           const calls = "trace=write,writev,pwrite64,pwritev,pwritev2,fdatasync,fsync";

@@ -60,7 +60,7 @@ suite(
         });
       }));
 
-    test("records come back by group, in the order written, a slot once per ballot", () =>
+    test("records are recovered by group in write order, once per log index and ballot", () =>
       withFolder(async (directory) => {
         const again = { ...accepted(0, 2), ballot: 513 };
         await withStorage(directory, async ({ storage }) => {
@@ -77,7 +77,7 @@ suite(
         });
       }));
 
-    test("the newest promise and checkpoint of each group stand", () =>
+    test("each group's latest promise and checkpoint are recovered", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, {
@@ -124,7 +124,7 @@ suite(
         });
       }));
 
-    test("records at or below a cut do not come back, also from turns that others still need", () =>
+    test("truncated records are not recovered, even from commits that other groups still need", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { log: [accepted(0, 1), accepted(1, 1)] });
@@ -148,7 +148,7 @@ suite(
         });
       }));
 
-    test("values of any size come back, also small ones after a huge one", () =>
+    test("values of any size are recovered, including small ones after a huge one", () =>
       withFolder(async (directory) => {
         const sizes = [0, 1, 2_000, 4_096, 70_000, 1_000_000, 6_000_000, 10];
         await withStorage(directory, async ({ storage }) => {
@@ -165,7 +165,7 @@ suite(
         });
       }));
 
-    test("done comes after commit has returned, once per commit, with the figures counted", () =>
+    test("each commit calls its callback once, asynchronously, after updating the metrics", () =>
       withFolder((directory) =>
         withStorage(directory, async ({ storage }) => {
           let returned = false;
@@ -233,7 +233,7 @@ suite(
         });
       }));
 
-    test("a damaged record is refused by group and slot, and the folder is not changed", () =>
+    test("the error for a damaged record names its group and log index, and the directory is unchanged", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { log: [accepted(2, 41)] });
@@ -253,7 +253,7 @@ suite(
         assert.equal(readFileSync(path), bytes);
       }));
 
-    test("a damaged checkpoint, row or value of the folder is refused by its place", () =>
+    test("the error for a damaged checkpoint, row or metadata value names its location", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { state: [checkpoint(1, 9, [stringRow(5)])] });

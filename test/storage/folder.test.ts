@@ -57,7 +57,7 @@ async function refuses(opening: Promise<unknown>, code: string): Promise<void> {
 suite(
   "storage/folder",
   (test) => {
-    test("an existing folder keeps its identity, whatever a new one would become", () =>
+    test("an existing directory keeps its identity, and ignores the one for a new directory", () =>
       withFolder(async (directory) => {
         await create(directory);
 
@@ -116,7 +116,7 @@ suite(
         }
       }));
 
-    test("a folder of a later format is refused by its number", () =>
+    test("the error for a directory in a newer format names the format", () =>
       withFolder(async (directory) => {
         await create(directory);
         changeMeta(directory, Uint8Array.of(7, 1, 2, 3));
@@ -127,7 +127,7 @@ suite(
         assert.match(message, /has format 7, .* reads up to 5/);
       }));
 
-    test("a folder of format 1 is refused with what to do", () =>
+    test("a directory in format 1 is rejected with advice", () =>
       withFolder(async (directory) => {
         await create(directory);
         changeMeta(directory, released("folder-v1/meta"));
@@ -138,7 +138,7 @@ suite(
         assert.match(message, /has format 1, .* start with a new or empty directory/);
       }));
 
-    test("segments of a log without the data file are damage, not another's files", () =>
+    test("log segments without a state file are reported as damage, not as unrelated files", () =>
       withFolder(async (directory) => {
         await create(directory);
         rmSync(join(directory, DATA_FILE));
@@ -239,7 +239,7 @@ suite(
         assert.equal(otherFiles(directory), ["owner-N.json", DATA_FILE]);
       }));
 
-    test("an owner's record that cannot be made leaves nothing of it behind", () =>
+    test("a failed write of the owner record leaves no files behind", () =>
       withFolder(async (directory) => {
         await create(directory);
         const before = otherFiles(directory);
@@ -257,7 +257,7 @@ suite(
         assert.equal(otherFiles(directory), before);
       }));
 
-    test("who has looked for the owner long ago does not take the folder from a later one", () =>
+    test("a process with an outdated owner check cannot take the directory from a newer owner", () =>
       withFolder(async (directory) => {
         await create(directory);
         const number = (): number =>
@@ -285,7 +285,7 @@ suite(
         });
       }));
 
-    test("nobody but its owner may read a folder, also one that others could read", () =>
+    test("opening a data directory removes other users' permissions", () =>
       withFolder(async (directory) => {
         const readable = (): string[] =>
           [".", ...readdirSync(directory)].filter(

@@ -29,7 +29,7 @@ function encodeCheckpoint(head: CheckpointHead, meta: Uint8Array): Uint8Array {
 }
 
 suite("storage/format", (test) => {
-  test("the identity of a folder comes back as it was; cut off or flipped it is refused", () => {
+  test("a directory's identity round-trips, and is rejected if truncated or corrupted", () => {
     const bytes = encodeFolderMeta(META);
 
     assert.equal(decodeFolderMeta(bytes), { kind: "meta", meta: META });
@@ -39,11 +39,11 @@ suite("storage/format", (test) => {
     }
   });
 
-  test("a later format is told by its number, whatever follows", () => {
+  test("a newer format is recognised by its number alone", () => {
     assert.equal(decodeFolderMeta(Uint8Array.of(6, 255, 255)), { kind: "newer", format: 6 });
   });
 
-  test("the folder's own values come back as they were; cut off or flipped they are refused", () => {
+  test("directory metadata round-trips, and is rejected if truncated or corrupted", () => {
     const check = <T>(
       value: T,
       encode: (value: T) => Uint8Array,
@@ -64,7 +64,7 @@ suite("storage/format", (test) => {
     check({ group: 300, promised: 513, through: 2 ** 40 }, encodeDropMark, decodeDropMark);
   });
 
-  test("a checkpoint comes back as it was; a flipped bit in its head is refused", () => {
+  test("a checkpoint round-trips, and a flipped bit in its header is detected", () => {
     const head = { group: 3, appliedSlot: 2 ** 40, cutThrough: 2 ** 40 - 1, side: 1 as const };
     const meta = Uint8Array.of(1, 2, 3);
     const bytes = encodeCheckpoint(head, meta);
@@ -87,12 +87,12 @@ suite("storage/format", (test) => {
     assert.equal(encodeFolderMeta(META, true), metaBytes);
   });
 
-  test("a folder of format 1, never released, is told by its number", () => {
+  test("the unreleased format 1 is recognised by its number", () => {
     assert.equal(decodeFolderMeta(released("folder-v1/meta")), { kind: "older", format: 1 });
     assert.is(decodeCheckpoint(released("folder-v1/checkpoint")), null);
   });
 
-  test("the golden values of formats 2 to 4 are read as they were meant, and written alike", () => {
+  test("the golden values of formats 2 to 4 decode correctly, and encode to the same bytes", () => {
     const head = { group: 2, appliedSlot: 1_000_000, cutThrough: 999_000, side: 1 as const };
     const same = <T>(
       name: string,

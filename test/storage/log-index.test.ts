@@ -15,7 +15,7 @@ interface Needed {
 }
 
 suite("storage/log-index", (test) => {
-  test("what is needed of each segment is what its groups have not cut, in any order of cuts", () => {
+  test("a segment's needed records are those that no group has truncated, in any truncation order", () => {
     const step = fc.oneof(
       fc.record({
         turn: fc.array(fc.nat({ max: GROUPS - 1 }), { minLength: 1, maxLength: 6 }),
@@ -81,7 +81,7 @@ suite("storage/log-index", (test) => {
     );
   });
 
-  test("a slot accepted out of order keeps what lies behind it until the cut passes it", () => {
+  test("a record written out of order retains later records until it is truncated", () => {
     const index = new LogIndex();
     index.add(1, [accepted(0, 9), accepted(0, 2)]);
     index.add(2, [accepted(0, 3)]);
@@ -94,7 +94,7 @@ suite("storage/log-index", (test) => {
     assert.is(index.oldestSegment, null);
   });
 
-  test("a record that comes after its slot was cut is not needed", () => {
+  test("a record for an already truncated log index is not retained", () => {
     const index = new LogIndex();
     index.cut(0, 5);
     index.add(1, [accepted(0, 5)]);
@@ -103,7 +103,7 @@ suite("storage/log-index", (test) => {
     assert.is(index.bytes(0), 0);
   });
 
-  test("bytes grow with records and fall to zero when all are cut", () => {
+  test("the log's size grows with each record, and is zero once all are truncated", () => {
     const index = new LogIndex();
     for (let slot = 1; slot <= 1_000; slot++) index.add(slot, [accepted(1, slot, 100)]);
     const full = index.bytes(1);

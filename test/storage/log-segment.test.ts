@@ -59,7 +59,7 @@ function read(bytes: Uint8Array): { readonly found: FrameContent[]; readonly end
 }
 
 suite("storage/log-segment", (test) => {
-  test("frames come back in order, with nothing but zeros behind them", () => {
+  test("frames are read in order, and are followed only by zeros", () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 3_000 }), { maxLength: 8 }), (sizes) => {
         const written = frames(sizes);
@@ -80,7 +80,7 @@ suite("storage/log-segment", (test) => {
     );
   });
 
-  test("a last frame of which only a beginning was written is unfinished, at every byte", () => {
+  test("a last frame that is truncated at any byte counts as a torn write", () => {
     for (const size of [0, 40, 700, 2_000]) {
       const written = frames([300, size]);
       const { bytes, starts, end } = segmentOf(written);
@@ -97,7 +97,7 @@ suite("storage/log-segment", (test) => {
     }
   });
 
-  test("a last frame that lacks any of its sectors is unfinished", () => {
+  test("a last frame with any sector missing counts as a torn write", () => {
     const { bytes, starts, end } = segmentOf(frames([300, 3_000]));
     const [, last = 0] = starts;
     const sectors: [number, number][] = [];
@@ -122,7 +122,7 @@ suite("storage/log-segment", (test) => {
     }
   });
 
-  test("the first frame of a segment that was made with it is unfinished at every byte, too", () => {
+  test("a new segment's header and first frame, truncated at any byte, count as a torn write", () => {
     const { bytes, end } = segmentOf(frames([600]));
     for (let cut = 1; cut < end; cut++) {
       const torn = bytes.slice(0, cut);
@@ -136,7 +136,7 @@ suite("storage/log-segment", (test) => {
     }
   });
 
-  test("a flipped bit is damage wherever it is in what was written, also in the last frame", () => {
+  test("a flipped bit anywhere in the written data counts as corruption, even in the last frame", () => {
     const { bytes, starts, end } = segmentOf(frames([30, 700, 40]), 2_048);
     for (const [flipped, bit] of bitFlips(bytes.slice(0, end))) {
       const whole = bytes.slice();
@@ -150,7 +150,7 @@ suite("storage/log-segment", (test) => {
     }
   });
 
-  test("anything behind an unfinished frame makes it damage", () => {
+  test("an incomplete frame that is followed by data counts as corruption", () => {
     const { bytes, starts, end } = segmentOf(frames([300, 2_000, 10]));
     const [, second = 0, third = 0] = starts;
     // The second frame lacks a sector, and the third is there.
@@ -166,7 +166,7 @@ suite("storage/log-segment", (test) => {
     assert.is(read(headless).end.rest.kind, "unfinished");
   });
 
-  test("a frame of another place, segment or folder is none", () => {
+  test("a frame copied from another offset, segment or directory is invalid", () => {
     const { bytes, starts, end } = segmentOf(frames([20, 20]));
     const [first = 0, second = 0] = starts;
     const moved = bytes.slice();
@@ -178,7 +178,7 @@ suite("storage/log-segment", (test) => {
     assert.is(other.rest.kind, "damaged");
   });
 
-  test("a turn that is missing is damage, and told", () => {
+  test("a missing commit is reported as corruption", () => {
     const written = frames([20, 20, 20]);
     const { bytes } = segmentOf(written.filter(({ sequence }) => sequence !== 101));
 
@@ -192,14 +192,14 @@ suite("storage/log-segment", (test) => {
     );
   });
 
-  test("names of segments tell their numbers, and sort as they do", () => {
+  test("segment file names encode their numbers, and sort in numeric order", () => {
     assert.is(segmentName(12), "log-0000000012.plx");
     assert.is(segmentNumber(segmentName(12)), 12);
     assert.is(segmentNumber("log-12.plx"), null);
     assert.is(segmentNumber("log-0000000012.plx.new"), null);
   });
 
-  test("the golden segment of version 1 is read as it was meant, and written alike", () => {
+  test("the golden segment of version 1 decodes correctly, and encodes to the same bytes", () => {
     const written = frames([3, 0]);
     const { bytes, end } = segmentOf(written);
     const kept = golden("log-segment-v1/segment", () => bytes.slice(0, end));

@@ -77,7 +77,7 @@ function peerStart(boot: number): PeerStart {
 suite(
   "storage/log",
   (test) => {
-    test("a log of many segments comes back whole and in order, and goes on in the last one", () =>
+    test("a log of many segments is recovered in order, and continues in the last segment", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           await fill(storage, 0, 1, 5);
@@ -96,7 +96,7 @@ suite(
         assert.ok(segments(directory).length <= count + 1, "a start begins no segment of its own");
       }));
 
-    test("a segment is deleted once every group has cut its records, and not before", () =>
+    test("a segment is deleted only once every group has truncated its records", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           // More than is worth to be carried on: this group holds the first segments back.
@@ -139,7 +139,7 @@ suite(
         });
       }));
 
-    test("what a seldom written group needs of an old segment is carried on, so that it can go", () =>
+    test("the records of a rarely written group are copied forward, so that their segment can be deleted", () =>
       withFolder(async (directory) => {
         const newer = { ...accepted(2, 7), ballot: 513 };
         await withStorage(directory, async ({ storage }) => {
@@ -169,7 +169,7 @@ suite(
         });
       }));
 
-    test("a record that was carried on does not come back in place of a newer one", () =>
+    test("a record that was copied forward does not override a newer one", () =>
       withFolder(async (directory) => {
         const newer = { ...accepted(2, 7), ballot: 513 };
         await withStorage(directory, async ({ storage }) => {
@@ -186,7 +186,7 @@ suite(
         });
       }));
 
-    test("a turn larger than a segment is stored, and the log goes on behind it", () =>
+    test("a commit larger than a segment is stored, and the log continues after it", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { log: [accepted(0, 1)] });
@@ -202,7 +202,7 @@ suite(
         });
       }));
 
-    test("a last turn that was not finished is cut off, and its place is used again", () =>
+    test("a torn last commit is discarded and overwritten", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { log: [accepted(0, 1)], promises: [{ group: 0, ballot: 257 }] });
@@ -241,7 +241,7 @@ suite(
         }
       }));
 
-    test("a last turn that went missing after a clean stop refuses the start", () =>
+    test("a last commit that disappears after a clean stop prevents startup", () =>
       withFolder(async (directory) => {
         const path = join(directory, segmentName(1));
         await withStorage(directory, async ({ storage }) => {
@@ -325,7 +325,7 @@ suite(
         });
       }));
 
-    test("what an interrupted preparation or deletion has left is cleared away", () =>
+    test("files left by an interrupted preallocation or deletion are removed", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           const next = await fill(storage, 0, 1, 4);
@@ -390,7 +390,7 @@ suite(
         });
       }));
 
-    test("the owner is told when a thread dies, and every write fails with the reason", () =>
+    test("onFatal is called when a storage thread dies, and every write fails with the reason", () =>
       withFolder(async (directory) => {
         const deaths: string[] = [];
         const onFatal = (error: Error): void => {

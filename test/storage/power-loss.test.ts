@@ -100,7 +100,7 @@ function endOf(path: string): number {
 suite(
   "storage/power-loss",
   (test) => {
-    test("a turn that was written and not flushed is on the disk before a start gives it out", () =>
+    test("startup makes an unsynced commit durable before it returns the commit's records", () =>
       withFolder(async (directory) => {
         const [cache, disk] = [`${directory}-cache`, `${directory}-disk`];
         await withStorage(directory, async ({ storage }) => {
@@ -123,7 +123,7 @@ suite(
         });
       }));
 
-    test("what a longer turn has left on the disk alone does not come to light behind the next one", () =>
+    test("the on-disk remains of a longer torn commit do not reappear after the next commit", () =>
       withFolder(async (directory) => {
         const [cache, disk] = [`${directory}-cache`, `${directory}-disk`];
         await withStorage(directory, async ({ storage }) => {
@@ -150,7 +150,7 @@ suite(
         });
       }));
 
-    test("a transaction of the state that was written and not flushed is on the disk after a start", () =>
+    test("startup makes an unsynced state transaction durable", () =>
       withFolder(async (directory) => {
         const [cache, disk] = [`${directory}-cache`, `${directory}-disk`];
         await withStorage(directory, async ({ storage }) => {
@@ -168,7 +168,7 @@ suite(
         });
       }));
 
-    test("a start flushes the last transaction before it begins another: they come to the disk in any order", () =>
+    test("startup fsyncs the last transaction before the next, because the disk may reorder writes", () =>
       withFolder(async (directory) => {
         const [cache, disk] = [`${directory}-cache`, `${directory}-disk`];
         await withStorage(directory, async ({ storage }) => {
@@ -193,7 +193,7 @@ suite(
         }
       }));
 
-    test("what a longer transaction has left on the disk alone is gone before the next one", () =>
+    test("the on-disk remains of a longer torn transaction are erased before the next one", () =>
       withFolder(async (directory) => {
         const [cache, disk] = [`${directory}-cache`, `${directory}-disk`];
         const rows = Array.from({ length: 200 }, (_, row) => stringRow(row));

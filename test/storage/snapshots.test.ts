@@ -51,7 +51,7 @@ const ROWS = Array.from({ length: 500 }, (_, row) => stringRow(row + 1));
 suite(
   "storage/snapshots",
   (test) => {
-    test("a view stays as it was while newer checkpoints are made", () =>
+    test("a snapshot view is unaffected by newer checkpoints", () =>
       withFolder((directory) =>
         withStorage(directory, async ({ storage }) => {
           assert.is(storage.openSnapshot(1), null, "without a checkpoint there is no snapshot");
@@ -119,7 +119,7 @@ suite(
         }),
       ));
 
-    test("a state that cannot be read is no bug: it is told, and leaves no file open", () =>
+    test("an unreadable state is reported as a read failure, and leaves no file open", () =>
       withFolder((directory) =>
         withStorage(directory, async ({ storage }) => {
           const rows = ["x", "y", "z"].map((value, row) => stringRow(row, value.repeat(50_000)));
@@ -142,7 +142,7 @@ suite(
         }),
       ));
 
-    test("a state from another node replaces the group's own, and cuts its log", () =>
+    test("installing a snapshot replaces the group's state and truncates its log", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, {
@@ -175,7 +175,7 @@ suite(
         });
       }));
 
-    test("log records at or below what was installed mean nothing, those above stay", () =>
+    test("log records that an installed snapshot covers are ignored, and later ones are kept", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { log: [accepted(2, 90), accepted(2, 101)] });
@@ -233,7 +233,7 @@ suite(
         }));
     }
 
-    test("an install that was given up leaves the group to its checkpoints, and another may begin", () =>
+    test("after an aborted snapshot installation, checkpoints and another installation work", () =>
       withFolder((directory) =>
         withStorage(directory, async ({ storage }) => {
           const first = storage.install(0);

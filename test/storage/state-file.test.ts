@@ -124,7 +124,7 @@ function onFullDisk(count: number, body: () => void): void {
 suite(
   "storage/state-file",
   (test) => {
-    test("rows are what the last transaction made them, whatever was merged and opened in between", () =>
+    test("rows keep their latest values across merges and reopening", () =>
       withFile((path) => {
         const prng = new Prng("state-file");
         const twin = new Twin("state-file");
@@ -225,7 +225,7 @@ suite(
         state.close();
       }));
 
-    test("a write that ends anywhere leaves all of it or nothing, and the next one is not disturbed", () =>
+    test("a write interrupted at any point is atomic, and does not affect the next one", () =>
       withFile((path) => {
         const twin = new Twin("crash");
         const prng = new Prng("crash/sectors");
@@ -267,7 +267,7 @@ suite(
         assert.ok(found.before > 15 && found.after > 5, JSON.stringify(found));
       }));
 
-    test("a merge that ends at any step leaves the file as it was, and what comes meanwhile", () =>
+    test("a merge interrupted at any step preserves the file and concurrent transactions", () =>
       withFile((path) => {
         const twin = new Twin("merge");
         const state = StateFile.create(path, SEED, twin.change(10));
@@ -366,7 +366,7 @@ suite(
         state.close();
       }));
 
-    test("damage anywhere is refused, or leaves an earlier state as a whole", () =>
+    test("damage anywhere in the state file is detected, or yields a complete earlier state", () =>
       withFile((path) => {
         const twin = new Twin("damage");
         const prng = new Prng("damage/places");
@@ -406,7 +406,7 @@ suite(
         assert.ok(refused > 200, `${refused} were refused`);
       }));
 
-    test("a state that has grown since its last merge leaves room for the next, with no idle moment", () =>
+    test("a growing state leaves disk space for its next merge, even without idle time", () =>
       withFile((path) => {
         const [rows, bytes] = [12, new Uint8Array(900_000)];
         const diskBytes = 4 * rows * bytes.length;
