@@ -1171,6 +1171,18 @@ assert(REPLY_BYTES_MAX < CONNECTION_REPLY_BYTES_MAX, "a single reply never close
 /** History sinks that one node may name. Each has its own connections and encodes every event. */
 export const HISTORY_SINKS_MAX = 8;
 
+/** Connections from one node to one PostgreSQL sink. With two, exports continue while retention runs. */
+export const POSTGRES_EXPORT_CONNECTIONS_MAX = 2;
+
+/** PostgreSQL connections for the history queries of one node. One tenant can occupy only four of them. */
+export const POSTGRES_QUERY_CONNECTIONS_MAX = 6;
+
+/** Default time to log in at one PostgreSQL address, after which the next one is tried. */
+export const POSTGRES_CONNECT_MS = 5_000;
+
+/** Default time after which PostgreSQL cancels a statement, so that a locked table causes an error. */
+export const POSTGRES_STATEMENT_MS = 30_000;
+
 /** Length of the key pattern for history. Every replica matches it against the key of every lock event. */
 export const HISTORY_PATTERN_BYTES_MAX = 256;
 

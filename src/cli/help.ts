@@ -270,12 +270,14 @@ export const PAGES: readonly Page[] = [
     does: "shows the recorded history of locks.",
     usage:
       "paxlock history [KEY] [--owner owner] [--from time] [--to time] [--json | --csv]\n" +
-      "       paxlock history KEY --at time [--json | --csv]",
+      "       paxlock history KEY --at time [--json | --csv]\n" +
+      "       paxlock history check URL [--read-only]",
     paragraphs: [
       "Prints the events of a lock or an owner, oldest first. Without either, it prints expiries, breaks, revocations, lost sessions, deadlocks and administrative actions. The node must store its history in PostgreSQL (--history), and shows only what your user may read. Lines that start with ! say why an answer may be incomplete.",
       'A time is written as "2026-03-03 03:12", 2026-03-03T03:12:00+01:00, 03:12 (the latest one), "yesterday 03:12", "last tuesday 03:12", "2h ago", now, or a Unix time.',
       WHERE,
       "Exit codes: 0 success, even if nothing was found; 1 history is off, or the server returned an error; 2 invalid option; 69 no node replied, or the database is unavailable.",
+      "paxlock history check connects to a PostgreSQL URL as a node would, tests the user's privileges and says what is wrong. It changes nothing and needs no node. With --read-only, it tests a URL for --history-read-url. The password can come from PGPASSWORD or ~/.pgpass. It exits with 1 if it finds an error.",
     ],
   },
   {

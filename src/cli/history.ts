@@ -18,6 +18,13 @@ import { addressOf, databaseOf } from "./target.ts";
 const REPLY_MS = 40_000;
 
 export async function history(argv: readonly string[]): Promise<void> {
+  if (argv[0] === "check") {
+    // Without a URL, "check" is the key of a lock.
+    if (/^(?:[^-]|--read-only$)/.test(argv[1] ?? "")) {
+      return (await import("./history-check.ts")).checkHistory(argv.slice(1));
+    }
+    warn('showing the lock named "check"; to test a database, run paxlock history check URL');
+  }
   const split = splitOptions(argv, HISTORY_COMMAND);
   const { own } = split;
   const { default: otherwise, max } = LOCKS_SHOWN;

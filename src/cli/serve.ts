@@ -54,6 +54,7 @@ export async function serve(
     log.warn({ file, lines }, "ignoring redis.conf directives that do not apply to Paxlock");
   }
   for (const warning of configuration.warnings) log.warn(warning);
+  await warnAboutPostgresUrls(configuration, log);
   const autoJoin = await openAutoJoin(configuration, argv, log);
   process.on("uncaughtException", (thrown) => {
     endByBug(thrown, log);
@@ -190,4 +191,15 @@ function endByBug(thrown: unknown, log: Logger): never {
 /** Node leaves `isTTY` undefined if the output is not a terminal. */
 function onTerminal(): boolean {
   return Boolean(process.stdout.isTTY);
+}
+
+async function warnAboutPostgresUrls(
+  { history, historyReplica }: Configuration,
+  log: Logger,
+): Promise<void> {
+  for (const target of [...history, historyReplica]) {
+    if (target?.kind !== "postgres") continue;
+    const { urlWarnings } = await import("../history/postgres/check.ts");
+    for (const warning of urlWarnings(target.location)) log.warn({ sink: target.name }, warning);
+  }
 }

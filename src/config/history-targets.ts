@@ -1,6 +1,8 @@
 /** Parses the values of `--history`. They may contain passwords, so no error message repeats them. */
 import { resolve } from "node:path";
+import { unescape } from "node:querystring";
 import { HISTORY_SINKS_MAX } from "../base/limits.ts";
+import { parsePostgresUrl } from "./postgres-url.ts";
 
 export interface HistoryTarget {
   readonly kind: "postgres" | "mongodb" | "file" | "stdout";
@@ -15,8 +17,10 @@ export const HISTORY_SYNTAX = `up to ${HISTORY_SINKS_MAX} of postgres://…, mon
 export const POSTGRES_SYNTAX = "one postgres://… URL";
 
 /** An `@` anywhere but after the credentials means that a password was not percent-encoded. */
-const DATABASE_URL =
-  /^(postgres(?:ql)?|mongodb(?:\+srv)?):\/\/(?:[^@/?#]*@)?([^@/?#]*)(\/[^@?#]*)?(?:\?([^@#]*))?$/i;
+const MONGO_URL = /^mongodb(?:\+srv)?:\/\/(?:[^@/?#]*@)?([^@/?#]*)(\/[^@?#]*)?(?:\?[^@#]*)?$/i;
+
+/** Finds credentials that a wrong separator, or too much percent-encoding, has moved into a sink's name. */
+const CREDENTIALS = /(?:password|pwd)=|(?:^|\/\/)[^/]*:[^/]*@|:\/\/.*@/is;
 
 /** Returns the target, or a problem that can follow "its value" in a message. */
 export function parseHistoryTarget(text: string, directory: string): HistoryTarget | string {
@@ -25,14 +29,18 @@ export function parseHistoryTarget(text: string, directory: string): HistoryTarg
   if (/^(?:postgres|mongodb)[\w+]*:/i.test(text)) return parseDatabaseUrl(text);
   const isPath = /^[^:=@]*[./][^:=@]*$/.test(text);
   const path = isPath ? text : /^file:(?:\/\/)?(.+)$/i.exec(text)?.[1];
-  if (path === undefined) return `is not a history sink; give ${HISTORY_SYNTAX}`;
+  if (path === undefined || /:\/\/.*(?:@|password=)/is.test(path))
+    return `is not a history sink; give ${HISTORY_SYNTAX}`;
   const location = resolve(directory, path.replaceAll("%20", " "));
   return { kind: "file", name: `file:${asciiOnly(location)}`, location };
 }
 
 /** `paxlock local` adds the percent-encoded directory of its socket. The name stays the same if that directory changes. */
 function embeddedTarget(socketDirectory: string): HistoryTarget {
-  const url = `postgres://postgres@localhost:5432/postgres?sslmode=disable&host=${socketDirectory}`;
+  // PGlite cannot interrupt a statement. The empty parameters override the PG… variables, which are for other servers.
+  const unset =
+    "service=&hostaddr=&channel_binding=&require_auth=&target_session_attrs=&gssencmode=&requirepeer=";
+  const url = `postgres://postgres@localhost:5432/postgres?sslmode=disable&statement_timeout=0&keepalives=0&${unset}&host=${socketDirectory}`;
   return { kind: "postgres", name: "embedded", location: socketDirectory === "" ? "" : url };
 }
 
@@ -42,15 +50,17 @@ export function needsLauncher({ name, location }: HistoryTarget): boolean {
 }
 
 function parseDatabaseUrl(location: string): HistoryTarget | string {
-  const [, scheme, hosts = "", path = "", query = ""] = DATABASE_URL.exec(location) ?? [];
-  if (scheme === undefined || !hosts.split(",").every(isHost)) {
+  const kind = /^postgres/i.test(location) ? "postgres" : "mongodb";
+  const place = kind === "postgres" ? parsePostgresUrl(location)?.place : mongoPlace(location);
+  if (place === undefined || CREDENTIALS.test(unescape(place))) {
     return "is not a valid database URL; write scheme://user:password@host:port/database, and percent-encode any of @ / ? # and spaces in the password";
   }
-  const kind = /^postgres/i.test(scheme) ? "postgres" : "mongodb";
-  // These two parameters can replace the host of a PostgreSQL URL. Any other one may be a secret.
-  const place = query.split("&").filter((pair) => /^(?:host|port)=/.test(pair));
-  const name = `${kind}://${hosts.toLowerCase()}${path}${place.length > 0 ? "?" : ""}${place.join("&")}`;
-  return { kind, name: asciiOnly(name), location };
+  return { kind, name: asciiOnly(`${kind}://${place}`), location };
+}
+
+function mongoPlace(url: string): string | undefined {
+  const [, hosts, path = ""] = MONGO_URL.exec(url) ?? [];
+  return hosts?.split(",").every(isHost) === true ? `${hosts.toLowerCase()}${path}` : undefined;
 }
 
 function isHost(text: string): boolean {

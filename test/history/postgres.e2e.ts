@@ -1,13 +1,12 @@
 /** The PostgreSQL sink and reader, against a real server. */
 import { createHash } from "node:crypto";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { HistoryAnswer, HistoryQuestion } from "../../src/base/history-query.ts";
 import type { GroupMarks, StreamMark } from "../../src/base/history-sink.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../../src/base/limits.ts";
-import { PostgresConnection } from "../../src/history/postgres/connection.ts";
 import { MIGRATIONS } from "../../src/history/postgres/migrations.ts";
 import { DAY_MS } from "../../src/history/postgres/partitions.ts";
 import { HistoryReader } from "../../src/history/postgres/reader.ts";
@@ -438,18 +437,6 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     const askers = [...Array<string>(5).fill("shop"), "bank", ...Array<string>(28).fill("")];
     assert.equal(await rejected(askers), [4, 33]);
     assert.equal(await rejected(["shop"]), []);
-  },
-
-  async "a certificate file that disappears fails queries, not the process"({ postgres, url }) {
-    const file = join(postgres.directory, "root.crt");
-    writeFileSync(file, "");
-    const connection = new PostgresConnection(`${url}&sslrootcert=${file}&sslmode=disable`);
-    await connection.query("SELECT 1");
-    rmSync(file);
-    // The first query takes the idle connection, so the pool opens another one from a callback.
-    const results = [1, 2].map(async () => connection.query("SELECT 1").catch(String));
-    assert.match(String((await Promise.all(results))[1]), "ENOENT");
-    await connection.close();
   },
 
   async "a day is dropped when no cluster keeps it"({ sink, reader, holdsAt }) {

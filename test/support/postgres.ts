@@ -1,4 +1,4 @@
-/** A temporary PostgreSQL server. It listens on a Unix socket only. */
+/** A temporary PostgreSQL server. It listens on a Unix socket and, if it is given a port, on 127.0.0.1. */
 import { chownSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { Client } from "pg";
@@ -24,7 +24,10 @@ export interface Postgres {
   start(): Promise<void>;
 }
 
-export async function withPostgres(body: (postgres: Postgres) => Promise<void>): Promise<void> {
+export async function withPostgres(
+  body: (postgres: Postgres) => Promise<void>,
+  port?: number,
+): Promise<void> {
   const initdb = findProgram("initdb");
   if (initdb === null) throw new Error("initdb is not installed; declare it in `needs`");
   await withTemporaryDirectory(async (directory) => {
@@ -46,10 +49,15 @@ export async function withPostgres(body: (postgres: Postgres) => Promise<void>):
     let server: ManagedProcess | undefined;
     let databases = 0;
     const postgres: Postgres = {
-      variables: { PGHOST: directory, PGPORT: "5432", PGUSER: "reader", PGDATABASE: "postgres" },
+      variables: {
+        PGHOST: directory,
+        PGPORT: String(port ?? 5432),
+        PGUSER: "reader",
+        PGDATABASE: "postgres",
+      },
       directory,
       url: (database = "postgres") =>
-        `postgres://reader@localhost/${database}?host=${encodeURIComponent(directory)}`,
+        `postgres://reader@localhost${port === undefined ? "" : `:${port}`}/${database}?host=${encodeURIComponent(directory)}`,
       async query<Row>(text: string, url?: string) {
         const client = new Client(url ?? postgres.url());
         await client.connect();
@@ -69,9 +77,10 @@ export async function withPostgres(body: (postgres: Postgres) => Promise<void>):
       },
       async start() {
         const program = join(dirname(initdb), "postgres");
-        const started = spawn(program, "-D", data, "-k", directory, "-h", "", "-F");
+        const tcp = port === undefined ? ["-h", ""] : ["-h", "127.0.0.1", "-p", String(port)];
+        const started = spawn(program, "-D", data, "-k", directory, ...tcp, "-F");
         server = started;
-        const isReady = (): boolean => started.stderr.includes("ready to accept connections");
+        const isReady = (): boolean => started.stderr.includes("ready to accept");
         await started.until(() => isReady() || null, LIMIT_MS);
       },
     };

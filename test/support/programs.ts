@@ -17,6 +17,7 @@ const packages = {
   make: "make",
   mongod: "mongodb",
   mvn: "maven",
+  pgbouncer: "pgbouncer",
   php: "php-cli php-redis php-symfony-lock",
   psql: "postgresql-client",
   python3: "python3-venv",

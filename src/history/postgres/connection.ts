@@ -1,94 +1,90 @@
 /**
- * A small pool of PostgreSQL connections. Callers send only self-contained statements and keep no session state, so
- * the pool also works through a connection pooler and with the embedded database, which has a single session.
+ * A small pool of PostgreSQL connections. Callers send only single, self-contained statements and keep no session
+ * state, so the pool also works through a connection pooler and with the embedded database, which has a single session.
  */
-import type { Client, ClientConfig, Pool } from "pg";
-import { loadPostgres, newerSchemaError } from "../drivers.ts";
-import { SCHEMA_VERSION } from "./migrations.ts";
+import {
+  POSTGRES_EXPORT_CONNECTIONS_MAX,
+  POSTGRES_QUERY_CONNECTIONS_MAX,
+  POSTGRES_STATEMENT_MS,
+} from "../../base/limits.ts";
+import { PooledSession } from "./pooled-session.ts";
+import { readSchemaVersion, type Access } from "./requirements.ts";
+import { GRACE_MS } from "./statement.ts";
 
-const CONNECT_MS = 5_000;
-const STATEMENT_MS = 30_000;
-const CONNECTIONS = 2;
-
-/**
- * The driver throws if, for example, a certificate file in the URL is missing. The pool also opens connections from
- * its own callbacks, where that would crash the node, so this class passes such errors to the callback of `connect`.
- */
-function reportingErrors(Base: typeof Client): typeof Client {
-  return class extends Base {
-    constructor(config?: string | ClientConfig) {
-      let failure: Error | null = null;
-      try {
-        super(config);
-      } catch (thrown) {
-        super({ ssl: false });
-        failure = thrown as Error;
-      }
-      const connect = this.connect.bind(this);
-      this.connect = ((done: (error: Error) => void): void => {
-        try {
-          if (failure !== null) throw failure;
-          connect(done);
-        } catch (thrown) {
-          setImmediate(done, thrown as Error);
-        }
-      }) as Client["connect"];
-    }
-  };
-}
+/** A statement waits for a connection until those that were running have ended. */
+const QUEUE_MS = POSTGRES_STATEMENT_MS + GRACE_MS;
 
 export class PostgresConnection {
-  readonly #url: string;
-  #pool: Promise<Pool> | null = null;
+  readonly #sessions: readonly PooledSession[];
+  /** The last one is used next, so that the others become idle and close. */
+  readonly #free: PooledSession[];
+  readonly #waiting = new Set<(result: PooledSession | Error) => void>();
+  readonly #running = new Set<Promise<unknown>>();
 
-  constructor(url: string) {
-    this.#url = url;
+  /** Each new connection checks that its user has the privileges for `access`. */
+  constructor(url: string, access: Access = "write") {
+    const length =
+      access === "write" ? POSTGRES_EXPORT_CONNECTIONS_MAX : POSTGRES_QUERY_CONNECTIONS_MAX;
+    this.#sessions = Array.from({ length }, () => new PooledSession(url, access));
+    this.#free = [...this.#sessions];
   }
 
   async query<Row = unknown>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
-    const pool = await (this.#pool ??= this.#open());
-    return (await pool.query(text, [...values])).rows as Row[];
+    const running = this.#run<Row>(text, values);
+    this.#running.add(running);
+    return running.finally(() => this.#running.delete(running));
   }
 
   /** Returns 0 for an empty database. Throws if this release cannot use the database. */
   async schemaVersion(): Promise<number> {
-    const [server] = await this.query<{ encoding: string; migrations: string | null }>(
-      "SELECT current_setting('server_encoding') AS encoding, to_regclass('paxlock.migrations') AS migrations",
-    );
-    if (server?.encoding !== "UTF8" && server?.encoding !== "SQL_ASCII") {
-      throw new Error(
-        `the history database has the encoding ${server?.encoding}; create it with ENCODING 'UTF8'`,
-      );
-    }
-    if (server.migrations === null) return 0;
-    const [schema] = await this.query<{ version: number | null }>(
-      "SELECT max(version) AS version FROM paxlock.migrations",
-    );
-    const version = schema?.version ?? 0;
-    if (version > SCHEMA_VERSION) throw newerSchemaError(version, SCHEMA_VERSION);
-    return version;
+    return readSchemaVersion(async (text) => this.query(text));
   }
 
+  /** Waits for the statements that have been submitted. */
   async close(): Promise<void> {
-    const pool = await this.#pool?.catch(() => null);
-    this.#pool = null;
-    await pool?.end();
+    await Promise.allSettled(this.#running);
+    await Promise.all(this.#free.map(async (session) => session.close()));
   }
 
-  async #open(): Promise<Pool> {
-    const { Client, Pool } = await loadPostgres();
-    const pool = new Pool({
-      Client: reportingErrors(Client),
-      connectionString: this.#url,
-      application_name: "paxlock",
-      max: CONNECTIONS,
-      keepAlive: true,
-      allowExitOnIdle: true,
-      connectionTimeoutMillis: CONNECT_MS,
-      query_timeout: STATEMENT_MS,
+  async #run<Row>(text: string, values: readonly unknown[]): Promise<Row[]> {
+    const session = this.#free.pop() ?? (await this.#wait());
+    let isConnected = false;
+    try {
+      const run = await session.use();
+      isConnected = true;
+      const rows = await run<Row>(text, values);
+      session.rest();
+      return rows;
+    } catch (thrown) {
+      // A new connection selects the server and checks the privileges again.
+      await session.close();
+      if (!isConnected && !this.#sessions.some(({ isOpen }) => isOpen)) {
+        // Otherwise, each waiting statement would spend the connection timeout in turn.
+        for (const settle of this.#waiting) settle(thrown as Error);
+      }
+      throw thrown;
+    } finally {
+      const [next] = this.#waiting;
+      if (next !== undefined) next(session);
+      else if (session.isOpen) this.#free.push(session);
+      else this.#free.unshift(session);
+    }
+  }
+
+  async #wait(): Promise<PooledSession> {
+    return new Promise((resolve, reject) => {
+      const settle = (result: PooledSession | Error): void => {
+        clearTimeout(timer);
+        this.#waiting.delete(settle);
+        if (result instanceof PooledSession) resolve(result);
+        else reject(result);
+      };
+      const timer = setTimeout(() => {
+        settle(
+          new Error(`timeout: all ${this.#sessions.length} connections to the database are busy`),
+        );
+      }, QUEUE_MS);
+      this.#waiting.add(settle);
     });
-    // The pool discards an idle connection that fails, and the next query reports the cause.
-    pool.on("error", () => undefined);
-    return pool;
   }
 }

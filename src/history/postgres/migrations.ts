@@ -6,6 +6,20 @@
 /** Advisory lock that serialises schema changes among all nodes and clusters. The number spells "paxlock". */
 export const SCHEMA_LOCK = "31632367234802539";
 
+/**
+ * Continues the transaction as the owner of the tables or, at first, of the schema. New tables then belong to the role
+ * that all logins share, and a login can be dropped. It does nothing for a user who cannot assume that role.
+ */
+export const BECOME_OWNER = `BEGIN
+    PERFORM set_config('role', pg_get_userbyid(owner), true)
+    FROM coalesce(
+      (SELECT relowner FROM pg_class WHERE oid = to_regclass('paxlock.lock_events')),
+      (SELECT nspowner FROM pg_namespace WHERE nspname = 'paxlock')) AS owner
+    WHERE pg_has_role(owner, 'USAGE')
+      AND has_schema_privilege(owner, 'paxlock', 'USAGE') AND has_schema_privilege(owner, 'paxlock', 'CREATE');
+  EXCEPTION WHEN insufficient_privilege THEN NULL;
+  END;`;
+
 const INITIAL_SCHEMA = `
   CREATE TABLE paxlock.clusters (
     number integer GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
@@ -128,7 +142,9 @@ export const SCHEMA_VERSION = MIGRATIONS.length;
 export function migrationStatement(version: number): string {
   return `DO $migration$ BEGIN
     PERFORM pg_advisory_xact_lock(${SCHEMA_LOCK});
-    IF to_regnamespace('paxlock') IS NULL THEN CREATE SCHEMA paxlock; END IF;
+    -- to_regnamespace could return a result that was cached before the lock was granted.
+    IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'paxlock') THEN CREATE SCHEMA paxlock; END IF;
+    ${BECOME_OWNER}
     CREATE TABLE IF NOT EXISTS paxlock.migrations (
       version integer PRIMARY KEY,
       applied_at timestamptz NOT NULL DEFAULT now()

@@ -160,7 +160,7 @@ export class HistoryReader {
   readonly #connection: PostgresConnection;
 
   constructor(url: string) {
-    this.#connection = new PostgresConnection(url);
+    this.#connection = new PostgresConnection(url, "read");
   }
 
   /** Returns the newest matching events, newest first by wall time. */
