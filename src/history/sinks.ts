@@ -54,7 +54,11 @@ function sinkOf({ kind, location }: HistoryTarget, keepMs: Millis, stdout: Writa
   }
 }
 
-function portOf(sink: HistorySink, target: HistoryTarget, digestsOwners: boolean): HistoryPort {
+export function portOf(
+  sink: HistorySink,
+  target: HistoryTarget,
+  digestsOwners: boolean,
+): HistoryPort {
   const explain = (thrown: unknown): string => withoutSecrets(causeOf(thrown), target);
   return {
     cursor: (progress, done) => void sink.cursor(progress).catch(explain).then(done),

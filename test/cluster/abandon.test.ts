@@ -320,6 +320,8 @@ suite("cluster/abandon", (test) => {
     assert.ok(world.node(4).core.hosted.some(({ summary }) => summary.slots.size > 0));
     const gap = sinks.stored.find(({ untracked }) => untracked === "cluster");
     assert.match(gap?.detail ?? "", /group 1 was abandoned/);
+    assert.equal(gap?.loss, { group: 1 });
+    assert.is(world.node(1).core.history.status().sinks[0]?.dropped, 1);
     assert.is(sinks.grants("main").filter((key) => key === LOST).length, 3);
   });
 

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import type { GroupMarks, HistoryEvent } from "../../src/base/history-sink.ts";
 import { OK } from "../../src/base/reply.ts";
 import { collectMarks } from "../../src/cluster/history/marks.ts";
+import { historyProblems, historyWarnings } from "../../src/commands/history-health.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { ClusterOptions } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
@@ -125,6 +126,41 @@ suite("cluster/history", (test) => {
 
     assert.is(world.node(1).group(0).summary.appliedSlot, appliedSlot);
     assert.match(world.node(1).core.history.status().problem, "nothing is recorded until");
+  });
+
+  test("the status reports a sink that never replies, and nodes that disagree about digests", () => {
+    const { history } = new Sinks(() => ["hung"]);
+    const world = started({
+      history: (node, scheduler) => {
+        const options = history(node, scheduler);
+        return options && { ...options, digestsOwners: node !== 2 };
+      },
+    });
+    world.pass(16_000);
+    const statuses = world.up.map(({ core }) => core.status());
+
+    assert.match(historyProblems(statuses).join(), /^history sink hung is failing on .*no reply/);
+    assert.match(historyWarnings(statuses).join(), "owners as text on node 2;");
+  });
+
+  test("a new cluster waits only a while for history, and the unrecorded time becomes a gap", () => {
+    const sinks = new Sinks(() => ["db"]);
+    const featureLevels: Record<number, number> = { 3: FEATURES.history - 1 };
+    const world = started({ history: sinks.history, featureLevels });
+    const { core } = world.node(1);
+    assert.ok(core.history.gate.isClosed);
+    world.until("the gate opens", () => !core.history.gate.isClosed, 11_000);
+    lock(world, "unrecorded");
+    assert.match(historyProblems([core.status()]).join(), "nothing is recorded");
+    world.node(3).kill();
+    world.pass(5_000);
+    assert.is(world.answered(world.node(1).admin("PAXOS.REMOVENODE", "3")), OK);
+    world.until("a gap is stored", () =>
+      sinks.stored.some(({ loss }) => loss?.fromMs !== undefined),
+    );
+    world.pass(1_000);
+
+    assert.match(historyWarnings([core.status()]).join(), "history sink db has a gap");
   });
 
   test("the leader of a group reports a sink that none of its hosts names", () => {

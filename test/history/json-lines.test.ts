@@ -1,9 +1,12 @@
 /** The JSON lines sink. */
+import { execFile, execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import * as assert from "uvu/assert";
 import { JsonLinesSink } from "../../src/history/json-lines.ts";
 import { FileOutput } from "../../src/history/line-output.ts";
+import { eventually } from "../support/moves.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { ALICE, append, batchOf, START_MS } from "./events.ts";
@@ -28,6 +31,26 @@ suite("history/json-lines", (test) => {
           { ...common, kind: "granted", sequence: 4, ...lock, ...hold },
         ],
       );
+    });
+  });
+
+  test("a pipe fails without a reader, and then receives a batch that exceeds its capacity once", async () => {
+    await withTemporaryDirectory(async (directory) => {
+      const path = join(directory, "pipe");
+      execFileSync("mkfifo", [path]);
+      const output = new FileOutput(path);
+      const lines = `short\n${"x".repeat(9_000)}\n`.repeat(50);
+      assert.match(String(await output.append(lines).catch(String)), "no process is reading");
+      const reader = promisify(execFile)("cat", [path]);
+      await eventually("the pipe has a reader", async () =>
+        output.append(lines).then(
+          () => true,
+          () => null,
+        ),
+      );
+      await output.close();
+
+      assert.ok((await reader).stdout === lines);
     });
   });
 

@@ -194,6 +194,33 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     assert.equal(await holdsAt(3_000, "other"), ["2 unknown"]);
   },
 
+  async "a hold that lasts through a split is found in the new cluster until it ends"({
+    url,
+    sink,
+  }) {
+    const holdsAt = async (atMs: number): Promise<unknown> => {
+      const period = { fromMs: START_MS + atMs, toMs: START_MS + atMs };
+      const { holds } = await ask(
+        url,
+        { cluster: "new@x", keys: [] },
+        { ...period, wants: "state" },
+      );
+      return holds?.map(({ owner, acquiredMs, endedMs }) => [owner, acquiredMs, endedMs]);
+    };
+    await append(sink, "y-0", [{ token: "2", owner: "unrelated" }], "other@y");
+    await append(sink, "x-1", [{ token: "1" }], "old@x");
+    await append(sink, "x-1", [{ kind: "admin", untracked: "tenant", atMs: 10 }], "old@x");
+    await append(sink, "x-1", [{ key: "other", token: "2", atMs: 20 }], "new@x");
+    assert.equal(await holdsAt(30), [["a", START_MS, null]]);
+    await append(sink, "x-1", [{ kind: "released", token: "1", atMs: 40 }], "new@x");
+    assert.equal(await holdsAt(30), [["a", START_MS, START_MS + 40]]);
+    assert.equal(await holdsAt(50), []);
+    assert.equal(
+      codesOf(await ask(url, { cluster: "old@x", keys: [] }, { key: "other", isForeign: true })),
+      ["other-cluster"],
+    );
+  },
+
   async "an abandoned group leaves a gap from its last stored event"({ url, sink, reader }) {
     const notice = (group: number, atMs: number): EventFields => ({
       ...{ kind: "admin", key: "", atMs, untracked: "cluster", loss: { group } },

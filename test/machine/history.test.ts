@@ -2,9 +2,12 @@
 import * as assert from "uvu/assert";
 import type { HistoryEvent } from "../../src/base/history-sink.ts";
 import { LOCK_FLUSH_EVENTS_MAX } from "../../src/base/limits.ts";
+import { withOwnerDigests } from "../../src/history/owner-digest.ts";
+import { storedKey, storedText } from "../../src/history/stored-text.ts";
 import type { HistoryOptions, HistorySettings } from "../../src/machine/history/settings.ts";
 import { decodeClusterHistory, NO_HISTORY_OPTIONS } from "../../src/machine/history/settings.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { batchOf } from "../history/events.ts";
 import { golden } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 import { asking, LockRig, releasing, renewing, SHARED, WAIT } from "./locks/lock-rig.ts";
@@ -222,6 +225,74 @@ suite("machine/history", (test) => {
     rig.pass(5).apply(configure(4));
 
     assert.equal(recordings(), [{ keys: [], offSinceMs }]);
+  });
+
+  test("from level 10, a renamed sink keeps the buffer and a long key is shortened to its stored form", () => {
+    const key = "\xff".repeat(60_000);
+    for (const level of [9, 10]) {
+      const rig = new LockRig({ level });
+      rig.apply(configure(1), lock(key, "a", 1_000));
+      assert.is(rig.machine.inspect.outbox.bytes < 1_000, level === 10);
+      assert.is(eventsOf(rig).map(storedKey).at(-1), storedText(key));
+      rig.apply(configure(2, { sinks: ["a", "b"] }), configure(3, { sinks: ["b"] }));
+
+      assert.is(rig.machine.inspect.outbox.sinks[0]?.start, level === 10 ? 0 : 2);
+    }
+  });
+
+  test("events that a removed sink never stored are counted for its successor", () => {
+    const afterPause = recording();
+    afterPause.apply(...locks(4), configure(2, { sinks: [] }), configure(3, { sinks: ["b"] }));
+    const duringUpgrade = new LockRig({ level: 9 });
+    duringUpgrade.apply(configure(1), ...locks(4), configure(2, { sinks: ["a", "b"] }));
+    Object.assign(duringUpgrade, { level: 10 });
+    duringUpgrade.apply(configure(3, { sinks: ["b"] }));
+
+    for (const { machine } of [afterPause, duringUpgrade])
+      assert.is(machine.inspect.outbox.sinks[0]?.dropped, 5);
+  });
+
+  test("a repeated rewind counts once, and does not count events that are still buffered", () => {
+    const rig = recording({ sinks: ["a", "b"] });
+    const { outbox } = rig.machine.inspect;
+    rig.apply(...locks(4));
+    for (const sink of ["a", "b"]) confirm(rig, sink);
+    rig.acquire("buffered", "a");
+    confirm(rig, "a");
+    const rewind = {
+      kind: "history-rewind",
+      stream: outbox.stream,
+      sink: "a",
+      confirmed: 6,
+      sequence: 2,
+    } as const;
+    rig.apply(rewind, rewind);
+
+    assert.equal(
+      outbox.sinks.map(({ dropped }) => dropped),
+      [3, 0],
+    );
+  });
+
+  test("a script cannot overfill the outbox without limit, and loses nothing if it is rolled back", () => {
+    const attempts = Array.from({ length: 6_000 }, () =>
+      lock("k".repeat(500), "o".repeat(1_000), 1_000),
+    );
+    const rig = recording({ bytesMax: 10_000 });
+    rig.evaluate(attempts, { end: "aborted" });
+    assert.is(rig.machine.inspect.outbox.sinks[0]?.dropped, 0);
+    rig.evaluate(attempts);
+    const { sequence = 0, loss } = eventsOf(rig).at(-1) ?? {};
+
+    assert.is(loss?.missing, attempts.length - (sequence - 2));
+  });
+
+  test("with digests, the error for a deadlock reveals no owner", () => {
+    const batch = batchOf("s", 0, [
+      { kind: "deadlock", owner: "secret", detail: "DEADLOCK secret -> b -> secret" },
+    ]);
+
+    assert.not.match(JSON.stringify(withOwnerDigests(batch)), "secret");
   });
 
   test("a group ignores settings that are older than its own", () => {

@@ -11,6 +11,8 @@ import type { Tally } from "./tally.ts";
 
 /** Covers the exporter's longest pause between retries, several times. */
 const DRAIN_MS = 20_000;
+/** The time in which the exporter of an idle group notices a failover of the database. */
+const PROBE_MS = 60_000;
 const LOOK_MS = 50;
 
 export class HistoryRun {
@@ -25,6 +27,7 @@ export class HistoryRun {
       ["a", "b"].map((name) => [name, new MemorySink(events, random.split(name))]),
     );
     this.#bytesMax = random.chance(1, 3) ? 8_192 : 64 * 1024 * 1024;
+    for (const sink of this.#sinks.values()) sink.failsOver = random.chance(1, 2);
     this.checker = new StoredHistory(this.#sinks);
   }
 
@@ -40,7 +43,8 @@ export class HistoryRun {
 
   /** Waits until the outboxes are empty, and judges the sinks. */
   finish(tally: Tally): void {
-    const endUs = this.#events.nowUs + DRAIN_MS * 1000;
+    const failsOver = [...this.#sinks.values()].some((sink) => sink.failsOver);
+    const endUs = this.#events.nowUs + (DRAIN_MS + (failsOver ? PROBE_MS : 0)) * 1000;
     for (let why = this.checker.unrest(); why !== null; why = this.checker.unrest()) {
       if (this.#events.nowUs >= endUs) throw new Violation(this.checker.name, why);
       this.#events.runUntil(this.#events.nowUs + LOOK_MS * 1000);

@@ -1,4 +1,4 @@
-/** A history database in memory. Requests are delayed, outages reject them, and replies get lost after a commit. */
+/** A history database in memory. Requests are delayed, outages reject them, replies get lost after a commit, and a failover loses the last commits. */
 import type { HistoryBatch, HistoryEvent, HistoryPort } from "../../src/base/history-sink.ts";
 import type { Scheduler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
@@ -11,13 +11,15 @@ export interface StoredStream {
   readonly start: number;
   cursor: number;
   readonly events: HistoryEvent[];
-  /** The number of events in recorded gaps. */
-  lost: number;
+  readonly gaps: { readonly first: number; readonly last: number }[];
+  /** The state before each commit. */
+  readonly commits: { readonly cursor: number; readonly events: number; readonly gaps: number }[];
 }
 
 export class MemorySink {
   readonly streams = new Map<string, StoredStream>();
   isHealed = false;
+  failsOver = false;
   readonly #events: EventQueue;
   readonly #random: Prng;
   #downUntilUs = 0;
@@ -42,7 +44,13 @@ export class MemorySink {
     return {
       cursor: ({ stream, start }, done) =>
         request(() => {
-          const known = this.streams.get(stream) ?? { start, cursor: start, events: [], lost: 0 };
+          const known = this.streams.get(stream) ?? {
+            start,
+            cursor: start,
+            events: [],
+            gaps: [],
+            commits: [],
+          };
           this.streams.set(stream, known);
           return known.cursor;
         }, done),
@@ -56,15 +64,30 @@ export class MemorySink {
     const { nowUs } = this.#events;
     if (this.#random.chance(1, 15)) this.#downUntilUs = nowUs + this.#random.below(OUTAGE_US_MAX);
     if (nowUs < this.#downUntilUs) return "connection refused";
+    if (this.failsOver && this.#random.chance(1, 8)) this.#failOver();
     const result = act();
     return this.#random.chance(1, 10) ? "connection lost" : result;
+  }
+
+  #failOver(): void {
+    for (const stored of this.streams.values()) {
+      const [before] = stored.commits.splice(-1 - this.#random.below(4));
+      if (before === undefined) continue;
+      stored.cursor = before.cursor;
+      stored.events.length = before.events;
+      stored.gaps.length = before.gaps;
+    }
   }
 
   #store({ stream, after, events }: HistoryBatch): number | string {
     const stored = this.streams.get(stream);
     if (stored === undefined) return "no cursor";
     if (stored.cursor !== after) return stored.cursor;
-    stored.lost += (events[0]?.sequence ?? 0) - after - 1;
+    stored.commits.push({ cursor: after, events: stored.events.length, gaps: stored.gaps.length });
+    const { sequence = 0, loss } = events[0] ?? {};
+    if (sequence > after + 1) stored.gaps.push({ first: after + 1, last: sequence - 1 });
+    if (loss !== undefined)
+      stored.gaps.push({ first: -sequence, last: (loss.missing ?? 1) - sequence - 1 });
     stored.events.push(...events);
     stored.cursor = events.at(-1)?.sequence ?? after;
     return stored.cursor;

@@ -134,6 +134,13 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ["--history", "--short", "--clients=2", "--faults=none"],
   },
   {
+    title: "events that a database loses in a failover are not counted",
+    file: "machine/history/outbox.ts",
+    find: "confirmed: sequence }, lost,",
+    replace: "confirmed: sequence }, 0,",
+    flags: ["--history", "--clients=2", "--faults=none"],
+  },
+  {
     title: "a slot move gives the holders of a collection new tokens",
     file: "machine/moves/take-out.ts",
     find: "if (record instanceof Item) return toItemRow(record);",

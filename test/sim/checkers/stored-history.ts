@@ -1,5 +1,5 @@
 /**
- * Each sink holds exactly the lock events that the groups published, apart from gaps that a full outbox caused [H1].
+ * Each sink holds exactly the lock events that the groups published, apart from gaps that the outbox has counted [H1].
  * Without gaps, every hold has one grant and one end, and every wait has one outcome.
  */
 import { describeClient } from "../../../src/base/client-identity.ts";
@@ -9,6 +9,7 @@ import type { GroupId, Slot } from "../../../src/base/ids.ts";
 import type { LockEvent } from "../../../src/machine/events.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
 import { isTenantDatabase } from "../../../src/machine/namespace.ts";
+import { findSilentLoss } from "../../history/accounting.ts";
 import type { MemorySink, StoredStream } from "../memory-sink.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
@@ -69,9 +70,13 @@ export class StoredHistory implements Checker {
 
   /** Says what has not been exported or trimmed yet, or returns null. */
   unrest(): string | null {
-    for (const [id, { sinks, bytes }] of this.#groups) {
+    for (const [id, { sinks, bytes, stream, sequence }] of this.#groups) {
       if (sinks.length < this.#sinks.size) return `group ${id} has ${sinks.length} history sinks`;
       if (bytes > 0) return `the outbox of group ${id} holds ${bytes} bytes`;
+      for (const { name, start } of sinks) {
+        const cursor = this.#sinks.get(name)?.streams.get(stream)?.cursor ?? start;
+        if (cursor < sequence) return `sink ${name} has lost events of group ${id} unnoticed`;
+      }
     }
     return null;
   }
@@ -85,14 +90,15 @@ export class StoredHistory implements Checker {
           start: 0,
           cursor: 0,
           events: [],
-          lost: 0,
+          gaps: [],
+          commits: [],
         };
         this.#judgeStream(`sink ${name}, group ${id}`, name, group, stored);
         total.stored += stored.events.length;
-        total.lost += stored.lost;
+        total.lost += stored.gaps.reduce((sum, { first, last }) => sum + last - first + 1, 0);
         return stored;
       });
-      if (streams.some(({ lost, start }) => lost > 0 || start > 0)) continue;
+      if (streams.some(({ gaps, start }) => gaps.length > 0 || start > 0)) continue;
       this.#judgePairs(streams.flatMap(({ events }) => events));
     }
     return total;
@@ -102,16 +108,18 @@ export class StoredHistory implements Checker {
     const fail = (what: string): never => {
       throw new Violation(this.name, `${place}: ${what}`);
     };
-    const { start, events, lost } = stored;
+    const { start, events, gaps } = stored;
     const bySequence = new Map(events.map((event) => [event.sequence, event]));
     const { dropped = 0 } = group.sinks.find((sink) => sink.name === name) ?? {};
-    if (lost > dropped) fail(`${lost} events are in gaps, but the outbox dropped ${dropped}`);
-    if (bySequence.size !== events.length || start + events.length + lost !== group.sequence) {
-      fail(`${events.length} events and ${lost} lost ones after ${start}, of ${group.sequence}`);
-    }
+    const notices = events.flatMap(({ sequence, loss }) => (loss === undefined ? [] : [sequence]));
+    const problem = findSilentLoss(
+      { sequences: events.map(({ sequence }) => sequence), gaps },
+      { start, dropped, sequence: group.sequence, notices, mayRepeat: false },
+    );
+    if (problem !== null) fail(problem);
     for (const { after, last, published } of group.entries) {
       const found = Array.from({ length: last - after }, (_, at) => bySequence.get(after + 1 + at));
-      if (found.includes(undefined)) continue;
+      if (found.some((event) => event === undefined || event.loss?.missing !== undefined)) continue;
       let next = 0;
       for (const event of found as HistoryEvent[]) {
         if (showStored(event) === published[next]) next += 1;

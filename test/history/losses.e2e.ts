@@ -1,0 +1,214 @@
+/** Real nodes lose no event silently: at the first start, with a wrong URL, on a full disk and through an upgrade. */
+import { execFileSync } from "node:child_process";
+import { mkdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import * as assert from "uvu/assert";
+import { ownerDigest } from "../../src/history/owner-digest.ts";
+import { readAnswer } from "../../src/history/typed-query.ts";
+import { eventually } from "../support/moves.ts";
+import type { PaxlockOptions, PaxlockResult } from "../support/paxlock-process.ts";
+import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
+import { withPostgres } from "../support/postgres.ts";
+import type { RespClient } from "../support/resp-client.ts";
+import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { releasedBuild, unavailable } from "../upgrade/released-build.ts";
+
+/** Version 0.5.1. */
+const OLD_RELEASE = "b19e4db9e9e18ef66e4b336f331b5c3e8c8683f4";
+const DRAINED = /status=ok,pending=0,/;
+
+async function untilInfo(client: RespClient, pattern: RegExp): Promise<void> {
+  await eventually(
+    String(pattern),
+    async () => pattern.test(String(await client.call("INFO", "history"))) || null,
+  );
+}
+
+async function use(client: RespClient, key: string, owner: string): Promise<void> {
+  await client.call("SET", key, owner, "NX", "PX", 600_000);
+  assert.is(await client.call("DEL", key), 1);
+}
+
+/** Returns the owners of the matching grants, followed by the warnings. */
+async function found(client: RespClient, ...query: readonly string[]): Promise<string[]> {
+  await untilInfo(client, DRAINED);
+  const { events, warnings } = readAnswer(String(await client.call("LOCK.HISTORY", ...query)));
+  return [
+    ...events.filter(({ kind }) => kind === "granted").map(({ owner }) => owner),
+    ...warnings.map(({ code }) => code),
+  ];
+}
+
+async function status(port: number): Promise<PaxlockResult> {
+  return runPaxlock(["status", "--port", String(port)]);
+}
+
+suite(
+  "history/losses",
+  (test) => {
+    test("a wrong URL fails the status and loses nothing, and a database that loses events is reported everywhere", async () => {
+      await withPostgres(async (postgres) => {
+        const directory = join(postgres.directory, "node");
+        await withPaxlock(
+          { directory, args: ["--history", postgres.url("misspelled")] },
+          async (node) => {
+            const client = await node.client();
+            await use(client, "job", "secret");
+            await untilInfo(client, /status=failing/);
+            const { code, stdout } = await status(node.port);
+            assert.is(code, 1);
+            assert.match(stdout, /! history sink \S+ is failing on node 1: .*misspelled/);
+            assert.match(node.stdout, "the value of every string key");
+          },
+        );
+        const args = ["--history", postgres.url(), "--history-owners", "digest"];
+        await withPaxlock({ directory, args }, async (node) => {
+          const client = await node.client();
+          await untilInfo(client, /exported=[1-9]/);
+          assert.equal(await found(client, "OWNER", "secret"), [ownerDigest("secret")]);
+          assert.match((await status(node.port)).stdout, "All is well");
+          assert.not.match(node.stdout, "the value of every string key");
+
+          await postgres.query(
+            "TRUNCATE paxlock.lock_events; UPDATE paxlock.streams SET sequence = 0",
+          );
+          await use(client, "other", "b");
+          assert.equal(await found(client, "KEY", "job"), ["gap"]);
+          await untilInfo(client, /dropped=4,/);
+          assert.match(
+            (await status(node.port)).stdout,
+            /warning: history sink \S+ has a gap: .*\(4 counted/,
+          );
+          await eventually(
+            "the loss is logged",
+            async () => node.log.find((line) => line["lostEvents"] === 4) ?? null,
+          );
+        });
+      });
+    });
+
+    test("a command that arrives before the cluster has formed is recorded", async () => {
+      await withTemporaryDirectory(async (scratch) => {
+        const path = join(scratch, "history.jsonl");
+        const peers = `1=127.0.0.1:${await freePort()},2=127.0.0.1:${await freePort()}`;
+        const options = (id: string): PaxlockOptions => ({
+          args: ["--node-id", id, "--peers", peers, "--groups", "2", "--history", path],
+        });
+        await withPaxlock(options("1"), async (node) => {
+          const client = await node.client();
+          const granted = eventually(
+            "the lock is granted",
+            async () =>
+              Array.isArray(await client.call("LOCK.ACQUIRE", "first", "a", 600_000)) || null,
+          );
+          await withPaxlock(options("2"), async () => {
+            await granted;
+            await eventually(
+              "the grant is stored",
+              async () => readFileSync(path, "utf8").includes('"key":"first"') || null,
+            );
+          });
+        });
+      });
+    });
+
+    test("the events of a tenant's large command are limited, counted and charged", async () => {
+      await withTemporaryDirectory(async (scratch) => {
+        const path = join(scratch, "later", "history.jsonl");
+        await withPaxlock(
+          { args: ["--history", path, "--history-buffer", "1mb"] },
+          async (node) => {
+            const [admin, tenant] = [await node.client(), await node.client()];
+            const key = "k".repeat(60_000);
+            await use(admin, "neighbour", "a");
+            await admin.call("TENANT", "SET", "shop", "RATE", 200);
+            await admin.call("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "tenant=shop");
+            await tenant.call("AUTH", "app", "pw");
+            await tenant.pipeline([
+              ["ZADD", key, 0, "first"],
+              ["PEXPIRE", key, 600_000],
+            ]);
+            const members = Array.from({ length: 2_999 }, (_, at) => [0, `m${at}`]).flat();
+            const [added, next] = await tenant.pipeline([
+              ["ZADD", key, ...members],
+              ["ZADD", "other", 0, "m"],
+            ]);
+            assert.is(added, 2_999);
+            assert.match(JSON.stringify(next), "QUOTA");
+            mkdirSync(join(scratch, "later"));
+            await untilInfo(admin, DRAINED);
+
+            const text = readFileSync(path, "utf8");
+            const missing =
+              3_000 - text.split("\n").filter((line) => line.includes('"key":"kkk')).length;
+            assert.match(text, '"key":"neighbour"');
+            assert.equal(text.match(/"missing":\d+/g), [`"missing":${missing}`]);
+            await untilInfo(admin, new RegExp(`dropped=${missing},`));
+          },
+        );
+      });
+    });
+
+    test("a partial write to a file or to redirected standard output is a failure", async () => {
+      await withTemporaryDirectory((scratch) => {
+        const program = `
+          import { FileOutput, standardOutput } from "${new URL("../../src/history/line-output.ts", import.meta.url).href}";
+          for (const output of [new FileOutput(process.argv[1] + "/file"), standardOutput(process.stdout)]) {
+            await output.append("x".repeat(1_999_999) + "\\n").catch(({ message }) => console.error(message));
+          }`;
+        const shell =
+          'prlimit --fsize=1000000 "$0" --import tsx --input-type=module -e "$1" "$2" 2>&1 >"$2/output"';
+        const errors = execFileSync("sh", ["-c", shell, process.execPath, program, scratch], {
+          encoding: "utf8",
+        });
+
+        assert.is(errors.match(/only 1000000 of 2000000 bytes/g)?.length, 2, errors);
+      });
+    });
+  },
+  { needs: "initdb", timeoutMs: 120_000 },
+);
+
+suite(
+  "history/upgrade",
+  (test) => {
+    test("the history of version 0.5.1 is still found, and its buffered events are delivered", async () => {
+      const root = await releasedBuild(OLD_RELEASE);
+      const keys = ["job", "\\long".repeat(1_000)];
+      await withPostgres(async (postgres) => {
+        const options = {
+          directory: join(postgres.directory, "node"),
+          args: ["--history", postgres.url(), "--groups", "2"],
+        };
+        await withPaxlock({ ...options, root }, async (node) => {
+          const client = await node.client();
+          await untilInfo(client, /exported=[1-9]/);
+          for (const key of keys) await use(client, key, "stored");
+          await untilInfo(client, DRAINED);
+          await postgres.crash();
+          for (const key of keys) await use(client, key, "in a checkpoint");
+          await node.restart();
+          for (const key of keys) await use(await node.client(), key, "in the log");
+          await node.kill();
+        });
+        await postgres.start();
+        await withPaxlock(options, async (node) => {
+          const client = await node.client();
+          for (const key of keys) {
+            await use(client, key, "new");
+            assert.equal(await found(client, "KEY", key), [
+              "stored",
+              "in a checkpoint",
+              "in the log",
+              "new",
+            ]);
+          }
+          await untilInfo(client, /dropped=0,/);
+        });
+      });
+    });
+  },
+  { needs: "initdb", timeoutMs: 240_000, unavailable: unavailable(OLD_RELEASE) },
+);
