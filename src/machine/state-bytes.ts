@@ -20,7 +20,7 @@ const LOADED_HEAP_SHARE = 1.5 * STATE_HEAP_SHARE;
 
 /** The memory of a process. */
 export interface MemoryLimits {
-  /** Where V8 ends the process. */
+  /** The heap limit of V8, without the excess of a large young generation. */
   readonly heapBytes: number;
   /** Of the container or, without one, of the machine. */
   readonly memoryBytes: number;

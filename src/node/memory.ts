@@ -7,10 +7,33 @@ import type { MemoryLimits } from "../machine/state-bytes.ts";
 export function memoryLimits(): MemoryLimits {
   const container = process.constrainedMemory();
   const machineBytes = totalmem();
-  return {
-    heapBytes: getHeapStatistics().heap_size_limit,
-    memoryBytes: container > 0 ? Math.min(container, machineBytes) : machineBytes,
-  };
+  const memoryBytes = container > 0 ? Math.min(container, machineBytes) : machineBytes;
+  const limitBytes = getHeapStatistics().heap_size_limit;
+  const oldBytes = oldGenerationBytes(limitBytes, memoryBytes);
+  return { heapBytes: Math.min(limitBytes, oldBytes + YOUNG_BYTES_COUNTED), memoryBytes };
+}
+
+const MB = 1024 * 1024;
+
+/**
+ * The heap limit includes the young generation, which cannot store keys. `HEAP_BASE_BYTES` allows for its size in
+ * Node.js 20. It is four times as large in Node.js 24, even if a flag makes the old generation small.
+ */
+const YOUNG_BYTES_COUNTED = 48 * MB;
+
+/** V8 does not report this limit. Without flags, the young generation is a small part of the heap and is ignored. */
+function oldGenerationBytes(limitBytes: number, memoryBytes: number): number {
+  const percentage = flagValue("max-old-space-size-percentage");
+  if (percentage > 0) return Math.floor((memoryBytes * percentage) / 100);
+  // The young generation consists of three semi-spaces, whose size V8 rounds up to a power of two.
+  const youngMb = 3 * 2 ** Math.ceil(Math.log2(flagValue("max-semi-space-size")));
+  return flagValue("max-old-space-size") * MB || limitBytes - youngMb * MB;
+}
+
+/** Returns the last value of a numeric flag of Node.js, or 0. */
+function flagValue(name: string): number {
+  const flags = [process.env["NODE_OPTIONS"], ...process.execArgv].join(" ").replaceAll("_", "-");
+  return Number([...flags.matchAll(new RegExp(`-${name}[= ]"?([\\d.]+)`, "g"))].at(-1)?.[1] ?? 0);
 }
 
 export function tuneGarbageCollector(): void {

@@ -7,7 +7,8 @@ import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 
 const HEAP_MB = 96;
-const env = { NODE_OPTIONS: `--max-old-space-size=${HEAP_MB}` };
+/** The young generation has the default size of Node.js 24. */
+const env = { NODE_OPTIONS: `--max-old-space-size=${HEAP_MB} --max-semi-space-size=64` };
 /** In one pipeline, and in all: five times what the heap could hold. */
 const KEYS = 100;
 const PIPELINES = 250;
