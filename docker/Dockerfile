@@ -4,6 +4,7 @@
 # APP   build: installs and compiles in the image; needs access to the npm registry
 #       checkout: copies dist and node_modules from the checkout, for builders without network
 #       access; first run: npm ci && npm run build && npm prune --omit=dev
+#       and, for history in MongoDB: npm install --omit=dev --save-prod mongodb@6
 ARG BASE=node:22-bookworm-slim
 ARG APP=build
 
@@ -13,6 +14,8 @@ COPY package.json package-lock.json ./
 RUN npm ci --no-audit --no-fund
 COPY tsconfig.json ./
 COPY src src
+# Keep the MongoDB driver, which the npm package leaves to its users. The lock file selects its version.
+RUN npm pkg set 'dependencies.mongodb=*' && npm pkg delete devDependencies.mongodb
 RUN npm run build && npm prune --omit=dev && rm -rf src tsconfig.json
 
 FROM ${BASE} AS checkout

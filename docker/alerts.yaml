@@ -1,9 +1,13 @@
 # Prometheus alerting rules. None fires for a healthy cluster. Each states the effect on clients and what to do.
+# Scrape each cluster as its own job, with a name that starts with "paxlock". Every alert has the label job.
 groups:
   - name: paxlock
     rules:
       - alert: PaxlockNodeDown
-        expr: up{job="paxlock"} == 0
+        # In a job with another name, a target counts as a node for a day after it last responded as one.
+        expr: >
+          up{job=~"paxlock.*"} == 0
+          or (up == 0 and on (job, instance) last_over_time(paxlock_info[1d]))
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -56,8 +60,8 @@ groups:
       - alert: PaxlockNodeBehind
         # Compare with one minute ago: nodes are scraped at different times, and a busy cluster moves on in between.
         expr: >
-          max by (group) (paxlock_group_applied_entries_total offset 1m)
-          - on (group) group_right paxlock_group_applied_entries_total > 10000
+          max by (job, group) (paxlock_group_applied_entries_total offset 1m)
+          - on (job, group) group_right paxlock_group_applied_entries_total > 10000
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -66,7 +70,7 @@ groups:
 
       - alert: PaxlockTenantNearLimit
         expr: >
-          max by (tenant, resource) (avg_over_time(paxlock_tenant_used[2m]) / paxlock_tenant_limit) > 0.8
+          max by (job, tenant, resource) (avg_over_time(paxlock_tenant_used[2m]) / paxlock_tenant_limit) > 0.8
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -82,7 +86,7 @@ groups:
           action: "Read the error in INFO history. Repair the sink before --history-buffer is full."
 
       - alert: PaxlockHistoryLag
-        expr: max by (sink) (paxlock_history_lag_seconds) > 120
+        expr: max by (job, sink) (paxlock_history_lag_seconds) > 120
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -90,7 +94,7 @@ groups:
           action: "Check the load of the database, and that all nodes have the same --history."
 
       - alert: PaxlockHistoryGap
-        expr: max by (sink) (delta(paxlock_history_dropped_events[15m])) > 0
+        expr: max by (job, sink) (delta(paxlock_history_dropped_events[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "The history buffer was full, so the sink {{ $labels.sink }} has a gap"

@@ -34,14 +34,26 @@ spec:
             - name: backup
               image: paxlock
               workingDir: /backups
-              # Old backups are deleted only after a new one has been written and verified.
+              # Only a verified backup gets its final name, and the newest one is never deleted to make room.
               command:
                 - sh
                 - -ec
                 - |
+                  rm -f unverified .*.partial
+                  set -- paxlock-*.backup
+                  for newest; do :; done
+                  while [ $# -gt 1 ]; do
+                    free=$(($(stat -f -c '%a * %S' .)))
+                    [ "$free" -lt $((2 * $(stat -c %s "$newest"))) ] || break
+                    echo "the volume is nearly full: deleting $1" >&2
+                    rm "$1"
+                    shift
+                  done
+                  [ $# -eq 1 ] || find "$@" -mtime +6 ! -name "$newest" -delete
                   file="paxlock-$(date -u +%Y%m%dT%H%M%SZ).backup"
-                  paxlock backup "$file" --address paxlock:6379
-                  paxlock backup --verify "$file"
+                  paxlock backup unverified --address paxlock:6379
+                  paxlock backup --verify unverified
+                  mv unverified "$file"
                   find paxlock-*.backup -mtime +6 -delete
               env:
                 - { name: PAXLOCK_REQUIREPASS_FILE, value: /etc/paxlock/password }

@@ -20,7 +20,7 @@ export async function explainMissing<Module>(
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== "ERR_MODULE_NOT_FOUND") throw cause;
     throw new Error(
-      `history in ${database} needs a package that is not installed; run "npm install ${packages}" where Paxlock is installed`,
+      `history in ${database} needs a package that is not installed; run "npm install --save-prod ${packages}" where Paxlock is installed`,
       { cause },
     );
   }

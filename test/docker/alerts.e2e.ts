@@ -1,8 +1,9 @@
 /** Alert rules against made-up figures, for states that take real nodes minutes to reach. */
 import { execFileSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import * as assert from "uvu/assert";
 import { findProgram } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -68,6 +69,39 @@ suite(
         ],
       };
       await check(story);
+    });
+
+    test("each cluster is judged alone, and its alerts name its job", async () => {
+      const troubled = { history_lag_seconds: "200", tenant_used: "9", tenant_limit: "10" };
+      await checkCases({
+        old: [{ 'group_applied_entries_total{group="0"}': "500000+60x20" }],
+        young: [{ 'group_applied_entries_total{group="0"}': "100+60x20" }],
+        first: [troubled, "HistoryLag", "TenantNearLimit"],
+        second: [troubled, "HistoryLag", "TenantNearLimit"],
+      });
+      assert.not.match(readFileSync(rules, "utf8"), /\b(?:by|on) \((?!job\b)/);
+    });
+
+    test("a dead node raises an alert in any job, and another dead service does not", async () => {
+      await check({
+        interval: "1m",
+        input_series: [
+          { series: 'up{job="paxlock-b",instance="never-up"}', values: "0+0x20" },
+          { series: 'up{job="locks",instance="died"}', values: "1 0+0x19" },
+          { series: 'paxlock_info{job="locks",instance="died"}', values: "1 stale" },
+          { series: 'up{job="shop",instance="web"}', values: "1 0+0x19" },
+        ],
+        promql_expr_test: [
+          {
+            expr: "group by (instance) (ALERTS)",
+            eval_time: "20m",
+            exp_samples: ["never-up", "died"].map((name) => ({
+              labels: `{instance="${name}"}`,
+              value: 1,
+            })),
+          },
+        ],
+      });
     });
 
     test("a slow disk raises an alert at any write rate, and one slow fsync of an idle node does not", async () => {

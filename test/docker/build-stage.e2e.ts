@@ -48,6 +48,7 @@ suite(
           }
         }
         assert.match(await run("ls"), /^dist\nnode_modules\npackage-lock.json\npackage.json\n$/);
+        await run(`node -e 'require("mongodb"); require("pg")'`);
         assert.match(await run("node dist/cli/main.js --version"), /^\d+\.\d+\.\d+\n$/);
       });
     });

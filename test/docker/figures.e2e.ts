@@ -50,7 +50,7 @@ async function dashboardQueries(): Promise<Query[]> {
   return panels.flatMap(({ title, targets = [] }) =>
     targets.map(({ expr, legendFormat }) => ({
       where: title,
-      text: expr.replaceAll("$__rate_interval", "1m"),
+      text: expr.replaceAll("$__rate_interval", "1m").replace(/job="\$job",?/g, ""),
       shown: [...legendFormat.matchAll(/\{\{(\w+)\}\}/g)].map(([, label = ""]) => label),
     })),
   );
