@@ -75,6 +75,9 @@ export async function serveClients(parts: ServingParts): Promise<void> {
   server.paceTenants((db) => serverPort.tenants.rate(db));
   server.tlsError = (error) => core.routes.tlsError(error);
   server.intake.writesInFlight = () => core.load.operations;
+  server.intake.backlog.onPersistent = () => {
+    log.warn("connections arrive faster than this node accepts them, so new clients may time out");
+  };
   const nodes = new ClientNodes(core);
   if (ports.has("sentinel")) {
     if (!configuration.sentinelAuth) server.pubsub.isolateSentinelPort();

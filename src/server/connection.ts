@@ -585,7 +585,8 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     this.#decoder.feed(chunk);
     if (this.#yieldsToInput) this.interrupt(null);
     if (!this.#paused) {
-      this.#run();
+      const isFull = this.#decoder.bufferedBytes >= BLOCKED_INPUT_BYTES_MAX;
+      if (isFull || !this.#host.intake.postpones(this)) this.#run();
       return;
     }
     this.#heldChunks += 1;

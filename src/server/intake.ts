@@ -14,6 +14,7 @@
 import type { Millis } from "../base/ids.ts";
 import { FORWARDED_OPERATIONS_MAX } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
+import { AcceptBacklog } from "./accept-backlog.ts";
 
 /** The budget of one iteration, and of one connection's turn. It fills one log entry. */
 export const INTAKE_COMMANDS_MAX = 4_096;
@@ -50,11 +51,14 @@ export interface IntakeClient {
 export class Intake {
   /** Returns the number of writes that the groups led by this node have accepted and not yet committed. */
   writesInFlight = (): number => 0;
+  readonly backlog: AcceptBacklog;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
   readonly #waitMsMax: Millis;
   /** The waiting connections and since when they wait, oldest first. */
   readonly #waiting = new Map<IntakeClient, Millis>();
+  /** The connections whose new input waits only for the {@link backlog}, and since when. */
+  readonly #yielding = new Map<IntakeClient, Millis>();
   /** The commands admitted since the budget was last renewed. */
   #started = 0;
   #isScheduled = false;
@@ -71,11 +75,19 @@ export class Intake {
     this.#clock = ports.clock;
     this.#scheduler = ports.scheduler;
     this.#waitMsMax = requestTimeoutMs * WAIT_PART;
+    this.backlog = new AcceptBacklog(ports, () => this.#endYield());
   }
 
   /** The input after which a waiting connection stops reading its socket. */
   get bytesPerConnection(): number {
     return BUFFERED_BYTES_MAX / this.#waiting.size;
+  }
+
+  /** Returns true if the client's new input must wait for `takeTurn`, because the node is accepting connections. */
+  postpones(client: IntakeClient): boolean {
+    if (!this.backlog.isDraining) return false;
+    if (!this.#yielding.has(client)) this.#yielding.set(client, this.#clock.monotonicMs());
+    return true;
   }
 
   /** Returns true if the client may dispatch one command. Otherwise the client waits for `takeTurn`. */
@@ -107,7 +119,8 @@ export class Intake {
 
   /** Removes a client from the queue. Returns how long it has waited, or null if it was not waiting. */
   leave(client: IntakeClient): Millis | null {
-    const sinceMs = this.#waiting.get(client);
+    const sinceMs = this.#waiting.get(client) ?? this.#yielding.get(client);
+    this.#yielding.delete(client);
     this.#waiting.delete(client);
     return sinceMs === undefined ? null : this.#clock.monotonicMs() - sinceMs;
   }
@@ -123,7 +136,23 @@ export class Intake {
     else this.#scheduler.after(POLL_MS, this.#serve);
   }
 
+  #endYield(): void {
+    for (const client of this.#yielding.keys()) {
+      this.#yielding.delete(client);
+      client.takeTurn();
+    }
+    this.#giveTurns();
+    this.#schedule();
+  }
+
   readonly #serve = (): void => {
+    if (!this.backlog.isDraining) this.#giveTurns();
+    this.#isScheduled = false;
+    if (this.#waiting.size > 0 || this.#started >= INTAKE_COMMANDS_MAX / 2) this.#schedule();
+  };
+
+  /** Renews the budget and spends it on the waiting connections. */
+  #giveTurns(): void {
     this.#started = 0;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#servedMs > ITERATION_MS_MAX) this.#discountPause(nowMs);
@@ -137,9 +166,7 @@ export class Intake {
         rejected += this.#giveTurn(client, true);
       else break;
     }
-    this.#isScheduled = false;
-    if (this.#waiting.size > 0 || this.#started >= INTAKE_COMMANDS_MAX / 2) this.#schedule();
-  };
+  }
 
   #discountPause(nowMs: Millis): void {
     for (const [client, sinceMs] of this.#waiting) {

@@ -1,4 +1,5 @@
 /** The RESP server: listens for clients, enforces connection limits and shuts down gracefully. */
+import { channel } from "node:diagnostics_channel";
 import { createServer } from "node:net";
 import type { AddressInfo, Server as NetServer, Socket } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
@@ -252,6 +253,7 @@ export class Server {
       for (const listener of opened) listener.close();
       throw error;
     }
+    if (this.#listeners.length === 0) ACCEPTED.subscribe(this.intake.backlog.accepted);
     this.#listeners.push(...opened);
     return bound;
   }
@@ -526,11 +528,15 @@ export class Server {
   }
 
   async #closeListeners(): Promise<void> {
+    ACCEPTED.unsubscribe(this.intake.backlog.accepted);
     const listeners = this.#listeners.splice(0);
     for (const listener of listeners) listener.close();
     await Promise.resolve();
   }
 }
+
+/** Reports each connection that this process accepts, including those of the HTTP and peer listeners. */
+const ACCEPTED = channel("net.server.socket");
 
 const SOCKETS = { allowHalfOpen: true, noDelay: true } as const;
 
