@@ -170,7 +170,7 @@ export const PAGES: readonly Page[] = [
       "The command checks the keys, makes Redis and its replicas reject all writes by setting min-replicas-to-write, and copies each key with its remaining TTL. It prints how to undo the block. Let clients use Paxlock only after the command has exited with 0.",
       "You can repeat the command, for example after an interruption. It never overwrites a key in Paxlock, and never brings back a lock that was released there. To import into a tenant, log in to Paxlock as one of its users.",
       WHERE,
-      "Exit codes: 0 the import is complete, or the dry run found no problem; 1 writes cannot be blocked, some keys cannot be copied, or you declined; 2 invalid option; 69 Redis or Paxlock is unreachable; 130 interrupted. If the copy fails or is interrupted, Redis keeps rejecting writes.",
+      "Exit codes: 0 the import is complete, or the dry run found no problem; 1 writes cannot be blocked, a pattern selects no key, some keys cannot be copied, or you declined; 2 invalid option; 69 Redis or Paxlock is unreachable; 130 interrupted. If the copy fails or is interrupted, Redis keeps rejecting writes.",
     ],
   },
   {

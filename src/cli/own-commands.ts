@@ -513,9 +513,9 @@ export const IMPORT_COMMAND = {
     { name: "dry-run", meaning: "Reports what the import would do, and changes nothing." },
     {
       name: "match",
-      placeholder: "pattern",
+      placeholder: "patterns",
       meaning:
-        "Copies only keys that match a glob pattern, such as lock:*. To give several patterns, repeat the option or separate them with commas. Use ? to match a comma.",
+        "Copies only keys that match a glob pattern, such as lock:*. To give several patterns, repeat the option or separate them with commas. Write \\, to match a comma.",
       default: "all keys",
       repeats: true,
     },
@@ -553,6 +553,11 @@ export const IMPORT_COMMAND = {
       name: "block-other-data",
       meaning:
         "Continues although Redis has keys that you did not select. They also become read-only.",
+    },
+    {
+      name: "allow-unmatched",
+      meaning:
+        "Continues although a --match pattern selects no key. If the pattern is mistyped, Paxlock can grant a held lock to a second client.",
     },
     {
       name: "allow-partial",

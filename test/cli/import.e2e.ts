@@ -1,4 +1,5 @@
 /** `paxlock import` from a real Redis. */
+import { execSync } from "node:child_process";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { createConnection, createServer, type AddressInfo } from "node:net";
@@ -7,57 +8,14 @@ import { pipeline } from "node:stream";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { eventually, taken, textOf } from "../support/moves.ts";
-import {
-  paxlockCommand,
-  runPaxlock,
-  withPaxlock,
-  type PaxlockResult,
-} from "../support/paxlock-process.ts";
+import { paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
-import { withRedisServer, type RedisServer } from "../support/redis-server.ts";
+import { withRedisServer } from "../support/redis-server.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { Authority } from "../transport/certificates.ts";
-
-const TTL = 600_000;
-
-interface Setup {
-  readonly server: RedisServer;
-  readonly redis: RespClient;
-  readonly paxlock: RespClient;
-  readonly port: number;
-  readonly url: string;
-  readonly connect: () => Promise<RespClient>;
-  readonly run: (...args: readonly string[]) => Promise<PaxlockResult>;
-}
-
-async function withBoth(redisArgs: readonly string[], body: (setup: Setup) => Promise<void>) {
-  await withRedisServer({ args: redisArgs }, (server) =>
-    withPaxlock({ args: ["--groups", "3"] }, async (node) => {
-      await body({
-        server,
-        redis: await server.client(),
-        paxlock: await node.client(),
-        port: node.port,
-        url: `redis://127.0.0.1:${server.port}`,
-        connect: () => node.client(),
-        run: (...args) => runPaxlock(["import", ...args, "--port", String(node.port)]),
-      });
-    }),
-  );
-}
-
-function expectExit(result: PaxlockResult, code: number, ...texts: readonly string[]): void {
-  const output = result.stdout + result.stderr;
-  assert.is(result.code, code, output);
-  for (const text of texts) assert.ok(output.includes(text), `no ${text} in:\n${output}`);
-  assert.not.match(output, "s3cret");
-}
-
-async function isBlocked(redis: RespClient): Promise<boolean> {
-  return textOf(await redis.call("DEL", "none")).startsWith("NOREPLICAS");
-}
+import { expectExit, isBlocked, TTL, withBoth, type Setup } from "./import-setup.ts";
 
 /** Runs `body` with the address of a proxy to Paxlock, which changes a key in Redis before it forwards any request. */
 async function withWritingProxy(
@@ -196,7 +154,7 @@ suite(
           ...["taken", "shared"].map((name) => `"lock:${name}": the key also exists in Paxlock`),
           "longer than Paxlock's limit",
         ];
-        const args = [url, "--match", "lock:*", "--match", "other:*"];
+        const args = [url, "--match", "lock:*", "--match", "other:*", "--allow-unmatched"];
         expectExit(await run(...args), 1, ...reasons, "--allow-partial", "--block-other-data");
         const [swapped, twice, nowhere, invalid, extra] = await Promise.all([
           run(`redis://127.0.0.1:${port}`),
@@ -336,7 +294,8 @@ suite(
         const tlsPort = String(await freePort());
         const files = ["--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", ca];
         await withBoth(["--tls-port", tlsPort, ...files], async ({ redis, paxlock, run, port }) => {
-          const rules = "on >s3cret ~* +@read +@connection +info +time +del +eval +multi +exec";
+          const rules =
+            "on >s3cret ~* +@read +@connection +select +info +time +del +eval +multi +exec";
           await redis.call("ACL", "SETUSER", "mover", ...rules.split(" "));
           await redis.call("SET", "lock", "me", "PX", TTL);
           await writeFile(join(folder, "password"), "s3cret\n");
@@ -365,9 +324,13 @@ suite(
             ["DEL", "busy"],
             ["ACL", "SETUSER", "mover", "+config"],
           ]);
-          expectExit(await run(...args), 0, "Blocked writes");
+          const imported = await run(...args);
+          expectExit(imported, 0, "Blocked writes", "--user mover");
+          for (const [undo] of imported.stdout.matchAll(/redis-cli .*/g))
+            execSync(undo, { input: "s3cret\n" });
+          assert.is(await isBlocked(redis), false);
         });
       }));
   },
-  { needs: ["redis-server", "openssl"], timeoutMs: 120_000 },
+  { needs: ["redis-server", "redis-cli", "openssl"], timeoutMs: 120_000 },
 );

@@ -3,10 +3,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { formatEndpoint } from "../../base/address.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { EXIT } from "../complain.ts";
-import { NodeClient, NodeUnreachable, type NodeAddress } from "../node-client.ts";
+import { NodeClient, NodeUnreachable, rotated, type NodeAddress } from "../node-client.ts";
+import { TRANSIENT_ERROR } from "../patient-client.ts";
 import { PROBE_KEY, PROBE_SCRIPT, RECEIPT_PREFIX, receiptKey, receiptOf } from "./receipts.ts";
 import { textOf } from "./redis.ts";
-import type { SourceKey } from "./source-keys.ts";
+import { isCounter, type SourceKey } from "./source-keys.ts";
 import { ImportStopped, throwIfInterrupted } from "./stopped.ts";
 
 /** Exceeds a node's default request timeout, so that the node's own error arrives first. */
@@ -15,8 +16,8 @@ const REPLY_TIMEOUT_MS = 10_000;
 const RETRY_LIMIT_MS = 40_000;
 const RETRY_DELAY_MS = 100;
 
-/** Matches the errors of a failover and of a tenant's RATE. */
-const TRANSIENT_ERROR = /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) |come back in \d+ ms/;
+/** Matches the error of a tenant's RATE. */
+const RATE_ERROR = /come back in \d+ ms/;
 
 /**
  * Creates a key and its receipt atomically. Returns 1 if the key has been copied, and 0 if it exists already.
@@ -54,14 +55,19 @@ export type Command = readonly string[];
 
 /** Builds the command that copies a key. `receipt` is the key's current receipt, or an empty string. */
 export function copyCommand(key: string, source: SourceKey, receipt: string): Command {
-  const { command, args, lease } = source;
+  const { args, lease } = source;
+  const command = isCounter(source) ? "incrby" : source.command;
   const keys = ["2", key, receiptKey(key)];
   const ttl = String(lease?.ttlMs ?? "");
   return ["EVAL", COPY_SCRIPT, ...keys, receipt, receiptOf(source), ttl, command, ...args];
 }
 
+function isUnknownCommand(reply: ClientReply | undefined): boolean {
+  return textOf(reply).includes("unknown command");
+}
+
 export class Destination {
-  readonly #address: NodeAddress;
+  #address: NodeAddress;
   readonly #signal: AbortSignal;
   #client: NodeClient;
   #db = 0;
@@ -84,13 +90,11 @@ export class Destination {
 
   /** Ends the import unless the server is Paxlock and commits this user's scripts. Changes no key. */
   async requireWritable(): Promise<void> {
-    const name = formatEndpoint(this.#client.endpoint);
     const [help] = await this.run([["LOCK.HELP"]]);
-    if (textOf(help).includes("unknown command")) {
-      throw new ImportStopped(`${name} is not a Paxlock node; give a node with --address`);
-    }
+    if (isUnknownCommand(help)) throw this.#notPaxlock();
     const [reply = null] = await this.run([["EVAL", PROBE_SCRIPT, "1", PROBE_KEY]]);
     if (!isErrorReply(reply)) return;
+    const name = formatEndpoint(this.#client.endpoint);
     const hint = reply.text.startsWith("NOPERM")
       ? `; the user needs EVAL, and access to the imported keys and to ${RECEIPT_PREFIX}*`
       : "";
@@ -123,6 +127,7 @@ export class Destination {
         throw new ImportStopped(`Paxlock is unavailable: ${problem}`, EXIT.unavailable);
       }
       throwIfInterrupted(this.#signal);
+      if (!RATE_ERROR.test(problem)) this.#failOver();
       await sleep(RETRY_DELAY_MS);
     }
     return replies;
@@ -140,7 +145,11 @@ export class Destination {
       await Promise.all(
         [...pending].map(async ([index, command]) => {
           const reply = await this.#client.call(...command);
-          if (isErrorReply(reply) && TRANSIENT_ERROR.test(reply.text)) problem = reply.text;
+          if (
+            isErrorReply(reply) &&
+            [TRANSIENT_ERROR, RATE_ERROR].some((error) => error.test(reply.text))
+          )
+            problem = reply.text;
           else {
             replies[index] = reply;
             pending.delete(index);
@@ -155,8 +164,23 @@ export class Destination {
     return problem;
   }
 
+  #notPaxlock(): ImportStopped {
+    return new ImportStopped(
+      `${formatEndpoint(this.#client.endpoint)} is not a Paxlock node; give a node with --address`,
+    );
+  }
+
+  /** A node that is cut off from its peers still replies, so reconnecting alone would stay with it. */
+  #failOver(): void {
+    if ((this.#address.fallbacks ?? []).length === 0) return;
+    this.#client.close();
+    this.#address = rotated(this.#address);
+  }
+
   async #reconnect(): Promise<void> {
     this.#client = await NodeClient.open(this.#address, REPLY_TIMEOUT_MS);
+    // The list may include a Redis server by mistake, which would accept the copies.
+    if (isUnknownCommand(await this.#client.call("LOCK.HELP"))) throw this.#notPaxlock();
     if (this.#db === 0) return;
     const reply = await this.#client.call("SELECT", String(this.#db));
     if (isErrorReply(reply)) throw new NodeUnreachable(reply.text);

@@ -11,16 +11,24 @@ import { Screen } from "../screen.ts";
 import { stopSignal } from "../unless-stopped.ts";
 import { Destination } from "./destination.ts";
 import { importOptions, type ImportOptions } from "./options.ts";
-import { runPass, type KeyName, type Tally } from "./pass.ts";
+import { runPass, type Tally } from "./pass.ts";
 import { Redis } from "./redis.ts";
-import { keyCount, tallyText, undoText } from "./report.ts";
+import { keyCount, keyText, selectionText, tallyText, undoText } from "./report.ts";
+import type { KeyName } from "./selection.ts";
 import { ImportStopped, throwIfInterrupted } from "./stopped.ts";
 import { WriteBlock } from "./write-block.ts";
 
 const PROGRESS_MS = 1_000;
 
+const BLOCK_STATES = {
+  blocked: "Redis still rejects writes",
+  writable: "the Redis master accepts writes",
+  unknown: "cannot check whether Redis rejects writes",
+} as const;
+
 export async function importLocks(argv: readonly string[]): Promise<void> {
   const options = importOptions(argv);
+  for (const warning of options.warnings) warn(warning);
   const signal = stopSignal();
   const opened: { close(): void }[] = [];
   let block: WriteBlock | null = null;
@@ -28,6 +36,7 @@ export async function importLocks(argv: readonly string[]): Promise<void> {
   try {
     const redis = await Redis.open(options.source);
     opened.push(redis);
+    redis.keepAlive();
     await redis.requireMaster();
     const destination = await Destination.open(options.target, signal);
     opened.push(destination);
@@ -41,9 +50,11 @@ export async function importLocks(argv: readonly string[]): Promise<void> {
   } catch (thrown) {
     if (!(thrown instanceof ImportStopped)) throw thrown;
     complain(thrown.message, thrown.exitCode);
-    if (block?.isInForce === true) {
+    if (block?.needsUndo === true) {
       run?.printUndo();
-      warn("Redis still rejects writes. Repeat the import before you switch clients, or undo it");
+      warn(
+        `${BLOCK_STATES[await block.test()]}. Repeat the import before you switch clients, or undo it`,
+      );
     } else if (run?.hasCopied === true) warn("repeat the import before you switch clients");
   } finally {
     for (const connection of opened) connection.close();
@@ -79,10 +90,11 @@ class Import {
             `${problem}\nAfter a failover, it would grant locks. Block or stop it yourself, and add --skip-replicas.`,
         );
     // While Redis is blocked, a check would only prolong the outage.
-    if (isDryRun || block?.isInForce === false) objections.push(...(await this.#check()));
+    if (isDryRun || this.#isWritable) objections.push(...(await this.#check()));
     if (objections.length > 0) {
       throw new ImportStopped(`nothing was changed, because:\n${objections.join("\n")}`);
     }
+    for (const warning of block?.restartWarnings ?? []) warn(warning);
     if (isDryRun) {
       if (block !== null) print(`Would block writes on ${block.names.join(", ")}.\n`);
       print("This was a dry run. Nothing was changed.\n");
@@ -93,23 +105,37 @@ class Import {
   }
 
   printUndo(): void {
-    const { block } = this.#parts;
-    if (block !== null && !this.#hasPrintedUndo) print(undoText(block.undoCommands));
+    const { block, options } = this.#parts;
+    if (block !== null && !this.#hasPrintedUndo)
+      print(undoText(block.undoCommands(options.sourceLogin)));
     this.#hasPrintedUndo = true;
+  }
+
+  /** True if Redis accepted writes when the import began. */
+  get #isWritable(): boolean {
+    return this.#parts.block?.wasInForce === false;
+  }
+
+  #patternObjections({ selection }: Tally): string[] {
+    if (this.#parts.options.has("allow-unmatched")) return [];
+    return selection.unmatched.map(
+      (pattern) =>
+        `--match ${keyText(pattern)} selects no key. Correct it, or add --allow-unmatched if no such lock is held.`,
+    );
   }
 
   /** Prints what a copy would do, and returns the reasons not to start it. */
   async #check(): Promise<string[]> {
-    const { options, block } = this.#parts;
-    const tally = await this.#pass("check");
-    print(tallyText(tally, "check"));
-    const objections: string[] = [];
+    const { options } = this.#parts;
+    const tally = await this.#pass("check", { samples: true });
+    print(selectionText(tally) + tallyText(tally, "check"));
+    const objections = this.#patternObjections(tally);
     if (tally.failures.length > 0 && !options.has("allow-partial")) {
       objections.push(
         `${keyCount(tally.failures.length)} cannot be copied. Select only your locks with --match, or add --allow-partial.`,
       );
     }
-    if (tally.other > 0 && block?.isInForce === false && !options.has("block-other-data")) {
+    if (tally.other > 0 && this.#isWritable && !options.has("block-other-data")) {
       objections.push(
         `Redis has ${keyCount(tally.other)} that you did not select, and the block makes all keys read-only. ` +
           "Add --block-other-data, or block only the locks with ACL rules and add --already-blocked.",
@@ -121,7 +147,7 @@ class Import {
   async #block(block: WriteBlock): Promise<void> {
     const { options, signal } = this.#parts;
     const names = block.names.join(", ");
-    const asks = process.stdin.isTTY && !options.has("yes") && !block.isInForce;
+    const asks = process.stdin.isTTY && !options.has("yes") && this.#isWritable;
     if (asks && !(await confirm(`Make ${names} reject all writes, and copy the keys?`))) {
       throw new ImportStopped("nothing was changed");
     }
@@ -135,10 +161,21 @@ class Import {
   async #copy(): Promise<void> {
     const { options, block } = this.#parts;
     this.hasCopied = true;
-    const tally = await this.#pass("copy");
+    const wasChecked = this.#isWritable;
+    const knowsOtherData = wasChecked && options.has("block-other-data");
+    const tally = await this.#pass("copy", { samples: !knowsOtherData });
+    const hasNewData = wasChecked && !knowsOtherData && tally.other > 0;
+    if (!wasChecked || hasNewData) print(selectionText(tally));
     print(tallyText(tally, "copy"));
     if (block === null) await this.#requireUnchanged(tally);
     else await block.verify();
+    if (hasNewData) {
+      throw new ImportStopped(
+        `${keyCount(tally.other)} that you did not select appeared after the check; make sure that --match covers all locks`,
+      );
+    }
+    const objections = wasChecked ? [] : this.#patternObjections(tally);
+    if (objections.length > 0) throw new ImportStopped(objections.join("\n"));
     const missing = tally.failures.length;
     if (missing === 0) print("The import is complete. Switch your clients to Paxlock now.\n");
     else if (options.has("allow-partial")) {
@@ -162,7 +199,7 @@ class Import {
     );
   }
 
-  async #pass(mode: "check" | "copy"): Promise<Tally> {
+  async #pass(mode: "check" | "copy", { samples = false } = {}): Promise<Tally> {
     const screen = new Screen(process.stdout);
     let shownMs = performance.now();
     const progress = (done: number, total: number): void => {
@@ -171,7 +208,7 @@ class Import {
       screen.show(`${mode === "copy" ? "Copying" : "Checking"}: ${done} of about ${total} keys\n`);
     };
     try {
-      return await runPass({ ...this.#parts, mode, progress });
+      return await runPass({ ...this.#parts, mode, samples, progress });
     } finally {
       if (screen.inPlace) screen.show("");
     }

@@ -1,10 +1,13 @@
 /** Parses the command line of `paxlock import`. No error message contains the source URL, which may hold a password. */
 import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
+import { resolve } from "node:path";
 import type { ConnectionOptions } from "node:tls";
 import { errorMessage } from "../../base/error-message.ts";
 import { parseNodeAddress } from "../../client/node-address.ts";
+import { patternWarnings } from "../../config/key-patterns.ts";
 import { toBytes } from "../../config/values.ts";
+import { splitPatterns } from "../../machine/keyspace/pattern-list.ts";
 import { readAuthorities, readKeyPair, TlsFileError } from "../../transport/tls-files.ts";
 import { UsageError } from "../complain.ts";
 import type { NodeAddress } from "../node-client.ts";
@@ -16,13 +19,16 @@ type Flag = Exclude<(typeof IMPORT_COMMAND.options)[number], { placeholder: stri
 
 export interface ImportOptions {
   readonly source: NodeAddress;
+  /** The options with which redis-cli connects to the source. They contain no password. */
+  readonly sourceLogin: readonly string[];
   /** Null for all databases. */
   readonly sourceDb: number | null;
   readonly target: NodeAddress;
   /** Null if each key keeps its database number. */
   readonly targetDb: number | null;
-  /** Glob patterns, as byte strings. */
+  /** Glob patterns, as byte strings. Empty for all keys. */
   readonly patterns: readonly string[];
+  readonly warnings: readonly string[];
   readonly has: (flag: Flag) => boolean;
 }
 
@@ -33,12 +39,7 @@ export function importOptions(argv: readonly string[]): ImportOptions {
   const split = splitOptions(argv, IMPORT_COMMAND);
   const { own, operands } = split;
   const parsed = parseNodeAddress(operands[0] ?? "");
-  if (!parsed.ok) {
-    throw new UsageError(
-      "the source must have the form redis[s]://[user:password@]host[:port][/database]; " +
-        "in a password, write / as %2F and % as %25",
-    );
-  }
+  if (!parsed.ok) throw new UsageError(`the source ${parsed.problem}`);
   const { endpoint, login = {} } = parsed;
   const unused = login.tls === true ? undefined : TLS_OPTIONS.find((name) => own.has(name));
   if (unused !== undefined) throw new UsageError(`--${unused} needs a rediss:// source`);
@@ -50,20 +51,43 @@ export function importOptions(argv: readonly string[]): ImportOptions {
     );
   }
   const passwordFile = own.get("source-password-file");
+  const match = own.get("match") ?? "";
+  const patterns = splitPatterns(toBytes(match));
+  if (own.has("match") && patterns.length === 0) throw new UsageError("--match names no pattern");
+  const source = {
+    ...endpoint,
+    user: login.username,
+    userMayBePassword: login.userMayBePassword === true && passwordFile === undefined,
+    password:
+      passwordFile === undefined ? toBytes(login.password ?? "") : readPassword(passwordFile),
+    tls: login.tls === true ? sourceTls(own, endpoint.host) : undefined,
+  };
   return {
-    source: {
-      ...endpoint,
-      user: login.username,
-      password:
-        passwordFile === undefined ? toBytes(login.password ?? "") : readPassword(passwordFile),
-      tls: login.tls === true ? sourceTls(own, endpoint.host) : undefined,
-    },
+    source,
+    sourceLogin: redisCliLogin(source, own),
     sourceDb,
     target: addressOf(split),
     targetDb,
-    patterns: toBytes(own.get("match") ?? "*").split(","),
+    patterns,
+    warnings: patternWarnings(match).map((warning) => `--match: ${warning}`),
     has: (flag) => own.has(flag),
   };
+}
+
+function redisCliLogin(
+  { user, userMayBePassword, password, tls }: NodeAddress,
+  own: ReadonlyMap<string, string>,
+): string[] {
+  const files = ["--cacert", "--cert", "--key"].flatMap((flag, index) => {
+    const path = own.get(TLS_OPTIONS[index] ?? "") ?? "";
+    return path === "" ? [] : [flag, resolve(path)];
+  });
+  return [
+    ...(tls === undefined ? [] : ["--tls", ...files]),
+    ...(tls?.servername === undefined ? [] : ["--sni", tls.servername]),
+    ...(user === undefined || userMayBePassword === true ? [] : ["--user", user]),
+    ...(user === undefined && password === "" ? [] : ["--askpass"]),
+  ];
 }
 
 function readPassword(path: string): string {

@@ -1,22 +1,18 @@
 /** One pass over the selected keys of Redis, which either copies them or only checks what a copy would do. */
 import { KEY_BYTES_MAX } from "../../base/limits.ts";
-import { matchesGlob } from "../../machine/keyspace/glob.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { copyCommand, type Destination } from "./destination.ts";
 import type { ImportOptions } from "./options.ts";
 import { covers, receiptKey } from "./receipts.ts";
 import { itemsOf, textOf, type Redis } from "./redis.ts";
+import { Selection, type KeyName } from "./selection.ts";
 import { readKeys, scanKeys } from "./source-keys.ts";
 import { throwIfInterrupted } from "./stopped.ts";
 
 const CONFLICT = "the key also exists in Paxlock, so two clients may hold this lock";
 
-export interface KeyName {
-  readonly db: number;
-  readonly key: string;
-}
-
 export interface Tally {
+  readonly selection: Selection;
   /** The keys that were copied, or that would be. */
   readonly copied: KeyName[];
   /** Those of `copied` that never expire. */
@@ -33,6 +29,8 @@ export interface Pass {
   readonly destination: Destination;
   readonly options: Pick<ImportOptions, "sourceDb" | "targetDb" | "patterns">;
   readonly mode: "check" | "copy";
+  /** True if the pass collects a sample of the unselected keys. */
+  readonly samples: boolean;
   readonly signal: AbortSignal;
   /** Called after each batch with the number of keys examined, and an estimate of their total. */
   readonly progress: (done: number, total: number) => void;
@@ -40,19 +38,21 @@ export interface Pass {
 
 export async function runPass(pass: Pass): Promise<Tally> {
   const { redis, destination, options, signal } = pass;
-  const tally: Tally = { copied: [], withoutTtl: 0, earlier: 0, other: 0, failures: [] };
+  const selection = new Selection(options.patterns);
+  const tally: Tally = { selection, copied: [], withoutTtl: 0, earlier: 0, other: 0, failures: [] };
   const sizes = await redis.databases();
-  const total = [...sizes.values()].reduce((sum, size) => sum + size, 0);
-  const isSelected = (key: string): boolean =>
-    options.patterns.some((pattern) => matchesGlob(pattern, key));
+  const total = [...sizes.values()].reduce((sum, size) => sum + size.keys, 0);
   for (const [db, size] of sizes) {
     if (db !== (options.sourceDb ?? db)) {
-      tally.other += size;
+      tally.other += size.keys;
+      if (size.withTtl > 0) selection.otherDatabases.set(db, size.withTtl);
       continue;
     }
     await redis.require("SELECT", String(db));
-    for await (const keys of scanKeys(redis, isSelected, () => (tally.other += 1))) {
+    for await (const { keys, skipped } of scanKeys(redis, (key) => selection.select(key))) {
       throwIfInterrupted(signal);
+      tally.other += skipped.length;
+      if (pass.samples) await selection.sampleFrom(redis, db, skipped);
       if (keys.length > 0) {
         await destination.select(options.targetDb ?? db);
         await runBatch(pass, { db, keys }, tally);

@@ -12,14 +12,26 @@ import { ImportStopped } from "./stopped.ts";
 
 const REPLY_TIMEOUT_MS = 30_000;
 
+/** Redis's `timeout` closes idle connections after as little as one second, for example during the confirmation. */
+const KEEP_ALIVE_MS = 500;
+
+/** INFO lists these modules although they are part of the server. */
+const BUILT_IN_MODULES = ["vectorset", "lua"];
+
 export const WITHOUT_IMPORT =
   'switch without an import, as described in "Migrating from Redis" in the manual';
+
+interface DatabaseSize {
+  readonly keys: number;
+  readonly withTtl: number;
+}
 
 export class Redis {
   readonly address: NodeAddress;
   /** `host:port` */
   readonly name: string;
   readonly #client: NodeClient;
+  #keepAlive: NodeJS.Timeout | undefined;
 
   private constructor(address: NodeAddress, client: NodeClient) {
     this.address = address;
@@ -33,6 +45,14 @@ export class Redis {
     } catch (thrown) {
       throw failure(thrown, "cannot connect to Redis");
     }
+  }
+
+  /** Keeps the connection from becoming idle. The next command reports a failure. */
+  keepAlive(): void {
+    this.#keepAlive ??= setInterval(
+      () => void this.#client.call("PING").catch(() => null),
+      KEEP_ALIVE_MS,
+    ).unref();
   }
 
   /** Sends a command. An error reply is returned as a value. */
@@ -58,11 +78,12 @@ export class Redis {
   }
 
   /** Returns the number of keys in each database that has any. */
-  async databases(): Promise<ReadonlyMap<number, number>> {
-    const sizes = new Map<number, number>();
+  async databases(): Promise<ReadonlyMap<number, DatabaseSize>> {
+    const sizes = new Map<number, DatabaseSize>();
     for (const [name, value] of await this.info()) {
-      const [, db, keys] = /^db(\d+):keys=(\d+)/.exec(`${name}:${value}`) ?? [];
-      if (db !== undefined) sizes.set(Number(db), Number(keys));
+      const [, db, keys, withTtl = 0] =
+        /^db(\d+):keys=(\d+)(?:,expires=(\d+))?/.exec(`${name}:${value}`) ?? [];
+      if (db !== undefined) sizes.set(Number(db), { keys: Number(keys), withTtl: Number(withTtl) });
     }
     return sizes;
   }
@@ -73,6 +94,20 @@ export class Redis {
       const [, host, port] = /^slave\d+:ip=([^,]+),port=(\d+)/.exec(`${name}:${value}`) ?? [];
       return host === undefined ? [] : [{ host, port: Number(port) }];
     });
+  }
+
+  /**
+   * Returns the reason not to run CONFIG REWRITE, or null. Since Redis 7, it adds a `loadmodule` line for each module. If
+   * the command line or an included file loads that module too, which no command reveals, the next start fails.
+   */
+  async rewriteProblem(): Promise<string | null> {
+    const info = textOf(await this.require("INFO"));
+    if (/^config_file:$/m.test(info)) return "it has no configuration file";
+    const hasModules = [...info.matchAll(/^module:name=([^,]*)/gm)].some(
+      ([, name = ""]) => !BUILT_IN_MODULES.includes(name),
+    );
+    if (!hasModules || /^redis_version:[1-6]\./m.test(info)) return null;
+    return "it has modules, so CONFIG REWRITE could prevent it from starting";
   }
 
   /** Ends the import unless the server is a standalone Redis master. */
@@ -86,6 +121,7 @@ export class Redis {
   }
 
   close(): void {
+    clearInterval(this.#keepAlive);
     this.#client.close();
   }
 }
@@ -125,8 +161,6 @@ function failure(thrown: unknown, what: string): unknown {
     .replace(/; check that it is running.*/, "")
     .replaceAll("--tls-", "--source-")
     .replaceAll("Paxlock node", "Redis server")
-    .replace(/\b(the|no) node\b/g, "$1 server")
-    // A server without AUTH quotes the arguments of the unknown command.
-    .replace(/, with args beginning with.*/, "");
+    .replace(/\b(the|no) node\b/g, "$1 server");
   return new ImportStopped(`${what}: ${reason}`, EXIT.unavailable);
 }

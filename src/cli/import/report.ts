@@ -1,6 +1,7 @@
 /** The text that `paxlock import` prints. */
 import { fromBytes } from "../../config/values.ts";
 import type { Tally } from "./pass.ts";
+import { SAMPLE_KEYS_MAX } from "./selection.ts";
 
 /** A Redis that holds other data can have millions of keys that cannot be copied. */
 const FAILURES_SHOWN = 100;
@@ -10,12 +11,29 @@ export function keyCount(count: number): string {
   return count === 1 ? "1 key" : `${count} keys`;
 }
 
+/** Shows what each pattern selects, and what no pattern selects. */
+export function selectionText({
+  selection: { counts, sample, otherDatabases },
+  other,
+}: Tally): string {
+  const lines = [...counts].map(
+    ([pattern, count]) => `Pattern ${keyText(pattern)}: ${keyCount(count)}`,
+  );
+  const suspects = [
+    ...[...sample.values()].map(({ db, key }) => `  database ${db}, key ${keyText(key)}`).sort(),
+    ...(sample.size < SAMPLE_KEYS_MAX ? [] : ["  and possibly keys with other prefixes"]),
+    ...[...otherDatabases].map(([db, count]) => `  database ${db}: ${keyCount(count)}`),
+  ];
+  const heading = suspects.length === 0 ? "" : ". These examples have a TTL, so they may be locks:";
+  if (other > 0) lines.push(`Not selected: ${keyCount(other)}${heading}`, ...suspects);
+  return lines.map((line) => `${line}\n`).join("");
+}
+
 export function tallyText(tally: Tally, mode: "check" | "copy"): string {
-  const { copied, withoutTtl, earlier, other, failures } = tally;
+  const { copied, withoutTtl, earlier, failures } = tally;
   const forever = withoutTtl === 0 ? "" : `, ${withoutTtl} without a TTL`;
   const lines = [`${mode === "copy" ? "Copied" : "To copy"}: ${keyCount(copied.length)}${forever}`];
   if (earlier > 0) lines.push(`Copied earlier: ${keyCount(earlier)}`);
-  if (other > 0 && mode === "check") lines.push(`Not selected: ${keyCount(other)}`);
   if (failures.length > 0) {
     lines.push(`${mode === "copy" ? "Not copied" : "Cannot copy"}: ${keyCount(failures.length)}`);
   }
@@ -27,16 +45,20 @@ export function tallyText(tally: Tally, mode: "check" | "copy"): string {
   return `${lines.join("\n")}\n`;
 }
 
-export function undoText(commands: readonly string[]): string {
+export function undoText(commands: readonly (readonly string[])[]): string {
   return [
     "To undo, first make sure that no client holds or can take a lock in Paxlock. Then run:",
-    ...commands.map((command) => `  ${command}`),
+    ...commands.map((command) => `  ${command.map(shellWord).join(" ")}`),
     "",
   ].join("\n");
 }
 
+function shellWord(word: string): string {
+  return /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
+
 /** Quotes a key as redis-cli reads it, with `\xHH` for each byte that is not printable text. */
-function keyText(key: string): string {
+export function keyText(key: string): string {
   const decoded = fromBytes(key);
   const isText = decoded !== null && !/\p{C}/u.test(decoded);
   const characters = [...(isText ? decoded : key)];

@@ -41,27 +41,37 @@ export interface SourceKey extends Value {
 /** A key that can be copied, the reason why it cannot, or null if it no longer exists. */
 export type ReadResult = SourceKey | string | null;
 
-/** Lists the selected keys of the current database in batches, without duplicates. Calls `skipped` for the others. */
+/**
+ * True for a 64-bit integer without a TTL. Redis does not record whether INCR wrote a value. An integer with a TTL is
+ * taken for a lock, because `SET key 1 NX PX …` is a common way to acquire one.
+ */
+export function isCounter({ command, args: [value = ""], lease }: SourceKey): boolean {
+  if (command !== "set" || lease !== null || !/^-?\d{1,19}$/.test(value)) return false;
+  return String(BigInt.asIntN(64, BigInt(value))) === value;
+}
+
+/** Lists the selected keys of the current database in batches, without duplicates. `skipped` has the other keys. */
 export async function* scanKeys(
   redis: Redis,
   isSelected: (key: string) => boolean,
-  skipped: () => void,
-): AsyncGenerator<readonly string[]> {
+): AsyncGenerator<{ readonly keys: readonly string[]; readonly skipped: readonly string[] }> {
   const seen = new Set<string>();
   let cursor = "0";
   do {
     const [next, page] = itemsOf(await redis.require("SCAN", cursor, "COUNT", SCAN_COUNT));
     cursor = textOf(next);
     const keys: string[] = [];
+    const skipped: string[] = [];
     for (const key of itemsOf(page).map(textOf)) {
-      if (!isSelected(key)) skipped();
-      else if (!seen.has(key)) {
+      if (seen.has(key)) continue;
+      if (!isSelected(key)) skipped.push(key);
+      else {
         seen.add(key);
         keys.push(key);
       }
     }
     // An empty batch lets the caller show progress and notice Ctrl-C.
-    do yield keys.splice(0, BATCH_KEYS);
+    do yield { keys: keys.splice(0, BATCH_KEYS), skipped: skipped.splice(0) };
     while (keys.length > 0);
   } while (cursor !== "0");
 }

@@ -34,6 +34,8 @@ interface Server {
   readonly replicas: number;
   readonly lag: number;
   readonly wasBlocked: boolean;
+  /** The reason why the block cannot be saved in the configuration file, or null. */
+  readonly rewriteProblem: string | null;
 }
 
 export class WriteBlock {
@@ -41,11 +43,11 @@ export class WriteBlock {
   readonly #replicas: Server[] = [];
   /** Why some replicas cannot be blocked, with one line for each. */
   readonly replicaProblems: string[] = [];
-  #isInForce: boolean;
+  /** The servers that this import has tried to block and has not restored. */
+  readonly #changed = new Set<Server>();
 
   private constructor(master: Server) {
     this.#master = master;
-    this.#isInForce = master.wasBlocked;
   }
 
   /** Checks that the master can be blocked, and connects to its replicas. Changes nothing. */
@@ -64,9 +66,28 @@ export class WriteBlock {
     }
   }
 
-  /** True if the master may be rejecting writes because of this or an earlier import. */
-  get isInForce(): boolean {
-    return this.#isInForce;
+  /** True if an earlier import has blocked the master. */
+  get wasInForce(): boolean {
+    return this.#master.wasBlocked;
+  }
+
+  /** True if this or an earlier import may have changed the settings of some server. */
+  get needsUndo(): boolean {
+    return this.#changed.size > 0 || this.#servers.some(({ wasBlocked }) => wasBlocked);
+  }
+
+  /** Tests whether the master rejects writes now. */
+  async test(): Promise<"blocked" | "writable" | "unknown"> {
+    const reply = await this.#master.redis.call("DEL", PROBE_KEY).catch(() => null);
+    if (typeof reply === "number") return "writable";
+    return textOf(reply).startsWith("NOREPLICAS") ? "blocked" : "unknown";
+  }
+
+  /** A warning for each server that is known in advance to lose the block in a restart. */
+  get restartWarnings(): readonly string[] {
+    return this.#servers.flatMap((server) =>
+      server.rewriteProblem === null ? [] : restartWarning(server, server.rewriteProblem),
+    );
   }
 
   /** The addresses of the master and of the replicas that can be blocked. */
@@ -74,24 +95,38 @@ export class WriteBlock {
     return this.#servers.map(({ redis }) => redis.name);
   }
 
-  /** The shell commands that restore the old settings. */
-  get undoCommands(): readonly string[] {
-    return this.#servers.flatMap(({ redis, replicas, lag }) =>
-      [`SET ${REPLICAS} ${replicas}`, ...(lag === 0 ? [`SET ${LAG} 0`] : []), "REWRITE"].map(
-        (words) => `redis-cli -h ${redis.address.host} -p ${redis.address.port} CONFIG ${words}`,
-      ),
-    );
+  /** Returns the command lines that restore the old settings. `login` has the options that redis-cli needs to connect. */
+  undoCommands(login: readonly string[]): (readonly string[])[] {
+    return this.#servers.flatMap(({ redis: { address }, replicas, lag, rewriteProblem }) => {
+      const config = [
+        "redis-cli",
+        "-h",
+        address.host,
+        "-p",
+        String(address.port),
+        ...login,
+        "CONFIG",
+      ];
+      return [
+        [...config, "SET", REPLICAS, String(replicas)],
+        ...(lag === 0 ? [[...config, "SET", LAG, "0"]] : []),
+        ...(rewriteProblem === null ? [[...config, "REWRITE"]] : []),
+      ];
+    });
   }
 
   /** Blocks writes and verifies the block. If that fails, the settings that this call changed are restored. */
   async apply(): Promise<void> {
     const master = this.#master.redis;
+    // The confirmation can take any time.
+    await master.requireMaster();
     try {
       const accepted = await unblockedWrites(master, async () => {
         // Replicas come first, so that a failover never finds the master blocked and its successor writable.
-        for (const server of this.#replicas) await block(server);
-        this.#isInForce = true;
-        await block(this.#master);
+        for (const server of [...this.#replicas, this.#master]) {
+          this.#changed.add(server);
+          await block(server);
+        }
       });
       if (accepted.length === 0) return;
       throw new ImportStopped(
@@ -104,16 +139,13 @@ export class WriteBlock {
     }
   }
 
-  /** Writes the block to the configuration files. Returns a warning for each server that would lose it in a restart. */
+  /** Writes the block to the configuration files. Returns a warning for each server where that fails. */
   async persist(): Promise<readonly string[]> {
     const warnings: string[] = [];
-    for (const { redis } of this.#servers) {
-      const reply = await redis.call("CONFIG", "REWRITE");
-      if (!isErrorReply(reply)) continue;
-      warnings.push(
-        `if Redis ${redis.name} restarts, it will grant locks again, because the block could not be ` +
-          `saved (${reply.text}); shut it down as soon as the clients have moved`,
-      );
+    for (const server of this.#servers) {
+      if (server.rewriteProblem !== null) continue;
+      const reply = await server.redis.call("CONFIG", "REWRITE");
+      if (isErrorReply(reply)) warnings.push(restartWarning(server, reply.text));
     }
     return warnings;
   }
@@ -123,7 +155,6 @@ export class WriteBlock {
     const { redis } = this.#master;
     await redis.requireMaster();
     if ((await unblockedWrites(redis, () => Promise.resolve())).length === 0) return;
-    this.#isInForce = false;
     throw new ImportStopped(
       `Redis ${redis.name} accepts writes again, so the copy may be incomplete; find out what reset ${REPLICAS}`,
     );
@@ -145,6 +176,7 @@ export class WriteBlock {
       let redis: Redis | null = null;
       try {
         redis = await Redis.open({ ...parent.address, ...endpoint });
+        redis.keepAlive();
         // Behind NAT, the announced address can belong to an unrelated server.
         const [own, parents] = [await redis.info(), await parent.info()];
         if (
@@ -165,14 +197,14 @@ export class WriteBlock {
   }
 
   async #restore(): Promise<void> {
-    for (const server of this.#servers) {
+    for (const server of this.#changed) {
       if (server.wasBlocked) continue;
       try {
         await server.redis.require("CONFIG", "SET", REPLICAS, String(server.replicas));
         await server.redis.require("CONFIG", "SET", LAG, String(server.lag));
-        if (server === this.#master) this.#isInForce = false;
+        this.#changed.delete(server);
       } catch (thrown) {
-        // The caller reports the first failure, and prints the undo commands if the master may still be blocked.
+        // The caller reports the first failure, and prints the undo commands.
         if (!(thrown instanceof ImportStopped)) throw thrown;
       }
     }
@@ -189,7 +221,16 @@ async function inspect(redis: Redis): Promise<Server> {
     replicas: isOurs ? replicas - OFFSET : replicas,
     lag: lag === OFFSET ? 0 : lag,
     wasBlocked: isOurs && lag !== 0,
+    rewriteProblem: await redis.rewriteProblem(),
   };
+}
+
+function restartWarning({ redis, replicas, lag }: Server, reason: string): string {
+  const settings = `${REPLICAS} ${OFFSET + replicas}${lag === 0 ? ` and ${LAG} ${OFFSET}` : ""}`;
+  return (
+    `if Redis ${redis.name} restarts, it will grant locks again, because the block cannot be saved ` +
+    `(${reason}); add ${settings} to its startup settings, or shut it down as soon as the clients have moved`
+  );
 }
 
 async function setting(redis: Redis, name: string): Promise<number> {
