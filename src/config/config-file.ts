@@ -60,7 +60,8 @@ function utf16Of(bytes: Buffer): "utf-16le" | "utf-16be" | null {
 export function parseConfigFile(bytes: string): ParsedFile {
   const lines: FileLine[] = [];
   for (const [index, raw] of bytes.split(/\r\n|\n|\r/).entries()) {
-    const line = raw.trim();
+    // `trim` alone would remove the byte A0, which ends UTF-8 characters such as à.
+    const line = raw.trimStart().replace(/(?!(?<=[\x80-\xff])\xa0)\s+$/, "");
     if (line === "" || line.startsWith("#")) continue;
     const words = splitWords(line);
     const number = index + 1;

@@ -140,6 +140,10 @@ suite("config/typed-input", (test) => {
     assert.equal(splitPatterns(patterns.join(" , ")), patterns);
   });
 
+  test("a line in the file keeps the last byte of its last character", () => {
+    assert.is(load([], "history-keys voilà \n").historyKeys, "voil\xc3\xa0");
+  });
+
   test("a list in another syntax gets a warning", () => {
     for (const text of ["a* b*", "a*;b*", "a*|b*", "{a,b}:*", '"a*"']) {
       assert.match(load(["--history-keys", text]).warnings.join(), "is one pattern", text);
