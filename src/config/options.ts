@@ -29,7 +29,6 @@ import {
 } from "../base/limits.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { PeerAddress } from "../base/ports.ts";
-import { keyPatterns } from "./key-patterns.ts";
 import type { Syntax } from "./network-values.ts";
 import {
   HOST,
@@ -38,6 +37,7 @@ import {
   TLS_CIPHERSUITES,
   TLS_PROTOCOLS,
 } from "./network-values.ts";
+import type { DurationUnit } from "./quantities.ts";
 
 /** The headings under which help lists the options. */
 export const SECTIONS = [
@@ -83,8 +83,6 @@ export interface SizeOption extends OptionBase {
   readonly min: number;
   readonly max: number;
 }
-
-export type DurationUnit = "seconds" | "milliseconds" | "microseconds";
 
 /** A time, kept in `unit`. A plain number is in that unit; see `quantities.ts` for other forms. */
 export interface DurationOption extends OptionBase {
@@ -225,6 +223,16 @@ function announcedPort<const Listener extends string>(listener: Listener, where:
     zero: "the listening port",
     danger: "The advertised port must reach this node.",
   } as const;
+}
+
+function keyPatterns(bytesMax: number): Syntax {
+  return {
+    description: `glob patterns separated by commas, up to ${bytesMax} bytes in total`,
+    example: "lock:*,mutex:*",
+    isPatternList: true,
+    parse: (text) =>
+      text.length <= bytesMax ? text : { problem: `is longer than ${bytesMax} bytes` },
+  };
 }
 
 // The fields that options of the same type share.

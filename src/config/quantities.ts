@@ -1,5 +1,6 @@
 /** Parses and formats durations and sizes. */
-import type { DurationUnit } from "./options.ts";
+
+export type DurationUnit = "seconds" | "milliseconds" | "microseconds";
 
 const DAY_US = 86_400_000_000;
 
