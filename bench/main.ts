@@ -14,6 +14,7 @@ import { VERSION } from "../src/config/version.ts";
 import { missingPrograms, type Program } from "../test/support/programs.ts";
 import { measureBackup } from "./backup.ts";
 import { measureBuilds } from "./builds.ts";
+import { costTable, measureCost, type CostRow } from "./cost/cost.ts";
 import { fairnessText, measureFairness, type FairnessRow } from "./fairness/fairness.ts";
 import { measureFigures } from "./figures.ts";
 import { measureEmbedded } from "./history/embedded.ts";
@@ -60,6 +61,7 @@ interface Report {
   redis: readonly ComparisonRow[] | null;
   memory: readonly FigureRow[] | null;
   locks: readonly LoadRow[] | null;
+  cost: readonly CostRow[] | null;
   builds: readonly LoadRow[] | null;
   figures: readonly LoadRow[] | null;
   moves: readonly LoadRow[] | null;
@@ -127,6 +129,7 @@ async function run(options: BenchOptions): Promise<void> {
     redis: null,
     memory: null,
     locks: null,
+    cost: null,
     builds: null,
     figures: null,
     moves: null,
@@ -173,6 +176,10 @@ async function runSection(
       console.log(`## Clients that wait\n\n${howCrowded(rounds)}\n\n${loadTable(report.locks)}\n`);
       break;
     }
+    case "cost":
+      report.cost = await measureCost({ ...options, directory, progress });
+      console.log(`## Cost per lock/unlock pair\n\n${costTable(report.cost)}\n`);
+      break;
     case "builds":
       report.builds = await measureBuilds({ ...options, directory, progress });
       console.log(`## Beside other builds\n\n${loadTable(report.builds)}\n`);

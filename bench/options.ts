@@ -5,6 +5,7 @@ import { DEFAULT_PARTS, PARTS, type Part } from "./peers/parts.ts";
 export const SECTIONS = ["redis", "memory", "locks", "micro"] as const;
 /** Sections that run only when they are named. */
 const NAMED_SECTIONS = [
+  "cost",
   "builds",
   "figures",
   "moves",
@@ -33,6 +34,8 @@ export interface BenchOptions {
   readonly parts: readonly Part[];
   /** Built checkouts of other commits. */
   readonly beside: readonly string[];
+  /** The commit that the `cost` suite compares with, if one was named. */
+  readonly commit?: string;
   /** Folder on the disk to measure, in which the run makes a folder of its own; null for `.tmp`. */
   readonly directory: string | null;
 }
@@ -41,12 +44,14 @@ export interface BenchOptions {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|backup|scale|tenants|fairness|peers|profile|queries|history] [options]
+export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|figures|moves|backup|scale|tenants|fairness|peers|profile|queries|history] [options]
 
   redis          Paxlock beside redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
   locks          clients that wait: hand-offs through three nodes, long queues, LOCK.LIST
   micro          parts alone: bench/micro/*.ts
+  cost [commit]  function calls, allocations, system calls and CPU time per lock/unlock pair,
+                 compared with a commit (default: the last release); about 5 minutes
   builds         three nodes as a tenant's, and beside those of other commits
   figures        what it costs that /metrics are read
   moves          what 2,000 workers notice while half of all hash slots move, and back
@@ -105,10 +110,12 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
   const { values, positionals } = parsed;
   if (values.help) return { kind: "help" };
   const sections: Section[] = [];
-  for (const name of positionals) {
+  let commit: string | undefined;
+  for (const [index, name] of positionals.entries()) {
     const section = [...SECTIONS, ...NAMED_SECTIONS].find((known) => known === name);
-    if (section === undefined) return { kind: "wrong", message: `unknown benchmark "${name}"` };
-    sections.push(section);
+    if (section !== undefined) sections.push(section);
+    else if (positionals[index - 1] === "cost") commit = name;
+    else return { kind: "wrong", message: `unknown benchmark "${name}"` };
   }
   const rounds = values.rounds === undefined ? null : Number(values.rounds);
   if (
@@ -139,6 +146,7 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
       svg: values.svg ?? null,
       parts: named === undefined ? DEFAULT_PARTS : PARTS.filter((part) => named.includes(part)),
       beside: values.beside ?? [],
+      ...(commit !== undefined && { commit }),
       directory: values.dir ?? null,
     },
   };

@@ -116,6 +116,19 @@ suite(
       });
     });
 
+    test("the cost suite reports every metric for this checkout and for a commit", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const [, ...found] = rows(await output(["cost", "HEAD", "--short", "--dir", directory]));
+        const metrics = ["function calls", "allocated bytes", "reads and writes", "CPU time, µs"];
+        assert.equal([...new Set(found.map(([, metric]) => metric))], metrics);
+        for (const row of found)
+          assert.ok(
+            row.slice(2, 6).every((cell) => Number(cell) > 0),
+            row.join(),
+          );
+      });
+    });
+
     test("memory and restart are measured on a node that keeps its locks", async () => {
       await withTemporaryDirectory(async (directory) => {
         const found = rows(await output(["memory", "--short", "--dir", directory]));

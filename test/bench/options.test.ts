@@ -49,6 +49,12 @@ suite("benchmark options", (test) => {
     });
   });
 
+  test("the word after cost is a commit unless it names a benchmark", () => {
+    const [named, plain] = [parseOptions(["cost", "HEAD~2"]), parseOptions(["cost", "memory"])];
+    assert.is(named.kind === "run" && named.options.commit, "HEAD~2");
+    assert.equal(plain.kind === "run" && plain.options.sections, ["cost", "memory"]);
+  });
+
   test("--part selects parts of the peers suite", () => {
     const parsed = parseOptions(["peers", "--part", "locks", "--part", "failover"]);
     assert.equal(parsed.kind === "run" ? parsed.options.parts : null, ["failover", "locks"]);

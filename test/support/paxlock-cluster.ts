@@ -17,6 +17,8 @@ export interface ClusterOptions {
   readonly nodes?: number;
   /** More options of `paxlock serve` for every node. */
   readonly args?: readonly string[];
+  /** Additional environment variables for every node. */
+  readonly env?: Readonly<Record<string, string>>;
   /** Further kinds of ports for clients that every node has. */
   readonly doors?: readonly Door[];
   /** Clients speak TLS alone, see `PaxlockOptions`. */
@@ -205,12 +207,12 @@ export class PaxlockCluster {
       `--${door}-port`,
       String(port),
     ]);
-    const { network, tls, root, args: common = [] } = this.#options;
+    const { network, tls, root, env = {}, args: common = [] } = this.#options;
     const bind = `127.0.0.1:${this.#portsOf(id).peerBind}`;
     const behind = network === undefined ? [] : ["--peer-bind", bind];
     const args = ["--node-id", String(id), ...behind, ...own, ...doors, ...common];
     const options = { args, directory: this.directory(id), port: this.clientPort(id), tls, root };
-    const node = await Paxlock.start(options, this.#scratch);
+    const node = await Paxlock.start({ ...options, env }, this.#scratch);
     this.#nodes.set(id, node);
     return node;
   }

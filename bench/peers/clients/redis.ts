@@ -19,7 +19,7 @@ import {
   type Release,
 } from "./contract.ts";
 
-const RELEASE_SCRIPT =
+export const RELEASE_SCRIPT =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
 const RELEASE_SHA = createHash("sha1").update(RELEASE_SCRIPT).digest("hex");
 /** For a request that waits in the server; no measurement is as long as that. */

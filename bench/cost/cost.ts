@@ -1,0 +1,133 @@
+/** Measures the work per lock/unlock pair of this checkout and of an earlier commit. */
+import { fileURLToPath } from "node:url";
+import { commitId } from "../../test/support/checkout.ts";
+import { LAST_RELEASE, releasedBuild } from "../../test/upgrade/released-build.ts";
+import { table } from "../report.ts";
+import { median, ratios, type Summary } from "../statistics.ts";
+import type { NodeCost, ProbedOptions } from "./probed-cluster.ts";
+import { sum, withProbedCluster } from "./probed-cluster.ts";
+import { runBatches, runWorkers, WORKLOADS, type Workload } from "./workloads.ts";
+
+const WORKERS = [100, 500];
+const ROUND_PAIRS = 20_000;
+/** Enough for V8 to finish optimising the request path. */
+const WARM_UP_PAIRS = 80_000;
+const SHORT_PAIRS = 500;
+const COUNTED_ROUNDS = 5;
+const COUNTED_BATCHES = 4;
+
+const METRICS = {
+  calls: "function calls",
+  allocatedBytes: "allocated bytes",
+  systemCalls: "reads and writes",
+  cpuMicros: "CPU time, µs",
+} as const;
+type Metric = keyof typeof METRICS;
+
+interface ByRole {
+  readonly leader: number;
+  /** The sum of both followers. */
+  readonly followers: number;
+}
+
+export interface CostRow {
+  readonly workload: string;
+  readonly metric: Metric;
+  readonly current: ByRole;
+  readonly earlier: ByRole;
+  /** Current divided by earlier, for all nodes, round by round. */
+  readonly ratio: Summary;
+}
+
+export interface CostRun {
+  /** @default the last release */
+  readonly commit?: string;
+  readonly directory: string;
+  readonly rounds: number;
+  readonly short: boolean;
+  readonly progress: (line: string) => void;
+}
+
+export async function measureCost(run: CostRun): Promise<CostRow[]> {
+  const revision = run.commit ?? LAST_RELEASE.commit;
+  const commit = commitId(fileURLToPath(new URL("../../", import.meta.url)), revision);
+  if (commit === null) throw new Error(`"${revision}" is neither a benchmark nor a commit`);
+  const root = await releasedBuild(commit);
+  const rows: CostRow[] = [];
+  for (const workload of run.short ? WORKLOADS.slice(0, 1) : WORKLOADS) {
+    run.progress(`cost of ${workload.name}, compared with ${commit.slice(0, 8)}`);
+    const options = { workload, directory: run.directory };
+    const [current, earlier] = [await countCalls(options), await countCalls({ ...options, root })];
+    rows.push(rowOf(workload.name, "calls", [current], [earlier]));
+    rows.push(...(await compareWarm(workload, root, run)));
+  }
+  return rows;
+}
+
+/** Returns the round with the fewest calls. Heartbeats, checkpoints and retries only ever add calls. */
+export async function countCalls(options: Omit<ProbedOptions, "countsCalls">): Promise<NodeCost[]> {
+  return withProbedCluster({ ...options, countsCalls: true }, async (measure) => {
+    const rounds: NodeCost[][] = [];
+    while (rounds.length < COUNTED_ROUNDS) {
+      rounds.push(await measure((port) => runBatches(port, options.workload, COUNTED_BATCHES)));
+    }
+    return rounds.reduce((a, b) => (total(b, "calls") < total(a, "calls") ? b : a));
+  });
+}
+
+/** Both clusters stay up and take turns, so that changes in the machine's speed affect both. */
+async function compareWarm(workload: Workload, root: URL, run: CostRun): Promise<CostRow[]> {
+  const options = { workload, directory: run.directory, countsCalls: false };
+  const load = (workers: number, pairs: number) => (port: number) =>
+    runWorkers(port, workload, { workers, pairs: run.short ? SHORT_PAIRS : pairs });
+  return withProbedCluster(options, async (measureCurrent) =>
+    withProbedCluster({ ...options, root }, async (measureEarlier) => {
+      await measureCurrent(load(Math.min(...WORKERS), WARM_UP_PAIRS));
+      await measureEarlier(load(Math.min(...WORKERS), WARM_UP_PAIRS));
+      const rows: CostRow[] = [];
+      for (const workers of WORKERS) {
+        const current: NodeCost[][] = [];
+        const earlier: NodeCost[][] = [];
+        while (current.length < run.rounds) {
+          current.push(await measureCurrent(load(workers, ROUND_PAIRS)));
+          earlier.push(await measureEarlier(load(workers, ROUND_PAIRS)));
+        }
+        for (const metric of ["allocatedBytes", "systemCalls", "cpuMicros"] as const) {
+          rows.push(rowOf(`${workload.name}, ${workers} workers`, metric, current, earlier));
+        }
+      }
+      return rows;
+    }),
+  );
+}
+
+export function total(nodes: readonly NodeCost[], metric: Metric): number {
+  return sum(nodes.map((node) => node[metric]));
+}
+
+type Rounds = readonly (readonly NodeCost[])[];
+
+function rowOf(workload: string, metric: Metric, current: Rounds, earlier: Rounds): CostRow {
+  const totals = (rounds: Rounds): number[] => rounds.map((nodes) => total(nodes, metric));
+  const ofRole = (rounds: Rounds, isLeader: boolean): number =>
+    median(totals(rounds.map((nodes) => nodes.filter((node) => node.isLeader === isLeader))));
+  const byRole = (rounds: Rounds): ByRole => ({
+    leader: ofRole(rounds, true),
+    followers: ofRole(rounds, false),
+  });
+  const ratio = ratios(totals(current), totals(earlier));
+  return { workload, metric, current: byRole(current), earlier: byRole(earlier), ratio };
+}
+
+export function costTable(rows: readonly CostRow[]): string {
+  const show = (value: number): string => (value < 100 ? value.toPrecision(3) : value.toFixed(0));
+  return table(
+    ["workload", "per pair", "leader", "earlier", "both followers", "earlier", "ratio"],
+    rows.map(({ workload, metric, current, earlier, ratio }) => [
+      workload,
+      METRICS[metric],
+      ...[current.leader, earlier.leader, current.followers, earlier.followers].map(show),
+      `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)})`,
+    ]),
+  );
+}
