@@ -4,8 +4,9 @@
  *
  * - `quick` is `npm test`: format, lint and types, a build, every `*.test.ts`, and the files in `SMOKE`.
  *   The simulator's unit tests run in the background.
- * - `long` is `npm run test:long`: all other tests.
+ * - `long` is `npm run test:long`: all other tests, except those of `release`.
  * - `all` is `npm run test:all`: both in one run. It is faster, because the unit tests in `PURE` run in the background too.
+ * - `release` is the first part of `npm run test:release`: the files that match `RELEASE`.
  * - `verify`: format, lint and types, the tests of `test/tidy`. Writes nothing but caches.
  * - `unit`: the other `*.test.ts`, and each `*.long.ts` that is named.
  * - `smoke`, `e2e`: a build, then the files in `SMOKE`, or every `*.e2e.ts`.
@@ -54,6 +55,9 @@ const SMOKE = [
   "test/cluster/three-nodes.e2e.ts",
   "test/clients/ioredis.e2e.ts",
 ];
+
+/** Planted bugs and benchmark smoke tests check the tests and tools, so they run only before a release. */
+const RELEASE = /\/mutation\.long\.ts$|^test\/bench\/(?!cost\.).*\.e2e\.ts$/;
 
 /** Folders of tests that ask what is done, not how fast; their servers have ports of their own. */
 const BESIDE = new Set([
@@ -581,7 +585,10 @@ interface Plan {
 }
 
 function planOf(what: string, patterns: readonly string[]): Plan | null {
-  const files = find(patterns);
+  const isSplit = ["long", "all", "release"].includes(what);
+  const files = find(patterns).filter(
+    (file) => !isSplit || RELEASE.test(name(file)) === (what === "release"),
+  );
   const isTidy = (file: string): boolean => name(file).startsWith(join("test", "tidy", ""));
   const isSmoke = (file: string): boolean => SMOKE.includes(name(file));
   const quick = files.filter((file) => file.endsWith(".test.ts"));
@@ -597,6 +604,7 @@ function planOf(what: string, patterns: readonly string[]): Plan | null {
         endToEnd: endToEnd.filter(isSmoke),
         background: quick.filter((file) => folderOf(file) === "sim"),
       };
+    case "release":
     case "long":
       return {
         checks: building,
@@ -633,7 +641,7 @@ async function main(): Promise<void> {
   const plan = planOf(what, patterns);
   if (plan === null) {
     progress.total.fail(
-      `${what} is unknown: give quick, long, all, verify, unit, smoke, e2e or clients`,
+      `${what} is unknown: give quick, long, all, release, verify, unit, smoke, e2e or clients`,
     );
     return;
   }
