@@ -656,6 +656,18 @@ export const LOCK_WAIT_MS_MAX = 2 ** 31 - 1;
 /** Duration of `--nx-wait`. The client does not know that it waits, so a longer wait would only run into its timeouts. */
 export const NX_WAIT_MS_MAX = 60_000;
 
+/** Duration of `--nx-wait yes`. It is half of the shortest default timeout of a lock library, that of redlock-rb. */
+export const NX_WAIT_RECOMMENDED_MS = 50;
+
+/** Time for which a polling client keeps its queue position without an attempt. Lock libraries retry much sooner. */
+export const NX_PLACE_KEPT_MS = 2_000;
+
+/** Retry interval up to which a free lock is kept for a polling client. A slower client would usually miss its turn. */
+export const NX_RETRY_MS_MAX = 500;
+
+/** Time for which a free lock is kept for one polling client. It covers the default retry intervals of lock libraries. */
+export const NX_TURN_MS_MAX = 320;
+
 /** Length of `--nx-wait-keys`. The pattern is matched against the keys of every contended request. */
 export const NX_WAIT_PATTERN_BYTES_MAX = 256;
 

@@ -21,6 +21,7 @@ import {
   NODE_ID_MAX,
   NX_WAIT_MS_MAX,
   NX_WAIT_PATTERN_BYTES_MAX,
+  NX_WAIT_RECOMMENDED_MS,
   OPERATION_BYTES_MAX,
   REQUEST_BULK_BYTES_MAX,
   REQUEST_BYTES_MAX,
@@ -93,6 +94,8 @@ export interface DurationOption extends OptionBase {
   readonly max: number;
   /** The meaning of -1, where `min` allows it. */
   readonly minusOne?: string;
+  /** If present, the option also accepts `yes` for this value, and `no` for 0. */
+  readonly yes?: number;
 }
 
 /** `yes` or `no`; `true` and `false` are accepted too. */
@@ -568,11 +571,11 @@ export const OPTIONS = [
     default: 0,
     min: 0,
     max: NX_WAIT_MS_MAX,
-    meaning:
-      "How long SET with NX and a TTL, or a lock library's acquire script, waits in the lock's queue before it reports that the lock is taken. The wait is also limited to a quarter of the requested TTL.",
+    yes: NX_WAIT_RECOMMENDED_MS,
+    meaning: `Turns on fair queueing for SET with NX and a TTL, and for the acquire scripts of lock libraries. An attempt waits for at most this time, and a client keeps its queue position while it retries. Use yes for the recommended ${NX_WAIT_RECOMMENDED_MS} ms.`,
     zero: "never wait",
     danger:
-      "Try-lock calls wait too. Use the same value on all nodes, and keep it below the clients' command timeouts.",
+      "Try-lock calls wait too. Use the same value on all nodes. A longer wait can fill the clients' connection pools and exceed their timeouts.",
   },
   {
     name: "nx-wait-keys",

@@ -10,9 +10,13 @@ import { findOption } from "./options.ts";
 import type { OptionName } from "./options.ts";
 import { splitWords } from "./config-file.ts";
 import { parseSize } from "./quantities.ts";
-import { toBytes, wholeNumber } from "./values.ts";
+import { switchValue, toBytes, wholeNumber } from "./values.ts";
 import { assert } from "../base/assert.ts";
-import { NX_WAIT_PATTERN_BYTES_MAX, TRACKED_KEYS_MAX } from "../base/limits.ts";
+import {
+  NX_WAIT_PATTERN_BYTES_MAX,
+  NX_WAIT_RECOMMENDED_MS,
+  TRACKED_KEYS_MAX,
+} from "../base/limits.ts";
 import { parseKeyEvents } from "../machine/keyspace/key-events.ts";
 
 /** Values that only a running node knows. */
@@ -61,7 +65,10 @@ export const REDIS_PARAMETERS: readonly RedisParameter[] = [
   number("client-query-buffer-limit", "queryBufferBytesMax", SIZE),
   number("slowlog-log-slower-than", "slowlogMicroseconds"),
   number("slowlog-max-len", "slowlogEntriesMax"),
-  number("nx-wait", "nxWaitMs"),
+  number("nx-wait", "nxWaitMs", {
+    ...INTEGER,
+    parse: (text) => switchValue(text, NX_WAIT_RECOMMENDED_MS) ?? wholeNumber(text),
+  }),
   {
     name: "nx-wait-keys",
     print: ({ values }) => values.nxWaitKeys,

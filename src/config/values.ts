@@ -28,6 +28,13 @@ export type Parsed =
   | { readonly ok: true; readonly value: OptionValue }
   | { readonly ok: false; readonly problem: string };
 
+/** Parses `yes` or `no` for a number that is also a switch. Returns null for other text, or if `yes` has no value. */
+export function switchValue(text: string, yes: number | undefined): number | null {
+  const parsed = parseBoolean(text);
+  if (yes === undefined || !parsed.ok) return null;
+  return parsed.value === true ? yes : 0;
+}
+
 /** Parses and checks the value of an option. */
 export function parseValue(option: Option, bytes: string): Parsed {
   switch (option.kind) {
@@ -38,7 +45,7 @@ export function parseValue(option: Option, bytes: string): Parsed {
     case "duration":
       return inBounds(
         option,
-        parseDuration(fromBytes(bytes) ?? "", option.unit),
+        switchValue(bytes, option.yes) ?? parseDuration(fromBytes(bytes) ?? "", option.unit),
         `is not a time${ambiguityOf(bytes)}`,
       );
     case "boolean":

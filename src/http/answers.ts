@@ -3,7 +3,7 @@ import { HISTORY_WARNINGS } from "../base/history-query.ts";
 import { HISTORY_KINDS } from "../base/history-sink.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
 import { RECOVERY_STATES } from "../commands/recovery-status.ts";
-import { TICKET_STATES } from "../machine/locks/lock-records.ts";
+import { PLACE_PHASES, TICKET_STATES } from "../machine/locks/lock-records.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
 type Answers = Readonly<Record<number, Schema>>;
@@ -119,7 +119,7 @@ const waiter = object(
     data: text,
     ticket: orNull(text),
   },
-  client,
+  { ...client, polling: { ...text, enum: [...PLACE_PHASES] } },
 );
 
 const lock = {

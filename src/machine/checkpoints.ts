@@ -107,6 +107,7 @@ export class Checkpoints {
       case "holder":
       case "waiter":
       case "moved-waiter":
+      case "polling-waiter":
       case "element-waiter":
       case "element-answer":
       case "session":

@@ -183,9 +183,11 @@ export class Executor implements OperationHost {
     if (!reading) this.messages.beginScript();
     keyspace.inScript = !reading;
     keyspace.scriptKeys = keys;
+    keyspace.scriptArguments = args;
     let outcome = this.#engine.run({ sha, body, keys, args, readOnly, level }, script);
     keyspace.inScript = false;
     keyspace.scriptKeys = NO_TEXTS;
+    keyspace.scriptArguments = NO_TEXTS;
     // The script was already charged for the elements that its commands scanned.
     keyspace.scanned = 0;
     if (keyspace.work.isCutShort) outcome = { kind: "aborted", reply: TOO_MUCH_WORK };

@@ -5,7 +5,7 @@
 import type { ErrorCause, ErrorReply, Reply, StatusReply } from "../base/reply.ts";
 import { errorReply, isError, status } from "../base/reply.ts";
 import type { ForeignPart } from "./cluster-map.ts";
-import { MOVED } from "./error-replies.ts";
+import { CALLED, MOVED } from "./error-replies.ts";
 import { QUEUED, scriptNeeds } from "./results.ts";
 
 /** Each row has the text of an error, and builds its cause from the first capture group. */
@@ -28,6 +28,7 @@ export function decodeStatus(text: string): StatusReply {
 }
 
 export function decodeError(text: string): ErrorReply {
+  if (text === CALLED.text) return CALLED;
   if (text.startsWith(MOVED.text)) {
     const suffix = text.slice(MOVED.text.length);
     if (suffix === "") return MOVED;

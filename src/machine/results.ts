@@ -6,7 +6,7 @@
 import type { KeySlot } from "../base/key-slots.ts";
 import type { ErrorReply, Reply, StatusReply } from "../base/reply.ts";
 import { causeOf, errorReply } from "../base/reply.ts";
-import { MOVED } from "./error-replies.ts";
+import { CALLED, MOVED } from "./error-replies.ts";
 
 /** The request joined a wait queue. Its final reply follows when the wait ends. */
 export const QUEUED: StatusReply = { kind: "status", text: "QUEUED", isQueued: true };
@@ -17,6 +17,11 @@ export const QUEUED: StatusReply = { kind: "status", text: "QUEUED", isQueued: t
  */
 export function isQueued(reply: Reply): boolean {
   return typeof reply === "object" && reply !== null && "isQueued" in reply;
+}
+
+/** True if the node must repeat its NX request to take the lock. */
+export function isCall(reply: Reply): boolean {
+  return reply === CALLED;
 }
 
 /** True if the operation had no effect and must be routed again. */

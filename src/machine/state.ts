@@ -18,6 +18,7 @@ import {
   LOCK_ROW,
   LOST_SESSION_ROW,
   MOVED_WAITER_ROW,
+  POLLING_WAITER_ROW,
   SEQUENCE_ROW,
   SESSION_ROW,
   TICKET_ROW,
@@ -48,6 +49,7 @@ export const ROW_FORMATS = {
   "collection-lock": COLLECTION_LOCK_ROW,
   history: HISTORY_ROW,
   sequence: SEQUENCE_ROW,
+  "polling-waiter": POLLING_WAITER_ROW,
 } as const;
 
 export type StateRow = ReturnType<(typeof ROW_FORMATS)[keyof typeof ROW_FORMATS]>;

@@ -2,21 +2,28 @@
  * Queues a `SET … NX` or an acquire script that has found its lock taken, and translates the end of the wait into that
  * command's reply. The wait itself is a `LockRequest`; `machine/locks/nx-request.ts` describes how it differs.
  *
+ * A group with places does not grant a queued request. It calls the request, and this node then repeats it to take the
+ * lock, which shows that the node and its client are still there (`machine/locks/places.ts`).
+ *
  * The client receives the success reply only for a grant, and the failure reply only when the request is known to be
- * out of the queue and to hold nothing. In all other cases it receives an error, as any write may.
+ * over and to hold nothing. In all other cases it receives an error, as any write may.
  */
 import type { Millis } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
 import { isUnknown, mayHaveFailed } from "../group/reply-outcome.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { Acquisition } from "../machine/locks/lock-operation.ts";
 import { acquireAllOperation, acquireOperation } from "../machine/locks/lock-operation.ts";
+import { isCall } from "../machine/results.ts";
 import type { RoutedSink } from "./lane.ts";
 import type { LockRequestOperation } from "./lock-replies.ts";
 import type { LockRequest } from "./lock-request.ts";
 import type { LockService } from "./lock-service.ts";
 import type { LockSession } from "./lock-session.ts";
+import type { NodeContext } from "./node-context.ts";
+import { NO_GROUP } from "./routes.ts";
 
 /** The keys and lease that a command requests, and its two possible replies. */
 export interface NxAttempt {
@@ -32,6 +39,9 @@ export interface NxAttempt {
 /** A client cannot see how much of its lease is left, so a grant with less than this part of it is not delivered. */
 const LEASE_LEFT_LEAST = 1 / 2;
 
+/** If a call arrives this long after the end of the wait, as after a pause, the client may have timed out. */
+const CALL_LATE_MS: Millis = 25;
+
 export class NxWait {
   readonly #locks: LockService;
   readonly #attempt: NxAttempt;
@@ -39,6 +49,9 @@ export class NxWait {
   #session: LockSession | null = null;
   #request: LockRequest | null = null;
   #cancelTimer: (() => void) | null = null;
+  /** The boot time at which the wait ends. */
+  #endsMs: Millis = 0;
+  #isInterrupted = false;
   /** The error with which the wait was interrupted, if any. */
   #interruption: ErrorReply | null = null;
 
@@ -48,32 +61,63 @@ export class NxWait {
     this.#sink = sink;
   }
 
-  /** Joins the queue. `operation` comes from {@link nxOperation}. The sink may receive its reply before this returns. */
-  start(operation: LockRequestOperation, address: string): void {
-    const { context, sessions, requests } = this.#locks;
-    const { db, keys, busy } = this.#attempt;
+  /**
+   * Joins the queue. A `waitMs` of 0 only keeps the client's place, and needs the feature level `nxPlaces`. The sink may
+   * receive its reply before this returns.
+   */
+  start(waitMs: Millis, address: string): void {
+    const { context, sessions } = this.#locks;
     if (context.isStopping || sessions.refusal() !== null) {
-      this.#sink.resolve(busy);
+      this.#sink.resolve(this.#attempt.busy);
       return;
     }
     const session = sessions.openForNx(address);
     this.#session = session;
+    this.#endsMs = context.clock.boottimeMs() + waitMs;
     // The group times the wait, but group time does not advance during a failover.
-    this.#cancelTimer = context.scheduler.after(operation.waitMs + context.timings.tickMs, () => {
-      this.interrupt(null);
-    });
+    if (waitMs > 0) {
+      this.#cancelTimer = context.scheduler.after(waitMs + context.timings.tickMs, () =>
+        this.interrupt(null),
+      );
+    }
+    this.#ask(session, waitMs);
+  }
+
+  #ask(session: LockSession, waitMs: Millis): void {
+    const { context, sessions, requests } = this.#locks;
+    const { db, keys } = this.#attempt;
     const resolve = (reply: Reply): void => {
+      if (this.#wasCalled(reply) && !session.closed) {
+        this.#ask(session, this.#repeatedWaitMs());
+        return;
+      }
       this.#cancelTimer?.();
       sessions.close(session);
-      this.#ended(reply);
+      // A request without a wait cannot have been granted, so its errors do not concern the client.
+      this.#ended(waitMs === 0 && isError(reply) ? null : reply);
     };
     const group = context.routes.groupOfKeys(db, keys);
     const sink = { context: this.#sink.context, resolve };
-    this.#request = requests.ask(session, { group, operation }, sink);
+    const operation = nxOperation(this.#attempt, waitMs);
+    const request = requests.ask(session, { group, operation }, sink);
+    this.#request = waitMs > 0 ? request : null;
   }
 
-  /** Leaves the queue. If the lock was granted first, the client still receives it. */
+  /** A request that has left the queue without a notification has probably missed its call. */
+  #wasCalled(reply: Reply): boolean {
+    if (reply !== errors.WAIT_LOST) return isCall(reply);
+    return levelOf(this.#locks.context, this.#attempt) >= FEATURES.nxPlaces;
+  }
+
+  #repeatedWaitMs(): Millis {
+    const leftMs = Math.floor(this.#endsMs - this.#locks.context.clock.boottimeMs());
+    if (leftMs < -CALL_LATE_MS) return 0;
+    return this.#isInterrupted ? 1 : Math.max(1, leftMs);
+  }
+
+  /** Ends the wait. If the client's turn has come first, it still receives the lock. */
   interrupt(error: ErrorReply | null): void {
+    this.#isInterrupted = true;
     this.#interruption ??= error;
     this.#request?.interrupt(null);
   }
@@ -114,6 +158,12 @@ export class NxWait {
       router.send(routes.groupOf(db, key), release, "write", { resolve });
     }
   }
+}
+
+/** Returns the feature level of the keys' own group. An idle group keeps its old level until its next write. */
+export function levelOf(context: NodeContext, { db, keys }: NxAttempt): number {
+  const group = context.routes.groupOf(db, keys[0] ?? "");
+  return context.group(group === NO_GROUP ? 0 : group).summary.level;
 }
 
 /** Returns the lock request for an attempt. `LockRequestTracker.ask` fills in the fields that identify the client. */

@@ -5,7 +5,7 @@
  * all errors are the command's own. Only if it finds the lock taken is its reply held back for an `NxWait`.
  */
 import type { Millis } from "../base/ids.ts";
-import { LOCK_KEYS_MAX, LOCK_OWNER_BYTES_MAX } from "../base/limits.ts";
+import { LOCK_KEYS_MAX, LOCK_OWNER_BYTES_MAX, NX_WAIT_RECOMMENDED_MS } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { ScriptPlan } from "../commands/plan.ts";
 import type { ServerPort } from "../commands/server-port.ts";
@@ -13,20 +13,17 @@ import { setSpec } from "../commands/set.ts";
 import type { Settings } from "../config/settings.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { matchesPatternList } from "../machine/keyspace/pattern-list.ts";
+import { BLOCKED_TTL_PART_MAX } from "../machine/locks/places.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { RoutedSink } from "../router/lane.ts";
 import type { LockService } from "../router/lock-service.ts";
 import type { NxAttempt } from "../router/nx-wait.ts";
-import { nxOperation, NxWait } from "../router/nx-wait.ts";
-import { NO_GROUP } from "../router/routes.ts";
+import { levelOf, nxOperation, NxWait } from "../router/nx-wait.ts";
 import type { Connection } from "./connection.ts";
 import type { LockLog } from "./lock-log.ts";
 import { AcquireScripts, attemptOfSet } from "./nx-attempts.ts";
 import type { PendingReply } from "./reply-queue.ts";
-
-/** Clients subtract the time that a command took from their lease, so a wait may use only this part of the TTL. */
-const TTL_PART_MAX = 1 / 4;
 
 const WARNING_INTERVAL_MS: Millis = 60_000;
 
@@ -41,10 +38,17 @@ interface NxWaitsParts {
 export class NxWaits {
   readonly #parts: NxWaitsParts;
   readonly #scripts = new AcquireScripts();
+  /**
+   * The time at which each connection's last wait failed. Threads may be queued for the connection, one of them with the
+   * unlock, so a short wait is followed by an equal time without waits.
+   */
+  readonly #failedAtMs = new WeakMap<Connection, Millis>();
   #warnedAtMs = -Infinity;
+  #longestWaitMs: Millis = NX_WAIT_RECOMMENDED_MS;
 
   constructor(parts: NxWaitsParts) {
     this.#parts = parts;
+    this.#warnOfLongWait(parts.settings.values.nxWaitMs);
   }
 
   /** Returns the sink for a write that the connection is dispatching. It is `pending` unless the write may wait. */
@@ -69,11 +73,12 @@ export class NxWaits {
     if (attempt === null) return pending;
     const { commandsProcessed } = connection.session;
     const resolve = (reply: Reply): void => {
+      if (reply !== attempt.busy || pending.silent || !this.#mayQueue(attempt, connection)) {
+        pending.resolve(reply);
+        return;
+      }
       const isLast = connection.session.commandsProcessed === commandsProcessed;
-      const mayWait = reply === attempt.busy && isLast && !pending.silent && connection.isQuiet;
-      const waitMs = mayWait ? this.#remainingWaitMs(attempt, connection, pending) : 0;
-      if (waitMs > 0) this.#wait(attempt, waitMs, connection, pending);
-      else pending.resolve(reply);
+      this.#queue(attempt, isLast && connection.isQuiet, connection, pending);
     };
     return { context: pending, resolve };
   }
@@ -87,40 +92,71 @@ export class NxWaits {
     return own ?? settings.values.nxWaitMs;
   }
 
-  /** Returns how much longer a command that has found its lock taken may wait, or at most 0 if it may not. */
-  #remainingWaitMs(attempt: NxAttempt, connection: Connection, pending: PendingReply): Millis {
-    const { settings, port, locks } = this.#parts;
-    const { db, keys, value, ttlMs } = attempt;
+  #mayQueue(attempt: NxAttempt, connection: Connection): boolean {
+    const { settings, port } = this.#parts;
+    const { db, keys, value } = attempt;
     const pattern = port.tenants.nxWait(db).keys ?? settings.values.nxWaitKeys;
     const isCovered = pattern === "" || keys.every((key) => matchesPatternList(pattern, key));
     const fits = keys.length <= LOCK_KEYS_MAX && value.length <= LOCK_OWNER_BYTES_MAX;
-    if (!isCovered || !fits || !maySet(attempt, connection)) return 0;
-    const nowMs = locks.context.clock.monotonicMs();
-    if (!this.#isAvailable(attempt, nowMs)) return 0;
-    const totalMs = Math.min(this.#waitMsOf(connection), ttlMs * TTL_PART_MAX);
-    return Math.floor(totalMs - (nowMs - pending.startedAtMs));
+    return isCovered && fits && maySet(attempt, connection);
   }
 
-  /** Only the level of the keys' own group counts, because an idle group keeps its old level until its next write. */
-  #isAvailable({ db, keys }: NxAttempt, nowMs: Millis): boolean {
-    const { context } = this.#parts.locks;
-    const group = context.routes.groupOf(db, keys[0] ?? "");
-    const { level } = context.group(group === NO_GROUP ? 0 : group).summary;
-    if (level >= FEATURES.nxWait) return true;
-    if (nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return false;
+  /** Handles a command that has found its lock taken. `mayBlock` is false if its connection has other work. */
+  #queue(
+    attempt: NxAttempt,
+    mayBlock: boolean,
+    connection: Connection,
+    pending: PendingReply,
+  ): void {
+    const { locks } = this.#parts;
+    const level = levelOf(locks.context, attempt);
+    if (level < FEATURES.nxWait) {
+      this.#warnOfLevel(level);
+      pending.resolve(attempt.busy);
+      return;
+    }
+    const hasPlaces = level >= FEATURES.nxPlaces;
+    const nowMs = locks.context.clock.monotonicMs();
+    const settingMs = this.#waitMsOf(connection);
+    const isLong = settingMs > NX_WAIT_RECOMMENDED_MS;
+    if (isLong) this.#warnOfLongWait(settingMs);
+    const failedAtMs = this.#failedAtMs.get(connection) ?? -Infinity;
+    const isBusy = hasPlaces && !isLong && pending.startedAtMs - failedAtMs < settingMs;
+    const totalMs = Math.min(settingMs, attempt.ttlMs * BLOCKED_TTL_PART_MAX);
+    const waitMs = Math.floor(totalMs - (nowMs - pending.startedAtMs));
+    if (mayBlock && !isBusy && waitMs > 0) this.#wait(attempt, waitMs, connection, pending);
+    else if (!hasPlaces) pending.resolve(attempt.busy);
+    else {
+      const sink = { context: pending, resolve: (reply: Reply) => pending.resolve(reply) };
+      new NxWait(locks, attempt, sink).start(0, connection.session.address);
+    }
+  }
+
+  #warnOfLevel(level: number): void {
+    const nowMs = this.#parts.locks.context.clock.monotonicMs();
+    if (nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
     this.#warnedAtMs = nowMs;
     this.#parts.warn(
       `nx-wait has no effect until all nodes are upgraded: it needs feature level ${FEATURES.nxWait}, and the cluster is at level ${level}`,
     );
-    return false;
+  }
+
+  /** Warns at startup, or at the first use of a longer wait from CONFIG SET or TENANT SET. */
+  #warnOfLongWait(waitMs: Millis): void {
+    if (waitMs <= this.#longestWaitMs) return;
+    this.#longestWaitMs = waitMs;
+    this.#parts.warn(
+      `nx-wait is ${waitMs} ms: waiting commands can fill a client's connection pool, and a client with a shorter command timeout can be granted a lock after it gave up; "nx-wait yes" (${NX_WAIT_RECOMMENDED_MS} ms) is fair too, and avoids both`,
+    );
   }
 
   #wait(attempt: NxAttempt, waitMs: Millis, connection: Connection, pending: PendingReply): void {
     const { locks, lockLog } = this.#parts;
     const { session } = connection;
-    const operation = nxOperation(attempt, waitMs);
-    const logEnd = lockLog?.noteWait(session, operation, undefined);
+    const logEnd = lockLog?.noteWait(session, nxOperation(attempt, waitMs), undefined);
     const resolve = (reply: Reply): void => {
+      if (reply === attempt.busy)
+        this.#failedAtMs.set(connection, locks.context.clock.monotonicMs());
       logEnd?.(reply === attempt.busy ? null : reply);
       pending.resolve(reply);
     };
@@ -130,7 +166,7 @@ export class NxWaits {
     connection.onAccessChanged = () => {
       if (session.access !== null) wait.interrupt(null);
     };
-    wait.start(operation, session.address);
+    wait.start(waitMs, session.address);
   }
 }
 

@@ -1,7 +1,8 @@
 /** The reply to a queued SET NX matches the state of the lock, whatever races with the grant. */
 import * as assert from "uvu/assert";
 import { isError, OK } from "../../src/base/reply.ts";
-import { nxOperation, NxWait } from "../../src/router/nx-wait.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
+import { NxWait } from "../../src/router/nx-wait.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { acquire, holderOf, LockClient, waitersOf } from "../replica/lock-world.ts";
@@ -11,8 +12,12 @@ import { suite } from "../support/suite.ts";
 const KEY = "0k";
 
 /** A cluster in which a client of the leader holds the key. */
-function contended(): { world: ClusterWorld; holder: LockClient; follower: TestNode } {
-  const world = ClusterWorld.ready({ groups: 1 });
+function contended(featureLevel = FEATURE_LEVEL): {
+  world: ClusterWorld;
+  holder: LockClient;
+  follower: TestNode;
+} {
+  const world = ClusterWorld.ready({ groups: 1, featureLevel });
   const holder = new LockClient(world.leader(0));
   world.answered(holder.ask(acquire(KEY, "holder")));
   return { world, holder, follower: world.follower(0) };
@@ -23,8 +28,9 @@ function queue(world: ClusterWorld, node: TestNode, ttlMs = 60_000): [NxWait, An
   const attempt = { db: 0, keys: [KEY], value: "me", ttlMs, granted: OK, busy: null };
   const answer = new Answer();
   const wait = new NxWait(node.core.locks, attempt, answer);
-  wait.start(nxOperation(attempt, ttlMs / 4), "client");
-  world.until("the request is queued", () => waitersOf(world, 0) === 1);
+  const before = waitersOf(world, 0);
+  wait.start(ttlMs / 4, "client");
+  world.until("the request is queued", () => waitersOf(world, 0) === before + 1);
   return [wait, answer];
 }
 
@@ -59,8 +65,8 @@ suite("router/nx-wait", (test) => {
     assert.equal([...seen], [OK, null]);
   });
 
-  test("an interrupted wait replies OK for a grant whose notification was lost", () => {
-    const { world, holder, follower } = contended();
+  test("without places, an interrupted wait replies OK for a grant whose notification was lost", () => {
+    const { world, holder, follower } = contended(FEATURES.nxPlaces - 1);
     const [wait, answer] = queue(world, follower);
     world.cut(follower.id);
     world.answered(holder.release(KEY, "holder"));
@@ -70,9 +76,9 @@ suite("router/nx-wait", (test) => {
     assert.is(holderOf(world, KEY), "me");
   });
 
-  test("a disconnect leaves the queue, but does not release a grant", () => {
+  test("without places, a disconnect leaves the queue, but does not release a grant", () => {
     for (const isGranted of [false, true]) {
-      const { world, holder, follower } = contended();
+      const { world, holder, follower } = contended(FEATURES.nxPlaces - 1);
       const [wait, answer] = queue(world, follower);
       world.cut(follower.id);
       if (isGranted) world.answered(holder.release(KEY, "holder"));
@@ -93,6 +99,37 @@ suite("router/nx-wait", (test) => {
     assert.is(world.answered(answer), OK);
   });
 
+  test("a node that missed its call takes the lock once it has looked the request up", () => {
+    const { world, holder, follower } = contended();
+    const [, answer] = queue(world, follower);
+    world.pass(50);
+    world.cut(follower.id);
+    world.answered(holder.release(KEY, "holder"));
+    world.pass(100);
+    assert.is(holderOf(world, KEY), "");
+    world.heal();
+    assert.is(world.answered(answer), OK);
+  });
+
+  test("a node that was frozen beyond the end of the wait does not take the lock", () => {
+    const { world, holder, follower } = contended();
+    const [, answer] = queue(world, follower, 4_000);
+    follower.freeze();
+    world.answered(holder.release(KEY, "holder"));
+    world.pass(1_500);
+    follower.thaw();
+    assert.equal([world.answered(answer), holderOf(world, KEY)], [null, ""]);
+  });
+
+  test("the waiters of a failed node delay a live client by less than a second", () => {
+    const { world, holder, follower } = contended();
+    for (let count = 0; count < 10; count += 1) queue(world, follower);
+    const [, answer] = queue(world, world.leader(0));
+    follower.kill();
+    holder.release(KEY, "holder");
+    assert.is(world.answered(answer, 1_000), OK);
+  });
+
   test("a failover does not extend the wait", () => {
     const { world, follower } = contended();
     const [, answer] = queue(world, follower, 16_000);
@@ -101,8 +138,8 @@ suite("router/nx-wait", (test) => {
     untilIdle(world);
   });
 
-  test("a grant that arrives with less than half of its lease is released, and the reply is nil", () => {
-    const { world, holder, follower } = contended();
+  test("without places, a grant that arrives with less than half of its lease is released, and the reply is nil", () => {
+    const { world, holder, follower } = contended(FEATURES.nxPlaces - 1);
     const [, answer] = queue(world, follower, 4_000);
     follower.freeze();
     world.answered(holder.release(KEY, "holder"));

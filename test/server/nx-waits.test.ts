@@ -33,6 +33,7 @@ function contend(
     lockLog: null,
     warn: (text: string) => warnings.push(text),
   } as unknown as ConstructorParameters<typeof NxWaits>[0]);
+  assert.match(warnings.shift() ?? "", /^nx-wait is 5000 ms: .* pool.* timeout/);
   const answers = [new Answer(), new Answer(), new Answer()];
   for (const answer of answers) {
     const connection = { session: fakeSession(), isQuiet: true, blockUntilInput: () => undefined };

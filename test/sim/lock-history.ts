@@ -49,7 +49,7 @@ export function keysOfClaim(
   return claim.kind === "lock-acquire" ? [claim.key] : claim.keys;
 }
 
-const QUEUED = /^\{?(?:mix|rw|sem|all|dead|quiet):/;
+const QUEUED = /^\{?(?:mix|rw|sem|all|dead|quiet|poll):/;
 
 /** Whether the lock engine's clients use the key. */
 export const isQueued = (key: string): boolean => QUEUED.test(key);

@@ -28,6 +28,9 @@ export interface Mutant {
 /** Clients that do nothing but wait for one another. */
 const CIRCLES = ["--lock-clients=12", "--cycles", "--clients=1"] as const;
 
+/** Small runs with clients that poll under `--nx-wait`. */
+const POLLING = ["--polling", "--lock-clients=3", "--short", "--no-moves", "--faults=none"];
+
 /** Clients that wait for elements of lists. */
 const ELEMENTS = ["--lock-clients=0", "--element-clients=8"] as const;
 
@@ -570,16 +573,16 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "SET NX passes those who wait",
     file: "machine/locks/lock-table.ts",
-    find: "return lock !== null && (this.isDelayed(lock) || this.hasWaiters(lock));",
-    replace: "return lock !== null && this.isDelayed(lock);",
+    find: "if (!this.hasWaiters(lock)) return false;",
+    replace: "if (lock !== null) return false;",
     flags: ["--lock-clients=12"],
     known: "mutant-3",
   },
   {
     title: "a waiter is granted after its deadline",
     file: "machine/locks/acquire.ts",
-    find: "deadlineMs: nowMs + operation.waitMs,",
-    replace: "deadlineMs: nowMs + operation.waitMs + 30,",
+    find: "?? nowMs + operation.waitMs,",
+    replace: "?? nowMs + operation.waitMs + 30,",
     flags: ["--lock-clients=12"],
   },
   {
@@ -1013,7 +1016,28 @@ export const MUTANTS: readonly Mutant[] = [
     file: "router/nx-wait.ts",
     find: "    this.#request?.interrupt(null);\n",
     replace: "    this.#request?.withdraw(null);\n",
-    flags: ["--polling", "--lock-clients=3", "--short", "--no-moves", "--faults=none"],
+    flags: POLLING,
+  },
+  {
+    title: "SET NX takes a free lock from any place in the queue",
+    file: "machine/locks/lock-table.ts",
+    find: "return place === null || !isFirst(lock, place);",
+    replace: "return place === null;",
+    flags: POLLING,
+  },
+  {
+    title: "a place is granted while its client sleeps",
+    file: "machine/locks/grant-waiters.ts",
+    find: "if (waiter instanceof Place) {",
+    replace: 'if (waiter instanceof Place && waiter.polling.phase !== "expected") {',
+    flags: POLLING,
+  },
+  {
+    title: "the turn of a sleeping client never starts",
+    file: "machine/locks/places.ts",
+    find: "if (place.polling.turnMs > 0) return false;",
+    replace: 'if (place.polling.phase !== "blocked") return false;',
+    flags: POLLING,
   },
   {
     title: "a dropped replica forgets its promise",

@@ -1,6 +1,7 @@
 /**
  * Clients that take locks with SET NX under `--nx-wait`, on the keys that LOCK.ACQUIRE clients use too. A failed
  * attempt joins the queue through the server's `NxWait`, and is sometimes interrupted by another command or abandoned.
+ * A client that receives nil usually waits again at another node. It skips the SET, whose values must be unique.
  *
  * The attempt and its wait are two calls in the history, so the exclusion and linearizability checkers judge both.
  */
@@ -10,7 +11,7 @@ import { OK } from "../../src/base/reply.ts";
 import { isUnknown } from "../../src/group/reply-outcome.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { Lane } from "../../src/router/lane.ts";
-import { nxOperation, NxWait } from "../../src/router/nx-wait.ts";
+import { NxWait } from "../../src/router/nx-wait.ts";
 import { Violation } from "./checkers/checker.ts";
 import type { Clients } from "./clients.ts";
 import type { FaultyWorld } from "./fault-injector.ts";
@@ -56,10 +57,15 @@ export class PollingClients {
       const [node, key] = [this.#random.pick(nodes), this.#random.pick(MIXED_KEYS)];
       const ttlMs = this.#random.between(swarm.leaseMsLeast, swarm.leaseMsMost);
       const turn = { client, node, key, owner: `p${clients.unique()}`, ttlMs };
-      this.#call(turn, { kind: "acquire", key, owner: turn.owner, ttlMs }, ({ outcome, reply }) => {
-        if (outcome === "answered" && reply === null) this.#wait(turn);
-        else this.#release(turn);
-      });
+      this.#attempt(turn);
+    });
+  }
+
+  #attempt(turn: Turn): void {
+    const { key, owner, ttlMs } = turn;
+    this.#call(turn, { kind: "acquire", key, owner, ttlMs }, ({ outcome, reply }) => {
+      if (outcome === "answered" && reply === null) this.#wait(turn);
+      else this.#release(turn);
     });
   }
 
@@ -77,7 +83,7 @@ export class PollingClients {
       this.#think(client);
       return;
     }
-    const waitMs = Math.floor(ttlMs / 4);
+    const waitMs = Math.min(Math.floor(ttlMs / 4), this.#random.pick([5, 50, Infinity]));
     const action = { kind: "lock", key, owner, ttlMs, waitMs } as const;
     const call = clients.record(client, { node: node.id, group: lockClients.groupOf(key), action });
     const attempt = { db: 0, keys: [key], value: owner, ttlMs, granted: OK, busy: null };
@@ -91,7 +97,7 @@ export class PollingClients {
       input.push(step);
       process.post(0, () => input.shift()?.());
     };
-    send(() => wait.start(nxOperation(attempt, waitMs), `poller:${client}`));
+    send(() => wait.start(waitMs, `poller:${client}`));
     if (this.#random.chance(1, 3)) {
       clients.later(this.#random.below(Math.min(waitMs, 30)), () =>
         send(() => wait.interrupt(null)),
@@ -122,7 +128,9 @@ export class PollingClients {
     }
     this.#call(turn, { kind: "get", key: turn.key }, (read) => {
       if (read.reply === turn.owner) throw new Violation(NAME, `${turn.owner} holds ${turn.key}`);
-      this.#think(turn.client);
+      // The checkers expect at most one grant for each value.
+      if (call.outcome === "unknown" || this.#random.chance(1, 4)) this.#think(turn.client);
+      else this.#wait({ ...turn, node: this.#random.pick(this.#world.nodes) });
     });
   }
 

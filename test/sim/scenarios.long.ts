@@ -78,6 +78,17 @@ const PLACED_RUNS_MAX = 40;
 suite(
   "sim/scenarios",
   (test) => {
+    test("polling clients use their places and miss turns, under faults and moves", () => {
+      const given = { polling: true, short: true, moves: true, lockClients: 3, clients: 1 };
+      const tallies = ["a", "b", "c", "d", "e", "f"].map((seed) => passed(`places-${seed}`, given));
+      for (const count of ["places used", "turns missed"] as const) {
+        assert.ok(
+          tallies.some((tally) => tally.of(count) > 0),
+          count,
+        );
+      }
+    });
+
     test("a cluster whose followers apply entries in batches survives crashes", () => {
       const shape = { groups: COMMIT_LAG_GROUPS_MIN, nodes: 3, ticks: 2_000, clients: 8 };
       passed("commit-lag", { ...shape, placement: "off", faults: ["crash"], faultEveryMs: 400 });

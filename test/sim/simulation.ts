@@ -68,6 +68,8 @@ import { Operator } from "./operator.ts";
 import { PlacementRun } from "./placement/placement-run.ts";
 import { holdQuietly } from "./placement/quiet-clients.ts";
 import { COLLECTION_KEYS, CollectionClients } from "./collection-clients.ts";
+import { Places } from "./checkers/places.ts";
+import { PlaceClients } from "./place-clients.ts";
 import { PollingClients } from "./polling-clients.ts";
 import { REDLOCK_KEYS, RedlockClients } from "./redlock-clients.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
@@ -222,8 +224,9 @@ export class Simulation implements World, FaultyWorld {
       this.#lockDeadlocks.refused(refused, nowMs);
     });
     this.#lockAnswers = new LockAnswers(swarm);
-    // Those after the first go by what it has made of the step.
     const lockCheckers: readonly Checker[] = [
+      ...(swarm.polling ? [new Places(tally)] : []),
+      // The checkers after this one use the state of its reference model.
       this.#lockQueue,
       this.#lockDeadlocks,
       this.#lockClosed,
@@ -420,6 +423,7 @@ export class Simulation implements World, FaultyWorld {
     if (this.swarm.polling) {
       const { returned } = this.#clientsWitness();
       new PollingClients(this, this.#root.split("polling clients"), returned).start();
+      new PlaceClients(this, this.#root.split("place clients")).start();
     }
     if (this.swarm.moves || this.swarm.scripts) this.#soleClient.start();
     if (this.swarm.redlock) this.#redlock.start();

@@ -72,6 +72,7 @@ suite(
         lockClients: 3,
       });
       assert.ok(tally.of("SET NX granted in turn") > 0);
+      assert.ok(tally.of("places used") > 0);
     });
 
     test("holders keep their clients through faults, moves and placement", () => {

@@ -11,6 +11,7 @@
 import { LOCK_TOGETHER_MARGIN_MS, LOCK_TOGETHER_MAX } from "../../src/base/limits.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Acquisition, LockMode } from "../../src/machine/locks/lock-operation.ts";
 import { isNxRequest } from "../../src/machine/locks/nx-request.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -34,12 +35,15 @@ import type {
   TwinWaiter,
 } from "./lock-state.twin.ts";
 import { REFUSED, WRONG_TYPE } from "./lock-state.twin.ts";
-import { LockStoreTwin } from "./lock-store.twin.ts";
+import { isIdle, LockStoreTwin } from "./lock-store.twin.ts";
 import { LockStringsTwin } from "./lock-strings.twin.ts";
 import { NumberedTwin } from "./numbered.twin.ts";
+import { isPlace, PlacesTwin } from "./places.twin.ts";
 
 type Of<Kind extends Operation["kind"]> = Extract<Operation, { kind: Kind }>;
 type Numberable = Of<"lock-acquire" | "lock-acquire-all" | "lock-renew" | "lock-release">;
+
+const QUEUE_FULL: Expected = { kind: "refusal", code: "QUEUEFULL" };
 
 const TICKET_KEPT_MS = 60_000;
 const BREAK_KEPT_MS = 3_600_000;
@@ -52,6 +56,8 @@ export class LockMachineTwin {
   readonly #store = new LockStoreTwin(this.touched);
   readonly #strings = new LockStringsTwin(this.#store);
   readonly #numbered = new NumberedTwin(this.#store);
+  readonly #places = new PlacesTwin(this.#store);
+  #level = 0;
   /** Inside a script nobody waits. */
   #scripted = false;
   #appliedMs = 0;
@@ -89,7 +95,12 @@ export class LockMachineTwin {
   }
 
   /** An entry with these stamps begins. */
-  begin({ nowMs, wallMs }: Pick<Entry, "nowMs" | "wallMs">): void {
+  begin({
+    nowMs,
+    wallMs,
+    level = 0,
+  }: Pick<Entry, "nowMs" | "wallMs"> & { readonly level?: number }): void {
+    this.#level = Math.max(this.#level, level);
     this.#appliedMs = nowMs;
     this.#store.nowMs = nowMs;
     this.#store.wallMs = wallMs;
@@ -168,9 +179,10 @@ export class LockMachineTwin {
     for (const waiter of waiters) {
       const end = (): void => {
         if (!this.#store.state.waiters.includes(waiter)) return;
-        this.#dismiss(waiter, null, "timed-out");
+        if (isPlace(waiter)) this.#places.deadlinePassed(waiter);
+        else this.#dismiss(waiter, null, "timed-out");
       };
-      ends.push({ row: Infinity, ms: waiter.deadlineMs, end });
+      ends.push({ row: waiter.poller?.row ?? Infinity, ms: waiter.deadlineMs, end });
     }
     const due = ends.filter(({ ms }) => this.#isPast(ms));
     for (const { end } of due.sort((a, b) => a.ms - b.ms || (a.row === b.row ? 0 : a.row - b.row)))
@@ -212,6 +224,7 @@ export class LockMachineTwin {
 
   /** A ticket that is not bound outlives the connection that asked for it. */
   #belongs(waiter: TwinWaiter, session: string): boolean {
+    if (isPlace(waiter) && waiter.poller.phase !== "blocked") return false;
     return waiter.claim.session === session && (!waiter.async || waiter.claim.bind);
   }
 
@@ -264,7 +277,14 @@ export class LockMachineTwin {
         continue;
       }
       const waiter = this.#nextToGrant();
-      if (waiter === undefined) return;
+      if (waiter === undefined) {
+        this.#places.missed = [];
+        return;
+      }
+      if (isPlace(waiter)) {
+        this.#places.startTurn(waiter);
+        continue;
+      }
       const [refusal] = waiter.keys.flatMap(
         (name) => this.#refusalOf(waiter.claim, name, waiter.all) ?? [],
       );
@@ -304,13 +324,13 @@ export class LockMachineTwin {
   #hasPart({ all, claim }: TwinWaiter, name: string): boolean {
     const { db, owner, mode, permits } = claim;
     const key = this.#store.find(db, name);
-    if (!all || key?.mode !== mode) return false;
+    if (!all || key?.mode !== mode || isNxRequest(claim)) return false;
     return key.holders.some((one) => one.owner === owner && one.permits === permits);
   }
 
   /** Who waits for a turn with a key, in order. */
   #line(db: number, name: string): TwinWaiter[] {
-    return this.#store.queue(db, name).filter((one) => !this.#hasPart(one, name));
+    return this.#store.queue(db, name).filter((one) => !isIdle(one) && !this.#hasPart(one, name));
   }
 
   /** First in a queue for more permits than there are by now. */
@@ -331,6 +351,10 @@ export class LockMachineTwin {
   #hasTurn(waiter: TwinWaiter): boolean {
     const { db } = waiter.claim;
     const { sessions } = this.#store.state;
+    if (isPlace(waiter)) {
+      const isDue = waiter.poller.phase === "blocked" || waiter.poller.phase === "expected";
+      return isDue && waiter.keys.every((name) => !this.#store.isTaken(db, name, waiter));
+    }
     // Whoever is away gets nothing.
     if (sessions.some(({ id, endsMs }) => endsMs !== 0 && this.#belongs(waiter, id))) return false;
     return waiter.keys.every(
@@ -616,7 +640,46 @@ export class LockMachineTwin {
 
   // --- LOCK.ACQUIRE, LOCK.ACQUIREALL ---
 
+  #isPoll(claim: Acquisition): boolean {
+    return isNxRequest(claim) && this.#level >= FEATURES.nxPlaces;
+  }
+
+  /** An attempt of a client that polls with SET NX. */
+  #poll(claim: Acquisition, keys: readonly string[], all: boolean): Expected {
+    const { db } = claim;
+    if (keys.some((name) => this.#modes(db, name).includes("permits"))) return WRONG_TYPE;
+    const own = this.#places.find(claim, keys);
+    if (claim.waitMs > 0 && keys.every((name) => !this.#store.isTaken(db, name, own))) {
+      if (own !== undefined) this.#store.leave(own);
+      const holders = keys.map((name) => this.#grant({ claim, provisional: false }, name));
+      for (const holder of holders) holder.deadlineMs = this.#store.nowMs + claim.ttlMs;
+      return this.#grantReply({ all, keys }, holders);
+    }
+    if (own === undefined && !this.#makeRoom(db, keys)) return QUEUE_FULL;
+    if (!this.#places.attempt(own ?? this.#places.create(claim, keys, all), claim)) return null;
+    this.#meet(claim);
+    return QUEUED;
+  }
+
+  /** Returns false if a queue is full, and has no idle place to drop. */
+  #makeRoom(db: number, keys: readonly string[]): boolean {
+    return keys.every((name) => {
+      const most = this.#store.lockOf(db, name)?.maxWaiters || Infinity;
+      const [last, ...beyond] = this.#store.queue(db, name).slice(most - 1);
+      if (last !== undefined && beyond.length === 0 && isIdle(last)) this.#store.leave(last);
+      return this.#store.queue(db, name).length < most;
+    });
+  }
+
+  /** The modes in which the key is held or requested. */
+  #modes(db: number, name: string): LockMode[] {
+    const waiters = this.#store.queue(db, name).filter((one) => !isIdle(one));
+    const modes = [this.#store.find(db, name)?.mode, ...waiters.map(({ claim }) => claim.mode)];
+    return modes.filter((one) => one !== undefined);
+  }
+
   #acquire(operation: Of<"lock-acquire">): Expected {
+    if (this.#isPoll(operation)) return this.#poll(operation, [operation.key], false);
     const { db, key: name, owner, mode, ttlMs, bind, permits, limit } = operation;
     if (bind || (operation.waitMs > 0 && !operation.async)) this.#comeBack(operation);
     if (this.#scripted && (bind || operation.async)) return REFUSED;
@@ -635,8 +698,7 @@ export class LockMachineTwin {
       key?.mode === "exclusive" && mode === "shared" && (operation.reentrant || !mayDowngrade);
     const isOwn = own !== undefined && (key?.mode === mode || alsoReads);
     if ((!isOwn || operation.reentrant) && this.#isTooLong(operation, name)) return OVER_MAX_TTL;
-    const modes = [key?.mode, ...this.#store.queue(db, name).map(({ claim }) => claim.mode)];
-    const present = modes.filter((one) => one !== undefined);
+    const present = this.#modes(db, name);
     if (!isOwn && present.some((one) => (one === "permits") !== (mode === "permits"))) {
       return WRONG_TYPE;
     }
@@ -700,6 +762,7 @@ export class LockMachineTwin {
   }
 
   #acquireAll(operation: Of<"lock-acquire-all">): Expected {
+    if (this.#isPoll(operation)) return this.#poll(operation, operation.keys, true);
     const { db, keys, mode, ttlMs, bind, owner, provisional, permits, limit } = operation;
     if (bind || provisional || operation.waitMs > 0) this.#comeBack(operation);
     if (this.#scripted && (bind || provisional)) return REFUSED;
@@ -717,8 +780,7 @@ export class LockMachineTwin {
         continue;
       }
       if (this.#isTooLong(operation, name)) return OVER_MAX_TTL;
-      const modes = [key?.mode, ...this.#store.queue(db, name).map(({ claim }) => claim.mode)];
-      const present = modes.filter((one) => one !== undefined);
+      const present = this.#modes(db, name);
       if (present.some((one) => (one === "permits") !== (mode === "permits"))) return WRONG_TYPE;
       if (mode === "permits") {
         const known = this.#store.limitOf(db, name);
@@ -751,6 +813,7 @@ export class LockMachineTwin {
     const upgrade = !all && mode === "exclusive" && this.#reads(db, keys[0] ?? "", owner);
     const same = this.#store.state.waiters.filter(
       (one) =>
+        !isPlace(one) &&
         one.claim.db === db &&
         one.claim.owner === owner &&
         one.claim.mode === mode &&
@@ -809,11 +872,7 @@ export class LockMachineTwin {
         return errorReply(`DEADLOCK ${owner} -> ${rival.claim.owner} -> ${owner}`);
       }
     }
-    const isFull = (name: string): boolean => {
-      const most = this.#store.lockOf(db, name)?.maxWaiters ?? 0;
-      return most !== 0 && this.#store.queue(db, name).length >= most;
-    };
-    if (old === undefined && keys.some(isFull)) return { kind: "refusal", code: "QUEUEFULL" };
+    if (old === undefined && !this.#makeRoom(db, keys)) return QUEUE_FULL;
     this.#noteLimit(claim, keys);
     for (const one of replaced) this.#dismiss(one, { kind: "anything" }, "cancelled");
     this.#store.state.waiterIds += 1;
@@ -1053,12 +1112,15 @@ export class LockMachineTwin {
       one.boot === asked.boot &&
       one.request === asked.request &&
       one.request !== 0;
-    const waiter = this.#store.state.waiters.find(({ claim, async }) => !async && isIt(claim));
+    const waiter = this.#store.state.waiters.find(
+      (one) => !one.async && isIt(one.claim) && this.#belongs(one, asked.session),
+    );
     if (waiter !== undefined) {
-      this.#store.leave(waiter);
+      if (isPlace(waiter)) this.#places.endAttempt(waiter);
+      else this.#store.leave(waiter);
       return 1;
     }
-    // A queued SET NX keeps its grant. The twin knows only such requests for one key, with values that are unique.
+    // A queued SET NX keeps its grant. The twin knows only the withdrawal of a grant for one key.
     if (isNxRequest(asked)) {
       const held = this.#store.state.keys.find(({ holders }) => holders.some(isIt));
       return held === undefined
@@ -1263,7 +1325,7 @@ export class LockMachineTwin {
     const places = [...new Set(queue.map(({ place }) => place))];
     return queue
       .filter(({ place }) => places.indexOf(place) < count)
-      .map(({ claim, arrivedMs, deadlineMs, place }): Expected => {
+      .map(({ claim, arrivedMs, deadlineMs, place, poller }): Expected => {
         const { owner, mode, permits, priority, session, address, data } = claim;
         const fields = {
           owner,
@@ -1276,6 +1338,7 @@ export class LockMachineTwin {
           session,
           address,
           data,
+          ...(poller === undefined ? {} : { polling: poller.phase }),
         };
         return { kind: "map", fields };
       });

@@ -98,6 +98,21 @@ export interface TwinWaiter {
   deadlineMs: number;
   /** Held the lock shared when it came: stands before all others. */
   upgrade: boolean;
+  poller?: TwinPoller;
+}
+
+/** The client of a place. */
+export interface TwinPoller {
+  /** Each phase has a new number, see {@link TwinHolder.row}. */
+  row: number;
+  phase: "blocked" | "called" | "expected" | "offered" | "idle";
+  /** The time at which the blocked attempt began, or at which the last attempt ended. */
+  seenMs: number;
+  /** The times between attempts. */
+  intervals: number[];
+  /** The durations of the attempts that have ended. */
+  waits: number[];
+  turnMs: number;
 }
 
 /** An owner cannot have its turn before another has let go, or had its own. */

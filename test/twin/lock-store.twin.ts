@@ -25,6 +25,10 @@ type Ending = "released" | "expired" | "broken" | "lost";
 /** A counter occupies its key like a holder whose name no client can send: this prefix and the value. */
 export const COUNTER = "\u0100";
 
+export function isIdle({ poller }: TwinWaiter): boolean {
+  return poller?.phase === "idle";
+}
+
 export class LockStoreTwin {
   state: TwinState = {
     tokens: 0,
@@ -76,12 +80,22 @@ export class LockStoreTwin {
   }
 
   /** A newcomer may not take it, although nobody holds it. */
-  isBlocked(db: number, name: string): boolean {
-    return this.queue(db, name).length > 0 || this.isDelayed(db, name);
+  isBlocked(db: number, name: string, own?: TwinWaiter): boolean {
+    const first = this.ranked(db, name).find((one) => one === own || !isIdle(one));
+    return first !== own || this.isDelayed(db, name);
   }
 
-  isTaken(db: number, name: string): boolean {
-    return this.find(db, name) !== undefined || this.isBlocked(db, name);
+  /** `own` is the caller's place in the key's queue, if it has one. */
+  isTaken(db: number, name: string, own?: TwinWaiter): boolean {
+    return this.find(db, name) !== undefined || this.isBlocked(db, name, own);
+  }
+
+  /** The places with this value that have no attempt in flight, earliest first. */
+  vacantPlaces(db: number, name: string, value: string): TwinWaiter[] {
+    return this.ranked(db, name).filter(
+      ({ claim, poller }) =>
+        claim.owner === value && ["expected", "offered", "idle"].includes(poller?.phase ?? ""),
+    );
   }
 
   isDelayed(db: number, name: string): boolean {
@@ -250,6 +264,8 @@ export class LockStoreTwin {
       this.tell("renewed", found, holder);
       return;
     }
+    const [place] = found === undefined ? this.vacantPlaces(db, name, value) : [];
+    if (place !== undefined) this.leave(place);
     if (found !== undefined) this.endAll(found, typeof regrant === "string" ? regrant : "broken");
     const lock = this.lockOf(db, name);
     if (lock !== undefined) lock.delayUntilMs = 0;
@@ -308,6 +324,11 @@ export class LockStoreTwin {
 
   /** Who waits for a key, in the order of their turns. */
   queue(db: number, name: string): TwinWaiter[] {
+    return this.ranked(db, name).sort((a, b) => Number(isIdle(a)) - Number(isIdle(b)));
+  }
+
+  /** Like {@link queue}, but idle places are at the position to which they can return. */
+  ranked(db: number, name: string): TwinWaiter[] {
     const priority = this.lockOf(db, name)?.policy === "priority";
     const rank = ({ arrivedMs, claim }: TwinWaiter): number =>
       priority ? arrivedMs - claim.priority * PRIORITY_AGE_MS : 0;

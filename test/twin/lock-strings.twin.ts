@@ -153,13 +153,14 @@ export class LockStringsTwin {
     if (looks && this.#store.isOfLocks(db, key)) return WRONG_TYPE;
     const old = this.#store.value(db, key) ?? null;
     const isThere = this.#store.find(db, key) !== undefined;
+    const isTaken = this.#store.isTaken(db, key, this.#store.vacantPlaces(db, key, value)[0]);
     // Nil would say that it was set.
-    if (when === "nx" && answer === "old" && !isThere && this.#store.isTaken(db, key)) {
+    if (when === "nx" && answer === "old" && !isThere && isTaken) {
       return { kind: "refusal", code: "TRYAGAIN" };
     }
     const holds =
       when === "always" ||
-      (when === "nx" && !this.#store.isTaken(db, key)) ||
+      (when === "nx" && !isTaken) ||
       (when === "xx" && isThere) ||
       (when === "ifeq" && old === compare) ||
       (when === "ifne" && old !== compare);

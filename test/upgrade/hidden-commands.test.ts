@@ -222,6 +222,7 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
     const rows: Record<PacketRow["kind"], 1> = {
       ...{ string: 1, content: 1, lock: 1, holder: 1, waiter: 1, session: 1, ticket: 1 },
       ...{ "moved-waiter": 1, "element-waiter": 1, "collection-lock": 1, sequence: 1 },
+      "polling-waiter": 1,
     };
     const changes: Record<MapChange["kind"], 1> = {
       groups: 1,
@@ -242,9 +243,10 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
     );
 
     assert.equal(distinct(moves.map(({ step }) => step.step)), Object.keys(steps).sort(), ADVICE);
-    // The JSON encoding ended before collections had holders and requests had numbers.
+    // The JSON encoding ended before collections had holders, requests had numbers and queues had places.
     const rowKinds = Object.keys(rows).filter(
-      (kind) => encoding === "binary" || !["collection-lock", "sequence"].includes(kind),
+      (kind) =>
+        encoding === "binary" || !["collection-lock", "sequence", "polling-waiter"].includes(kind),
     );
     assert.equal(distinct(packed), rowKinds.sort(), ADVICE);
     assert.equal(distinct(changed), Object.keys(changes).sort(), ADVICE);

@@ -105,6 +105,23 @@ function numberedRequests(log: Recorder): void {
   move(log, KeySlots.ALL);
 }
 
+/** Takes places through all of their phases. */
+function places(log: Recorder): void {
+  const attempt = (owner: string, request: number, waitMs: number): void => {
+    log.run(asking("k", owner, { session: `nx-${request}`, request, waitMs }));
+  };
+  log.command("set k holder px 9000");
+  attempt("retries", 1, 0);
+  log.nowMs += 20;
+  attempt("retries", 2, 0);
+  attempt("called", 3, 200);
+  attempt("blocked", 4, 200);
+  log.command("del k");
+  log.nowMs += 100;
+  attempt("once", 5, 0);
+  move(log, KeySlots.ALL);
+}
+
 function elementWaits(log: Recorder): void {
   const waits = [
     ...["blpop other list 5", "brpop list 0", "blmpop 5 2 other list right count 2"],
@@ -575,4 +592,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "longer-abandon-hold", level: 9, run: longerAbandonHold },
   { name: "leader-preference", level: 8, run: leaderPreference },
   { name: "numbered-requests", level: 9, run: numberedRequests },
+  { name: "places", level: 10, run: places },
 ];

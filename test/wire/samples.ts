@@ -541,6 +541,20 @@ const rowFields: {
     ...{ ...startFields, request: row },
   },
   waiter: waiterFields,
+  "polling-waiter": {
+    ...waiterFields,
+    polling: fc.record(
+      {
+        phase: fc.constantFrom("blocked", "called", "expected", "offered", "idle"),
+        waitId: text,
+        retryMs: time,
+        blockedMs: time,
+        absentMs: time,
+        turnMs: time,
+      },
+      { noNullPrototype: true },
+    ),
+  },
   "moved-waiter": { ...waiterFields, ticket: row },
   document: {
     row,

@@ -47,11 +47,12 @@ export function countPresent(keyspace: Keyspace, operation: KeysOperation): Repl
 
 /**
  * True if the key exists. In a script that can write, a key that is reserved for waiters also counts as
- * existing [L2]. Redlock scripts check EXISTS before a plain SET, and must not overtake the queue.
+ * existing [L2]. Redlock scripts check EXISTS before a plain SET, and must not overtake the queue. Their first
+ * argument is the value, which may have a place in that queue.
  */
 export function exists(keyspace: Keyspace, db: number, key: string): boolean {
   if (keyspace.lookupForRead(db, key) !== null) return true;
-  return keyspace.inScript && keyspace.locks.isReserved(db, key);
+  return keyspace.inScript && keyspace.locks.isReserved(db, key, keyspace.scriptArguments[0]);
 }
 
 /** Returns a version for WATCH that changes with every write to the key. It is empty for a missing key. */

@@ -98,6 +98,8 @@ export class Keyspace implements KeyspacePort {
   inScript = false;
   /** The KEYS of that script; empty if none runs. */
   scriptKeys: readonly string[] = [];
+  /** The ARGV of that script; empty if none runs. */
+  scriptArguments: readonly string[] = [];
   /**
    * Set when a read finds an expired key that is not deleted yet. The read must wait for the log entry that
    * deletes it.
@@ -295,7 +297,12 @@ export class Keyspace implements KeyspacePort {
 
   /** Creates a string key, which must be absent. This acquires a lock, so the key gets a new fencing token. */
   create(db: number, key: string, value: string, deadlineMs: Millis, client = this.client): void {
-    this.#acquiredBy(client, this.createItem(db, key, value, deadlineMs));
+    const item = this.createItem(db, key, value, deadlineMs);
+    if (item.lock === null) return this.#acquiredBy(client, item);
+    const { notifier } = this.locks;
+    notifier.granting = this.locks.usePlace(item);
+    this.#acquiredBy(client, item);
+    notifier.granting = null;
   }
 
   /** Completes a grant that has no holder record. The item must already be marked as changed. */

@@ -34,7 +34,9 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   const isFenced = item === null && isVoteFenced(keyspace, db, key, value);
   // NX also fails for a free key that has queued waiters, a lock delay [L2] or conflicting Redlock votes.
   const isReserved =
-    item === null && operation.when === "nx" && (isFenced || keyspace.locks.isReserved(db, key));
+    item === null &&
+    operation.when === "nx" &&
+    (isFenced || keyspace.locks.isReserved(db, key, value));
   if (isReserved || !holds(operation.when, old, operation.compare)) {
     if (operation.when === "nx") keyspace.locks.notifier.rejectedSet(operation, null);
     if (isReserved && answer === "old") return KEPT_FOR_OTHERS;

@@ -49,16 +49,24 @@ import { keepAlive } from "./sessions.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { nextInLine } from "./next-in-line.ts";
 import { isNxRequest } from "./nx-request.ts";
+import { isFirst as isFirstPlace } from "./find-place.ts";
+import type { Phase } from "./places.ts";
+import { phaseOfAttempt, placeOf } from "./places.ts";
 
 type AcquireRequest = LockAcquireOperation | LockAcquireAllOperation;
 
 export function acquire(keyspace: Keyspace, sent: LockAcquireOperation): Reply {
   const operation = acquireOperation(sent, sent, askerIn(keyspace, sent));
   const reply = tryAcquire(keyspace, operation);
-  if (reply === null || isError(reply)) {
+  if (isRejection(operation, reply)) {
     keyspace.locks.notifier.rejected(operation, operation.key, reply);
   }
   return reply;
+}
+
+/** An NX request that returns nil has a place. The command that it repeats was already reported as rejected. */
+function isRejection(request: AcquireRequest, reply: Reply): boolean {
+  return reply === null ? !isNxRequest(request) : isError(reply);
 }
 
 function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply {
@@ -132,7 +140,7 @@ function mayBeStaleSharedRequest(
 export function acquireAll(keyspace: Keyspace, sent: LockAcquireAllOperation): Reply {
   const operation = acquireAllOperation(sent, sent, askerIn(keyspace, sent));
   const reply = tryAcquireAll(keyspace, operation);
-  if (reply === null || isError(reply)) {
+  if (isRejection(operation, reply)) {
     for (const key of operation.keys) keyspace.locks.notifier.rejected(operation, key, reply);
   }
   return reply;
@@ -175,12 +183,17 @@ function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): 
   );
 }
 
-/** Grants an NX request if SET NX would succeed on all of its keys, and otherwise queues it [L16]. */
+/**
+ * Grants an NX request if SET NX would succeed on all of its keys, and otherwise queues it [L16]. A request without a
+ * wait only keeps its client's place, and is never granted.
+ */
 function tryAcquireNx(keyspace: Keyspace, request: AcquireRequest, keys: readonly string[]): Reply {
   const { locks } = keyspace;
   const { db } = request;
   const terms = termsOf(request);
-  let isFree = true;
+  const hasPlaces = keyspace.level >= FEATURES.nxPlaces;
+  const place = hasPlaces ? placeOf(keyspace, request, keys) : null;
+  let isFree = !hasPlaces || request.waitMs > 0;
   for (const key of keys) {
     const item = keyspace.lookup(db, key);
     if (item !== null && item.content !== null) return WRONG_TYPE;
@@ -188,12 +201,28 @@ function tryAcquireNx(keyspace: Keyspace, request: AcquireRequest, keys: readonl
     const isSemaphore =
       (item !== null && lock?.mode === "permits") || lock?.queue?.first()?.mode === "permits";
     if (isSemaphore) return modeDiffers("permits", "exclusive");
-    if (item !== null || locks.isReserved(db, key)) isFree = false;
+    const isNext =
+      place !== null && lock !== null && !locks.isDelayed(lock) && isFirstPlace(lock, place);
+    if (item !== null || (!isNext && locks.isReserved(db, key))) isFree = false;
   }
   const error = checkTenantLease(keyspace, request);
   if (error !== null) return error;
-  if (isFree) return checkGrantLimits(keyspace, terms, keys) ?? grantNow(keyspace, terms, keys);
-  return enqueue(keyspace, terms, keys, { old: [], place: null, upgrade: false });
+  if (!isFree) {
+    const phase = hasPlaces ? phaseOfAttempt(keyspace, request, place) : undefined;
+    return enqueue(keyspace, terms, keys, {
+      old: place === null ? [] : [place],
+      place,
+      upgrade: false,
+      phase,
+    });
+  }
+  // The place leaves first, because it has reserved the memory for the grant.
+  if (place !== null) locks.leave(place);
+  locks.notifier.granting = place;
+  const reply = checkGrantLimits(keyspace, terms, keys) ?? grantNow(keyspace, terms, keys);
+  locks.notifier.granting = null;
+  if (place !== null && isError(reply)) locks.notifier.denied("cancelled", place, reply);
+  return reply;
 }
 
 /** Returns the maximum memory that is needed to transfer a hold to the requesting connection. */
@@ -223,7 +252,8 @@ function checkRequest(
   if (isOwn) return null;
   const isSemaphore = mode === "permits";
   if (held !== null && (held === "permits") !== isSemaphore) return modeDiffers(held, mode);
-  const queuedMode = lock?.queue?.first()?.mode ?? null;
+  const first = lock?.queue?.first() ?? null;
+  const queuedMode = first === null || first.isIdle ? null : first.mode;
   if (queuedMode !== null && (queuedMode === "permits") !== isSemaphore)
     return modeDiffers(queuedMode, mode);
   const currentLimit = limitOf(lock);
@@ -440,12 +470,15 @@ function enqueue(
     old,
     place,
     upgrade,
+    phase,
   }: {
     /** The queued duplicates that this request replaces. */
     readonly old: readonly Waiter[];
     /** The waiter whose queue position this request takes, or null for the end of the queue. */
     readonly place: Waiter | null;
     readonly upgrade: boolean;
+    /** Present if the request is an attempt of a client that polls. */
+    readonly phase?: Phase | undefined;
   },
 ): Reply {
   const { locks, nowMs } = keyspace;
@@ -454,7 +487,12 @@ function enqueue(
     const lock = locks.find(db, key);
     const option = lock?.options.maxWaiters ?? 0;
     const waitersMax = option === 0 ? LOCK_WAITERS_MAX : Math.min(option, LOCK_WAITERS_MAX);
-    if ((lock?.queue?.size ?? 0) >= waitersMax) return queueFull(waitersMax);
+    const size = lock?.queue?.size ?? 0;
+    if (size < waitersMax) continue;
+    // An idle place may belong to a client that tried only once, so it must not keep others out of the queue.
+    const last = lock?.queue?.last();
+    if (size > waitersMax || last?.isIdle !== true) return queueFull(waitersMax);
+    endWaitUngranted(keyspace, last, null, "cancelled");
   }
   const isAdditional = place === null && old.length === 0;
   const error = isAdditional ? keyspace.limits.checkTenantWaiters(db) : null;
@@ -466,13 +504,16 @@ function enqueue(
   if (memoryError !== null) return memoryError;
   const tooLong = keyspace.limits.checkKeyLengths(keys);
   if (tooLong !== null) return tooLong;
-  for (const one of old) endWaitUngranted(keyspace, one, null, "cancelled");
+  const continuesWait = phase !== undefined && place !== null;
+  if (continuesWait) locks.leave(place);
+  else for (const one of old) endWaitUngranted(keyspace, one, null, "cancelled");
   initPermitLimit(keyspace, operation, keys);
   const single = operation.kind === "lock-acquire" ? operation : null;
   const isAsync = single?.async === true;
-  if (!isAsync || operation.bind) locks.sessions.ensure(operation);
+  const isBlocked = phase === undefined ? !isAsync : phase.polling.phase === "blocked";
+  if (isBlocked || operation.bind) locks.sessions.ensure(operation);
   const { owner, session, request, address } = operation;
-  const waiter = locks.waiters.enqueue(
+  const waiter = locks.waiters[continuesWait ? "add" : "enqueue"](
     keys.map((key) => locks.lockFor(db, key)),
     {
       mode: operation.mode,
@@ -493,7 +534,8 @@ function enqueue(
     {
       place: place?.place ?? 0,
       arrivedMs: place?.arrivedMs ?? nowMs,
-      deadlineMs: nowMs + operation.waitMs,
+      deadlineMs: phase?.deadlineMs ?? nowMs + operation.waitMs,
+      polling: phase?.polling,
       upgrade,
       owner,
       session,
@@ -501,5 +543,6 @@ function enqueue(
       address,
     },
   );
-  return isAsync ? waiter.row : QUEUED;
+  if (isAsync) return waiter.row;
+  return isBlocked ? QUEUED : null;
 }

@@ -3,7 +3,7 @@ import type { Reply } from "../../base/reply.ts";
 import type { DenialKind } from "../events.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { TicketState, Waiter } from "./lock-records.ts";
-import { ElementQueue } from "./lock-records.ts";
+import { ElementQueue, Place } from "./lock-records.ts";
 
 /**
  * True if the waiter wants to upgrade a shared lock to an exclusive one, and its owner still holds the shared
@@ -28,7 +28,8 @@ export function endWaitUngranted(
   removeWaiter(keyspace, waiter, state);
   if (waiter.lock instanceof ElementQueue) elements.storeReply(waiter, reply, 0);
   notifier.denied(denialKind(state, reply), waiter, reply);
-  notifier.waitEnded(waiter, reply);
+  const hasRequest = !(waiter instanceof Place) || waiter.polling.phase === "blocked";
+  if (hasRequest) notifier.waitEnded(waiter, reply);
 }
 
 function denialKind(state: TicketState, reply: Reply): DenialKind {

@@ -3,8 +3,9 @@ import { isDue } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { LockRecord } from "./lock-records.ts";
 import { ElementAnswer } from "./element-answers.ts";
-import { Holder, Lock, SequenceRecord, Session, Ticket, Waiter } from "./lock-records.ts";
+import { Holder, Lock, Place, SequenceRecord, Session, Ticket, Waiter } from "./lock-records.ts";
 import { LostSession } from "./lost-sessions.ts";
+import { endPhase } from "./places.ts";
 import { endSession } from "./sessions.ts";
 import { endUnclaimed } from "./tickets.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
@@ -30,7 +31,8 @@ function isBefore(record: LockRecord, item: { deadlineMs: number; row: number })
 
 function end(keyspace: Keyspace, record: LockRecord): void {
   const { locks } = keyspace;
-  if (record instanceof Waiter) endWaitUngranted(keyspace, record, null, "timed-out");
+  if (record instanceof Place) endPhase(keyspace, record);
+  else if (record instanceof Waiter) endWaitUngranted(keyspace, record, null, "timed-out");
   else if (record instanceof Holder) locks.endHolder(record, "expired");
   else if (record instanceof Session) endSession(keyspace, record);
   else if (record instanceof Ticket) {

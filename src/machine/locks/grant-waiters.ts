@@ -31,15 +31,18 @@ import {
   tokenPartsOf,
 } from "./grant.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
+import { Place } from "./lock-records.ts";
 import { locksOf } from "./lock-facts.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
 import { isNxRequest } from "./nx-request.ts";
+import { endPhase, removeUsedPlaces, startTurn } from "./places.ts";
 
 /** Call this after each operation, and after expiring records. */
 export function grantWaiters(keyspace: Keyspace): void {
   const { locks } = keyspace;
   if (locks.isSettled) return;
+  if (locks.usedPlaces.size > 0) removeUsedPlaces(keyspace);
   let index = 0;
   do {
     for (let lock = locks.takeTouched(index); lock !== null; lock = locks.takeTouched(index)) {
@@ -63,6 +66,11 @@ function grantNextWaiters(keyspace: Keyspace, lock: Lock): void {
     if (waiter === null) return;
     if (waiter.upgrade && !isUpgrade(keyspace, waiter)) {
       locks.waiters.demote(waiter);
+      continue;
+    }
+    if (waiter instanceof Place) {
+      if (locks.ledger.isPast(waiter.deadlineMs)) endPhase(keyspace, waiter);
+      else if (!areLocksFree(keyspace, waiter) || !startTurn(keyspace, waiter)) return;
       continue;
     }
     if (locks.isOver(waiter))
@@ -126,6 +134,10 @@ function heldToken(keyspace: Keyspace, { lock, owner }: Waiter): string {
 function isGrantable(keyspace: Keyspace, waiter: Waiter): boolean {
   // The client is disconnected and would not receive the grant. It may still return within the grace period.
   if ((waiter.belongsTo?.deadlineMs ?? 0) !== 0) return false;
+  return areLocksFree(keyspace, waiter);
+}
+
+function areLocksFree(keyspace: Keyspace, waiter: Waiter): boolean {
   if (waiter.others === null) return isFree(keyspace, waiter.lock, waiter);
   return locksOf(waiter).every((lock) => {
     // The lookup releases the lock if its lease has expired.

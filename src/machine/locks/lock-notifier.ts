@@ -227,10 +227,10 @@ export class LockNotifier {
     this.#add("rejected", key, plainClient(this.#host.client), details);
   }
 
-  /** Reports a wait that ends without a grant, once for each of its locks. */
-  denied(kind: DenialKind, waiter: Waiter, reply: Reply): void {
+  /** Reports a wait that ends without a grant, once for each of `locks`. */
+  denied(kind: DenialKind, waiter: Waiter, reply: Reply, locks = locksOf(waiter)): void {
     if (waiter.lock instanceof ElementQueue) return;
-    for (const lock of locksOf(waiter)) {
+    for (const lock of locks) {
       if (!this.#next(kind)) continue;
       const wait = { queuePosition: 0, waitedMs: this.#waitedMs(waiter), waiter };
       this.#add(kind, lock, waiter, requestDetails(waiter, reply, wait));
@@ -306,8 +306,7 @@ export class LockNotifier {
         mode: details.mode,
         leaseMs: details.leaseMs,
         waitedMs: details.waitedMs,
-        // A move keeps these three numbers, and a node never uses them twice.
-        request: waiter === null ? "" : `${waiter.node}.${waiter.boot}.${waiter.request}`,
+        request: waiter?.waitId ?? "",
         detail: details.reason,
         client: client.address,
         actor: isOthers || kind === "broken" || kind === "revoked" ? senderClient : "",

@@ -253,7 +253,10 @@ export type SharedWaitTerms = WaitTerms & {
 export type WaiterFields = Pick<
   Waiter,
   "place" | "arrivedMs" | "deadlineMs" | "upgrade" | "owner" | "session" | "request" | "address"
->;
+> & {
+  /** Present for a {@link Place}. */
+  readonly polling?: Polling | undefined;
+};
 
 /** A queued request. Its row id is also its ticket number. Keep it small, because there may be a million waiters. */
 export class Waiter extends LockRecord {
@@ -307,6 +310,21 @@ export class Waiter extends LockRecord {
   /** The session whose end cancels the wait, or null for an asynchronous request without BIND. */
   get belongsTo(): Session | null {
     return typeof this.from === "string" ? null : this.from;
+  }
+
+  /** False if the waiter outlives its session. */
+  get needsSession(): boolean {
+    return !this.async || this.bind;
+  }
+
+  /** True for a {@link Place} that other requests may overtake. */
+  get isIdle(): boolean {
+    return false;
+  }
+
+  /** Identifies the wait in the history. A move keeps these three numbers, and a node never uses them twice. */
+  get waitId(): string {
+    return `${this.node}.${this.boot}.${this.request}`;
   }
 
   get upgrade(): boolean {
@@ -378,6 +396,51 @@ export class MovedWaiter extends Waiter {
 
   override get ticket(): number {
     return this.issued;
+  }
+}
+
+/** The phases of a place, see `places.ts`. They are stored by index, so add new phases at the end. */
+export const PLACE_PHASES = ["blocked", "called", "expected", "offered", "idle"] as const;
+
+/** What a place records about its client. All times are durations, so a slot move need not convert them. */
+export interface Polling {
+  readonly phase: (typeof PLACE_PHASES)[number];
+  /** The {@link Waiter.waitId} of the first attempt. */
+  readonly waitId: string;
+  /** The longest time between two attempts, or 0 if the client has not retried. */
+  readonly retryMs: Millis;
+  /** The total time that the client's attempts will have been blocked at the place's deadline. */
+  readonly blockedMs: Millis;
+  /** The time from the end of the last attempt to the place's deadline. */
+  readonly absentMs: Millis;
+  /** The length of the turn of a place that is called or offered, and otherwise 0. */
+  readonly turnMs: Millis;
+}
+
+/** The queue position of a client that polls. It never changes: each phase has a new record at the same position. */
+export class Place extends Waiter {
+  readonly polling: Polling;
+
+  constructor(
+    row: number,
+    locks: readonly Lock[],
+    terms: SharedWaitTerms,
+    fields: WaiterFields & { readonly polling: Polling },
+  ) {
+    super(row, locks, terms, fields);
+    this.polling = fields.polling;
+  }
+
+  override get needsSession(): boolean {
+    return this.polling.phase === "blocked";
+  }
+
+  override get isIdle(): boolean {
+    return this.polling.phase === "idle";
+  }
+
+  override get waitId(): string {
+    return this.polling.waitId;
   }
 }
 

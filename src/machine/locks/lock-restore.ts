@@ -45,6 +45,7 @@ export class LockRestore {
         return this.#restoreHolder(row, storedMark);
       case "waiter":
       case "moved-waiter":
+      case "polling-waiter":
         return this.#restoreWaiter(row, storedMark);
       case "element-waiter":
         return this.#restoreElementWaiter(row, storedMark);
@@ -183,7 +184,10 @@ export class LockRestore {
     return this.#keyspace.locks.holders.restore(holder);
   }
 
-  #restoreWaiter(row: RowOf<"waiter" | "moved-waiter">, storedMark: number): boolean {
+  #restoreWaiter(
+    row: RowOf<"waiter" | "moved-waiter" | "polling-waiter">,
+    storedMark: number,
+  ): boolean {
     const locks = row.keys.map((key) => this.#lock(row.db, key));
     if (locks.length === 0 || new Set(locks).size !== locks.length) return false;
     const waiter = this.#keyspace.locks.waiters.makeWaiter(row.row, locks, row);

@@ -11,12 +11,14 @@ import { markOf } from "../row-ledger.ts";
 import { ElementAnswer } from "./element-answers.ts";
 import { inOrder } from "./lock-facts.ts";
 import { LOCK_MODES, LOCK_POLICIES } from "./lock-operation.ts";
-import type { LockNotice, LockOptions, LockRecord } from "./lock-records.ts";
+import type { LockNotice, LockOptions, LockRecord, Polling } from "./lock-records.ts";
 import {
   ElementQueue,
   Holder,
   Lock,
   MovedWaiter,
+  Place,
+  PLACE_PHASES,
   SequenceRecord,
   Session,
   Ticket,
@@ -124,6 +126,22 @@ export const MOVED_WAITER_ROW = rowFormat((fields, from: Waiter) => ({
   ticket: fields.varint(from.ticket),
 }));
 
+/** The place of a client that polls. */
+export const POLLING_WAITER_ROW = rowFormat((fields, from: Place) => ({
+  ...WAITER_ROW(fields, from),
+  kind: "polling-waiter" as const,
+  polling: fields.part(POLLING, from.polling),
+}));
+
+const POLLING = (fields: RowFields, from: Polling): Polling => ({
+  phase: fields.word(PLACE_PHASES, from.phase),
+  waitId: fields.text(from.waitId),
+  retryMs: fields.number(from.retryMs),
+  blockedMs: fields.number(from.blockedMs),
+  absentMs: fields.number(from.absentMs),
+  turnMs: fields.number(from.turnMs),
+});
+
 /** A blocked pop. Its row id determines its queue position. */
 export const ELEMENT_WAITER_ROW = rowFormat((fields, from: Waiter) => ({
   kind: "element-waiter" as const,
@@ -213,6 +231,7 @@ export type LockStateRow =
       | typeof LOCK_ROW
       | typeof WAITER_ROW
       | typeof MOVED_WAITER_ROW
+      | typeof POLLING_WAITER_ROW
       | typeof ELEMENT_WAITER_ROW
       | typeof ELEMENT_ANSWER_ROW
       | typeof SESSION_ROW
@@ -237,6 +256,7 @@ export function markOfRecord(record: {
 export function toRecordRow(record: LockRecord): LockStateRow {
   if (record instanceof Holder) return HOLDER_ROW(COPY, record);
   if (record instanceof MovedWaiter) return MOVED_WAITER_ROW(COPY, record);
+  if (record instanceof Place) return POLLING_WAITER_ROW(COPY, record);
   if (record instanceof Waiter) {
     const isForElement = record.lock instanceof ElementQueue;
     return isForElement ? ELEMENT_WAITER_ROW(COPY, record) : WAITER_ROW(COPY, record);

@@ -20,13 +20,14 @@ import { PerDatabase } from "../keyspace/per-database.ts";
 import { promoteSuccessor, successorOf } from "../legacy/provisional-holds.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
+import { findPlace, isFirst, isVacant } from "./find-place.ts";
 import { HolderTable } from "./holder-table.ts";
 import { earlier, inOrder, lockOf, locksOf, recordBytes, needsRow } from "./lock-facts.ts";
 import type { Ending, KeyspacePort } from "./keyspace-port.ts";
 import { ElementQueues } from "./element-queues.ts";
 import { LockLedger } from "./lock-ledger.ts";
 import { LockNotifier } from "./lock-notifier.ts";
-import type { DeadlockRecord, Holder, LockOptions, Waiter } from "./lock-records.ts";
+import type { DeadlockRecord, Holder, LockOptions, Place, Waiter } from "./lock-records.ts";
 import { ElementQueue, Lock, NO_OPTIONS } from "./lock-records.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
 import { isNxRequest } from "./nx-request.ts";
@@ -53,6 +54,10 @@ export class LockTable {
   #touched: Lock[] = [];
   /** The waiters to recheck when the current operation ends, in queue order. */
   readonly deferred = new SortedList<Waiter>((a, b) => a.place < b.place);
+  /** The places whose clients have set a key in the current operation. They leave their queues when it ends. */
+  readonly usedPlaces = new Map<Place, readonly Lock[]>();
+  /** For each lock, the length of the turn that a place has missed in the current operation. */
+  readonly missedTurns = new Map<Lock, Millis>();
   #deadlocks: DeadlockRecord[] = [];
   /** The number of the latest deadlock search that reached this group, see `LockLookOperation`. */
   deadlockLook = 0;
@@ -131,6 +136,7 @@ export class LockTable {
   settle(): void {
     for (const lock of this.#touched) this.#settle(lock);
     this.#touched = [];
+    if (this.missedTurns.size > 0) this.missedTurns.clear();
     this.sessions.removeIdle();
     this.tickets.evictOldest();
     this.sequences.settle();
@@ -171,15 +177,38 @@ export class LockTable {
   hasWaiters(lock: Lock): boolean {
     if (!this.ledger.hasOverdue) return nextInLine(lock) !== null;
     for (const waiter of lock.queue ?? []) {
+      if (waiter.isIdle) break;
       if (!this.isOver(waiter) && !alreadyHolds(lock, waiter)) return true;
     }
     return false;
   }
 
-  /** True if the key is free but has waiters or a delay, so that SET NX must not take it [L2]. */
-  isReserved(db: number, key: string): boolean {
+  /**
+   * True if the key is free but has waiters or a delay, so that SET NX must not take it [L2]. The waiters do not count
+   * if `value` has a place ahead of them.
+   */
+  isReserved(db: number, key: string, value?: string): boolean {
     const lock = this.findAbsent(db, key);
-    return lock !== null && (this.isDelayed(lock) || this.hasWaiters(lock));
+    if (lock === null) return false;
+    if (this.isDelayed(lock)) return true;
+    if (!this.hasWaiters(lock)) return false;
+    const place = value === undefined ? null : findPlace(lock, value, isVacant);
+    return place === null || !isFirst(lock, place);
+  }
+
+  /** Call this when a Redis command has created a key. Returns the place whose wait this ends, or null. */
+  usePlace(item: Item): Place | null {
+    const lock = lockOf(item);
+    const place = findPlace(lock, item.value, isVacant);
+    if (lock === null || place === null) return null;
+    const before = this.usedPlaces.get(place) ?? [];
+    if (before.includes(lock)) return null;
+    this.usedPlaces.set(place, [...before, lock]);
+    this.ledger.undoable(() => {
+      if (before.length === 0) this.usedPlaces.delete(place);
+      else this.usedPlaces.set(place, before);
+    });
+    return place;
   }
 
   /** True if the waiter has timed out or its session has expired. */

@@ -15,7 +15,7 @@ import type {
   LockStateOperation,
 } from "./lock-operation.ts";
 import type { Lock, LockNotice, LockOptions, Waiter } from "./lock-records.ts";
-import { NO_OPTIONS } from "./lock-records.ts";
+import { NO_OPTIONS, Place } from "./lock-records.ts";
 import { lockOf, needsRow } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
 
@@ -156,6 +156,7 @@ function waiterMap(keyspace: Keyspace, waiter: Waiter, position: number): MapRep
     ["data", waiter.data],
     ["ticket", waiter.async ? keyspace.shownTicket(waiter.ticket) : null],
     ...clientFields(keyspace, waiter.address),
+    ...(waiter instanceof Place ? [["polling", waiter.polling.phase] as const] : []),
   ]);
 }
 

@@ -14,15 +14,16 @@ export function alreadyHolds({ item, mode, sharedHolders }: Lock, waiter: Waiter
   return sharedHolders.get(waiter.owner)?.permits === waiter.permits;
 }
 
-/** Returns the first waiter that does not already hold the lock, or null. */
+/** Returns the first waiter that is not idle and does not already hold the lock, or null. */
 export function nextInLine(lock: Lock): Waiter | null {
   const first = lock.queue?.first() ?? null;
-  if (first === null || !alreadyHolds(lock, first)) return first;
+  if (first === null || first.isIdle) return null;
+  if (!alreadyHolds(lock, first)) return first;
   if (lock.next !== undefined) return lock.next;
   let next: Waiter | null = null;
   for (const waiter of lock.queue ?? []) {
     if (alreadyHolds(lock, waiter)) continue;
-    next = waiter;
+    if (!waiter.isIdle) next = waiter;
     break;
   }
   // Cache the result for a shared lock, where thousands of holders may be queued ahead with multi-key requests.

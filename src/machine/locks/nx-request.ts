@@ -9,6 +9,8 @@
  *
  * Each NX request has its own session, whose id marks the request in operations, waiters and holders. Clients cannot
  * choose such an id, and nodes create one only when the keys' group has the feature level `nxWait`.
+ *
+ * From the feature level `nxPlaces` on, a queued NX request is one attempt of a place, see `places.ts`.
  */
 const SESSION_PREFIX = "nx-";
 

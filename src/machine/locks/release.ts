@@ -33,7 +33,9 @@ import { wakeRedissonWaiters } from "./library-keys.ts";
 import { holderCount, holdersOf, isDataCollection } from "./lock-holders.ts";
 import type { Holder } from "./lock-records.ts";
 import { inOrder, lockOf } from "./lock-facts.ts";
+import { Place } from "./lock-records.ts";
 import { isNxRequest } from "./nx-request.ts";
+import { endAttempt } from "./places.ts";
 
 /** Releases a grant, whatever its hold count. */
 export function releaseGrant(keyspace: Keyspace, { item, holder }: Grant): void {
@@ -180,6 +182,10 @@ export function withdraw(
 ): Reply {
   const { session, node, boot, request } = operation;
   const waiter = keyspace.locks.sessions.waiterOf(operation);
+  if (waiter instanceof Place) {
+    endAttempt(keyspace, waiter);
+    return 1;
+  }
   if (waiter !== null) {
     keyspace.locks.leave(waiter);
     keyspace.locks.notifier.denied("cancelled", waiter, null);

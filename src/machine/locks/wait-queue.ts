@@ -16,6 +16,8 @@ export interface Queued {
   readonly arrivedMs: Millis;
   readonly priority: number;
   readonly upgrade: boolean;
+  /** Idle waiters come after all others. */
+  readonly isIdle: boolean;
 }
 
 /** Orders by arrival. Among duplicates at the same position, the newest comes first. */
@@ -70,6 +72,15 @@ export class SortedWaiters<W extends Queued> {
     return this.#order.first();
   }
 
+  last(): W | null {
+    return this.#order.at(this.size - 1);
+  }
+
+  /** True if `a` comes before `b` when neither is idle. */
+  ranksBefore(a: W, b: W): boolean {
+    return rankingOf(this.#policy)(a, b);
+  }
+
   /** Returns the waiter's zero-based position, or -1 if it is not in the queue. */
   placeOf(waiter: W): number {
     return this.#order.indexOf(waiter);
@@ -118,8 +129,19 @@ export class SortedWaiters<W extends Queued> {
   }
 }
 
+function rankingOf(policy: LockPolicy): (a: Queued, b: Queued) => boolean {
+  return policy === "priority" ? priorityBefore : fifoBefore;
+}
+
+function idleLast(policy: LockPolicy): (a: Queued, b: Queued) => boolean {
+  const ranksBefore = rankingOf(policy);
+  return (a, b) => (a.isIdle === b.isIdle ? ranksBefore(a, b) : b.isIdle);
+}
+
+const ORDERS = { fifo: idleLast("fifo"), priority: idleLast("priority") };
+
 function listOf<W extends Queued>(policy: LockPolicy): SortedList<W> {
-  return new SortedList<W>(policy === "priority" ? priorityBefore : fifoBefore);
+  return new SortedList<W>(ORDERS[policy]);
 }
 
 function addToIndex<W extends Queued>(byOwner: Map<string, W | readonly W[]>, waiter: W): void {

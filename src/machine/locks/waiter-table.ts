@@ -17,7 +17,7 @@ import type { KeyspacePort } from "./keyspace-port.ts";
 import type { LockLedger } from "./lock-ledger.ts";
 import type { LockNotifier } from "./lock-notifier.ts";
 import type { Lock, Terms, WaiterFields, WaitTerms } from "./lock-records.ts";
-import { MovedWaiter, Waiter } from "./lock-records.ts";
+import { MovedWaiter, Place, Waiter } from "./lock-records.ts";
 import type { SessionTable } from "./session-table.ts";
 import { keysOfElementWait } from "./pop-command.ts";
 import { SortedWaiters } from "./wait-queue.ts";
@@ -137,15 +137,27 @@ export class WaiterTable {
 
   /** Adds a waiter to the queues of its locks. A `place` of 0 means the end of the queue. */
   enqueue(locks: readonly Lock[], wanted: WaitTerms, place: WaiterFields): Waiter {
-    const row = this.#ledger.nextRowId();
-    const waiter = new Waiter(row, locks, this.#terms.of(wanted, place.upgrade), place);
-    this.rows.append(waiter);
-    if (!waiter.async || waiter.bind) this.#sessions.linkWaiter(waiter);
-    this.#insert(waiter);
+    const waiter = this.add(locks, wanted, place);
     if (this.#mayContinueChain(waiter.lock)) this.#notifier?.cyclePossible();
-    this.#ledger.markDirty(waiter);
     for (const lock of locks) this.#notifier?.queued(waiter, lock);
     return waiter;
+  }
+
+  /** Like {@link enqueue}, but publishes no event. */
+  add(locks: readonly Lock[], wanted: WaitTerms, fields: WaiterFields): Waiter {
+    const waiter = this.#create(this.#ledger.nextRowId(), locks, wanted, fields);
+    this.rows.append(waiter);
+    if (waiter.needsSession) this.#sessions.linkWaiter(waiter);
+    this.#insert(waiter);
+    this.#ledger.markDirty(waiter);
+    return waiter;
+  }
+
+  #create(row: number, locks: readonly Lock[], wanted: WaitTerms, fields: WaiterFields): Waiter {
+    const terms = this.#terms.of(wanted, fields.upgrade);
+    const { polling } = fields;
+    if (polling === undefined) return new Waiter(row, locks, terms, fields);
+    return new Place(row, locks, terms, { ...fields, polling });
   }
 
   /** Creates a waiter from a stored row. Pass it to {@link restore} once its session exists. */
@@ -154,8 +166,8 @@ export class WaiterTable {
     locks: readonly Lock[],
     wanted: WaitTerms & WaiterFields & { readonly ticket?: number },
   ): Waiter {
+    if (wanted.ticket === undefined) return this.#create(row, locks, wanted, wanted);
     const terms = this.#terms.of(wanted, wanted.upgrade);
-    if (wanted.ticket === undefined) return new Waiter(row, locks, terms, wanted);
     const waiter = new MovedWaiter(row, locks, terms, wanted);
     waiter.issued = wanted.ticket;
     return waiter;
@@ -233,11 +245,10 @@ export class WaiterTable {
   }
 
   restore(waiter: Waiter): boolean {
-    if ((!waiter.async || waiter.bind) && this.#sessions.find(waiter.session) === null)
-      return false;
+    if (waiter.needsSession && this.#sessions.find(waiter.session) === null) return false;
     this.rows.append(waiter);
     if (waiter instanceof MovedWaiter) this.#moved.set(waiter.ticket, waiter);
-    if (!waiter.async || waiter.bind) this.#sessions.linkWaiter(waiter);
+    if (waiter.needsSession) this.#sessions.linkWaiter(waiter);
     this.#insert(waiter);
     return true;
   }

@@ -1,5 +1,6 @@
 /** The queued form of SET NX, and how it differs from LOCK.ACQUIRE [L16]. */
 import * as assert from "uvu/assert";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { LockAcquireOperation } from "../../../src/machine/locks/lock-operation.ts";
 import { nxSessionId } from "../../../src/machine/locks/nx-request.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
@@ -15,6 +16,9 @@ import {
   WAIT,
   withOptions,
 } from "./lock-rig.ts";
+
+/** The levels at which a queued request is granted directly. `places.test.ts` covers the later ones. */
+const BEFORE_PLACES = { level: FEATURES.nxPlaces - 1 };
 
 /** `name` identifies the request in `LockRig.answers`. */
 function nx(key: string, value: string, name = value): LockAcquireOperation {
@@ -45,7 +49,7 @@ function withdrawal({ session, node, boot, request }: LockAcquireOperation): Ope
 
 suite("machine/locks/nx-requests", (test) => {
   test("requests with the holder's value are granted one at a time", () => {
-    const rig = new LockRig();
+    const rig = new LockRig(BEFORE_PLACES);
     rig.apply(set("k", "1"));
     for (const name of ["a", "b"]) assert.ok(isQueued(rig.apply(nx("k", "1", name))));
     assert.equal([rig.who("k"), rig.answers()], ["1 < 1 1", []]);
@@ -56,7 +60,7 @@ suite("machine/locks/nx-requests", (test) => {
   });
 
   test("a request for several keys waits for a key that has its own value", () => {
-    const rig = new LockRig();
+    const rig = new LockRig(BEFORE_PLACES);
     rig.apply(set("a", "1"), set("b", "other"));
     rig.apply(askingAll(["a", "b"], "1", { ...WAIT, session: nxSessionId("all") }));
     rig.apply(del("b"));
@@ -66,7 +70,7 @@ suite("machine/locks/nx-requests", (test) => {
   });
 
   test("LOCK.ACQUIRE with the same owner neither replaces nor joins a request", () => {
-    const rig = new LockRig();
+    const rig = new LockRig(BEFORE_PLACES);
     rig.apply(set("k", "holder"), nx("k", "me"));
     rig.acquire("k", "between", WAIT);
     rig.acquire("k", "me", WAIT);
@@ -74,7 +78,7 @@ suite("machine/locks/nx-requests", (test) => {
   });
 
   test("a request waits for readers, including one with its value, but not for a semaphore", () => {
-    const rig = new LockRig();
+    const rig = new LockRig(BEFORE_PLACES);
     rig.acquire("rw", "me", SHARED);
     assert.ok(isQueued(rig.apply(nx("rw", "me"))));
     assert.equal(rig.answers(), []);
@@ -85,7 +89,7 @@ suite("machine/locks/nx-requests", (test) => {
   });
 
   test("a withdrawal removes a waiter, but returns a grant instead of releasing it", () => {
-    const rig = new LockRig();
+    const rig = new LockRig(BEFORE_PLACES);
     const [first, second] = [nx("k", "first"), nx("k", "second")];
     rig.apply(set("k", "holder"), first, second, del("k"));
     assert.is(rig.apply(withdrawal(second)), 1);
@@ -98,14 +102,14 @@ suite("machine/locks/nx-requests", (test) => {
   });
 
   test("the lease starts with the grant, and MAXTTL does not shorten it", () => {
-    const rig = new LockRig();
+    const rig = new LockRig(BEFORE_PLACES);
     rig.apply(set("k", "holder"), withOptions("k", { maxTtlMs: 10 }), nx("k", "me"));
     rig.after(500).apply(del("k"));
     assert.is(rig.read({ kind: "ttl", db: 0, key: "k", unit: "ms", absolute: false }), 1_000);
   });
 
   test("requests add no edges to the wait-for graph", () => {
-    const rig = new LockRig();
+    const rig = new LockRig(BEFORE_PLACES);
     rig.apply(set("a", "1"), set("b", "worker"), nx("b", "1"));
     rig.acquire("a", "worker", WAIT);
     rig.acquire("b", "late", WAIT);

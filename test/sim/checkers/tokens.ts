@@ -2,6 +2,7 @@
 import { OK } from "../../../src/base/reply.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
+import { SHARED_VALUE } from "./places.ts";
 
 export class TokensRise implements Checker {
   readonly name = "tokens rise";
@@ -38,7 +39,8 @@ export class TokensRise implements Checker {
 
   #granted(key: string, owner: string, token: bigint): void {
     const before = this.#grants.get(key);
-    const isRepeat = before?.owner === owner;
+    // Only the shared value can be granted twice.
+    const isRepeat = before?.owner === owner && (owner !== SHARED_VALUE || token === before.token);
     if (before !== undefined && (isRepeat ? token !== before.token : token <= before.token)) {
       throw new Violation(this.name, `the token of ${key} goes from ${before.token} to ${token}`);
     }

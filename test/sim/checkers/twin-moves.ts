@@ -47,7 +47,10 @@ export function putInto(twin: LockMachineTwin, packet: LockMachineTwin): void {
   shiftTimes(from, twin.nowMs - packet.nowMs + MOVE_ROUNDING_MS);
   for (const session of from.sessions) merge(to, session);
   const holders = from.keys.flatMap((key) => key.holders).flatMap(withReader);
-  const rows = [...from.keys, ...holders, ...from.tickets].filter(({ row }) => row !== 0);
+  const pollers = from.waiters.flatMap(({ poller }) => poller ?? []);
+  const rows = [...from.keys, ...holders, ...pollers, ...from.tickets].filter(
+    ({ row }) => row !== 0,
+  );
   for (const one of rows.sort((a, b) => a.row - b.row)) one.row = to.rows += 1;
   to.keys.push(...from.keys);
   to.locks.push(...from.locks);
@@ -79,6 +82,7 @@ function shiftTimes(state: TwinState, byMs: number): void {
   for (const waiter of waiters) {
     waiter.deadlineMs = end(waiter.deadlineMs);
     waiter.arrivedMs += byMs;
+    if (waiter.poller !== undefined) waiter.poller.seenMs += byMs;
   }
   for (const lock of locks) {
     lock.delayUntilMs = end(lock.delayUntilMs);

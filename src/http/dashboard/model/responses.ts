@@ -27,6 +27,8 @@ export interface Waiter extends Client {
   readonly priority: number;
   readonly position: number;
   readonly waitedMs: number;
+  /** The phase of a client that polls with `SET … NX`. */
+  readonly polling?: string;
   readonly remainingMs: number;
   readonly data: string;
 }

@@ -152,6 +152,10 @@ function Queue({ lock }: { readonly lock: LockDetails | null }): VNode {
               kind: "number",
               cell: ({ priority }) => priority,
             },
+            queue.some(({ polling }) => polling !== undefined) && {
+              title: "Polling",
+              cell: ({ polling }) => polling ?? "",
+            },
             { title: "Waited", kind: "number", cell: ({ waitedMs }) => duration(waitedMs) },
             {
               title: "Times out in",
