@@ -217,7 +217,12 @@ async function runSection(
       console.log(`## Tenant isolation\n\n${loadTable(report.tenants)}\n`);
       break;
     case "fairness":
-      report.fairness = await measureFairness({ directory, short, progress });
+      report.fairness = await measureFairness({
+        directory,
+        short,
+        selection: options.cases ?? {},
+        progress,
+      });
       console.log(`## Fair queueing\n\n${fairnessText(report.fairness)}\n`);
       break;
     case "peers": {
@@ -260,7 +265,7 @@ function programsFor(sections: readonly Section[]): Program[] {
     history: ["initdb"],
     profile: ["redis-benchmark"],
     builds: ["redis-benchmark"],
-    fairness: ["redis-server", "python3", "go"],
+    fairness: ["redis-server"],
   };
   return [...new Set(sections.flatMap((section) => needs[section] ?? []))];
 }

@@ -1,5 +1,6 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from "node:util";
+import { CASES, selectionError, type Selection } from "./fairness/cases.ts";
 import { DEFAULT_PARTS, PARTS, type Part } from "./peers/parts.ts";
 
 export const SECTIONS = ["redis", "memory", "locks", "micro"] as const;
@@ -32,6 +33,8 @@ export interface BenchOptions {
   readonly svg: string | null;
   /** The parts of the `peers` suite to run. */
   readonly parts: readonly Part[];
+  /** The cases of the `fairness` suite to run. Absent unless that suite is named. */
+  readonly cases?: Selection;
   /** Built checkouts of other commits. */
   readonly beside: readonly string[];
   /** The commit that the `cost` suite compares with, if one was named. */
@@ -59,7 +62,7 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|fig
   scale          CPU time per lock/unlock pair at the busiest of three and of six nodes
   tenants        one tenant's latency while another one misbehaves in several ways
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
-                 about 2 minutes, and needs Python and Go
+                 about 11 minutes, and needs Python, Go, Ruby, Java and Maven
   peers          Paxlock beside etcd, ZooKeeper, redlock over five Redis, and one Redis;
                  about 16 minutes
   queries        who held a lock at a given time, on ten million events in PostgreSQL;
@@ -75,6 +78,10 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|fig
   --svg <file>   draws the comparison with peers there
   --part <name>  runs only this part of peers; may be repeated (default: all but locks):
                  ${PARTS.join(", ")}
+  --library <name>, --hold <ms>, --mode <name>
+                 run only these cases of fairness; each may be repeated:
+                 ${CASES.library.join(", ")};
+                 ${CASES.hold.join(", ")}; ${CASES.mode.join(", ")}
   --beside <dir> a built checkout of another commit, for builds; may be repeated
   --dir <folder> where data is kept during the run, and profiles after it; choose the disk
                  (default .tmp)
@@ -99,6 +106,9 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
         json: { type: "string" },
         svg: { type: "string" },
         part: { type: "string", multiple: true },
+        library: { type: "string", multiple: true },
+        hold: { type: "string", multiple: true },
+        mode: { type: "string", multiple: true },
         beside: { type: "string", multiple: true },
         dir: { type: "string" },
         help: { type: "boolean", short: "h", default: false },
@@ -136,6 +146,9 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
   if (values.beside !== undefined && !sections.includes("builds")) {
     return { kind: "wrong", message: "--beside names a checkout for the benchmark of builds" };
   }
+  const cases = { library: values.library, hold: values.hold, mode: values.mode };
+  const message = selectionError(cases, sections.includes("fairness"));
+  if (message !== null) return { kind: "wrong", message };
   return {
     kind: "run",
     options: {
@@ -145,6 +158,7 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
       json: values.json ?? null,
       svg: values.svg ?? null,
       parts: named === undefined ? DEFAULT_PARTS : PARTS.filter((part) => named.includes(part)),
+      ...(sections.includes("fairness") && { cases }),
       beside: values.beside ?? [],
       ...(commit !== undefined && { commit }),
       directory: values.dir ?? null,

@@ -1,112 +1,209 @@
 /**
  * Fairness for unmodified lock libraries: 20 workers compete for one key, on one Redis server and on three Paxlock nodes
- * with `--nx-wait`. `LOCK.ACQUIRE … WAIT` on the same nodes is the reference for the longest wait.
+ * with `--nx-wait`. Workers mostly sleep, so all cases of one library and hold time run at once, each on its own key.
  */
+import { randomUUID } from "node:crypto";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { NX_WAIT_RECOMMENDED_MS } from "../../src/base/limits.ts";
 import { PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
+import { RespClient } from "../../test/support/resp-client.ts";
 import { LockServer, redisSystem } from "../lock-server.ts";
 import { table } from "../report.ts";
-import type { Workers } from "./workers.ts";
-import { installLibraries, lockAcquire } from "./workers.ts";
+import type { LibraryName, Selection } from "./cases.ts";
+import { selected } from "./cases.ts";
+import { LIBRARIES } from "./libraries.ts";
+import type { Workers, Workload } from "./workers.ts";
+import { KEY_PREFIX } from "./workers.ts";
 
-export interface FairnessRow {
-  readonly client: string;
-  readonly server: string;
+interface Case extends Pick<Workload, "mode" | "holdMs" | "retriesForever" | "durationMs"> {
+  readonly library: LibraryName;
+  readonly waitMs: number;
+}
+
+interface Result {
+  readonly grants: number;
   readonly grantsLeast: number;
   readonly grantsMost: number;
   readonly gaveUp: number;
-  readonly longestMs: number;
-  /** The targets that were not reached. Null for rows without targets, and in a short run. */
+  readonly timeouts: number;
+  readonly slowestUnlockMs: number;
+  /** True if the lock had a holder that no worker knew of. */
+  readonly wasOrphaned: boolean;
+}
+
+export interface FairnessRow extends Case {
+  readonly redis: Result;
+  readonly paxlock: Result;
+  /** The targets that were not reached. Null in a short run. */
   readonly missed: readonly string[] | null;
 }
 
 const WORKERS = 20;
-const HOLD_MS = 20;
 const LEASE_MS = 10_000;
-const NX_WAIT_MS = 2_000;
+const LONG_HOLD_MS = 300;
+const LONG_WAIT_MS = 1_000;
 
-const GRANTS_RATIO_MAX = 1.1;
-const WAIT_RATIO_MAX = 2;
+const GRANTS_RATIO_MAX = 1.5;
+const THROUGHPUT_LEAST = 0.7;
+const UNLOCK_MS_MAX = 200;
+
+/** Returns the groups of cases that run at the same time. */
+function batchesOf(library: LibraryName, selection: Selection): Case[][] {
+  const { hasNoPool, givesUpEarly, changesValue } = LIBRARIES[library];
+  const modes = selected(selection, "mode").filter((mode) => mode !== "pooled" || !hasNoPool);
+  const batches = selected(selection, "hold")
+    .map(Number)
+    .flatMap((holdMs): Case[][] => {
+      const durationMs = holdMs === LONG_HOLD_MS ? 48_000 : 24_000;
+      const common = {
+        library,
+        holdMs,
+        durationMs,
+        waitMs: NX_WAIT_RECOMMENDED_MS,
+        retriesForever: false,
+      };
+      const cases = modes.map((mode) => ({ ...common, mode }));
+      if (holdMs === LONG_HOLD_MS) {
+        return [
+          [
+            ...cases,
+            ...(givesUpEarly ? cases : []).map((one) => ({ ...one, retriesForever: true })),
+          ],
+        ];
+      }
+      const long = cases.filter(({ mode }) => mode === "separate" && !changesValue);
+      return [cases, long.map((one) => ({ ...one, waitMs: LONG_WAIT_MS, durationMs: 6_000 }))];
+    });
+  return batches.filter((batch) => batch.length > 0);
+}
 
 export async function measureFairness(run: {
   /** An empty directory for the servers' data. */
   readonly directory: string;
   readonly short: boolean;
+  readonly selection: Selection;
   readonly progress: (line: string) => void;
 }): Promise<FairnessRow[]> {
-  run.progress("installing redis-py and redsync");
-  const libraries = await installLibraries();
-  const durationMs = run.short ? 1_000 : 12_000;
-  const measure = async (
-    [client, workers]: readonly [string, Workers],
-    [server, all]: readonly [string, readonly number[]],
-  ): Promise<FairnessRow> => {
-    run.progress(`${client} on ${server}`);
-    const ports = Array.from({ length: WORKERS }, (_, index) => all[index % all.length] ?? 0);
-    const key = `lock:${client}`;
-    const results = await workers({ ports, key, durationMs, holdMs: HOLD_MS, leaseMs: LEASE_MS });
-    const grants = results.map((result) => result.grants);
-    return {
-      client,
-      server,
-      grantsLeast: Math.min(...grants),
-      grantsMost: Math.max(...grants),
-      gaveUp: results.reduce((sum, { gaveUp }) => sum + gaveUp, 0),
-      longestMs: Math.max(...results.map(({ longestMs }) => longestMs)),
-      missed: null,
-    };
-  };
+  const batches: [Workers, Case[]][] = [];
+  for (const library of selected(run.selection, "library")) {
+    run.progress(`installing ${library}`);
+    const workers = await LIBRARIES[library].install();
+    for (const batch of batchesOf(library, run.selection)) batches.push([workers, batch]);
+  }
   const scratch = join(run.directory, "fairness");
   mkdirSync(scratch);
-  const cluster = await PaxlockCluster.prepare({ args: ["--nx-wait", `${NX_WAIT_MS}`] }, scratch);
-  const redis = await LockServer.start(redisSystem(), scratch);
+  const cluster = await PaxlockCluster.prepare({ args: ["--groups", "1"] }, scratch);
+  const server = await LockServer.start(redisSystem(), scratch);
   try {
     await cluster.startAll();
     const ports = cluster.ids.map((id) => cluster.clientPort(id));
-    // Without a warm-up, the reference would include the nodes' first, slow requests.
-    await lockAcquire({
-      ports,
-      key: "warm-up",
-      durationMs: durationMs / 6,
-      holdMs: 0,
-      leaseMs: LEASE_MS,
-    });
-    const reference = await measure(["LOCK.ACQUIRE … WAIT", lockAcquire], ["Paxlock", ports]);
-    const rows = [reference];
-    for (const library of libraries) {
-      rows.push(await measure(library, ["Redis", [redis.port]]));
-      const row = await measure(library, ["Paxlock, --nx-wait", ports]);
-      rows.push(run.short ? row : { ...row, missed: missedTargets(row, reference) });
+    const compare = async (workers: Workers, planned: Case): Promise<FairnessRow> => {
+      const one = run.short ? { ...planned, durationMs: 1_000 } : planned;
+      run.progress(`${nameOf(one)}, ${one.mode}, ${one.holdMs} ms holds`);
+      for (const port of ports) await call(port, "CONFIG", "SET", "nx-wait", `${one.waitMs}`);
+      const [redis, paxlock] = await Promise.all([
+        measure(workers, one, [server.port]),
+        measure(workers, one, ports),
+      ]);
+      return {
+        ...one,
+        redis,
+        paxlock,
+        missed: run.short ? null : missedTargets(one, paxlock, redis),
+      };
+    };
+    const rows: FairnessRow[] = [];
+    for (const [workers, batch] of batches) {
+      rows.push(...(await Promise.all(batch.map(async (one) => compare(workers, one)))));
     }
     return rows;
   } finally {
-    await redis.stop("SIGKILL");
+    await server.stop("SIGKILL");
     await cluster.destroy();
   }
 }
 
-function missedTargets(row: FairnessRow, reference: FairnessRow): string[] {
-  return [
-    ...(row.grantsMost > GRANTS_RATIO_MAX * row.grantsLeast ? ["grants"] : []),
-    ...(row.gaveUp > 0 ? ["gave up"] : []),
-    ...(row.longestMs > WAIT_RATIO_MAX * reference.longestMs ? ["longest wait"] : []),
-  ];
+async function call(port: number, ...command: readonly string[]): Promise<unknown> {
+  const client = await RespClient.connect({ port });
+  return client.call(...command).finally(() => client.close());
+}
+
+async function measure(workers: Workers, one: Case, servers: readonly number[]): Promise<Result> {
+  const ports = Array.from({ length: WORKERS }, (_, index) => servers[index % servers.length] ?? 0);
+  const key = KEY_PREFIX + randomUUID();
+  const results = await workers({ ...one, ports, key, leaseMs: LEASE_MS });
+  const grants = results.map(({ grantsMs }) => grantsMs.filter((ms) => ms < one.durationMs).length);
+  const times = [0, one.durationMs, ...results.flatMap(({ grantsMs }) => grantsMs)].sort(
+    (a, b) => a - b,
+  );
+  const hasStalled = times.some((ms, index) => ms - (times[index - 1] ?? 0) > LEASE_MS / 2);
+  return {
+    grants: grants.reduce((sum, count) => sum + count),
+    grantsLeast: Math.min(...grants),
+    grantsMost: Math.max(...grants),
+    gaveUp: results.reduce((sum, { gaveUp }) => sum + gaveUp, 0),
+    timeouts: results.reduce((sum, { timeouts = 0 }) => sum + timeouts, 0),
+    slowestUnlockMs: Math.max(...results.map(({ slowestUnlockMs }) => slowestUnlockMs)),
+    wasOrphaned: hasStalled || (await call(ports[0] ?? 0, "GET", key)) !== null,
+  };
+}
+
+/** False if the workers cannot keep a place until their turn. */
+function keepsRetrying({ library, holdMs, retriesForever }: Case): boolean {
+  const { givesUpEarly, changesValue } = LIBRARIES[library];
+  return !changesValue && (retriesForever || !givesUpEarly || holdMs < LONG_HOLD_MS);
+}
+
+function missedTargets(one: Case, result: Result, redis: Result): string[] {
+  const misses = {
+    shares: keepsRetrying(one) && result.grantsMost > GRANTS_RATIO_MAX * result.grantsLeast,
+    throughput: one.holdMs === LONG_HOLD_MS && result.grants < THROUGHPUT_LEAST * redis.grants,
+    timeouts: result.timeouts > 0,
+    "orphaned lock": result.wasOrphaned,
+    unlock: result.slowestUnlockMs > UNLOCK_MS_MAX,
+  };
+  return Object.entries(misses).flatMap(([name, isMissed]) => (isMissed ? [name] : []));
+}
+
+function nameOf({ library, retriesForever, waitMs }: Case): string {
+  if (waitMs === LONG_WAIT_MS) return `${library}, ${waitMs} ms wait`;
+  return retriesForever ? `${library}, unlimited retries` : library;
+}
+
+function verdictOf(row: FairnessRow): string {
+  if (row.missed === null) return "";
+  const verdict = row.missed.length === 0 ? "reached" : `missed: ${row.missed.join(", ")}`;
+  return keepsRetrying(row) ? verdict : `${verdict}; shares not judged`;
 }
 
 export function fairnessText(rows: readonly FairnessRow[]): string {
-  const head = ["client", "server", "grants per worker", "gave up", "longest wait, ms", "targets"];
-  const cells = rows.map(
-    ({ client, server, grantsLeast, grantsMost, gaveUp, longestMs, missed }) => {
-      const verdict = missed?.length === 0 ? "reached" : `missed: ${missed?.join(", ") ?? ""}`;
-      const numbers = [`${grantsLeast}–${grantsMost}`, String(gaveUp), longestMs.toFixed(0)];
-      return [client, server, ...numbers, missed === null ? "" : verdict];
-    },
-  );
+  const head = [
+    "library",
+    "connections",
+    "hold, ms",
+    "grants per worker",
+    "total grants",
+    "gave up",
+    "slowest unlock, ms",
+    "targets",
+  ];
+  const cells = rows.map((row) => {
+    const both = (text: (result: Result) => string): string =>
+      `${text(row.paxlock)} (${text(row.redis)})`;
+    return [
+      ...[nameOf(row), row.mode, `${row.holdMs}`],
+      both(({ grantsLeast, grantsMost }) => `${grantsLeast}–${grantsMost}`),
+      `${(row.paxlock.grants / row.redis.grants).toFixed(2)}×`,
+      both(({ gaveUp }) => `${gaveUp}`),
+      both(({ slowestUnlockMs }) => slowestUnlockMs.toFixed(0)),
+      verdictOf(row),
+    ];
+  });
   return [
-    `${WORKERS} workers, each with its own connection, hold one lock for ${HOLD_MS} ms at a time. Paxlock runs with`,
-    `--nx-wait ${NX_WAIT_MS}. Targets: grants per worker within 10 % of each other, no worker gives up, and the`,
-    "longest wait is at most twice that of LOCK.ACQUIRE.",
+    `${WORKERS} workers compete for one lock, on Paxlock with --nx-wait yes and, in parentheses, on Redis. Targets: the grants`,
+    `of workers that keep retrying with one value differ by at most ${GRANTS_RATIO_MAX}×; with ${LONG_HOLD_MS} ms holds, total grants are at`,
+    `least ${THROUGHPUT_LEAST}× those of Redis; no timeouts, no orphaned lock, and no unlock above ${UNLOCK_MS_MAX} ms.`,
     "",
     table(head, cells),
   ].join("\n");

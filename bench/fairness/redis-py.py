@@ -12,24 +12,33 @@ load = json.loads(sys.argv[1])
 holder = threading.Lock()
 
 
-def work(client, end):
+def now_ms():
+    return time.monotonic() * 1000
+
+
+def work(client, start_ms):
     # By default, redis-py retries forever.
-    result = {"grants": 0, "gaveUp": 0, "longestMs": 0}
-    while time.monotonic() < end:
-        start = time.monotonic()
+    result = {"grantsMs": [], "gaveUp": 0, "slowestUnlockMs": 0}
+    while now_ms() < start_ms + load["durationMs"]:
         with client.lock(load["key"], timeout=load["leaseMs"] / 1000):
-            result["longestMs"] = max(result["longestMs"], (time.monotonic() - start) * 1000)
             if not holder.acquire(blocking=False):
                 raise RuntimeError("two workers hold the lock")
-            result["grants"] += 1
+            result["grantsMs"].append(now_ms() - start_ms)
             time.sleep(load["holdMs"] / 1000)
             holder.release()
+            unlock_ms = now_ms()
+        result["slowestUnlockMs"] = max(result["slowestUnlockMs"], now_ms() - unlock_ms)
     return result
 
 
-clients = [redis.Redis(host="127.0.0.1", port=port) for port in load["ports"]]
-for client in clients:
+def connect(port):
+    client = redis.Redis(host="127.0.0.1", port=port, single_connection_client=load["mode"] == "shared")
     client.ping()
-end = time.monotonic() + load["durationMs"] / 1000
+    return client
+
+
+ports = load["ports"]
+clients = [connect(port) for port in ports] if load["mode"] == "separate" else [connect(ports[0])] * len(ports)
+start_ms = now_ms()
 with ThreadPoolExecutor(len(clients)) as pool:
-    print(json.dumps(list(pool.map(lambda client: work(client, end), clients))))
+    print(json.dumps(list(pool.map(lambda client: work(client, start_ms), clients))))

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -19,25 +20,29 @@ import (
 
 type workload struct {
 	Ports                       []int
-	Key                         string
+	Key, Mode                   string
+	RetriesForever              bool
 	DurationMs, HoldMs, LeaseMs time.Duration
 }
 
 type result struct {
-	Grants    int     `json:"grants"`
-	GaveUp    int     `json:"gaveUp"`
-	LongestMs float64 `json:"longestMs"`
+	GrantsMs        []int64 `json:"grantsMs"`
+	GaveUp          int     `json:"gaveUp"`
+	SlowestUnlockMs int64   `json:"slowestUnlockMs"`
 }
 
 var holders atomic.Int32
 
-func work(client *redis.Client, load workload, end time.Time) (own result) {
+func work(client *redis.Client, load workload, start time.Time) (own result) {
 	locks := redsync.New(goredis.NewPool(client))
-	for time.Now().Before(end) {
-		mutex := locks.NewMutex(load.Key, redsync.WithExpiry(load.LeaseMs*time.Millisecond))
-		start := time.Now()
+	options := []redsync.Option{redsync.WithExpiry(load.LeaseMs * time.Millisecond)}
+	if load.RetriesForever {
+		options = append(options, redsync.WithTries(math.MaxInt))
+	}
+	own.GrantsMs = []int64{}
+	for time.Since(start) < load.DurationMs*time.Millisecond {
+		mutex := locks.NewMutex(load.Key, options...)
 		err := mutex.Lock()
-		own.LongestMs = max(own.LongestMs, time.Since(start).Seconds()*1000)
 		if unanswered := (*redsync.RedisError)(nil); errors.As(err, &unanswered) {
 			log.Fatal(err)
 		}
@@ -48,12 +53,14 @@ func work(client *redis.Client, load workload, end time.Time) (own result) {
 		if holders.Add(1) > 1 {
 			log.Fatal("two workers hold the lock")
 		}
-		own.Grants++
+		own.GrantsMs = append(own.GrantsMs, time.Since(start).Milliseconds())
 		time.Sleep(load.HoldMs * time.Millisecond)
 		holders.Add(-1)
+		unlock := time.Now()
 		if _, err := mutex.Unlock(); err != nil {
 			log.Fatal(err)
 		}
+		own.SlowestUnlockMs = max(own.SlowestUnlockMs, time.Since(unlock).Milliseconds())
 	}
 	return own
 }
@@ -65,17 +72,25 @@ func main() {
 	}
 	var clients []*redis.Client
 	for _, port := range load.Ports {
-		client := redis.NewClient(&redis.Options{Addr: fmt.Sprintf("127.0.0.1:%d", port)})
+		if len(clients) > 0 && load.Mode != "separate" {
+			clients = append(clients, clients[0])
+			continue
+		}
+		options := redis.Options{Addr: fmt.Sprintf("127.0.0.1:%d", port)}
+		if load.Mode == "shared" {
+			options.PoolSize = 1
+		}
+		client := redis.NewClient(&options)
 		if err := client.Ping(context.Background()).Err(); err != nil {
 			log.Fatal(err)
 		}
 		clients = append(clients, client)
 	}
-	end := time.Now().Add(load.DurationMs * time.Millisecond)
+	start := time.Now()
 	results := make([]result, len(clients))
 	var all sync.WaitGroup
 	for index, client := range clients {
-		all.Go(func() { results[index] = work(client, load, end) })
+		all.Go(func() { results[index] = work(client, load, start) })
 	}
 	all.Wait()
 	if err := json.NewEncoder(os.Stdout).Encode(results); err != nil {

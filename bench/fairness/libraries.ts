@@ -1,0 +1,101 @@
+/**
+ * Installs the lock libraries of the fairness benchmark, in the versions that the client library tests pin. A program in
+ * another language receives the `Workload` as a JSON argument, and prints its workers' results as JSON.
+ */
+import { readFileSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { ManagedProcess, type SpawnOptions } from "../../test/support/managed-process.ts";
+import type { LibraryName } from "./cases.ts";
+import type { WorkerResult, Workers } from "./workers.ts";
+import { redisSemaphore, redlock4, redlock5 } from "./workers.ts";
+
+interface Library {
+  readonly install: () => Workers | Promise<Workers>;
+  readonly hasNoPool?: true;
+  /** The default retries end before every worker has held the lock for 300 ms. */
+  readonly givesUpEarly?: true;
+  /** Each attempt has a new value, so the library keeps no place. Its timeout also rules out a long wait. */
+  readonly changesValue?: true;
+}
+
+const PROGRAM_LIMIT_MS = 600_000;
+const REDLOCK_RB_VERSION = "2.0.6";
+
+const pathOf = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
+
+/** Keeps the installed libraries from run to run. */
+const CACHE = pathOf("../../.tmp/clients/fairness");
+
+export const LIBRARIES: Readonly<Record<LibraryName, Library>> = {
+  redlock4: { install: () => redlock4, hasNoPool: true, givesUpEarly: true },
+  redlock5: { install: () => redlock5, hasNoPool: true, givesUpEarly: true },
+  "redis-semaphore": { install: () => redisSemaphore, hasNoPool: true },
+  "redis-py": { install: installRedisPy },
+  redsync: { install: installRedsync, givesUpEarly: true },
+  "redlock-rb": { install: installRedlockRb, changesValue: true },
+  jedis: { install: installJedis },
+};
+
+async function installRedisPy(): Promise<Workers> {
+  const python = join(CACHE, "venv", "bin", "python");
+  const pins = pathOf("../../test/clients/python/requirements.txt");
+  await outputOf({ command: "python3", args: ["-m", "venv", join(CACHE, "venv")] });
+  await outputOf({ command: python, args: ["-m", "pip", "install", "-c", pins, "redis"] });
+  return asProgram(python, pathOf("redis-py.py"));
+}
+
+async function installRedsync(): Promise<Workers> {
+  const [program, cwd] = [join(CACHE, "redsync"), pathOf("../../test/clients/go")];
+  await outputOf({ command: "go", args: ["build", "-o", program, "./fairness"], cwd });
+  return asProgram(program);
+}
+
+async function installRedlockRb(): Promise<Workers> {
+  const home = `GEM_HOME=${join(CACHE, "gems")}`;
+  const gem = ["redlock", "--version", REDLOCK_RB_VERSION];
+  await outputOf({
+    command: "env",
+    args: [home, "gem", "list", "--installed", "--exact", ...gem],
+  }).catch(async () =>
+    outputOf({ command: "env", args: [home, "gem", "install", "--no-document", ...gem] }),
+  );
+  return asProgram("env", home, "ruby", pathOf("redlock-rb.rb"));
+}
+
+async function installJedis(): Promise<Workers> {
+  const cache = join(CACHE, "java/");
+  const project = [
+    "-f",
+    pathOf("../../test/clients/java"),
+    `-Dcache=${cache}`,
+    `-Dmaven.repo.local=${cache}repository`,
+  ];
+  await outputOf({ command: "mvn", args: ["-B", "-q", ...project, "dependency:build-classpath"] });
+  const classes = ["-cp", cache + delimiter + readFileSync(`${cache}classpath`, "utf8")];
+  await outputOf({
+    command: "javac",
+    args: [...classes, "-d", cache, pathOf("JedisWorkers.java")],
+  });
+  return asProgram(
+    "java",
+    "-XX:TieredStopAtLevel=1",
+    "-XX:+UseSerialGC",
+    ...classes,
+    "JedisWorkers",
+  );
+}
+
+function asProgram(command: string, ...args: readonly string[]): Workers {
+  return async (workload) => {
+    const output = await outputOf({ command, args: [...args, JSON.stringify(workload)] });
+    return JSON.parse(output) as readonly WorkerResult[];
+  };
+}
+
+async function outputOf(command: SpawnOptions): Promise<string> {
+  const program = new ManagedProcess(command);
+  const { code } = await program.waitForExit(PROGRAM_LIMIT_MS);
+  if (code !== 0) throw new Error(program.describe());
+  return program.stdout;
+}

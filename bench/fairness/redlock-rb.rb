@@ -1,0 +1,58 @@
+# Runs redlock-rb workers for `npm run bench -- fairness`; see workers.ts.
+require "json"
+require "redlock"
+
+LOAD = JSON.parse(ARGV[0])
+HOLDER = Mutex.new
+
+# redlock-rb hides a timeout if a later attempt succeeds.
+module CountTimeouts
+  def call(command, config)
+    super
+  rescue RedisClient::TimeoutError
+    Thread.current[:timeouts] = Thread.current[:timeouts].to_i + 1
+    raise
+  end
+end
+RedisClient.register(CountTimeouts)
+
+def now_ms
+  Process.clock_gettime(Process::CLOCK_MONOTONIC, :float_millisecond)
+end
+
+def acquire(client)
+  client.lock(LOAD["key"], LOAD["leaseMs"])
+rescue Redlock::LockAcquisitionError => error
+  raise unless error.errors.all?(RedisClient::TimeoutError)
+end
+
+def work(client, start_ms)
+  result = { grantsMs: [], gaveUp: 0, slowestUnlockMs: 0 }
+  while now_ms < start_ms + LOAD["durationMs"]
+    lock = acquire(client)
+    next result[:gaveUp] += 1 unless lock
+    raise "two workers hold the lock" unless HOLDER.try_lock
+
+    result[:grantsMs] << now_ms - start_ms
+    sleep(LOAD["holdMs"] / 1000.0)
+    HOLDER.unlock
+    unlock_ms = now_ms
+    client.unlock(lock)
+    result[:slowestUnlockMs] = [result[:slowestUnlockMs], now_ms - unlock_ms].max
+  end
+  result.merge(timeouts: Thread.current[:timeouts].to_i)
+end
+
+urls = LOAD["ports"].map { |port| "redis://127.0.0.1:#{port}" }
+clients =
+  case LOAD["mode"]
+  when "separate" then urls.map { |url| Redlock::Client.new([url]) }
+  when "shared" then [Redlock::Client.new([urls[0]])] * urls.size
+  else
+    pool = RedisClient.config(url: urls[0]).new_pool
+    urls.map { Redlock::Client.new([pool]) }
+  end
+# Connects, and loads the scripts.
+clients.each { |client| client.unlock(resource: LOAD["key"], value: "") }
+start_ms = now_ms
+puts JSON.generate(clients.map { |client| Thread.new { work(client, start_ms) } }.map(&:value))
