@@ -84,6 +84,14 @@ const layers = [
     packages: ["pino", "pino-pretty"],
     holds: "command-line interface",
   },
+  {
+    folder: "testing",
+    rank: 10,
+    pure: false,
+    packages: ["ioredis"],
+    holds: "server for users' unit tests",
+  },
+  { folder: "packaging", rank: 10, pure: false, only: [], holds: "builds the client-only package" },
 ];
 
 /** Nobody imports these, whatever their rank. */
