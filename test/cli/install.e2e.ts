@@ -3,12 +3,15 @@
  * registry has or its cache holds; the git address is that of a new repository with the files of this one.
  */
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, symlinkSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import * as assert from "uvu/assert";
 import { VERSION } from "../../src/config/version.ts";
+import { runManual, runTypeScript, VITEST } from "../languages/manual.ts";
+import { TOOLCHAINS } from "../languages/projects.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
+import { withPaxlock } from "../support/paxlock-process.ts";
 import { freePortRange } from "../support/ports.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
@@ -22,6 +25,7 @@ const SOURCES = [
   "README.md",
   "LICENSE",
   "src",
+  "docs",
 ];
 /** npm fetches and builds a package from git with all that its tests need: a minute on an idle machine. */
 const INSTALL_MS = 900_000;
@@ -41,12 +45,12 @@ function copySources(folder: string): string {
   return copy;
 }
 
-/** Installs a package in an empty folder, and starts it in another one. */
+/** Installs a package in an empty folder, starts it in another one, and runs the examples of its manual. */
 async function installAndServe(folder: string, what: string): Promise<void> {
   const [installed, cwd] = [join(folder, "installed"), join(folder, "empty")];
   mkdirSync(installed);
   mkdirSync(cwd);
-  run(installed, "npm", "install", "--prefer-offline", "--no-audit", "--no-fund", what);
+  run(installed, "npm", "install", "--prefer-offline", "--no-audit", "--no-fund", what, VITEST);
 
   const port = await freePortRange(3, 10_000);
   const httpPort = await freePortRange(3, 3);
@@ -66,6 +70,7 @@ async function installAndServe(folder: string, what: string): Promise<void> {
   }
   one.close();
   other.close();
+  await runManual(installed, port);
   assert.is((await paxlock.end("SIGTERM")).code, 0, paxlock.describe());
 }
 
@@ -95,6 +100,33 @@ suite(
         await installAndServe(folder, join(folder, `paxlock-${VERSION}.tgz`));
       });
     });
+
+    test("the client-only package needs only ioredis, has complete types and takes a lock", async () => {
+      await withTemporaryDirectory(async (folder) => {
+        const [copy, project] = [copySources(folder), join(folder, "project")];
+        symlinkSync(join(root, "node_modules"), join(copy, "node_modules"), "dir");
+        run(copy, "npm", "run", "pack:client");
+        mkdirSync(project);
+        const tarball = join(copy, `paxlock-client-${VERSION}.tgz`);
+        run(project, "npm", "install", "--prefer-offline", "--no-audit", "--no-fund", tarball);
+
+        const manifest = readFileSync(
+          join(project, "node_modules/paxlock-client/package.json"),
+          "utf8",
+        );
+        const { dependencies } = JSON.parse(manifest) as { dependencies: object };
+        assert.equal(Object.keys(dependencies), ["ioredis"]);
+        await withPaxlock({}, async ({ port }) => {
+          const program = `import { createClient } from "paxlock-client";
+            await using client = createClient({ addresses: ["127.0.0.1:${port}"] });
+            // @ts-expect-error a token is a bigint
+            const token: number = (await client.acquire("key")).token;
+            console.log(String(token));`;
+          writeFileSync(join(project, "user.mts"), program);
+          assert.is(await runTypeScript(project, "user.mts"), "1\n");
+        });
+      });
+    });
   },
-  { timeoutMs: INSTALL_MS },
+  { timeoutMs: INSTALL_MS, needs: TOOLCHAINS },
 );

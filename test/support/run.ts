@@ -87,6 +87,7 @@ const MOSTLY_WAITING = new Set([
   "test/client/rolling-restart.e2e.ts",
   "test/cluster/late-requests.e2e.ts",
   "test/cluster/lock-queue.e2e.ts",
+  "test/languages/conformance.e2e.ts",
   "test/server/tracking.e2e.ts",
 ]);
 
@@ -111,8 +112,12 @@ const SLOW = new Set([
   "test/storage/folder-storage.e2e.ts",
 ]);
 
-/** Files that contact the npm registry, in addition to `*.clients.ts`. */
-const ONLINE = new Set(["test/cli/install.e2e.ts", "test/docker/build-stage.e2e.ts"]);
+/** Files that contact a package registry, in addition to `*.clients.ts`. */
+const ONLINE = new Set([
+  "test/languages/conformance.e2e.ts",
+  "test/cli/install.e2e.ts",
+  "test/docker/build-stage.e2e.ts",
+]);
 
 /** Folders whose unit tests use only virtual time, so that they pass however little CPU they get. */
 const PURE = new Set(["cluster", "group", "machine", "paxos", "replica", "router", "sim"]);

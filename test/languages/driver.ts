@@ -1,0 +1,102 @@
+/**
+ * Controls a program that takes locks in one language. Each command and each event is one line.
+ *
+ * | command on standard input | events on standard output |
+ * |---|---|
+ * | `client NAME TTL-MS URL...` | |
+ * | `acquire JOB CLIENT KEY WAIT-MS` | `JOB granted TOKEN` and, after a loss, `JOB notified`; or `JOB ended ERROR` |
+ * | `check JOB` | `JOB checked held` or `JOB checked lost` |
+ * | `release JOB` | `JOB ended released` or `JOB ended lost` |
+ * | `cancel JOB` | `JOB ended cancelled` |
+ */
+import { spawn, type ChildProcessWithoutNullStreams } from "node:child_process";
+import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { SpawnOptions } from "../support/managed-process.ts";
+
+const EVENT_LIMIT_MS = 30_000;
+
+export class Driver {
+  readonly language: string;
+  readonly #child: ChildProcessWithoutNullStreams;
+  readonly #closed: Promise<unknown>;
+  #names = 0;
+  stdout = "";
+  stderr = "";
+
+  constructor(language: string, { command, args, cwd, env }: SpawnOptions) {
+    this.language = language;
+    this.#child = spawn(command, args, { cwd, env });
+    this.#closed = once(this.#child, "close");
+    this.#child.stdout.setEncoding("utf8").on("data", (text: string) => (this.stdout += text));
+    this.#child.stderr.setEncoding("utf8").on("data", (text: string) => (this.stderr += text));
+    this.#child.stdin.on("error", (error) => (this.stderr += error.message));
+  }
+
+  /** Creates a client, and returns a function that starts an acquisition with it. */
+  client(ttlMs: number, urls: readonly string[]): (key: string, waitMs?: number) => Job {
+    const client = `client-${(this.#names += 1)}`;
+    this.send(`client ${client} ${ttlMs} ${urls.join(" ")}`);
+    return (key, waitMs = 0) => {
+      const job = `${this.language}-${(this.#names += 1)}`;
+      this.send(`acquire ${job} ${client} ${key} ${waitMs}`);
+      return new Job(this, job);
+    };
+  }
+
+  send(line: string): void {
+    this.#child.stdin.write(`${line}\n`);
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    this.#child.kill(signal);
+  }
+
+  async kill(): Promise<void> {
+    this.signal("SIGKILL");
+    await this.#closed;
+  }
+}
+
+type Event = "granted" | "notified" | "checked" | "ended";
+
+/** One acquisition, from its request to its release. */
+export class Job {
+  readonly name: string;
+  readonly #driver: Driver;
+
+  constructor(driver: Driver, name: string) {
+    this.#driver = driver;
+    this.name = name;
+  }
+
+  /** Returns the details of all such events so far. */
+  seen(event: Event): string[] {
+    const lines = this.#driver.stdout.matchAll(new RegExp(`^${this.name} ${event} ?(.*)\n`, "gm"));
+    return [...lines].map(([, detail = ""]) => detail);
+  }
+
+  async until(event: Event, index = 0): Promise<string> {
+    for (const endMs = performance.now() + EVENT_LIMIT_MS; ; await sleep(5)) {
+      const detail = this.seen(event)[index];
+      if (detail !== undefined) return detail;
+      if (performance.now() > endMs || this.seen("ended").length > 0) {
+        throw new Error(`${this.name} did not report "${event}"`);
+      }
+    }
+  }
+
+  async token(): Promise<bigint> {
+    return BigInt(await this.until("granted"));
+  }
+
+  async check(): Promise<string> {
+    this.#driver.send(`check ${this.name}`);
+    return this.until("checked", this.seen("checked").length);
+  }
+
+  async end(command: "release" | "cancel" = "release"): Promise<string> {
+    this.#driver.send(`${command} ${this.name}`);
+    return this.until("ended");
+  }
+}
