@@ -59,6 +59,8 @@ export interface HistoryQuestion {
   readonly db: number | undefined;
   readonly key: string | undefined;
   readonly owner: string | undefined;
+  /** Selects among the events that the other filters return. */
+  readonly kinds?: readonly HistoryKind[] | undefined;
   /** Both ends are included. Null for no limit. */
   readonly fromMs: WallMillis | null;
   readonly toMs: WallMillis | null;

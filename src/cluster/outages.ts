@@ -1,10 +1,11 @@
 /**
- * Tells an outage of a group from a problem of this node, for readiness checks with placement.
+ * Tracks the outages of nodes and groups. Tells an outage of a group from a problem of this node, for
+ * readiness checks with placement.
  *
  * A node that cannot serve a group should get no clients, but only if another node can do better. If a group has failed
  * for all nodes, taking them out of the load balancer would also stop the groups that still work.
  */
-import type { GroupId } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { Group } from "../group/group.ts";
 import { hasLeader } from "../group/group.ts";
 import type { NodeContext } from "../router/node-context.ts";
@@ -16,6 +17,8 @@ export class Outages {
   readonly #context: NodeContext;
   /** For each leaderless group, the tick at which this node noticed. */
   readonly #leaderlessSince = new Map<GroupId, number>();
+  /** For each member without a link, the monotonic time at which this node noticed. */
+  #downSinceMs = new Map<NodeId, Millis>();
 
   constructor(context: NodeContext) {
     this.#context = context;
@@ -27,9 +30,22 @@ export class Outages {
     return routes.map.placement === undefined ? [] : groups.filter(hasLeader).map(({ id }) => id);
   }
 
+  /** Returns how long this node has had no link to a member, or null. */
+  downMs(node: NodeId): Millis | null {
+    const { clock, outbound } = this.#context;
+    const sinceMs = this.#downSinceMs.get(node);
+    return sinceMs === undefined || outbound.isConnected(node)
+      ? null
+      : Math.floor(clock.monotonicMs() - sinceMs);
+  }
+
   /** Call this periodically. */
   run(): void {
-    const { groups, tick } = this.#context;
+    const { groups, tick, members, self, outbound, clock } = this.#context;
+    const down = members.filter(({ id }) => id !== self && !outbound.isConnected(id));
+    this.#downSinceMs = new Map(
+      down.map(({ id }) => [id, this.#downSinceMs.get(id) ?? clock.monotonicMs()]),
+    );
     for (const { id, summary } of groups) {
       if (!summary.leaderless) this.#leaderlessSince.delete(id);
       else if (!this.#leaderlessSince.has(id)) this.#leaderlessSince.set(id, tick);

@@ -2,12 +2,14 @@
 import type { HistoryStatus } from "../base/history-sink.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { HistoryHealth } from "../commands/history-health.ts";
-import type { GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
+import type { GroupStatus, MemberNode, NodeStatus, Outage } from "../commands/paxos-status.ts";
 import { hostsOf, zoneOf } from "../machine/placement.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { Group } from "../group/group.ts";
+import type { Balancer } from "./balance/balancer.ts";
 import { marksOf } from "./history/marks.ts";
+import type { Outages } from "./outages.ts";
 import { recoveryStatus } from "./recovery-status.ts";
 
 /** A split changes the id of the leaving nodes while they run. */
@@ -15,8 +17,10 @@ export function clusterIdOf({ routes, options }: NodeContext): string {
   return routes.map.origin?.cluster ?? options.cluster ?? "";
 }
 
+type StatusContext = NodeContext & { readonly outages: Outages; readonly balancer: Balancer };
+
 export function nodeStatus(
-  context: NodeContext,
+  context: StatusContext,
   startedAtMs: number,
   handedOver: readonly GroupId[],
   exporter: { status(): HistoryStatus; health(): HistoryHealth | null },
@@ -29,6 +33,7 @@ export function nodeStatus(
     address,
     connected: id === self || outbound.isConnected(id),
     ...linkProblem(context, id),
+    ...outageOf(context, id),
     voter,
     ...levelsOf(context, id),
     ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
@@ -61,6 +66,11 @@ export function nodeStatus(
     ...(map.leaders === undefined ? {} : { preference: map.leaders }),
     ...(map.placement === undefined ? {} : { replicas: map.placement.replicas }),
   };
+}
+
+function outageOf({ outages, balancer }: StatusContext, node: NodeId): Outage {
+  const downMs = outages.downMs(node);
+  return downMs === null ? {} : { downMs, ...balancer.outlook(node) };
 }
 
 function linkProblem({ outbound }: NodeContext, node: NodeId): Pick<MemberNode, "problem"> {

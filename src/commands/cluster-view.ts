@@ -7,11 +7,11 @@
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { CERTIFICATE_OPTIONS, type CertificateStatus } from "../base/tls-settings.ts";
 import { ROLLBACK_LEVEL_MIN } from "../machine/feature-level.ts";
-import type { GroupStatus, NodeStatus, SinkError } from "./paxos-status.ts";
+import type { GroupStatus, NodeStatus, Outage, SinkError } from "./paxos-status.ts";
 import { recoveryWarnings, type RecoveryStatus } from "./recovery-status.ts";
 import { isBehind, lostGroupProblems, toleranceOf, type Tolerance } from "./tolerance.ts";
 
-export interface ViewNode {
+export interface ViewNode extends Outage {
   readonly node: NodeId;
   /** Where its peers reach it; empty for a node alone. */
   readonly address: string;
@@ -116,7 +116,9 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       address,
       voter,
       state: status === undefined ? "down" : "up",
-      ...(status === undefined ? causeOfOutage(node, statuses) : {}),
+      ...(status === undefined
+        ? { ...causeOfOutage(node, statuses), ...outageOf(node, statuses) }
+        : {}),
       version: status?.version ?? null,
       featureLevel: highestLevel(
         statuses.map((each) => each.nodes.find((one) => one.node === node)),
@@ -236,6 +238,19 @@ function causeOfOutage(
   );
   const problem = problems.find(({ rejected }) => rejected) ?? problems[0];
   return problem === undefined ? {} : { rejected: problem.rejected, reason: problem.reason };
+}
+
+/** Takes the longest time, because a node that has restarted counts only from its own start. */
+function outageOf(node: NodeId, statuses: readonly NodeStatus[]): Outage {
+  const reports = statuses.flatMap(({ nodes }) => nodes.filter((each) => each.node === node));
+  const times = reports.flatMap(({ downMs }) => downMs ?? []);
+  const [replaceInMs] = reports.flatMap((report) => report.replaceInMs ?? []);
+  const [notReplaced] = reports.flatMap((report) => report.notReplaced ?? []);
+  return {
+    ...(times.length === 0 ? {} : { downMs: Math.max(...times) }),
+    ...(replaceInMs === undefined ? {} : { replaceInMs }),
+    ...(notReplaced === undefined ? {} : { notReplaced }),
+  };
 }
 
 /** Null if no report has a level. */

@@ -604,6 +604,12 @@ export const HISTORY_AT_WITH_PERIOD = errorReply(
 );
 export const HISTORY_NEEDS_KEY = errorReply("ERR AT and HOLDS need a KEY");
 export const HISTORY_ENDS_FIRST = errorReply("ERR the period ends before it starts");
+export function historyKinds(kinds: readonly string[]): ErrorReply {
+  return errorReply(
+    `ERR KINDS cannot be used with AT, and takes a comma-separated list of: ${kinds.join(", ")}`,
+  );
+}
+
 export const HISTORY_INVALID_CURSOR = errorReply(
   "ERR invalid history cursor; use the cursor of the previous page",
 );

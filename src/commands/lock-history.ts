@@ -2,6 +2,7 @@
 import { present } from "../base/assert.ts";
 import type { HistoryQuestion, HistoryResult } from "../base/history-query.ts";
 import { HISTORY_COUNT, HISTORY_TIME_MAX } from "../base/history-query.ts";
+import { HISTORY_KINDS } from "../base/history-sink.ts";
 import { DATABASES } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
@@ -31,6 +32,7 @@ const OPTIONS = [
   ["db", 1],
   ["tenant", 1],
   ["cluster", 1],
+  ["kinds", 1],
 ] as const;
 
 type Given = GivenOptions<string>;
@@ -72,6 +74,7 @@ const METADATA: CommandMetadata = {
     optional("DB", "db", "integer"),
     optional("TENANT", "tenant", "string"),
     optional("CLUSTER", "cluster", "string"),
+    optional("KINDS", "kind,kind", "string"),
   ],
 };
 
@@ -79,7 +82,10 @@ const METADATA: CommandMetadata = {
 const READS_KEY: CommandMetadata = { ...METADATA, keySpecs: [keyAt(1, ["RO", "access"])] };
 const READS_ANY_KEY: CommandMetadata = { ...METADATA, revealedKeys: () => "*" };
 
-type Selection = Pick<HistoryQuestion, "fromMs" | "toMs" | "wants" | "before" | "count" | "db">;
+type Selection = Pick<
+  HistoryQuestion,
+  "fromMs" | "toMs" | "wants" | "before" | "count" | "db" | "kinds"
+>;
 
 function parseSelection(given: Given): Selection | ErrorReply {
   const numbers = new Map<string, number>();
@@ -101,7 +107,12 @@ function parseSelection(given: Given): Selection | ErrorReply {
   const cursor = CURSOR.exec(given.get("cursor") ?? "");
   if (given.has("cursor") && cursor === null) return errors.HISTORY_INVALID_CURSOR;
   const [, timeMs = 0, stream = 0, sequence = 0] = cursor?.map(Number) ?? [];
+  const names = given.get("kinds")?.toLowerCase().split(",");
+  const kinds = names && HISTORY_KINDS.filter((kind) => names.includes(kind));
+  if (kinds !== undefined && (isState || kinds.length < new Set(names).size))
+    return errors.historyKinds(HISTORY_KINDS);
   return {
+    kinds,
     fromMs,
     toMs,
     wants: isState ? "state" : given.has("holds") ? "events-and-holds" : "events",

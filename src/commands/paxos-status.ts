@@ -65,8 +65,18 @@ export interface ClientPorts {
   readonly ports: ReadonlyMap<string, number>;
 }
 
+/** Details about a member that cannot be reached. Only the node that runs the balancer knows about its replacement. */
+export interface Outage {
+  /** How long there has been no link. It is at most the uptime of the reporting node. */
+  readonly downMs?: Millis;
+  /** The time until the balancer starts to move the member's replicas to other nodes. */
+  readonly replaceInMs?: Millis;
+  /** The reason why the balancer will not do so. */
+  readonly notReplaced?: string;
+}
+
 /** A member of the cluster as one node sees it. */
-export interface MemberNode {
+export interface MemberNode extends Outage {
   readonly node: NodeId;
   /** Where its peers reach it, `host:port`; empty for a node alone. */
   readonly address: string;
@@ -187,6 +197,9 @@ function nodeReply(member: MemberNode): Reply {
     ...optional("rejected", problem && Number(problem.rejected)),
     ...optional("rejection-code", problem?.code),
     ...optional("reason", problem?.reason),
+    ...optional("down-ms", member.downMs),
+    ...optional("replace-in-ms", member.replaceInMs),
+    ...optional("not-replaced", member.notReplaced),
   ]);
 }
 
@@ -342,6 +355,9 @@ function readNode(reply: unknown): MemberNode | null {
     ...(fields.has("zone") ? { zone: text(fields.get("zone")) } : {}),
     ...(fields.has("held-level") ? { heldLevel: count(fields.get("held-level")) } : {}),
     ...(fields.has("rejected") ? { problem } : {}),
+    ...(fields.has("down-ms") ? { downMs: count(fields.get("down-ms")) } : {}),
+    ...(fields.has("replace-in-ms") ? { replaceInMs: count(fields.get("replace-in-ms")) } : {}),
+    ...(fields.has("not-replaced") ? { notReplaced: text(fields.get("not-replaced")) } : {}),
   };
 }
 

@@ -25,6 +25,7 @@ import { AbandonCommand } from "../cluster/abandon/abandon-command.ts";
 import { CounterMarks } from "../cluster/abandon/counter-marks.ts";
 import { SlotRecovery } from "../cluster/abandon/slot-recovery.ts";
 import { AddressPolicy } from "../cluster/address-policy.ts";
+import { ActivityMeter } from "../cluster/activity.ts";
 import { Admin } from "../cluster/admin.ts";
 import { Balancer } from "../cluster/balance/balancer.ts";
 import { BareMajority } from "../cluster/bare-majority.ts";
@@ -38,6 +39,7 @@ import { MembershipPolicy } from "../cluster/membership-policy.ts";
 import { MemoryShares } from "../cluster/memory-limit.ts";
 import { Mover } from "../cluster/mover.ts";
 import { Outages } from "../cluster/outages.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import { PlacementPolicy } from "../cluster/placement-policy.ts";
 import { PreferencePolicy } from "../cluster/preference-policy.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
@@ -134,6 +136,7 @@ export class NodeCore implements NodeContext {
   readonly locks: LockService;
   readonly scripts: Scripts;
   readonly admin: Admin;
+  readonly activity: ActivityMeter = new ActivityMeter(this);
   readonly balancer = new Balancer(this);
   readonly deadlocks: Deadlocks;
   readonly history: Exporter;
@@ -276,7 +279,12 @@ export class NodeCore implements NodeContext {
       foundingGroups: this.catalog.foundingGroups,
       leaseMs: this.replica.group(0).summary.leaseMs,
     });
-    const client = new GroupClient(this, id, hosted, { forwards, scripts: this.scripts, remote });
+    const client = new GroupClient(this, id, hosted, {
+      forwards,
+      scripts: this.scripts,
+      remote,
+      timer: this.activity.timer,
+    });
     this.#byId.push(client);
     if (this.routes.foreign.some(({ groups }) => groups.includes(id))) {
       client.close("split");
@@ -468,7 +476,8 @@ export class NodeCore implements NodeContext {
     const { stateBytesMax = NODE_STATE_BYTES_MAX, zone = "", replicas = 0 } = this.options;
     const boot = this.remote.isEnabled ? this.boot : 0;
     const tenantDemand = this.options.tenantDemand?.() ?? "";
-    const message = reportMessage({
+    const activity = this.activity.report();
+    const report = {
       diskFailure: this.diskFailure,
       stateBytesMax,
       tenantDemand,
@@ -478,9 +487,11 @@ export class NodeCore implements NodeContext {
       reachableGroups: this.outages.reachableGroups,
       splits: this.routes.foreign.length,
       durableMembers: new Map(this.hosted.map((group) => [group.id, group.membersDurableThrough])),
-    });
+    };
     for (const { id } of this.members) {
-      if (id !== this.self && this.outbound.isConnected(id)) this.outbound.add(id, message);
+      if (id === this.self || !this.outbound.isConnected(id)) continue;
+      const hasCharts = this.outbound.featureLevelOf(id) >= FEATURES.activityReports;
+      this.outbound.add(id, reportMessage({ ...report, activity: hasCharts ? activity : "" }));
     }
   }
 
@@ -505,6 +516,7 @@ export class NodeCore implements NodeContext {
       this.slotRecovery.tick();
     }
     this.admin.tick();
+    this.activity.tick();
     this.subscriptions.expire();
     this.router.tick();
     if (!this.isStopping) this.#mover.tick();

@@ -34,6 +34,8 @@ export interface HostedGroup {
   readonly ageMs: Millis | null;
   /** The size of the group's log on disk. */
   readonly logBytes: number;
+  /** The `DurationCounts` of the lock waits that have ended. A snapshot replaces the array with an empty one. */
+  readonly waitTimes: readonly number[];
   /** The progress of a restore of the whole cluster in this group. */
   readonly restoreStage: "none" | "awaiting" | "loading" | "finished";
   /** True if the group has served writes without a restore, and so accepts none. */

@@ -22,6 +22,8 @@ export interface NodeReport {
   readonly stateBytesMax: number;
   /** The request rates of tenants, encoded by `server/tenant-rates.ts`. */
   readonly tenantDemand: string;
+  /** The counters of `cluster/activity.ts`, or an empty string. */
+  readonly activity: string;
   /** The node's `--zone`, or an empty string. */
   readonly zone: string;
   /** The node's `--replicas`, or 0. */
@@ -59,6 +61,7 @@ export class PeerReports {
       diskFailure: fields.get("disk-failure") ?? "",
       stateBytesMax: stateBytesMax > 0 ? stateBytesMax : Infinity,
       tenantDemand: fields.get("tenant-demand") ?? "",
+      activity: fields.get("activity") ?? "",
       zone: fields.get("zone") ?? "",
       replicas: Number(fields.get("replicas") ?? 0),
       boot: Number(fields.get("boot") ?? 0),
@@ -71,7 +74,7 @@ export class PeerReports {
   }
 
   /**
-   * Forgets the node's disk failure, request rates and reachable groups. Its memory limit is kept, because the node is
+   * Forgets the node's disk failure, activity, request rates and reachable groups. Its memory limit is kept, because the node is
    * expected to return.
    */
   disconnected(node: NodeId): void {
@@ -81,6 +84,7 @@ export class PeerReports {
         ...report,
         diskFailure: "",
         tenantDemand: "",
+        activity: "",
         reachableGroups: [],
       });
     }
@@ -166,6 +170,7 @@ export function reportMessage(report: NodeReport): AdminMessage {
     report;
   const args = [REPORT, "disk-failure", diskFailure, "state-bytes-max", String(stateBytesMax)];
   if (tenantDemand !== "") args.push("tenant-demand", tenantDemand);
+  if (report.activity !== "") args.push("activity", report.activity);
   if (zone !== "") args.push("zone", zone);
   if (replicas !== 0) args.push("replicas", String(replicas));
   if (boot !== 0) args.push("boot", String(boot));

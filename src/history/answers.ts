@@ -186,8 +186,16 @@ async function hasChangedSince(
  */
 async function readEvents({ reader, period, question }: Asked): Promise<Part<"events" | "cursor">> {
   const { tenant, db, key, owner, count, mayRead, mayReadAdmin } = question;
-  const kinds = mayReadAdmin || key !== undefined || owner !== undefined ? undefined : LOCK_KINDS;
-  const filter = { ...period, tenant, db, key, owner, kinds };
+  const kinds: HistoryQuestion["kinds"] =
+    mayReadAdmin || key !== undefined || owner !== undefined ? undefined : LOCK_KINDS;
+  const filter = {
+    ...period,
+    tenant,
+    db,
+    key,
+    owner,
+    kinds: question.kinds?.filter((kind) => kinds?.includes(kind) ?? true) ?? kinds,
+  };
   const isVisible = (event: StoredEvent): boolean =>
     event.kind === "admin" ? mayReadAdmin : mayRead(event.db, originalBytes(event.key));
   const visible: StoredEvent[] = [];

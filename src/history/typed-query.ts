@@ -12,6 +12,8 @@ export interface TypedQuery {
   readonly from?: string | undefined;
   readonly to?: string | undefined;
   readonly at?: string | undefined;
+  /** Event kinds, separated by commas. */
+  readonly kinds?: string | undefined;
   readonly holds?: boolean | undefined;
   readonly db?: number | undefined;
   readonly tenant?: string | undefined;
@@ -25,10 +27,18 @@ export function historyCommand(query: TypedQuery, context: TimeContext): string[
   const timeOf = (text: string | undefined, role: Partial<TimeContext> = {}): number | undefined =>
     text === undefined ? undefined : parseTime(text, { ...context, ...role });
   const from = timeOf(query.from, { isStart: true });
-  const { db, tenant, cluster, count, cursor } = query;
+  const { db, tenant, cluster, count, cursor, kinds } = query;
   const times = { from, to: timeOf(query.to, { afterMs: from }), at: timeOf(query.at) };
   const args = ["LOCK.HISTORY", ...(query.holds === true ? ["HOLDS"] : [])];
-  for (const [name, value] of Object.entries({ ...times, db, tenant, cluster, count, cursor })) {
+  for (const [name, value] of Object.entries({
+    ...times,
+    db,
+    tenant,
+    cluster,
+    count,
+    cursor,
+    kinds,
+  })) {
     if (value !== undefined) args.push(name, toBytes(String(value)));
   }
   for (const name of ["key", "owner"] as const) {

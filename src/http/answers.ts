@@ -279,6 +279,12 @@ export const cluster = ofCommand({
               certificates: list(certificate),
               rejected: flag,
               stopping: flag,
+              downMs: { ...number, description: "How long the node has been unreachable" },
+              replaceInMs: {
+                ...number,
+                description: "The time until its replicas move to other nodes",
+              },
+              notReplaced: { ...text, description: "Why its replicas will not move" },
               reason: text,
               sinkErrors: list(object("SinkError", { sink: text, error: text })),
               recovery: object("Recovery", {
@@ -438,6 +444,49 @@ export const metrics = {
 };
 
 const unixMs = { ...number, description: "A Unix time in milliseconds" } as const;
+const fraction = { type: "number" } as const;
+const acquireMs = orNull({
+  ...fraction,
+  description: "The time until a sampled lock request was granted, refused or queued",
+});
+const waitMs = orNull({
+  ...fraction,
+  description: "The time in the queue, of the waits that ended",
+});
+const POINTS = "One point every five seconds since this node started, oldest first";
+
+const clusterPoint = object("ClusterPoint", {
+  timeMs: unixMs,
+  members: number,
+  nodes: { ...number, description: "The number of members whose activity is included" },
+  commandsPerSecond: fraction,
+  errorsPerSecond: fraction,
+  connections: number,
+  keys: { ...number, description: "Includes the keys of tenants" },
+  waiters: number,
+  stateBytes: { ...number, description: "The memory for keys on the node that uses the most" },
+  acquireP50Ms: acquireMs,
+  acquireP99Ms: acquireMs,
+  waitP50Ms: waitMs,
+  waitP99Ms: waitMs,
+});
+
+const tenantPoint = object("TenantPoint", {
+  timeMs: unixMs,
+  rate: number,
+  locks: number,
+  waiters: number,
+  bytes: number,
+});
+
+export const clusterTrends = ofCommand({
+  200: said(POINTS, object("ClusterTrends", { points: list(clusterPoint) })),
+});
+
+export const tenantTrends = ofCommand({
+  200: said(POINTS, object("TenantTrends", { points: list(tenantPoint) })),
+});
+
 const period = { fromMs: orNull(unixMs), toMs: orNull(unixMs) };
 const pastClient = orNull(object("HistoryClient", { address: text, name: text, user: text }));
 const pastLock = {

@@ -18,6 +18,7 @@ import { permissionProblem, userOf } from "./login.ts";
 import type { MetricsSource } from "./metrics.ts";
 import { ProblemError, problemOf, sendProblem, type Problem } from "./problem.ts";
 import { traceOf, type HttpTrace, type HttpTraces } from "./request-traces.ts";
+import type { TrendSource } from "./trends.ts";
 
 /** Sends commands; strings are latin-1, one character per byte. */
 export interface CommandClient {
@@ -36,7 +37,7 @@ export interface ClientUser {
 /** Makes a client; a trace is told how far its commands come. */
 export type ConnectClient = (user: ClientUser, trace?: HttpTrace) => CommandClient;
 
-export interface ServingNode extends MetricsSource {
+export interface ServingNode extends MetricsSource, TrendSource {
   readonly connect: ConnectClient;
   /** Null where requests are not traced. */
   readonly traces: HttpTraces | null;

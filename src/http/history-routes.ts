@@ -27,6 +27,9 @@ const schema = {
     properties: {
       key: text("Only this lock. Without a key or an owner, only notable events are returned."),
       owner: text("Only this owner"),
+      kinds: text(
+        "Only these kinds among those events, separated by commas, such as `broken,revoked`",
+      ),
       escaped: flag("The key and the owner are written as in responses, with `\\xNN` for a byte"),
       from: text("The start of the period, such as `2026-03-03T03:12Z`, `2h ago` or a Unix time"),
       to: text("The end of the period, which is included"),

@@ -26,6 +26,9 @@ import { foreignUserProblem, historyFor, logIn, permissionProblem } from "./logi
 import { serveOpenApi } from "./openapi.ts";
 import { ProblemError, sendProblem, type Problem } from "./problem.ts";
 import { traceRequests } from "./request-traces.ts";
+import { TREND_INTERVAL_MS } from "./trend-points.ts";
+import { trendRoutes } from "./trend-routes.ts";
+import { Trends } from "./trends.ts";
 import { userRoute } from "./user-route.ts";
 import { convertFields, VALIDATION_OPTIONS } from "./validation.ts";
 
@@ -57,7 +60,7 @@ const NEEDS_INFO: ReadonlySet<string> = new Set(["/metrics", "/v1/activity"]);
 
 /** The routes that tenants may use. The others show data of the whole cluster. */
 const FOR_TENANTS =
-  /^\/(v1\/(locks|tickets|history|me)(\/|$)|(openapi\.json|dashboard\.(css|js))?$)/;
+  /^\/(v1\/(locks|tickets|history|me|trends\/:tenant)(\/|$)|(openapi\.json|dashboard\.(css|js))?$)/;
 
 const OPEN = { security: [] };
 
@@ -78,7 +81,8 @@ export class HttpServer {
   #phase: Phase = "starting";
   #wasReady = false;
   #metrics: Metrics | null = null;
-  #serving: ServingNode | null = null;
+  #serving: (ServingNode & { readonly trends: Trends }) | null = null;
+  #trendTimer: NodeJS.Timeout | undefined;
 
   constructor(settings: Settings, options: HttpOptions = {}) {
     this.#settings = settings;
@@ -109,7 +113,9 @@ export class HttpServer {
 
   /** The node serves from now on. */
   serve(source: ServingNode): void {
-    this.#serving = source;
+    const trends = new Trends(source);
+    this.#trendTimer = setInterval(() => trends.record(Date.now()), TREND_INTERVAL_MS).unref();
+    this.#serving = { ...source, trends };
     this.#metrics = new Metrics(source);
     this.#phase = "serving";
   }
@@ -117,9 +123,11 @@ export class HttpServer {
   /** Says from now on that the node is not ready, so that nobody is sent to it any more. */
   stopping(): void {
     this.#phase = "stopping";
+    clearInterval(this.#trendTimer);
   }
 
   async close(): Promise<void> {
+    clearInterval(this.#trendTimer);
     this.#metrics?.close();
     await Promise.all(this.#listeners.splice(0).map(async (listener) => listener.close()));
   }
@@ -187,6 +195,7 @@ export class HttpServer {
       historyRoutes(inner, answer);
       layoutRoute(inner, answer);
       userRoute(inner, () => this.#serving);
+      trendRoutes(inner, () => this.#serving);
       nodeRoutes(inner, () => this.#serving);
     });
     dashboard(routes);

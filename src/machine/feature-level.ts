@@ -174,6 +174,8 @@ export const FEATURES = {
   // Level 10.
   /** TENANT CALL exists: a script that calls it gets "not allowed" instead of "unknown command". */
   tenantCall: 10,
+  /** A node's periodic report to its peers includes its activity, for the charts of the dashboard. */
+  activityReports: 10,
   /** A client that polls with `SET … NX` keeps its place in the queue between attempts. */
   nxPlaces: 10,
   /** The key pattern in a node's history options may be a list. */

@@ -57,6 +57,10 @@ export class Inspector {
     return this.#keyspace.expired;
   }
 
+  get waitTimes(): readonly number[] {
+    return this.#keyspace.locks.notifier.waitTimes;
+  }
+
   get keyspaceHits(): number {
     return this.#keyspace.hits;
   }

@@ -146,7 +146,13 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     configuration.history.length > 0 && historyStarted(core),
   ]);
   server.serve(core.self, dispatch, () => core.alone, users);
+  core.activity.clientCounts = () => ({
+    commands: server.counters.commandsProcessed,
+    errors: server.counters.errorReplies,
+    connections: [...server.connections()].length,
+  });
   http?.serve({
+    activity: () => core.activity.ofMembers(),
     server: serverPort,
     onAnswered: (listener) => {
       server.slowLog.onAnswered = listener;

@@ -226,6 +226,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return this.#host.options.storage.logBytes(this.id);
   }
 
+  get waitTimes(): readonly number[] {
+    return this.machine.inspect.waitTimes;
+  }
+
   /** True if no batch, read or forwarded request is pending. */
   get idle(): boolean {
     return this.proposals.isEmpty && this.reads.pending.size === 0 && this.forwards.size === 0;

@@ -12,6 +12,7 @@ import type { DeliveredState, GroupSummary } from "../group/summary.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { levelOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
+import type { AcquireTimer } from "./acquire-timer.ts";
 import type { ForwardQueue } from "./forwarding.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { RemoteGroup } from "./remote/remote-group.ts";
@@ -22,6 +23,7 @@ type ClientContext = PeerContext & Pick<NodeContext, "catalog" | "group">;
 interface ClientParts {
   readonly forwards: ForwardQueue;
   readonly scripts: Scripts;
+  readonly timer: AcquireTimer;
   readonly remote: RemoteGroup;
 }
 
@@ -34,6 +36,7 @@ export class GroupClient implements Group {
   readonly remote: RemoteGroup;
   readonly #context: ClientContext;
   readonly #scripts: Scripts;
+  readonly #timer: AcquireTimer;
   /** The reply to all requests once the group has left the cluster. */
   #closedError: ErrorReply | null = null;
   /** The ballot of the leader that {@link followSummary} last saw. */
@@ -47,6 +50,7 @@ export class GroupClient implements Group {
     this.remote = parts.remote;
     this.#context = context;
     this.#scripts = parts.scripts;
+    this.#timer = parts.timer;
   }
 
   get leaderSummary(): GroupSummary {
@@ -118,7 +122,10 @@ export class GroupClient implements Group {
       sink.resolve(error);
       return;
     }
-    const tracked = this.#scripts.track(this.id, operation, sink);
+    const timed = this.#timer.isDue
+      ? this.#timer.sample(operation, sink, this.#context.clock)
+      : sink;
+    const tracked = this.#scripts.track(this.id, operation, timed);
     if (this.hosted?.isLeader === true) this.hosted.write(operation, tracked);
     else this.forwards.add(operation, false, tracked);
     this.#context.wake(this.id);

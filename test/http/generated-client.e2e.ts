@@ -14,8 +14,10 @@ const MODULES = fileURLToPath(new URL("../../node_modules", import.meta.url));
 /** Users' programs depend on these names. */
 const OPERATIONS =
   `acquireLock breakLock cancelTicket checkLiveness checkReadiness findLock getActivity getCluster
-  getCurrentUser getHistory getLayout getLock getLockOptions getMetrics getTenantUsage getTicket listHottestLocks
-  listLocks listTenants releaseLock renewLock revokeLock setLockOptions`.split(/\s+/);
+  getClusterTrends getCurrentUser getHistory getLayout getLock getLockOptions getMetrics getTenantTrends
+  getTenantUsage getTicket listHottestLocks listLocks listTenants releaseLock renewLock revokeLock setLockOptions`.split(
+    /\s+/,
+  );
 
 const PROGRAM = `
 import assert from "node:assert/strict";

@@ -2,8 +2,10 @@
 import { Ajv2020, type AnySchema } from "ajv/dist/2020.js";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
+import type { HistoryAnswer } from "../../src/base/history-query.ts";
 import { PostgresSink } from "../../src/history/postgres/sink.ts";
 import { append, BOB, START_MS } from "../history/events.ts";
+import { eventually } from "../support/moves.ts";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { withPostgres } from "../support/postgres.ts";
@@ -164,6 +166,33 @@ suite(
         await ask(409, "get /v1/history", "", { query: "?cluster=other" });
         for (const route of ["/v1/cluster", "/v1/activity", "/livez", "/readyz", "/metrics"]) {
           await ask(200, `get ${route}`);
+        }
+        const kinds = await ask(200, "get /v1/history", "", {
+          query: "?key=job&kinds=queued,broken",
+        });
+        assert.equal(
+          (kinds as HistoryAnswer).events.map(({ kind }) => kind),
+          ["queued", "broken"],
+        );
+        await ask(400, "get /v1/history", "", { query: "?kinds=broke" });
+
+        const trends = "get /v1/trends/{tenant}";
+        await eventually(
+          "a point is recorded",
+          async () => JSON.stringify(await ask(200, trends, "orders")).includes("timeMs") || null,
+        );
+        await ask(200, "get /v1/trends");
+        await ask(404, trends, "nobody");
+        await redis.call("ACL", "SETUSER", "scraper", "on", ">x", "+info");
+        for (const [status, line, tenant, user] of [
+          [200, trends, "orders", "app"],
+          [403, trends, "nobody", "app"],
+          [403, trends, "orders", "scraper"],
+          [200, "get /v1/trends", "", "scraper"],
+          [403, "get /v1/trends", "", "app"],
+          [403, "get /v1/trends", "", "ann"],
+        ] as const) {
+          await ask(status, line, tenant, { headers: { authorization: `Bearer ${user}:x` } });
         }
         await redis.call("HSET", "hash", "a", "b");
         await ask(409, `post ${lock}`, "hash", { body: me });

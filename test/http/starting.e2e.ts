@@ -38,6 +38,7 @@ async function withNode(
       close: () => undefined,
     }),
     traces: null,
+    activity: () => new Map(),
   });
   try {
     await body(async (path, authorization) => {

@@ -7,6 +7,7 @@ import { namespaceOf } from "../../base/key-slots.ts";
 import { DEFAULT_NODE_CAPACITY } from "../../base/limits.ts";
 import { isError } from "../../base/reply.ts";
 import type { BalanceStatus } from "../../commands/paxos-balance.ts";
+import type { Outage } from "../../commands/paxos-status.ts";
 import { hasLeader } from "../../group/group.ts";
 import type { LoadReport } from "../../group/load-report.ts";
 import { WINDOW_INTERVALS } from "../../group/timings.ts";
@@ -26,6 +27,7 @@ import type { ClusterState, NodeState } from "./cluster-state.ts";
 import { bytesAt, rateOf, totalAt, usableNodes } from "./cluster-state.ts";
 import type { Plan } from "./plan.ts";
 import { desiredNodes, planNext } from "./plan.ts";
+import { replacementOutlook } from "./repairs.ts";
 
 /** The number of plans per balancing interval. */
 const ROUNDS_WHILE_WORKING = 10;
@@ -108,6 +110,14 @@ export class Balancer {
   /** Returns the cluster as the balancer sees it, or null if this node does not run the balancer. */
   clusterState(): ClusterState | null {
     return this.#term === null ? null : this.#clusterState(this.#term);
+  }
+
+  /** Returns when a faulty node will be replaced, or why not. Empty unless this node runs the balancer. */
+  outlook(node: NodeId): Outage {
+    const term = this.#term;
+    return term?.faultTicks.has(node) === true
+      ? replacementOutlook(this.#clusterState(term), node)
+      : {};
   }
 
   #currentPlan({ plan, plannedVersion }: Term): Plan | null {

@@ -113,6 +113,12 @@ export function nodesText(nodes: readonly NodeId[]): string {
   return `${nodes.length === 1 ? "node" : "nodes"} ${nodes.join(", ")}`;
 }
 
+/** Every tenant has its own copy of each hash slot, which `slots.size` counts separately. */
+export function hashSlotsText(slots: KeySlots): string {
+  const { size } = [...new Set(slots.namespaces)].reduce((all, one) => all.union(one));
+  return `${size} hash ${size === 1 ? "slot" : "slots"}`;
+}
+
 export function durationText(ms: Millis): string {
   return ms < 120_000 ? `${Math.round(ms / 1_000)} s` : `${Math.round(ms / 60_000)} minutes`;
 }

@@ -1,7 +1,8 @@
 /** Plans the replacement of one replica: on a lost node, on a node that is being removed, or in a crowded zone. */
 import type { GroupId, NodeId } from "../../base/ids.ts";
+import type { Outage } from "../../commands/paxos-status.ts";
 import type { ClusterMap } from "../../machine/cluster-map.ts";
-import { hostsOf, isDraining, zoneOf } from "../../machine/placement.ts";
+import { hostsOf, isBalancing, isDraining, zoneOf } from "../../machine/placement.ts";
 import { isLeaving } from "../../machine/split/sides.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
 import { best, bytesAt, durationText, totalAt, usableNodes } from "./cluster-state.ts";
@@ -43,6 +44,25 @@ export function replaceLost(state: ClusterState, warnings: Warnings): Step | nul
     }
   }
   return null;
+}
+
+/** Predicts what {@link replaceLost} will do about a faulty node if nothing else changes. */
+export function replacementOutlook(state: ClusterState, node: NodeId): Outage {
+  if (isDraining(state.map, node)) return { notReplaced: "the node is being removed" };
+  if (!isBalancing(state.map))
+    return { notReplaced: "balancing is off, so the node is not replaced" };
+  const { replaceAfterMs } = state.timings;
+  const nodes = state.nodes.map((one) => ({
+    ...one,
+    faultMs: one.id === node ? replaceAfterMs : -1,
+  }));
+  const warnings: Warnings = new Set();
+  if (replaceLost({ ...state, nodes }, warnings) === null) {
+    const [notReplaced = "the node has no replicas that need replacing"] = warnings;
+    return { notReplaced };
+  }
+  const faultMs = state.nodes.find(({ id }) => id === node)?.faultMs ?? 0;
+  return { replaceInMs: Math.max(0, Math.round(replaceAfterMs - faultMs)) };
 }
 
 /** A removal that began just before placement was turned on has no drain, and leaves the node among the hosts. */

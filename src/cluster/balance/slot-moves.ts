@@ -15,6 +15,7 @@ import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.t
 import {
   best,
   bytesAt,
+  hashSlotsText,
   rateOf,
   replicaCount,
   slotsInUse,
@@ -278,7 +279,7 @@ class SlotPlanner {
         ...{ kind: "move", subject: subjectOf(this.#basis), to: { group: to.group.id } },
         ...{ slots: slots.text, counted: counted.text },
       },
-      action: `move ${counted.size} hash slots from group ${from.group.id} to group ${to.group.id}`,
+      action: `move ${hashSlotsText(counted)} from group ${from.group.id} to group ${to.group.id}`,
       reason,
     };
   }

@@ -14,7 +14,14 @@ import { hostsOf, isDraining, zoneOf } from "../../machine/placement.ts";
 import { isLeaving, ownSlots, slotsOfNamespaces } from "../../machine/split/sides.ts";
 import { chooseHosts } from "../choose-hosts.ts";
 import type { ClusterState, GroupState, Step } from "./cluster-state.ts";
-import { best, nodesText, replicaCount, slotsInUse, usableNodes } from "./cluster-state.ts";
+import {
+  best,
+  hashSlotsText,
+  nodesText,
+  replicaCount,
+  slotsInUse,
+  usableNodes,
+} from "./cluster-state.ts";
 import { hasItsHosts, hasRoom } from "./repairs.ts";
 
 /** The result of {@link planSplit} when nothing is left to prepare. */
@@ -119,7 +126,9 @@ function openGroup(state: ClusterState, leaves: boolean): Step | string | null {
 function awaitedMove({ map, groups, wallMs, timings }: ClusterState): string | null {
   const [open] = openMoves(map);
   if (open !== undefined) {
-    return `move ${open.id} has moved ${open.arrived} of ${new KeySlots(open.counted).size} hash slots`;
+    const counted = new KeySlots(open.counted);
+    const percent = Math.floor((100 * open.arrived) / Math.max(1, counted.size));
+    return `move ${open.id} has moved ${percent}% of ${hashSlotsText(counted)}`;
   }
   const closing = groups.find(({ id, slots }) => id >= map.openGroups && slots.size > 0);
   if (closing !== undefined) return `group ${closing.id} is being emptied`;
@@ -146,7 +155,7 @@ function moveMisplaced(state: ClusterState, split: Split, leaves: boolean): Step
         ...{ kind: "move", subject: SUBJECT, to: { group } },
         ...{ slots: slots.text, counted: counted.text },
       },
-      action: `move ${counted.size} hash slots from group ${from.id} to group ${group}`,
+      action: `move ${hashSlotsText(counted)} from group ${from.id} to group ${group}`,
       reason: `they belong on the ${sideName(leaves)} side of the split`,
     };
   }

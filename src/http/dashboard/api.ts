@@ -1,5 +1,5 @@
 /** Sends requests to the node that served the page. The browser adds the user's credentials. */
-import type { LockDetails, LockName } from "./model/responses.ts";
+import type { ListedLock, LockDetails, LockName } from "./model/responses.ts";
 import { pathSegment } from "./model/search.ts";
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -66,6 +66,12 @@ export async function getLock(name: LockName, signal: AbortSignal): Promise<Lock
     if (thrown instanceof ApiError && thrown.code === "FREE") return null;
     throw thrown;
   }
+}
+
+/** Returns the locks of this name in all databases and tenants that the user may see. */
+export async function findLock(key: string, signal: AbortSignal): Promise<readonly ListedLock[]> {
+  const path = `v1/locks/${pathSegment(key)}/matches`;
+  return (await get<{ locks: ListedLock[] }>(path, { escaped: true }, signal)).locks;
 }
 
 export async function intervene(

@@ -6,17 +6,16 @@ import {
   clusterProblems,
   gapProblems,
   nodeProblems,
-  ranked,
   tenantProblems,
   type Problem,
 } from "./model/problems.ts";
 import type { Activity, Limits, Me, Tenant, Usage } from "./model/responses.ts";
 import { FAST_MS, isDenied, usePoll, type Polled } from "./poll.ts";
+import { useRecentProblems } from "./problem-memory.ts";
 import type { Route } from "./route.ts";
-import { useSamples, type Sample } from "./samples.ts";
 
-const RECENT_EVERY_MS = 15_000;
-const RECENT_COUNT = 10;
+/** The period of the history that the Overview covers, and how often it is read. */
+export const RECENT = { from: "24h ago", everyMs: 15_000 } as const;
 
 export interface Context {
   readonly params: Route["params"];
@@ -28,10 +27,6 @@ export interface Context {
   readonly cluster: Polled<ClusterView>;
   readonly activity: Polled<Activity>;
   readonly tenants: Polled<readonly Tenant[]>;
-  /** The expiries, breaks and administrative actions of the last day. */
-  readonly recent: Polled<HistoryAnswer>;
-  readonly activitySamples: readonly Sample<Activity>[];
-  readonly tenantSamples: readonly Sample<readonly Tenant[]>[];
   readonly problems: readonly Problem[];
   /** The sources of `problems` that the user may read. */
   readonly checks: readonly Polled<unknown>[];
@@ -50,22 +45,21 @@ export function useDashboard({ params }: Route): Context {
   const { limits, usage } = me.data ?? {};
   const tenants = isConfined ? { ...me, data: limits && usage ? [{ limits, usage }] : [] } : all;
 
-  const query = { from: "24h ago", count: RECENT_COUNT, tenant };
+  // Only the warnings of the answer are needed.
+  const query = { from: RECENT.from, count: 1, tenant };
   const recent = usePoll(
     tenant,
     own === undefined ? null : async (signal) => get<HistoryAnswer>("v1/history", query, signal),
-    RECENT_EVERY_MS,
+    RECENT.everyMs,
   );
-  const problems = ranked([
-    ...(cluster.data === undefined ? [] : clusterProblems(cluster.data)),
+  const problems = useRecentProblems(me.data?.user, [
+    ...(cluster.data === undefined ? [] : clusterProblems(cluster.data, cluster.updatedMs)),
     ...(activity.data === undefined ? [] : nodeProblems(activity.data)),
     ...(tenants.data ?? []).flatMap(tenantProblems),
     ...(recent.data === undefined ? [] : gapProblems(recent.data)),
   ]);
   return {
-    ...{ params, me, isConfined, tenant, cluster, activity, tenants, recent, problems },
-    activitySamples: useSamples(activity),
-    tenantSamples: useSamples(tenants),
+    ...{ params, me, isConfined, tenant, cluster, activity, tenants, problems },
     checks: isConfined ? [me] : [me, cluster, activity, tenants].filter((one) => !isDenied(one)),
   };
 }

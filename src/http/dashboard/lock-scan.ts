@@ -2,7 +2,7 @@
  * Loads one batch of locks for a list. The server has no sorted index of locks, so a list sorts only its batch. Every
  * request examines a limited number of keys, however many locks exist.
  */
-import { ApiError, get, getLock } from "./api.ts";
+import { ApiError, findLock, get, getLock } from "./api.ts";
 import type { Context } from "./context.ts";
 import type { ListedLock, LockPage } from "./model/responses.ts";
 import { escaped, globOf } from "./model/search.ts";
@@ -27,14 +27,22 @@ export interface Scan {
 
 export interface Batch {
   readonly locks: readonly ListedLock[];
-  /** The lock whose name is exactly the search. It is also in `locks`. */
-  readonly exact: ListedLock | null;
+  /** The locks whose name is exactly the search. They are also in `locks`. */
+  readonly exact: readonly ListedLock[];
   /** The start of the next batch, or null after the last. */
   readonly next: string | null;
   /** True if the batch has every matching lock that has waiters. */
   readonly hasAllQueues: boolean;
   /** True if loading it again every few seconds would be a noticeable load. */
   readonly isCostly: boolean;
+}
+
+export function lockId({
+  tenant = "",
+  db,
+  key,
+}: Pick<ListedLock, "tenant" | "db" | "key">): string {
+  return `${tenant} ${db} ${key}`;
 }
 
 export function ownRate({ me }: Context): number {
@@ -52,6 +60,7 @@ export async function scanLocks(
   const query = {
     tenant,
     db,
+    allTenants: true,
     escaped: true,
     owner: escaped(owner),
     match: search && globOf(search),
@@ -64,14 +73,14 @@ export async function scanLocks(
       { ...query, state, cursor, count, scan: keys },
       signal,
     );
-    for (const lock of page.locks) found.set(`${lock.db} ${lock.key}`, lock);
+    for (const lock of page.locks) found.set(lockId(lock), lock);
     return page;
   };
 
   const isFirst = scan.cursor === "";
   const exact =
-    isFirst && search !== "" && owner === "" && !onlyQueued ? await exactLock(scan, signal) : null;
-  if (exact !== null) found.set(`${exact.db} ${exact.key}`, exact);
+    isFirst && search !== "" && owner === "" && !onlyQueued ? await exactLocks(scan, signal) : [];
+  for (const lock of exact) found.set(lockId(lock), lock);
   let { cursor } = scan;
   let [examined, requests] = [0, 0];
   for (;;) {
@@ -102,16 +111,17 @@ export async function scanLocks(
   };
 }
 
-async function exactLock(
+async function exactLocks(
   { tenant, db, search }: Scan,
   signal: AbortSignal,
-): Promise<ListedLock | null> {
+): Promise<readonly ListedLock[]> {
   try {
+    if (tenant === "" && db === "") return await findLock(escaped(search), signal);
     const lock = await getLock({ tenant, db: Number(db), key: escaped(search) }, signal);
-    return lock === null ? null : { ...lock, db: Number(db) };
+    return lock === null ? [] : [{ ...lock, db: Number(db) }];
   } catch (thrown) {
     // The key may hold other data, or be hidden from this user.
-    if (thrown instanceof ApiError && thrown.status !== 0) return null;
+    if (thrown instanceof ApiError && thrown.status !== 0) return [];
     throw thrown;
   }
 }

@@ -97,7 +97,7 @@ function TenantChoice({
           location.hash = href(view, { tenant: currentTarget.value });
         }}
       >
-        <option value="">none</option>
+        <option value="">All</option>
         {[...names].map((name) => (
           <option key={name} value={name}>
             {name}

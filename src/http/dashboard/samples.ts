@@ -1,4 +1,4 @@
-/** Remembers recent poll results, for charts and rates. Nodes keep no time series, so these start when the page opens. */
+/** Remembers recent poll results, to compute rates. */
 import { useRef } from "preact/hooks";
 import type { Polled } from "./poll.ts";
 
@@ -7,11 +7,9 @@ export interface Sample<T> {
   readonly data: T;
 }
 
-const KEPT_MS = 15 * 60_000;
-
 export function useSamples<T>(
   { data, updatedMs }: Polled<T>,
-  keptMs = KEPT_MS,
+  keptMs: number,
 ): readonly Sample<T>[] {
   const samples = useRef<readonly Sample<T>[]>([]);
   if (data !== undefined && updatedMs > (samples.current.at(-1)?.atMs ?? 0)) {

@@ -1,4 +1,5 @@
 /** Builds the events about locks and waiting requests, see `events.ts`. */
+import { countDuration, noDurations } from "../../base/duration-counts.ts";
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
@@ -61,6 +62,8 @@ export class LockNotifier {
   #isMember = false;
   /** The waiter that is being granted its locks, if any. */
   granting: Waiter | null = null;
+  /** The durations of ended lock waits. This statistic is not replicated. */
+  readonly waitTimes = noDurations();
 
   constructor(host: KeyspacePort, sequences: SequenceTable) {
     this.#sequences = sequences;
@@ -239,6 +242,8 @@ export class LockNotifier {
 
   /** Reports the reply to a request that waited. `endsMs` is the deadline of a popped element's key, or 0. */
   waitEnded(waiter: Waiter, reply: Reply, endsMs: Millis = 0): void {
+    if (!(waiter.lock instanceof ElementQueue))
+      countDuration(this.waitTimes, this.#waitedMs(waiter));
     this.#events.position += 1;
     const { list, group, index, position } = this.#events;
     // Listed field by field, because a spread is slow and this runs on every replica for every hand-off.

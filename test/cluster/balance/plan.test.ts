@@ -4,7 +4,7 @@ import { HASH_SLOTS } from "../../../src/base/hash-slot.ts";
 import { KeySlots } from "../../../src/base/key-slots.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { desiredNodes, planNext } from "../../../src/cluster/balance/plan.ts";
-import { zoneConflicts } from "../../../src/cluster/balance/repairs.ts";
+import { replacementOutlook, zoneConflicts } from "../../../src/cluster/balance/repairs.ts";
 import { removalError } from "../../../src/cluster/drains.ts";
 import { hostsOf } from "../../../src/machine/placement.ts";
 import { suite } from "../../support/suite.ts";
@@ -198,6 +198,31 @@ suite("balancer: failures and operators", (test) => {
     model.settle();
     assert.match(model.describe(), "node 5 is unreachable, and has been for 10 minutes");
     assert.not.ok(model.slots.some((_, id) => hostsOf(model.map, id).includes(5)));
+  });
+
+  test("the countdown to a replacement runs only if the replacement will happen", () => {
+    const model = settled(6);
+    const reason = (): string => replacementOutlook(model.state(), 5).notReplaced ?? "";
+    model.fail(5);
+    model.nowMs += 4 * MINUTE;
+    assert.equal(replacementOutlook(model.state(), 5), { replaceInMs: 6 * MINUTE });
+    model.fail(3, 6);
+    assert.match(reason(), /^node 5 .* half of the nodes/);
+    model.edit({ kind: "balancing", on: false });
+    assert.match(reason(), "balancing is off");
+  });
+
+  test("an action counts each hash slot once, however many tenants there are", () => {
+    const model = new Model(6);
+    for (const namespace of [1, 2, 3]) model.tenants.set(namespace, `tenant-${namespace}`);
+    model.settle();
+    const counts = model.steps.flatMap(
+      ({ action }) => /^move (\d+) hash slots/.exec(action)?.[1] ?? [],
+    );
+    assert.ok(
+      counts.length > 0 && counts.every((count) => Number(count) <= HASH_SLOTS),
+      counts.join(),
+    );
   });
 
   test("an unreachable new node gets nothing and does not hold up the others", () => {

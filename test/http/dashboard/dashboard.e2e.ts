@@ -2,8 +2,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Locator, Page } from "playwright-core";
 import * as assert from "uvu/assert";
+import type { ClusterPoint } from "../../../src/http/trend-points.ts";
+import { eventually, taken } from "../../support/moves.ts";
 import { withPaxlock } from "../../support/paxlock-process.ts";
 import { freePort } from "../../support/ports.ts";
+import { RespClient } from "../../support/resp-client.ts";
 import { suite } from "../../support/suite.ts";
 import { INCIDENT_KEY, playIncident } from "./incident.ts";
 import { loaded, SCREENS, withStage, type Stage } from "./stage.ts";
@@ -11,6 +14,8 @@ import { loaded, SCREENS, withStage, type Stage } from "./stage.ts";
 const HASH_LOCK = "redis.call('hset', KEYS[1], ARGV[1], 1) redis.call('pexpire', KEYS[1], 600000)";
 const LEASE = ["PX", 600_000] as const;
 const HOSTILE = "<img src=x onerror=alert(1)>";
+/** A change of leader on a busy machine stays listed as a problem for a minute. */
+const UNTIL_CLEARED = { timeout: 90_000 };
 
 let shared: { readonly stage: Promise<Stage>; readonly close: () => void } | null = null;
 let idle: NodeJS.Timeout | undefined;
@@ -74,7 +79,7 @@ suite(
         await stage.page(
           `#/lock?key=${INCIDENT_KEY}`,
           async (page) => {
-            await page.getByText("Healthy", { exact: true }).waitFor();
+            await page.getByText("Healthy", { exact: true }).waitFor(UNTIL_CLEARED);
             await card(page, "Holders")
               .getByText(/billing-pod-2 · 127\.0\.0\.1:/)
               .waitFor();
@@ -167,7 +172,7 @@ suite(
         await stage.page("", async (page) => {
           for (const [fragment, text] of views) {
             await page.goto(`${stage.origin}/${fragment}`);
-            await page.getByText(text).first().waitFor();
+            await page.getByText(text).first().waitFor(UNTIL_CLEARED);
             await loaded(page);
             for (const [screen, size] of Object.entries(SCREENS)) {
               await page.setViewportSize(size);
@@ -184,7 +189,7 @@ suite(
               }
             }
           }
-          assert.is(await page.locator(".chart canvas").count(), 6);
+          assert.is(await page.locator(".chart canvas").count(), 9);
 
           // The time of an event includes its date unless that is today.
           await page.clock.setSystemTime(Date.now() + 86_400_000);
@@ -397,7 +402,7 @@ suite(
         );
         await stage.page("", async (page) => {
           await page.getByText(problem).waitFor();
-          await link(page, "1 problem").waitFor();
+          await link(page, "1 problem").waitFor(UNTIL_CLEARED);
           await link(card(page, "Problems"), "Tenants").click();
           await link(page.locator("tr", { hasText: "at a limit" }), "Show locks").click();
           await button(page.locator("tr", { hasText: "nightly" }), "Break").click();
@@ -408,9 +413,145 @@ suite(
             [await app.call("GET", "nightly"), await redis.call("GET", "nightly")],
             [null, "mine"],
           );
-          await page.getByRole("combobox", { name: "Tenant" }).selectOption("none");
+          await page.getByRole("combobox", { name: "Tenant" }).selectOption("All");
           await page.getByText("mine").waitFor();
+
+          // The problem has ended, but stays listed for a minute, even after a reload.
+          await page.goto(`${stage.origin}/?reloaded`);
+          await card(page, "Problems").getByText(problem).getByText("Not seen since").waitFor();
+          await page.clock.setSystemTime(Date.now() + 61_000);
+          await link(page, "Healthy").waitFor(UNTIL_CLEARED);
         });
+      }),
+    );
+
+    test(
+      "a tenant's lock appears in the overview, the search and its namesake's page, if the user may see it",
+      onStage(async (stage) => {
+        const redis = await stage.client("test");
+        const app = await stage.tenant("shop");
+        await app.call("LOCK.ACQUIRE", "stock", "picker", 600_000);
+        for (const owner of ["a", "b", "c"])
+          await app.call("LOCK.ACQUIRE", "stock", owner, 600_000, "ASYNC");
+        await redis.call("ACL", "SETUSER", "outsider", "on", ">x", "~*", "+@all", "-tenant");
+        await stage.page(
+          "#/locks?search=stock",
+          async (page) => {
+            await page.getByText("No locks found.").waitFor();
+            await page.getByText("This user may not see the locks of tenants.").waitFor();
+          },
+          { login: "outsider:x", hasFailures: true },
+        );
+        await stage.page("", async (page) => {
+          await card(page, "Longest queues")
+            .locator("tr", { hasText: /^stock.*tenant shop.*3$/ })
+            .waitFor();
+          await page.goto(`${stage.origin}/#/lock?key=stock`);
+          await page
+            .getByText("in use in tenant shop (1 holder, 3 waiters)")
+            .getByRole("link")
+            .click();
+          await card(page, "Holders").getByText("picker").waitFor();
+
+          await redis.call("SET", "stock", "namesake", ...LEASE);
+          await page.goto(`${stage.origin}/#/locks?search=stock&db=0`);
+          await link(page, "Show all databases and tenants").click();
+          await page.getByText("1–2 of 2").waitFor();
+          await button(page.locator("tr", { hasText: "tenant shop" }), "Break").click();
+          await button(page, "Break lock").click();
+          await page.locator("dialog").waitFor({ state: "detached" });
+          assert.is.not(await app.call("GET", "stock"), "picker");
+          assert.is(await redis.call("GET", "stock"), "namesake");
+        });
+        // Each waiter would otherwise be granted the lock during a later test.
+        while ((await app.call("LOCK.BREAK", "stock")) === 1);
+      }),
+    );
+
+    test(
+      "expiries are grouped, filtered and paged, and hide no break",
+      onStage(async (stage) => {
+        const app = await stage.tenant("cache");
+        await app.call("SET", "stuck", "me", ...LEASE);
+        await app.call("LOCK.BREAK", "stuck", "REASON", "before the flood");
+        await app.pipeline(
+          Array.from({ length: 230 }, (_, id) => ["SET", `fill:${id}`, "me", "NX", "PX", 1]),
+        );
+        await eventually("the events are stored", async () => {
+          const response = await fetch(`${stage.origin}/v1/history?tenant=cache&count=1000`);
+          return (
+            (await response.text()).match(/"kind":"(expired|broken)"/g)?.length === 231 || null
+          );
+        });
+        await stage.page("", async (page) => {
+          const [actions, losses] = [
+            card(page, "Breaks and changes"),
+            card(page, "Expiries and deadlocks"),
+          ];
+          await actions.getByText("before the flood").waitFor();
+          await button(actions, "admin").click();
+          await actions.getByText("before the flood").waitFor({ state: "detached" });
+          await actions.getByText("TENANT SET cache").waitFor();
+
+          await page.goto(`${stage.origin}/?reloaded#/?tenant=cache`);
+          await losses.getByText("200 times on 200 locks").waitFor();
+          assert.is(await losses.locator("tbody tr").count(), 1);
+          await button(losses, "Older").click();
+          await button(losses.getByText("30 times on 30 locks"), "Expand").click();
+          await losses.locator("tbody tr").nth(29).waitFor();
+          await button(losses, "Newer").click();
+          await losses.getByText("200 times").waitFor();
+          await button(losses, "deadlock").click();
+          await losses.getByText("None in the last 24 hours.").waitFor();
+        });
+      }),
+    );
+
+    test(
+      "the charts show what the clients of other nodes did before the page was opened",
+      onStage(async (stage) => {
+        const other = await RespClient.connect({
+          port: stage.cluster.clientPort(3),
+          timeoutMs: 60_000,
+        });
+        await other.call("SET", "_busy", "holder", ...LEASE);
+        const afterMs = Date.now();
+        const busy = await eventually("node 1 has recorded the requests of node 3", async () => {
+          await other.call("LOCK.ACQUIRE", "_busy", "waiter", 1_000, "WAIT", 300);
+          await other.pipeline(Array.from({ length: 100 }, () => ["NO-SUCH-COMMAND"]));
+          const response = await fetch(`${stage.origin}/v1/trends?afterMs=${afterMs}`);
+          const { points } = (await response.json()) as { points: ClusterPoint[] };
+          return (
+            points.find(
+              (one) =>
+                one.nodes === 3 &&
+                one.errorsPerSecond > 10 &&
+                one.acquireP99Ms !== null &&
+                (one.waitP50Ms ?? 0) > 240,
+            ) ?? null
+          );
+        }).finally(() => other.close());
+        await stage.page(
+          "",
+          async (page) => {
+            const chart = page.locator(".chart", { hasText: "Wait time" });
+            const plot = chart.locator(".u-over");
+            await plot.hover();
+            const { x = 0, y = 0, width = 0 } = (await plot.boundingBox()) ?? {};
+            const caption = new RegExp(
+              `s median .*s at ${new Date(busy.timeMs).toISOString().slice(11, 19)}`,
+            );
+            for (
+              let offset = width - 1;
+              !caption.test((await chart.textContent()) ?? "");
+              offset -= 1
+            ) {
+              assert.ok(offset > 0, "the chart lacks the recorded point");
+              await page.mouse.move(x + offset, y + 20);
+            }
+          },
+          { timezoneId: "UTC" },
+        );
       }),
     );
 
@@ -519,6 +660,10 @@ suite(
               .getByText(/Node 3 .* is down/)
               .waitFor();
             await problems
+              .getByText(/Down since .*\d\d:\d\d:\d\d .* Node 3 is not replaced/)
+              .waitFor();
+            await problems.getByText("Groups 0, 1, 2 cannot survive another failure").waitFor();
+            await problems
               .getByText(/Node 2: the certificate "CN=peer" .* expires within 24 h/)
               .waitFor();
             await redis.pipeline(["a", "b", "c", "d"].map((key) => ["SET", key, "me", ...LEASE]));
@@ -537,24 +682,33 @@ suite(
 
             // These events overflow the buffer.
             await redis.pipeline(
-              Array.from({ length: 40 }, (_, id) => [
+              Array.from({ length: 1_500 }, (_, id) => [
                 "SET",
-                String(id).padEnd(60_000),
-                "me",
+                `{full}${id}`.padEnd(500),
+                "me".padEnd(500),
                 ...LEASE,
               ]),
             );
             await stage.postgres.start();
             const history = async (): Promise<string> =>
               (await fetch(`${stage.origin}/v1/history?count=1`)).text();
-            while (!(await history()).includes('"gap"')) await page.waitForTimeout(100);
+            await eventually(
+              "the gap is stored",
+              async () => (await history()).includes('"gap"') || null,
+            );
             await page.goto(stage.origin);
             await problems.getByText("The history has a gap").waitFor();
+
+            await stage.cluster.startJoining(4, [1, 2, 3]);
+            await taken(redis, "PAXOS.ADDNODE", 4, stage.cluster.peerAddress(4));
+            await problems.getByText(/Its replicas move to other nodes in \d min \d+ s/).waitFor();
 
             await stage.cluster.node(2).kill();
             await page.reload();
             await problems.getByText(/Node 2 .* is down/).waitFor();
-            await card(page, "Activity").getByText("has lost contact with a leader").waitFor();
+            await card(page, "Cluster activity")
+              .getByText("has lost contact with a leader")
+              .waitFor();
           },
           { hasFailures: true },
         );

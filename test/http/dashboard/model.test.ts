@@ -11,6 +11,7 @@ import {
   ranked,
   tenantProblems,
 } from "../../../src/http/dashboard/model/problems.ts";
+import { withRecent } from "../../../src/http/dashboard/model/recurring.ts";
 import { ticksOf, timelineOf } from "../../../src/http/dashboard/model/timeline.ts";
 import { mayHaveTakenEffect } from "../../../src/http/dashboard/model/outcome.ts";
 import { suite } from "../../support/suite.ts";
@@ -215,6 +216,50 @@ suite("http/dashboard model", (test) => {
         "warning: The history has a gap",
         "notice: History sink pg has lost 7 events since it was added",
       ],
+    );
+  });
+});
+
+suite("http/dashboard: recurring problems", (test) => {
+  const START_MS = 1_000_000;
+
+  test("a problem keeps one row and its worst severity until it has been absent for a minute", () => {
+    const limits = { name: "orders", rate: 100, locks: 0, waiters: 0, bytes: 0, lease: 0 };
+    let seen = withRecent([], [], START_MS);
+    const refresh = (second: number, rate: number): string => {
+      seen = withRecent(
+        seen,
+        tenantProblems({ limits, usage: { ...limits, rate } }),
+        START_MS + 1_000 * second,
+      );
+      return seen
+        .map(({ severity, endedMs }) => (endedMs === undefined ? severity : `past ${severity}`))
+        .join();
+    };
+    assert.equal(
+      [
+        refresh(0, 120),
+        refresh(2, 0),
+        refresh(4, 85),
+        refresh(62, 85),
+        refresh(120, 0),
+        refresh(122, 0),
+      ],
+      ["critical", "past critical", "critical", "warning", "past warning", ""],
+    );
+  });
+
+  test("a new measurement updates a problem, and another node is another problem", () => {
+    const lag = (node: number, entries: number) =>
+      ({ severity: "critical", text: `Node ${node} is behind by ${entries} entries` }) as const;
+    const seen = withRecent(
+      withRecent([], [lag(2, 300)], START_MS),
+      [lag(3, 500), lag(2, 900)],
+      START_MS,
+    );
+    assert.equal(
+      seen.map(({ text }) => text),
+      [lag(2, 900).text, lag(3, 500).text],
     );
   });
 });

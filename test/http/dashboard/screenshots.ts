@@ -1,6 +1,6 @@
 /**
- * `npm run screenshots` photographs the timeline of a real cluster for the README. With a directory as its argument, it
- * also saves every view there, at both widths and in both color schemes.
+ * `npm run screenshots` photographs the timeline of a real cluster for the README, and its Overview for the manual.
+ * With a directory as its argument, it also saves every view there, at both widths and in both color schemes.
  */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -10,6 +10,7 @@ import { INCIDENT_KEY, playIncident } from "./incident.ts";
 import { loaded, SCREENS, withStage, type Stage } from "./stage.ts";
 
 const README_IMAGE = fileURLToPath(new URL("../../../docs/images/dashboard.png", import.meta.url));
+const OVERVIEW_IMAGE = join(README_IMAGE, "../overview.png");
 const [directory] = process.argv.slice(2);
 
 async function populate(stage: Stage): Promise<void> {
@@ -36,6 +37,12 @@ async function populate(stage: Stage): Promise<void> {
     await tenant.pipeline(
       Array.from({ length: held }, (_, id) => ["SET", `${name}:${id}`, "app", "PX", 900_000]),
     );
+    if (name !== "mail") continue;
+    for (const owner of ["a", "b", "c"])
+      await tenant.call("LOCK.ACQUIRE", "mail:0", owner, 60_000, "ASYNC");
+    await tenant.pipeline(
+      Array.from({ length: 40 }, (_, id) => ["SET", `digest:${id}`, "app", "PX", 30_000]),
+    );
   }
   await client.call("PAXOS.MOVE", "SLOTS", "0-999", "TO", 2);
 }
@@ -57,9 +64,10 @@ async function traffic(stage: Stage, stop: Promise<unknown>): Promise<void> {
 
 async function saveViews(
   page: Page,
-  into: string,
+  into: string | undefined,
   views: Readonly<Record<string, string>>,
 ): Promise<void> {
+  if (into === undefined) return;
   for (const [name, fragment] of Object.entries(views)) {
     await page.goto(new URL(fragment, page.url()).href);
     await sleep(name === "cluster" ? 2_500 : 200);
@@ -78,8 +86,14 @@ async function saveViews(
   }
 }
 
+async function saveDownTo(page: Page, name: string, path: string): Promise<void> {
+  const card = await page.getByRole("region", { name }).boundingBox();
+  const height = Math.ceil((card?.y ?? 0) + (card?.height ?? 0)) + 14;
+  await page.screenshot({ path, clip: { x: 0, y: 0, width: 1_120, height } });
+}
+
 await withStage(async (stage) => {
-  if (directory !== undefined) await populate(stage);
+  await populate(stage);
   await stage.page(
     "",
     async (page) => {
@@ -94,13 +108,10 @@ await withStage(async (stage) => {
           await shot.locator(".mark.broken").first().waitFor();
           await loaded(shot);
           await shot.locator(".lane .mark.broken").hover();
-          const card = await shot.getByRole("region", { name: "Timeline" }).boundingBox();
-          const height = Math.ceil((card?.y ?? 0) + (card?.height ?? 0)) + 14;
-          await shot.screenshot({ path: README_IMAGE, clip: { x: 0, y: 0, width: 1_120, height } });
+          await saveDownTo(shot, "Timeline", README_IMAGE);
         },
         { viewport: { width: 1_120, height: 1_000 } },
       );
-      if (directory === undefined) return;
 
       const operator = await stage.client("on-call");
       await operator.call("TENANT", "SET", "orders", "LOCKS", 20);
@@ -109,6 +120,7 @@ await withStage(async (stage) => {
       const views = {
         overview: "#/",
         lock,
+        namesake: "#/lock?key=mail:0",
         locks: "#/locks",
         cluster: "#/cluster",
         tenants: "#/tenants",
@@ -117,10 +129,20 @@ await withStage(async (stage) => {
       const saved = saveViews(page, directory, views);
       await traffic(stage, saved);
       await operator.call("PAXOS.REPLICAS", 3);
-      await stage.authority.age("peer");
-      await sleep(3_000);
-      await stage.postgres.crash();
       await stage.cluster.node(3).kill();
+      await traffic(stage, sleep(10_000));
+      await stage.page(
+        "",
+        async (shot) => {
+          await loaded(shot);
+          await saveDownTo(shot, "Cluster activity", OVERVIEW_IMAGE);
+        },
+        { viewport: { width: 1_120, height: 1_200 } },
+      );
+      if (directory === undefined) return;
+
+      await stage.authority.age("peer");
+      await stage.postgres.crash();
       await traffic(stage, sleep(5_000));
       await saveViews(page, directory, {
         "outage-overview": "#/",

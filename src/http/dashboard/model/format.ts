@@ -36,6 +36,11 @@ export function duration(ms: number): string {
   return `${count(Math.floor(seconds / 86_400))} days`;
 }
 
+/** Like {@link duration}, with tenths of a millisecond. */
+export function latency(ms: number): string {
+  return ms < 10 ? `${Number(ms.toFixed(1))} ms` : duration(ms);
+}
+
 /** A remaining time, where a negative number means that there is no deadline. */
 export function remaining(ms: number): string {
   return ms < 0 ? "never" : duration(ms);

@@ -3,7 +3,9 @@ import type { HistoryAnswer } from "../../../base/history-query.ts";
 import type { HistoryStatus } from "../../../base/history-sink.ts";
 import type { ClusterView } from "../../../commands/cluster-view.ts";
 import { recoveryWarnings } from "../../../commands/recovery-status.ts";
+import { toleranceOf } from "../../../commands/tolerance.ts";
 import { bytes, clock, count, day, duration, plural, sentence } from "./format.ts";
+import { outageText } from "./outage.ts";
 import type { Activity, Tenant } from "./responses.ts";
 
 const SEVERITIES = ["critical", "warning", "notice"] as const;
@@ -12,6 +14,10 @@ export interface Problem {
   readonly severity: (typeof SEVERITIES)[number];
   readonly text: string;
   readonly advice?: string;
+  /** Identifies a problem whose wording can change while it lasts. */
+  readonly id?: string;
+  /** Set if the latest refresh did not find the problem. */
+  readonly endedMs?: number;
   /** The view that has the details. */
   readonly view?: "cluster" | "tenants";
 }
@@ -36,17 +42,28 @@ export function severityOf(used: number, limit: number): "critical" | "warning" 
 }
 
 /** The most severe problems come first. */
-export function ranked(problems: readonly Problem[]): Problem[] {
+export function ranked<T extends Problem>(problems: readonly T[]): T[] {
   return SEVERITIES.flatMap((severity) => problems.filter((one) => one.severity === severity));
 }
 
-export function clusterProblems(cluster: ClusterView): Problem[] {
+/** `atMs` is the time at which the status was received. */
+export function clusterProblems(cluster: ClusterView, atMs = Date.now()): Problem[] {
   const each = (severity: Problem["severity"], texts: readonly string[]): Problem[] =>
-    texts.map((text) => ({ severity, text: sentence(text), view: "cluster" }));
+    texts.map((text) => {
+      const id = Number(/^node (\d+) (?:\S+ )?is (?:down|rejected)/.exec(text)?.[1]);
+      const down = cluster.nodes.find(({ node }) => node === id);
+      return {
+        severity,
+        text: sentence(text),
+        view: "cluster",
+        ...(down && { advice: outageText(down, atMs) }),
+      };
+    });
   // A recovery is planned, so `paxlock status` only warns. Clients get no locks meanwhile.
   const recovery = recoveryWarnings(cluster.nodes);
   return [
     ...each("critical", [...cluster.problems, ...recovery]),
+    ...toleranceProblems(cluster),
     ...each(
       "warning",
       cluster.warnings.filter((text) => !recovery.includes(text)),
@@ -66,8 +83,28 @@ function failingSinks({ nodes }: ClusterView): Problem[] {
     const own = errors.filter(({ sink }) => sink === name);
     const where = `${own.length === 1 ? "node" : "nodes"} ${own.map(({ node }) => node).join(", ")}`;
     const text = `History sink ${name} is failing on ${where}: ${own[0]?.error ?? ""}`;
-    return { severity: "warning", text, advice: BUFFER_ADVICE };
+    return { id: `sink ${name}`, severity: "warning", text, advice: BUFFER_ADVICE };
   });
+}
+
+/** Returns the replicated groups that have exactly a majority of working voters. */
+export function fragileGroups({ nodes, groups }: ClusterView): number[] {
+  return groups
+    .map((group) => toleranceOf(nodes, [group]))
+    .filter(
+      ({ failures, voters, workingVoters }) =>
+        failures === 0 && voters > 1 && 2 * workingVoters > voters,
+    )
+    .map(({ weakestGroup }) => weakestGroup);
+}
+
+function toleranceProblems(cluster: ClusterView): Problem[] {
+  const groups = fragileGroups(cluster);
+  if (groups.length === 0) return [];
+  const text = `${groups.length === 1 ? "Group" : "Groups"} ${groups.join(", ")} cannot survive another failure`;
+  const advice =
+    "If one more voter stops, the affected locks become unavailable. Postpone restarts of the working nodes.";
+  return [{ id: "tolerance", severity: "warning", text, advice, view: "cluster" }];
 }
 
 export function tenantProblems({ limits, usage }: Tenant): Problem[] {
@@ -77,7 +114,7 @@ export function tenantProblems({ limits, usage }: Tenant): Problem[] {
     const [how, limit] = [severity === "critical" ? "at" : "near", name.toUpperCase()];
     const text = `Tenant ${limits.name} is ${how} its ${limit} limit: ${format(usage[name])} of ${format(limits[name])}`;
     const advice = `Requests over the limit fail with QUOTA. An administrator can raise it with TENANT SET.`;
-    return [{ severity, text, advice, view: "tenants" }];
+    return [{ id: `tenant ${limits.name} ${name}`, severity, text, advice, view: "tenants" }];
   });
 }
 
@@ -91,7 +128,10 @@ export function nodeProblems({
   const text = `Keys use ${bytes(stateBytes)} of the ${bytes(stateBytesMax)} memory limit on node ${node}`;
   const advice =
     "At the limit, new locks fail with OOM. Look for keys without a lease, or add memory.";
-  return [...(severity === null ? [] : [{ severity, text, advice }]), ...sinkProblems(history)];
+  return [
+    ...(severity === null ? [] : [{ id: `memory ${node}`, severity, text, advice }]),
+    ...sinkProblems(history),
+  ];
 }
 
 function sinkProblems({ problem, sinks }: HistoryStatus): Problem[] {
@@ -100,7 +140,7 @@ function sinkProblems({ problem, sinks }: HistoryStatus): Problem[] {
   for (const { name, pending, lagMs, dropped } of sinks) {
     if (lagMs > HISTORY_LAG_MS) {
       const text = `History sink ${name} is ${duration(lagMs)} behind: ${plural(pending, "event")} to store`;
-      problems.push({ severity: "warning", text, advice: BUFFER_ADVICE });
+      problems.push({ id: `lag ${name}`, severity: "warning", text, advice: BUFFER_ADVICE });
     }
     if (dropped === 0) continue;
     // The count never falls, so as a warning it would never clear.

@@ -61,6 +61,8 @@ export interface LockState {
 
 export interface ListedLock extends LockState {
   readonly db: number;
+  /** Set for a tenant's lock in a list that covers several tenants. */
+  readonly tenant?: string;
 }
 
 export interface LockDetails extends LockState {
@@ -94,6 +96,7 @@ export interface Tenant {
 export interface Me extends Partial<Tenant> {
   readonly user: string;
   readonly tenant: string | null;
+  readonly seesAllTenants: boolean;
 }
 
 export interface Activity {

@@ -2,9 +2,9 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { clock, compact, count } from "../model/format.ts";
+import { bytes, clock, compact, count, latency } from "../model/format.ts";
 
-export type Point = readonly [atMs: number, value: number | null];
+export type Point = readonly [atMs: number, value: number | null, median?: number | null];
 
 interface Props {
   readonly title: string;
@@ -21,6 +21,10 @@ const GAP_MS = 15_000;
 const DECIMAL_STEPS = Array.from({ length: 13 }, (_, power) =>
   [1, 2, 5].map((one) => one * 10 ** power),
 ).flat();
+const TIME_STEPS_MS = [
+  ...DECIMAL_STEPS.filter((ms) => ms <= 20_000),
+  ...[1, 2, 5, 10, 20, 60, 120, 300].map((minutes) => minutes * 60_000),
+];
 const BINARY_STEPS = Array.from({ length: 44 }, (_, power) => 2 ** power);
 
 export function Chart({ title, points, format = count, limit = 0 }: Props): VNode {
@@ -30,7 +34,7 @@ export function Chart({ title, points, format = count, limit = 0 }: Props): VNod
   useEffect(() => {
     const element = box.current;
     if (element === null) return undefined;
-    const chart = new uPlot(options(element, format, setPointed), [[], [], []], element);
+    const chart = new uPlot(options(element, format, setPointed), [[], [], [], []], element);
     plot.current = chart;
     const resized = new ResizeObserver(() => {
       chart.setSize({ width: element.clientWidth, height: HEIGHT });
@@ -56,16 +60,21 @@ export function Chart({ title, points, format = count, limit = 0 }: Props): VNod
       all.map(([ms]) => ms),
       all.map(([, value]) => value),
       all.map(() => limit || null),
+      all.map(([, , median = null]) => median),
     ]);
-  }, [points.at(-1)?.[0], limit]);
+  }, [points.at(-1)?.[0], points.length, limit]);
 
-  const [atMs = 0, value = null] = pointed ?? points.at(-1) ?? [];
+  const [atMs = 0, value = null, median = null] = pointed ?? points.at(-1) ?? [];
   const note = pointed === null ? limit > 0 && `of ${format(limit)}` : `at ${clock(atMs)}`;
   return (
     <figure class="chart">
       <figcaption>
         <div class="muted">{title}</div>
-        <b>{value === null ? "–" : format(value)}</b> <span class="muted">{note}</span>
+        <b>{value === null ? "–" : format(value)}</b>{" "}
+        <span class="muted">
+          {median !== null && `median ${format(median)} `}
+          {note}
+        </span>
       </figcaption>
       <div ref={box} aria-hidden="true" />
     </figure>
@@ -109,7 +118,7 @@ function options(
         ...axis,
         size: isCount ? 40 : 58,
         space: 24,
-        incrs: isCount ? DECIMAL_STEPS : BINARY_STEPS,
+        incrs: format === bytes ? BINARY_STEPS : isCount ? DECIMAL_STEPS : TIME_STEPS_MS,
         values: (_plot, ticks) => ticks.map(isCount ? compact : format),
       },
     ],
@@ -119,14 +128,20 @@ function options(
         stroke: color("--accent"),
         fill: color("--accent-soft"),
         width: 2,
-        points: { show: false },
+        // An interval without requests has no latency, and a line cannot show a single value.
+        points: { show: format === latency, size: 4, fill: color("--accent") },
       },
       { stroke: color("--critical"), dash: [4, 4], points: { show: false } },
+      { stroke: color("--muted"), points: { show: false } },
     ],
     hooks: {
       setCursor: [
         ({ cursor: { idx }, data }) => {
-          point(typeof idx === "number" ? [data[0][idx] ?? 0, data[1]?.[idx] ?? null] : null);
+          point(
+            typeof idx === "number"
+              ? [data[0][idx] ?? 0, data[1]?.[idx] ?? null, data[3]?.[idx] ?? null]
+              : null,
+          );
         },
       ],
     },

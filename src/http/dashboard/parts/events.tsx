@@ -24,9 +24,11 @@ interface Props {
   readonly events: readonly StoredEvent[];
   readonly hasKeys: boolean;
   readonly empty: string;
+  /** Returns a note to show below the details of an event. */
+  readonly note?: (event: StoredEvent) => VNode | undefined;
 }
 
-export function EventTable({ events, hasKeys, empty }: Props): VNode {
+export function EventTable({ events, hasKeys, empty, note }: Props): VNode {
   return (
     <Table
       rows={events.toReversed()}
@@ -51,7 +53,16 @@ export function EventTable({ events, hasKeys, empty }: Props): VNode {
             ),
         },
         !hasKeys && { title: "Token", cell: ({ token }) => token },
-        { title: "Details", kind: "wide", cell: details },
+        {
+          title: "Details",
+          kind: "wide",
+          cell: (event) => (
+            <>
+              {details(event)}
+              {note?.(event)}
+            </>
+          ),
+        },
       ]}
     />
   );
@@ -83,7 +94,11 @@ function details({ kind, detail, actor, waitedMs, leaseMs }: StoredEvent): VNode
   if (detail === "" && notes.length === 0) return null;
   return (
     <>
-      {detail !== "" && <UserText text={detail} />}
+      {detail !== "" && (
+        <div class="prose">
+          <UserText text={detail} />
+        </div>
+      )}
       <div class="muted">{notes.join(" · ")}</div>
     </>
   );

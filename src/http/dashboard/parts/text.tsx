@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { brief, isLong, visible } from "../model/format.ts";
-import type { LockName } from "../model/responses.ts";
+import type { ListedLock, LockName } from "../model/responses.ts";
 import { lockHref } from "../route.ts";
 import { Dialog } from "./dialog.tsx";
 
@@ -58,6 +58,22 @@ export function LockLink({
         <bdi class="text">{brief(name.key)}</bdi>
       </a>
       {name.db !== 0 && <span class="badge">database {name.db}</span>}
+    </>
+  );
+}
+
+/** Links to a lock of a list. `tenant` is the tenant that the whole list belongs to, or an empty string. */
+export function ListedLink({
+  lock,
+  tenant,
+}: {
+  readonly lock: Pick<ListedLock, "tenant" | "db" | "key">;
+  readonly tenant: string;
+}): VNode {
+  return (
+    <>
+      <LockLink name={{ tenant, ...lock }} />
+      {lock.tenant !== undefined && <span class="badge">tenant {lock.tenant}</span>}
     </>
   );
 }

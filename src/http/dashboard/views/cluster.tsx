@@ -6,6 +6,8 @@ import { isBehind } from "../../../commands/tolerance.ts";
 import { get } from "../api.ts";
 import type { Context } from "../context.ts";
 import { bytes, count, duration, sentence } from "../model/format.ts";
+import { outageText } from "../model/outage.ts";
+import { fragileGroups } from "../model/problems.ts";
 import type { Balancer, Layout, Move } from "../model/responses.ts";
 import { Card } from "../parts/card.tsx";
 import { Meter } from "../parts/meter.tsx";
@@ -31,6 +33,7 @@ export function ClusterPage({
     );
   // The other cards have current data, so stale slots and loads are left out of them.
   const current = layout.isStale ? undefined : layout.data;
+  const fragile = cluster.data === undefined ? [] : fragileGroups(cluster.data);
   const level = cluster.data?.featureLevel ?? null;
   return (
     <>
@@ -40,7 +43,9 @@ export function ClusterPage({
         source={cluster}
         aside={level !== null && <span class="muted">Feature level {level}</span>}
       >
-        {(view) => <Nodes view={view} balancer={current?.balancer ?? null} />}
+        {(view) => (
+          <Nodes view={view} atMs={cluster.updatedMs} balancer={current?.balancer ?? null} />
+        )}
       </Card>
       <Card
         title="Groups"
@@ -73,6 +78,7 @@ export function ClusterPage({
                     <>
                       <b>Group {group}</b>
                       {leader === 0 && <span class="badge critical">no leader</span>}
+                      {fragile.includes(group) && <span class="badge warning">no spare voter</span>}
                       {refusesWrites && <span class="badge critical">rejects writes</span>}
                       {owned !== undefined && owned.state !== "serving" && (
                         <span class="badge">{owned.state}</span>
@@ -129,7 +135,9 @@ export function ClusterPage({
 function Nodes({
   view: { nodes, groups, preferredLeaders },
   balancer,
+  atMs,
 }: {
+  readonly atMs: number;
   readonly view: ClusterView;
   readonly balancer: Balancer | null;
 }): VNode {
@@ -139,6 +147,7 @@ function Nodes({
   );
   const rows = nodes.map((one) => ({
     ...one,
+    outage: one.state === "down" ? outageText(one, atMs) : null,
     load: balancer?.nodes.find(({ node }) => node === one.node && one.state === "up"),
     hosts: groups
       .filter(({ members }) => members.some(({ node }) => node === one.node))
@@ -166,11 +175,12 @@ function Nodes({
         {
           title: "State",
           kind: "wide",
-          cell: ({ state, rejected, reason, diskFailure, load }) => (
+          cell: ({ state, rejected, reason, diskFailure, load, outage }) => (
             <>
               <span class={state === "up" ? "badge good" : "badge critical"}>
                 {rejected === true ? "rejected" : state}
               </span>
+              {outage !== null && <div class="prose">{outage}</div>}
               {reason !== undefined && <div class="muted">{reason}</div>}
               {diskFailure && <span class="badge critical">disk failing</span>}
               {load?.draining === 1 && <span class="badge warning">draining</span>}

@@ -12,6 +12,7 @@ import type { LockName } from "../model/responses.ts";
 import { timelineOf, type Period, type Timeline } from "../model/timeline.ts";
 import { Card } from "../parts/card.tsx";
 import { EventTable } from "../parts/events.tsx";
+import { Segments } from "../parts/segments.tsx";
 import { TimelineChart } from "../parts/timeline.tsx";
 import { SLOW_MS, usePoll } from "../poll.ts";
 import { changeParams, type Route } from "../route.ts";
@@ -224,20 +225,12 @@ function PeriodChoice({ range, from, to, period }: ChoiceProps): VNode {
     EXACT.test(text) ? `${day(Number(text))} ${clock(Number(text))}` : text;
   return (
     <form class="controls period" onSubmit={submit}>
-      <div class="segments" role="group" aria-label="Recent period">
-        {RANGES.map(([one]) => (
-          <button
-            key={one}
-            type="button"
-            aria-pressed={one === range}
-            onClick={() => {
-              changeParams({ range: one, from: "", to: "" });
-            }}
-          >
-            {one}
-          </button>
-        ))}
-      </div>
+      <Segments
+        label="Recent period"
+        choices={RANGES.map(([one]) => one)}
+        selected={range}
+        select={(one) => changeParams({ range: one, from: "", to: "" })}
+      />
       <div class="segments" role="group" aria-label="Move the period">
         {move("Earlier", -0.5, -0.5)}
         {move("Zoom out", -0.5, 0.5)}

@@ -1,20 +1,26 @@
 /** The page of one lock: its holders, its queue and its history. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { getLock } from "../api.ts";
+import { findLock, getLock } from "../api.ts";
 import type { Context } from "../context.ts";
-import { brief, clientText, count, duration, remaining } from "../model/format.ts";
-import type { Holder, Intervention, LockDetails, Waiter } from "../model/responses.ts";
+import { lockId } from "../lock-scan.ts";
+import { brief, clientText, count, duration, plural, remaining } from "../model/format.ts";
+import type { Holder, Intervention, LockDetails, LockName, Waiter } from "../model/responses.ts";
 import { Card } from "../parts/card.tsx";
 import { InterveneButtons, InterveneDialog, type Intent } from "../parts/intervene.tsx";
 import { Table } from "../parts/table.tsx";
 import { UserText } from "../parts/text.tsx";
-import { FAST_MS, usePoll } from "../poll.ts";
+import { FAST_MS, SLOW_MS, usePoll } from "../poll.ts";
+import { lockHref } from "../route.ts";
 import { LockHistory } from "./lock-history.tsx";
 
 const HOLDERS_SHOWN = 100;
 
-export function LockPage({ context: { tenant, params } }: { readonly context: Context }): VNode {
+export function LockPage({
+  context: { tenant, params, isConfined, me },
+}: {
+  readonly context: Context;
+}): VNode {
   const name = { tenant, db: Number(params["db"] ?? 0), key: params["key"] ?? "" };
   const lock = usePoll(JSON.stringify(name), async (signal) => getLock(name, signal), FAST_MS);
   const [intent, setIntent] = useState<Intent | null>(null);
@@ -32,10 +38,16 @@ export function LockPage({ context: { tenant, params } }: { readonly context: Co
             {lock.isStale && " (stale)"}
           </span>
         )}
-        {name.db !== 0 && <span class="badge">database {name.db}</span>}
+        {tenant === "" && (name.db !== 0 || data === null) && (
+          <span class="badge">database {name.db}</span>
+        )}
         {tenant !== "" && <span class="badge">tenant {tenant}</span>}
         {isHeld && <InterveneButtons name={name} ask={setIntent} />}
       </div>
+      {!isConfined && <OtherLocks name={name} />}
+      {!isConfined && data === null && me.data?.seesAllTenants === false && (
+        <p class="note">This user may not see whether a tenant has a lock of this name.</p>
+      )}
       <div class="columns">
         <Card
           title="Holders"
@@ -73,6 +85,34 @@ export function LockPage({ context: { tenant, params } }: { readonly context: Co
         />
       )}
     </>
+  );
+}
+
+/** Points to the locks of the same name in other databases and tenants. */
+function OtherLocks({ name }: { readonly name: LockName }): VNode | null {
+  const { data = [], error } = usePoll(
+    name.key,
+    async (signal) => findLock(name.key, signal),
+    SLOW_MS,
+  );
+  if (error !== null)
+    return <p class="note">Other databases and tenants were not searched: {error.message}.</p>;
+  const others = data.filter((lock) => lockId({ ...lock, key: name.key }) !== lockId(name));
+  if (others.length === 0) return null;
+  return (
+    <p class="note warning">
+      A separate lock of this name is in use in{" "}
+      {others.map(({ tenant = "", db, holders, waiters }, index) => (
+        <span key={`${tenant} ${db}`}>
+          {index > 0 && ", "}
+          <a href={lockHref({ tenant, db, key: name.key })}>
+            {tenant === "" ? `database ${db}` : `tenant ${tenant}`}
+          </a>{" "}
+          ({plural(holders.length, "holder")}, {plural(waiters, "waiter")})
+        </span>
+      ))}
+      .
+    </p>
   );
 }
 

@@ -3,13 +3,14 @@ import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { DATABASES } from "../../../base/limits.ts";
 import type { Context } from "../context.ts";
-import { ownRate, scanLocks, type Batch, type Scan } from "../lock-scan.ts";
+import { lockId, ownRate, scanLocks, type Batch, type Scan } from "../lock-scan.ts";
 import { brief, clientText, clock, count, duration, plural, remaining } from "../model/format.ts";
 import type { ListedLock } from "../model/responses.ts";
 import { Card } from "../parts/card.tsx";
 import { InterveneButtons, InterveneDialog, type Intent } from "../parts/intervene.tsx";
+import { ScopeNote } from "../parts/scope.tsx";
 import { Table, type Order } from "../parts/table.tsx";
-import { LockLink } from "../parts/text.tsx";
+import { ListedLink } from "../parts/text.tsx";
 import { FAST_MS, SLOW_MS, usePoll } from "../poll.ts";
 import { changeParams } from "../route.ts";
 
@@ -102,6 +103,7 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
           const rows = sorted(data, order).slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE);
           return (
             <>
+              <ScopeNote context={context} view="locks" />
               <Coverage batch={data} isFirst={cursor === ""} />
               {table(
                 rows,
@@ -130,7 +132,7 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
 /** The lock with exactly the name that was searched for comes first. Equal locks are in order of name. */
 function sorted({ locks, exact }: Batch, { by, isDescending }: Order): ListedLock[] {
   const compare = SORTS.get(by) ?? (() => 0);
-  const rank = ({ db, key }: ListedLock): number => (db === exact?.db && key === exact.key ? 0 : 1);
+  const rank = ({ key }: ListedLock): number => (key === exact[0]?.key ? 0 : 1);
   return locks.toSorted(
     (one, other) =>
       rank(one) - rank(other) ||
@@ -321,7 +323,7 @@ function LockTable({ rows, tenant, order, empty, ask }: TableProps): VNode {
   return (
     <Table
       rows={rows}
-      id={({ db, key }) => `${db} ${key}`}
+      id={lockId}
       empty={empty}
       order={order}
       columns={[
@@ -329,9 +331,9 @@ function LockTable({ rows, tenant, order, empty, ask }: TableProps): VNode {
           title: "Lock",
           kind: "name",
           sort: "key",
-          cell: ({ db, key, mode, revoke }) => (
+          cell: ({ mode, revoke, ...lock }) => (
             <>
-              <LockLink name={{ tenant, db, key }} />
+              <ListedLink lock={lock} tenant={tenant} />
               {mode !== "exclusive" && <span class="badge">{mode}</span>}
               {revoke !== null && <span class="badge warning">revoked</span>}
             </>
@@ -376,8 +378,8 @@ function LockTable({ rows, tenant, order, empty, ask }: TableProps): VNode {
         {
           title: "Actions",
           kind: "actions",
-          cell: ({ db, key, holders }) =>
-            holders.length > 0 && <InterveneButtons name={{ tenant, db, key }} ask={ask} />,
+          cell: ({ db, key, holders, tenant: own = tenant }) =>
+            holders.length > 0 && <InterveneButtons name={{ tenant: own, db, key }} ask={ask} />,
         },
       ]}
     />

@@ -2,18 +2,16 @@
 import type { VNode } from "preact";
 import { get } from "../api.ts";
 import type { Context } from "../context.ts";
-import { ownRate, scanLocks } from "../lock-scan.ts";
-import { bytes, clock, count, day, duration, sentence } from "../model/format.ts";
-import { RESOURCES } from "../model/problems.ts";
-import type { Activity } from "../model/responses.ts";
+import { lockId, ownRate, scanLocks } from "../lock-scan.ts";
+import { clock, count, day, duration, sentence } from "../model/format.ts";
 import { Card, Staleness } from "../parts/card.tsx";
-import { Chart, type Point } from "../parts/chart.tsx";
-import { EventTable } from "../parts/events.tsx";
+import { ScopeNote } from "../parts/scope.tsx";
 import { Table } from "../parts/table.tsx";
-import { LockLink } from "../parts/text.tsx";
+import { ListedLink } from "../parts/text.tsx";
 import { SLOW_MS, usePoll } from "../poll.ts";
 import { href } from "../route.ts";
-import { rate } from "../samples.ts";
+import { ClusterActivity, TenantActivity } from "./activity.tsx";
+import { Incidents } from "./incidents.tsx";
 
 type Props = { readonly context: Context };
 
@@ -33,23 +31,7 @@ export function OverviewPage({ context }: Props): VNode {
         <LongestQueues context={context} />
         {!context.isConfined && <Hottest context={context} />}
       </div>
-      <Card
-        title="Recent incidents and changes"
-        source={context.recent}
-        aside={<span class="muted">Last 24 hours</span>}
-      >
-        {({ events, cursor }) => (
-          <EventTable
-            events={events}
-            hasKeys
-            empty={
-              cursor === null
-                ? "No expiries, breaks or administrative actions."
-                : "This user may read none of the latest events. Older ones were not searched."
-            }
-          />
-        )}
-      </Card>
+      <Incidents context={context} />
     </>
   );
 }
@@ -86,12 +68,16 @@ function Problems({ context: { problems, checks, cluster, isConfined } }: Props)
             </div>
           </li>
         )}
-        {problems.map(({ severity, text, advice, view }, index) => (
+        {problems.map(({ severity, text, advice, view, endedMs }, index) => (
           <li key={index}>
             <span class={`badge ${severity}`}>{sentence(severity)}</span>
             <div>
               {text}
-              {advice !== undefined && <div class="muted">{advice}</div>}
+              <div class="muted">
+                {endedMs === undefined
+                  ? advice
+                  : `Not seen since ${clock(endedMs)}. It stays listed for a minute in case it recurs.`}
+              </div>
             </div>
             {view !== undefined && <a href={href(view)}>{sentence(view)}</a>}
           </li>
@@ -105,88 +91,6 @@ function Problems({ context: { problems, checks, cluster, isConfined } }: Props)
 function backupText(atMs: number | undefined): string {
   if (atMs === undefined) return "No backup recorded";
   return `Last backup ${duration(Math.max(0, Date.now() - atMs))} ago, at ${day(atMs)} ${clock(atMs)}`;
-}
-
-function ClusterActivity({
-  context: { activity, activitySamples: samples, tenants },
-}: Props): VNode {
-  const level = (read: (data: Activity) => number): Point[] =>
-    samples.map(({ atMs, data }) => [atMs, read(data)]);
-  const perSecond = (read: (data: Activity) => number): Point[] =>
-    samples.map((sample, index) => [sample.atMs, rate(samples[index - 1], sample, read)]);
-  return (
-    <Card
-      title="Activity"
-      source={activity}
-      aside={<span class="muted">Since this page was opened</span>}
-    >
-      {({ node, groups }) => (
-        <>
-          {groups.some(({ leaderless }) => leaderless) && (
-            <p class="note warning">
-              <b>Stale.</b> Node {node} has lost contact with a leader, so its counts of keys and
-              waiters may be out of date.
-            </p>
-          )}
-          <div class="charts">
-            <Chart
-              title={`Keys and locks${(tenants.data?.length ?? 0) > 0 ? ", excluding tenants" : ""}`}
-              points={level((one) => one.keys)}
-            />
-            <Chart title="Waiting requests" points={level((one) => one.waiters)} />
-            <Chart
-              title={`Memory for keys, node ${node}`}
-              points={level((one) => one.stateBytes)}
-              format={bytes}
-            />
-            <Chart
-              title={`Commands per second, node ${node}`}
-              points={perSecond((one) => one.commands)}
-            />
-            <Chart
-              title={`Errors per second, node ${node}`}
-              points={perSecond((one) => one.errors)}
-            />
-            <Chart title={`Clients, node ${node}`} points={level((one) => one.connections)} />
-          </div>
-        </>
-      )}
-    </Card>
-  );
-}
-
-function TenantActivity({ context: { tenant, tenants, tenantSamples } }: Props): VNode {
-  return (
-    <Card
-      title={`Activity of tenant ${tenant}`}
-      source={tenants}
-      aside={<span class="muted">Since this page was opened</span>}
-    >
-      {(all) => {
-        const limits = all.find((one) => one.limits.name === tenant)?.limits;
-        if (limits === undefined)
-          return (
-            <p class="empty">The tenant does not exist, or this user may not see its usage.</p>
-          );
-        return (
-          <div class="charts pairs">
-            {RESOURCES.map(({ name, title, format }) => (
-              <Chart
-                key={name}
-                title={title}
-                format={format}
-                limit={limits[name]}
-                points={tenantSamples.map(({ atMs, data }) => [
-                  atMs,
-                  data.find(({ usage }) => usage.name === tenant)?.usage[name] ?? null,
-                ])}
-              />
-            ))}
-          </div>
-        );
-      }}
-    </Card>
-  );
 }
 
 function LongestQueues({ context }: Props): VNode {
@@ -217,13 +121,13 @@ function LongestQueues({ context }: Props): VNode {
             rows={locks
               .toSorted((one, other) => other.waiters - one.waiters)
               .slice(0, QUEUES_SHOWN)}
-            id={({ db, key }) => `${db} ${key}`}
+            id={lockId}
             empty={hasAllQueues ? "No lock has waiters." : "No waiters found so far."}
             columns={[
               {
                 title: "Lock",
                 kind: "name",
-                cell: ({ db, key }) => <LockLink name={{ tenant, db, key }} />,
+                cell: (lock) => <ListedLink lock={lock} tenant={tenant} />,
               },
               {
                 title: "Held for",
@@ -234,6 +138,7 @@ function LongestQueues({ context }: Props): VNode {
               { title: "Waiters", kind: "number", cell: ({ waiters }) => count(waiters) },
             ]}
           />
+          <ScopeNote context={context} view="" />
           {!hasAllQueues && (
             <p class="muted">Only the first {count(locks.length)} queues were compared.</p>
           )}
@@ -247,6 +152,7 @@ function LongestQueues({ context }: Props): VNode {
 function Hottest({ context: { tenant } }: Props): VNode {
   type Response = {
     readonly locks: readonly {
+      readonly tenant?: string;
       readonly db: number;
       readonly key: string;
       readonly grants: number;
@@ -254,7 +160,8 @@ function Hottest({ context: { tenant } }: Props): VNode {
   };
   const hottest = usePoll(
     tenant,
-    async (signal) => get<Response>("v1/hottest", { tenant, escaped: true }, signal),
+    async (signal) =>
+      get<Response>("v1/hottest", { tenant, allTenants: true, escaped: true }, signal),
     SLOW_MS,
   );
   return (
@@ -266,13 +173,13 @@ function Hottest({ context: { tenant } }: Props): VNode {
       {({ locks }) => (
         <Table
           rows={locks}
-          id={({ db, key }) => `${db} ${key}`}
+          id={lockId}
           empty="No lock was granted during the sample."
           columns={[
             {
               title: "Lock",
               kind: "name",
-              cell: ({ db, key }) => <LockLink name={{ tenant, db, key }} />,
+              cell: (lock) => <ListedLink lock={lock} tenant={tenant} />,
             },
             { title: "Grants per second", kind: "number", cell: ({ grants }) => count(grants) },
           ]}

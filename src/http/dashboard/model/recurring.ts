@@ -1,0 +1,36 @@
+/** Keeps a problem listed for a while after it ends, so that one that recurs does not come and go between refreshes. */
+import { ranked, type Problem } from "./problems.ts";
+
+const LINGER_MS = 60_000;
+
+export interface SeenProblem extends Problem {
+  readonly seenMs: number;
+  /** The last time at which the problem was critical, or 0. */
+  readonly criticalMs: number;
+}
+
+/** Measurements in a text change while its problem lasts. The numbers of nodes and groups do not. */
+function identity({ id, text }: Problem): string {
+  return id ?? text.replace(/\b((?:node|group)s? \d+(?:, \d+)*)|\d+/gi, "$1");
+}
+
+/** Merges the current problems into the previous result. Problems keep their order and their recent worst severity. */
+export function withRecent(
+  previous: readonly SeenProblem[],
+  current: readonly Problem[],
+  nowMs: number,
+): SeenProblem[] {
+  const isRecent = (ms: number): boolean => Math.abs(nowMs - ms) < LINGER_MS;
+  const all = previous
+    .filter(({ severity, seenMs }) => severity !== "notice" && isRecent(seenMs))
+    .map((problem): SeenProblem => ({ ...problem, endedMs: problem.seenMs }));
+  for (const problem of current) {
+    const index = all.findIndex(
+      (one) => one.endedMs !== undefined && identity(one) === identity(problem),
+    );
+    const criticalMs = problem.severity === "critical" ? nowMs : (all[index]?.criticalMs ?? 0);
+    const severity = isRecent(criticalMs) ? "critical" : problem.severity;
+    all[index < 0 ? all.length : index] = { ...problem, severity, criticalMs, seenMs: nowMs };
+  }
+  return ranked(all);
+}

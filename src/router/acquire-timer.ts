@@ -1,0 +1,29 @@
+/** Samples the time until a group grants, refuses or queues a lock request. Requests that are not sampled read no clock. */
+import { countDuration, noDurations } from "../base/duration-counts.ts";
+import type { Clock } from "../base/ports.ts";
+import { wrapSink, type ReplySink } from "../group/request.ts";
+import type { Operation } from "../machine/operation.ts";
+
+export class AcquireTimer {
+  readonly times = noDurations();
+  /** Set this to time the next lock request. */
+  isDue = false;
+
+  /** Returns the sink to use for a write. Call it only while {@link isDue}. */
+  sample(operation: Operation, sink: ReplySink, clock: Pick<Clock, "monotonicMs">): ReplySink {
+    if (!mayAcquire(operation)) return sink;
+    this.isDue = false;
+    const startMs = clock.monotonicMs();
+    return wrapSink(sink, (reply) => {
+      countDuration(this.times, clock.monotonicMs() - startMs);
+      sink.resolve(reply);
+    });
+  }
+}
+
+/** Many lock libraries acquire with a script, so every script counts. */
+function mayAcquire(operation: Operation): boolean {
+  const { kind } = operation;
+  if (kind === "set") return operation.when === "nx";
+  return kind === "lock-acquire" || kind === "lock-acquire-all" || kind === "eval";
+}

@@ -1,0 +1,89 @@
+/** The last hour of activity: how the reports of nodes are combined, and how long points are kept. */
+import * as assert from "uvu/assert";
+import { countDuration, noDurations, quantileMs } from "../../src/base/duration-counts.ts";
+import type { NodeActivity } from "../../src/cluster/activity.ts";
+import { Trends } from "../../src/http/trends.ts";
+import { fakeServer } from "../commands/fakes.ts";
+import { suite } from "../support/suite.ts";
+
+function times(...all: number[]): number[] {
+  const counts = noDurations();
+  for (const ms of all) countDuration(counts, ms);
+  return counts;
+}
+
+const IDLE: NodeActivity = {
+  boot: 1,
+  atMs: 0,
+  commands: 0,
+  errors: 0,
+  connections: 1,
+  stateBytes: 0,
+  acquireTimes: [],
+  waitTimes: [],
+};
+
+/** Each list has the reports of one node, before and after an interval. */
+function pointOf(...nodes: Partial<NodeActivity>[][]): Trends["cluster"][number] | undefined {
+  const activity = (): Map<number, NodeActivity> =>
+    new Map(nodes.map((reports, id) => [id, { ...IDLE, ...reports.shift() }]));
+  const trends = new Trends({ server: fakeServer(), activity });
+  trends.record(1);
+  return trends.cluster[0];
+}
+
+suite("http/trends", (test) => {
+  test("a quantile is within 20% of the true duration", () => {
+    for (let ms = 0.5; ms < 10_000_000; ms *= 1.07) {
+      const ratio = (quantileMs(times(0, ms, Infinity), 0.5) ?? 0) / ms;
+      assert.ok(ratio > 0.8 && ratio < 1.2, `${ms} ms`);
+    }
+    assert.is(quantileMs(times(), 0.99), null);
+  });
+
+  test("rates are added by each node's own clock, and quantiles cover only the interval", () => {
+    const point = pointOf(
+      [
+        { waitTimes: times(60_000) },
+        { atMs: 5_000, commands: 50, waitTimes: times(60_000, 10, 10) },
+      ],
+      [
+        { atMs: 90_000, commands: 7 },
+        { atMs: 94_000, commands: 407, waitTimes: times(900) },
+      ],
+    );
+    assert.equal(
+      [point?.commandsPerSecond, point?.connections, point?.waitP50Ms, point?.waitP99Ms],
+      [110, 2, quantileMs(times(10), 1), quantileMs(times(900), 1)],
+    );
+  });
+
+  test("a silent or restarted node is left out, and a reset counter gives no negative rate", () => {
+    const point = pointOf(
+      [{}, {}],
+      [{}, { boot: 2, atMs: 1, commands: 9 }],
+      [{ commands: 1_000 }, { atMs: 5_000, commands: 10 }],
+    );
+    assert.equal([point?.nodes, point?.commandsPerSecond], [1, 2]);
+  });
+
+  test("points are kept for an hour, in order of time, and not for a tenant's successor", () => {
+    const record = new Map([
+      ["id", "1"],
+      ["database", "40"],
+    ]);
+    const server = fakeServer({
+      tenants: { ...fakeServer().tenants, records: () => [["orders", record]] },
+    });
+    const trends = new Trends({ server, activity: () => new Map() });
+    for (let step = 1; step <= 1_000; step += 1) trends.record(5_000 * step);
+    assert.equal([trends.cluster.length, trends.ofTenant(record).length], [720, 720]);
+    record.set("id", "2");
+    trends.record(4_992_000);
+    assert.is(trends.ofTenant(record).length, 1);
+    assert.equal(
+      trends.cluster.slice(-2).map(({ timeMs }) => timeMs),
+      [4_990_000, 4_992_000],
+    );
+  });
+});
