@@ -49,8 +49,8 @@ export async function withProbedCluster<T>(
       PROBE_CALLS: countsCalls ? "1" : "",
     };
     const args = ["--groups", String(workload.groups)];
-    // Unoptimised code on a busy machine would otherwise cause elections.
-    if (countsCalls) args.push("--election-timeout", "3s");
+    // Slow timers keep the speed of the machine out of the count: each tick visits all forwarded requests.
+    if (countsCalls) args.push("--heartbeat-interval", "1s", "--election-timeout", "3s");
     return withPaxlockCluster({ args, env, root, parent: directory }, async (cluster) =>
       body((load) => measure(cluster, { sockets, workload }, load)),
     );

@@ -18,7 +18,7 @@ export interface Workload {
 export const WORKLOADS: readonly Workload[] = [
   { name: "SET NX PX", commands: "redis", via: "leader", groups: 1, callsMax: 1_770 },
   { name: "LOCK.ACQUIRE", commands: "lock", via: "leader", groups: 1, callsMax: 2_220 },
-  { name: "LOCK.ACQUIRE, follower", commands: "lock", via: "follower", groups: 1, callsMax: 3_250 },
+  { name: "LOCK.ACQUIRE, follower", commands: "lock", via: "follower", groups: 1, callsMax: 3_230 },
   { name: "LOCK.ACQUIRE, 64 groups", commands: "lock", via: "leader", groups: 64, callsMax: null },
 ];
 
