@@ -128,7 +128,9 @@ export class Program {
       return;
     }
     // The owner tries again immediately, and releases the lost lock only afterwards.
-    const next = await this.#acquire(key, options);
+    // A lost lock may still have a long lease on the server, so a new owner would wait for the program's own hold.
+    const owner = ttlMs === LONG_TTL_MS ? { owner: lock.owner } : {};
+    const next = await this.#acquire(key, { ...options, ...owner });
     await this.#release(lock);
     if (next !== null) await this.#sleep(100).then(async () => this.#release(next));
   }
