@@ -318,6 +318,9 @@ export class FakeCluster {
       case "CLIENT":
         answer(key === "ID" ? link.id : key === "UNBLOCK" ? this.#unblock(Number(owner)) : "OK");
         return;
+      case "TENANT":
+        answer([]);
+        return;
       case "PING":
         answer("PONG");
         return;
