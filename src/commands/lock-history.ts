@@ -74,7 +74,7 @@ const METADATA: CommandMetadata = {
     optional("DB", "db", "integer"),
     optional("TENANT", "tenant", "string"),
     optional("CLUSTER", "cluster", "string"),
-    optional("KINDS", "kind,kind", "string"),
+    optional("KINDS", "kinds", "string"),
   ],
 };
 
