@@ -44,6 +44,9 @@ const LEASE_MS = 10_000;
 const LONG_HOLD_MS = 300;
 const LONG_WAIT_MS = 1_000;
 
+/** Grants at the start are not counted, because no lock is kept for a worker until it has retried. */
+const WARM_UP_MS = 500;
+
 const GRANTS_RATIO_MAX = 1.5;
 const THROUGHPUT_LEAST = 0.7;
 const UNLOCK_MS_MAX = 200;
@@ -133,7 +136,9 @@ async function measure(workers: Workers, one: Case, servers: readonly number[]):
   const ports = Array.from({ length: WORKERS }, (_, index) => servers[index % servers.length] ?? 0);
   const key = KEY_PREFIX + randomUUID();
   const results = await workers({ ...one, ports, key, leaseMs: LEASE_MS });
-  const grants = results.map(({ grantsMs }) => grantsMs.filter((ms) => ms < one.durationMs).length);
+  const grants = results.map(
+    ({ grantsMs }) => grantsMs.filter((ms) => ms >= WARM_UP_MS && ms < one.durationMs).length,
+  );
   const times = [0, one.durationMs, ...results.flatMap(({ grantsMs }) => grantsMs)].sort(
     (a, b) => a - b,
   );

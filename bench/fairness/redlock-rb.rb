@@ -1,5 +1,6 @@
 # Runs redlock-rb workers for `npm run bench -- fairness`; see workers.ts.
 require "json"
+require "redis-client"
 require "redlock"
 
 LOAD = JSON.parse(ARGV[0])
@@ -23,7 +24,7 @@ end
 def acquire(client)
   client.lock(LOAD["key"], LOAD["leaseMs"])
 rescue Redlock::LockAcquisitionError => error
-  raise unless error.errors.all?(RedisClient::TimeoutError)
+  raise unless error.errors.all?(RedisClient::ConnectionError)
 end
 
 def work(client, start_ms)

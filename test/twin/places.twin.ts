@@ -88,22 +88,22 @@ export class PlacesTwin {
   startTurn(place: TwinPlace): void {
     const { nowMs } = this.#store;
     const { poller, keys, claim } = place;
-    const halves = keys.map(
-      (name) =>
-        (this.missed.findLast(({ db, key }) => db === claim.db && key === name)?.turnMs ??
-          Infinity) / 2,
-    );
+    const limits = keys
+      .flatMap(
+        (name) => this.missed.findLast(({ db, key }) => db === claim.db && key === name) ?? [],
+      )
+      .map(({ turnMs }) => Math.min(turnMs - 1, Math.max(10, turnMs / 2)));
     if (poller.phase === "blocked") {
-      poller.turnMs = Math.floor(Math.min(TURN_MS_MAX, ...halves));
+      poller.turnMs = Math.floor(Math.min(TURN_MS_MAX, ...limits));
       this.#answer(place, CALLED);
       this.#unblock(place);
       this.#enter(place, "called", nowMs + poller.turnMs);
     } else {
-      const shareMs = Math.max(60, 1_600 / this.#store.queue(claim.db, keys[0] ?? "").length);
-      poller.turnMs = Math.floor(Math.min(TURN_MS_MAX, shareMs, ...halves));
+      const shareMs = Math.max(40, 1_000 / this.#store.queue(claim.db, keys[0] ?? "").length);
+      poller.turnMs = Math.floor(Math.min(TURN_MS_MAX, shareMs, ...limits));
       this.#enter(place, "offered", Math.min(place.deadlineMs, nowMs + poller.turnMs));
     }
-    if (poller.turnMs < 10) this.#idle(place);
+    if (poller.turnMs < 5) this.#idle(place);
   }
 
   #unblock({ poller, deadlineMs }: TwinPlace): void {

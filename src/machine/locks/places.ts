@@ -32,11 +32,14 @@ const RETRY_MARGIN_MS: Millis = 50;
  * The turns of a queue share this time. A lock that stays free delays every waiter, and several libraries give up after
  * two seconds, so a long queue trades strict order for throughput.
  */
-const ROUND_MS: Millis = 1_600;
-const OFFER_MS_LEAST: Millis = 60;
+const ROUND_MS: Millis = 1_000;
+const OFFER_MS_LEAST: Millis = 40;
+
+/** Turns below this length shrink slowly, so that one of the first clients usually comes before all are overtaken. */
+const SHORT_TURN_MS: Millis = 10;
 
 /** A shorter turn is not worth the log entry that ends it. */
-const TURN_MS_LEAST: Millis = 10;
+const TURN_MS_LEAST: Millis = 5;
 
 /** The fields of a place that depend on its phase. */
 export interface Phase {
@@ -177,12 +180,16 @@ export function startTurn(keyspace: Keyspace, place: Place): boolean {
   return true;
 }
 
-/** Each missed turn halves the next one, so any number of absent clients cost less than two full turns. */
+/** Each missed turn shortens the next one, so any number of absent clients cost about two full turns. */
+function turnAfter(missedMs: Millis): Millis {
+  return missedMs > SHORT_TURN_MS ? Math.max(SHORT_TURN_MS, missedMs / 2) : missedMs - 1;
+}
+
 function turnLength({ locks }: Keyspace, place: Place): Millis {
   const shareMs = Math.max(OFFER_MS_LEAST, ROUND_MS / (place.lock.queue?.size ?? 1));
   let turnMs = Math.min(NX_TURN_MS_MAX, place.polling.phase === "blocked" ? Infinity : shareMs);
   for (const lock of locksOf(place))
-    turnMs = Math.min(turnMs, (locks.missedTurns.get(lock) ?? Infinity) / 2);
+    turnMs = Math.min(turnMs, turnAfter(locks.missedTurns.get(lock) ?? Infinity));
   return Math.floor(turnMs);
 }
 

@@ -59,14 +59,14 @@ suite("machine/locks/places", (test) => {
     assert.is(rig.who("k"), "other < native");
   });
 
-  test("any number of absent clients or failed nodes cost less than two turns", () => {
+  test("any number of absent clients or failed nodes cost less than 700 ms", () => {
     const values = Array.from({ length: 50 }, (_, index) => `v${index}`);
     for (const isBlocked of [false, true]) {
       const rig = contended(values, 500);
       for (const value of isBlocked ? values : []) rig.apply(attempt(value, 2_000));
       rig.acquire("k", "native", WAIT);
       rig.run("del k");
-      rig.wait(2 * NX_TURN_MS_MAX);
+      rig.wait(699);
       assert.is(rig.run("get k"), "native");
     }
   });
