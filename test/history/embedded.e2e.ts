@@ -1,4 +1,5 @@
 /** `paxlock local --history embedded`. The manual's example covers a cluster of three nodes. */
+import { execFileSync } from "node:child_process";
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
@@ -29,10 +30,24 @@ async function checkSharedSession(directory: string): Promise<void> {
   assert.equal(results, [600_000, failed, 300_000, failed, failed, 200_000, 100_000]);
 }
 
+/** A limit on the size of files makes the write-ahead log fail, as a full disk does. */
+async function checkRestart(local: ManagedProcess, directory: string): Promise<void> {
+  const host = encodeURIComponent(directory);
+  const connection = new PostgresConnection(`postgres://postgres@localhost/postgres?host=${host}`);
+  const write = async (): Promise<unknown[] | null> =>
+    connection.query("UPDATE paxlock.clusters SET keep = keep RETURNING id").catch(() => null);
+  execFileSync("prlimit", [`--pid=${local.pid}`, "--fsize=1:"]);
+  assert.is(await write(), null);
+  await local.until(() => /has stopped: could not write/.exec(local.stderr), LIMIT_MS);
+  execFileSync("prlimit", [`--pid=${local.pid}`, "--fsize=unlimited:"]);
+  assert.is((await local.until(write, LIMIT_MS)).length, 1);
+  await connection.close();
+}
+
 suite(
   "history/embedded",
   (test) => {
-    test("the history survives kill -9 of the launcher, and its socket is private", async () => {
+    test("the history survives kill -9 of the launcher and a full disk, and its socket is private", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const port = await freePort();
         const args = ["local", "--nodes", "1", "--port", String(port), "--history", "embedded"];
@@ -62,6 +77,7 @@ suite(
             client.close();
             assert.is(statSync(join(cwd, "d", "embedded-history")).mode & 0o777, 0o700);
             await checkSharedSession(join(cwd, "d", "embedded-history"));
+if (signal === "SIGKILL") await checkRestart(local, join(cwd, "d", "embedded-history"));
           } finally {
             await local.end(signal, LIMIT_MS);
           }
