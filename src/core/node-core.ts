@@ -579,6 +579,7 @@ export class NodeCore implements NodeContext {
       redlockQuorum: () => this.options.redlockQuorum ?? 0,
       placedLevel: () =>
         this.routes.map.placement === undefined ? 0 : this.group(0).summary.level,
+      historyLevel: () => (this.history.isOn ? this.group(0).summary.level : 0),
       hasCommitLag: () => this.#groups.length >= COMMIT_LAG_GROUPS_MIN,
       leaderElected: (id, leader) => {
         this.locks.leaderChanged(id, leader);

@@ -58,6 +58,8 @@ export interface ReplicaHooks {
   redlockQuorum(): number;
   /** Returns the feature level of group 0 if placement is on, and 0 otherwise. All nodes support that level. */
   placedLevel(): number;
+  /** Returns the feature level of group 0 if history is on, and 0 otherwise. All members of group 0 support that level. */
+  historyLevel(): number;
   /** True if the cluster has so many groups that followers apply entries in batches: see `commit-lag.ts`. */
   hasCommitLag(): boolean;
   /** Called when a group has elected a leader. Replies of the previous leader may have been lost. */

@@ -3,6 +3,7 @@ import type { Millis, NodeId } from "../base/ids.ts";
 import { LONE_WINDOW_SLOTS } from "../base/limits.ts";
 import type { PeerContext } from "../group/context.ts";
 import { disksBlockingQuorum } from "../group/peer-reports.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { MemberChange } from "../paxos/members.ts";
 import { changed } from "../paxos/members.ts";
 import type { GroupState } from "./group-state.ts";
@@ -109,6 +110,13 @@ export class Proposer {
     let level = outbound.hold.limit(machine.featureLevel);
     for (const { id } of floor === 0 ? members : [...members, ...this.#context.members]) {
       if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));
+    }
+    // A group that is added while a node is down must still record the locks that move into it [H1].
+    if (
+      machine.level < FEATURES.history &&
+      members.every(({ id }) => this.#context.members.some((node) => node.id === id))
+    ) {
+      level = Math.max(level, this.#hooks.historyLevel());
     }
     return Math.max(level, floor);
   }

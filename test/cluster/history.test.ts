@@ -163,6 +163,27 @@ suite("cluster/history", (test) => {
     assert.match(historyWarnings([core.status()]).join(), "history sink db has a gap");
   });
 
+  test("[H1] a group that is added while a node is down records history", () => {
+    const world = started({ history: new Sinks(() => ["db"]).history });
+    world.node(3).kill();
+    for (const id of [1, 2]) restart(world.node(id));
+    world.pass(5_000);
+    const { outbound } = world.node(1).core;
+    // A node learns the level of a peer only when they connect.
+    const level = outbound.releaseLevelOf(2);
+    for (const { core } of world.up) core.outbound.releaseLevelOf = (id) => (id === 3 ? 1 : level);
+    world.answered(
+      world
+        .node(1)
+        .write(0, { kind: "map-change", change: { kind: "groups", count: 2, spread: null } }),
+    );
+
+    world.until(
+      "group 1 has the sink",
+      () => world.node(1).core.hosted[1]?.outbox.sinks.length === 1,
+    );
+  });
+
   test("the leader of a group reports a sink that none of its hosts names", () => {
     const world = placedWorld({ history: new Sinks((node) => (node === 1 ? ["db"] : [])).history });
     world.pass(3_000);

@@ -77,7 +77,7 @@ suite(
             client.close();
             assert.is(statSync(join(cwd, "d", "embedded-history")).mode & 0o777, 0o700);
             await checkSharedSession(join(cwd, "d", "embedded-history"));
-if (signal === "SIGKILL") await checkRestart(local, join(cwd, "d", "embedded-history"));
+            if (signal === "SIGKILL") await checkRestart(local, join(cwd, "d", "embedded-history"));
           } finally {
             await local.end(signal, LIMIT_MS);
           }
