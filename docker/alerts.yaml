@@ -97,7 +97,7 @@ groups:
         expr: max by (job, sink) (delta(paxlock_history_dropped_events[15m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "The history buffer was full, so the sink {{ $labels.sink }} has a gap"
+          summary: "The history sink {{ $labels.sink }} has a gap"
           action: "Repair the sink. To survive longer outages, raise --history-buffer or narrow --history-keys."
 
       - alert: PaxlockPeerLinkDown

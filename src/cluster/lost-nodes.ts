@@ -11,6 +11,7 @@ import type { GroupId, NodeId } from "../base/ids.ts";
 import type { SessionView } from "../machine/locks/lock-views.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { LockCleanups } from "../router/lock-cleanups.ts";
+import { isFormerMember } from "./roster-policy.ts";
 
 export class LostNodes {
   readonly #context: NodeContext;
@@ -31,7 +32,12 @@ export class LostNodes {
 
   /** Ends the sessions of lost nodes. Call this several times per session timeout. */
   run(): void {
-    const { tick, groups } = this.#context;
+    const { tick, groups, catalog } = this.#context;
+    // A removed node is cut off before its verdict stops it. Until then, its clients stay connected and rely on their
+    // bound locks, so its timeout starts only when the removal is recorded.
+    for (const [node, { isRemoved }] of catalog.roster.directories) {
+      if (!isRemoved && isFormerMember(this.#context, node)) this.heard(node);
+    }
     for (const group of groups) {
       if (group.hosted?.leads !== true) this.#leaderSinceTick.delete(group.id);
       else if (!this.#leaderSinceTick.has(group.id)) this.#leaderSinceTick.set(group.id, tick);

@@ -5,6 +5,7 @@ import { OK } from "../../src/base/reply.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { acquire, LockClient } from "../replica/lock-world.ts";
 import { setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 import { placedWorld, restart } from "./placed-world.ts";
@@ -65,6 +66,23 @@ suite("cluster/roster", (test) => {
     world.pass(first.core.timings.requestTimeoutMs - 500);
     assert.is(rosterAt(first), "1 2 3 4");
     awaitRoster(world, "1 2 3 -4", [1, 2, 3]);
+  });
+
+  test("a bound lock of a removed node's client lasts for a session timeout after the verdict", () => {
+    const world = ClusterWorld.ready({ hasDirectories: true, nodes: 4 });
+    awaitRoster(world, "1 2 3 4", [1]);
+    const first = world.node(1);
+    const { sessionTimeoutMs } = first.core.timings;
+    const isHeld = (): boolean => first.group(0).machine.inspect.sessionCount > 0;
+    world.answered(
+      new LockClient(world.node(4)).ask(acquire("lock", "owner", { bind: true, ttlMs: 0 })),
+    );
+    assert.is(world.answered(first.admin("paxos.removenode", "4")), OK);
+    world.cut(4);
+    awaitRoster(world, "1 2 3 -4", [1]);
+    world.pass(sessionTimeoutMs - 500);
+    assert.ok(isHeld());
+    world.until("the session has ended", () => !isHeld(), sessionTimeoutMs);
   });
 
   test("a node that was added but never reached can be removed and added again", () => {

@@ -301,13 +301,17 @@ suite(
       }
     });
 
-    test("clients leave the isolated hosts of an abandoned group, and every lock is granted again", () => {
-      for (const seed of ["operator-95", "operator-385"]) {
+    for (const [seed, title] of Object.entries({
+      "operator-95":
+        "every lock is granted again after all clients have tried the isolated hosts of an abandoned group",
+      "operator-2785": "a removed node stops before its clients lose their bound locks",
+    })) {
+      test(title, () => {
         const given = { recovery: "any", short: true } as const;
         const options = { seed, given, without: new Set<number>(), write: () => undefined };
-        assert.is(runOnce({ ...options, trace: "off" }).kind, "passed", seed);
-      }
-    });
+        assert.is(runOnce({ ...options, trace: "off" }).kind, "passed");
+      });
+    }
 
     test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {
       const total = new Tally();
