@@ -7,6 +7,8 @@ import type { ClusterOptions } from "../replica/cluster-world.ts";
 /** The sinks of a test. The one named `hung` never answers. */
 export class Sinks {
   readonly stored: (HistoryEvent & { readonly sink: string; readonly cluster: string })[] = [];
+  /** The retention periods that the nodes have applied. */
+  readonly retentions = new Set<number | null>();
   readonly #cursors = new Map<string, number>();
   /** If false, the sink `hung` answers the nodes that start from now on. */
   isHung = true;
@@ -41,7 +43,10 @@ export class Sinks {
         }
         reply(done, this.#cursors.get(sink + stream) ?? after);
       },
-      expire: (_cluster, _keepMs, done) => reply(done, null),
+      expire: (_cluster, keepMs, done) => {
+        this.retentions.add(keepMs);
+        reply(done, null);
+      },
     };
   }
 }

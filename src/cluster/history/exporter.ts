@@ -106,7 +106,8 @@ export class Exporter {
     const { settings } = this.#policy.cluster;
     const next = new Map<string, StreamExport>();
     for (const sink of this.#sinks) {
-      if (settings.sinks.includes(sink.name)) sink.expire(settings, nowMs);
+      if (settings.sinks.includes(sink.name))
+        sink.expire(settings.cluster, this.#policy.keepMs, nowMs);
       for (const hosted of context.hosted) {
         const { id, outbox } = hosted;
         if (!outbox.sinks.some(({ name }) => name === sink.name)) continue;

@@ -60,6 +60,12 @@ export class SettingsPolicy {
     );
   }
 
+  /** The retention period to apply, or 0 for forever. After a restart, the settings do not include this node's options yet. */
+  get keepMs(): Millis {
+    const periods = [this.#own.keepMs, this.cluster.settings.keepMs];
+    return periods.includes(0) ? 0 : Math.max(...periods);
+  }
+
   run(nowMs: Millis): void {
     const { self, members, membership, hosted } = this.#context;
     const { nodes, settings } = this.cluster;

@@ -1,7 +1,6 @@
 /** A node's connection to one history sink: its health, and the deletion of old events. */
 import type { HistoryPort } from "../../base/history-sink.ts";
 import type { GroupId, Millis } from "../../base/ids.ts";
-import type { HistorySettings } from "../../machine/history/settings.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 
 const EXPIRE_INTERVAL_MS = 3_600_000;
@@ -63,7 +62,7 @@ export class SinkLink {
   }
 
   /** Runs on every node that has the sink, so a wrong password shows before that node has to export. */
-  expire({ cluster, keepMs }: HistorySettings, nowMs: Millis): void {
+  expire(cluster: string, keepMs: Millis, nowMs: Millis): void {
     const settings = `${cluster} ${keepMs}`;
     if (this.#isExpiring || (nowMs < this.#expireAtMs && settings === this.#expiredWith)) return;
     this.#isExpiring = true;
