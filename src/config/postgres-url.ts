@@ -7,7 +7,7 @@ import { unescape } from "node:querystring";
 export interface PostgresUrl {
   /** Decoded values by libpq keyword. `host` and `port` are comma-separated lists. */
   readonly parameters: ReadonlyMap<string, string>;
-  /** The hosts, the path and the parameters that replace them, as typed. It has no credentials. */
+  /** The hosts, the path and the parameters `host` and `port`, as typed. It has no credentials. */
   readonly place: string;
 }
 
@@ -17,7 +17,9 @@ const HOST = /^(?:\[([\da-f:.]+(?:%\w+)?)\]|([^:#]*))(?::(\d{0,5}))?$/i;
 
 /** Elsewhere, an `@` is probably the end of a password that contains `/` or `@`. */
 const MAY_CONTAIN_AT = /^(?:user|password|passfile|options|application_name|ssl\w+)=/;
-const PLACE = /^(?:host|hostaddr|port|dbname|service)=/;
+
+/** These are part of a sink's name. A release that adds one renames sinks, which then lose their position in the buffer. */
+const PLACE = /^(?:host|port)=/;
 
 /** Returns null if the URL is malformed, or if part of a password could be taken for a host or a database. */
 export function parsePostgresUrl(url: string): PostgresUrl | null {

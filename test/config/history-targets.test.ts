@@ -1,6 +1,7 @@
 /** The values of `--history`: their names, and that no name or error reveals a password. */
 import * as assert from "uvu/assert";
 import { loadConfiguration } from "../../src/config/load.ts";
+import { urlWarnings } from "../../src/history/postgres/check.ts";
 import { withoutSecrets } from "../../src/history/sinks.ts";
 import { suite } from "../support/suite.ts";
 
@@ -31,6 +32,24 @@ suite("config/history-targets", (test) => {
       "file:/srv/log/history.jsonl",
       "stdout",
     ]);
+  });
+
+  test("a URL keeps the name under which version 0.6.0 buffered its events", () => {
+    const loaded = load(
+      "--history",
+      "postgres://db/audit?hostaddr=127.0.0.1&port=1&dbname=audit&service=s",
+    );
+
+    assert.is(loaded.ok && loaded.configuration.history[0]?.name, "postgres://db/audit?port=1");
+  });
+
+  test("uselibpqcompat hides the TLS warning only if the URL has an sslmode", () => {
+    const warnings = (parameter: string): string =>
+      urlWarnings(`postgres://db/audit?uselibpqcompat=true&${parameter}`).join();
+
+    assert.is(warnings("sslmode=require"), "");
+    assert.match(warnings("ssl=true"), "set sslmode=verify-full");
+    assert.match(warnings("sslrootcert=ca.pem"), "permits unencrypted connections");
   });
 
   test("an invalid value is rejected without being repeated", () => {

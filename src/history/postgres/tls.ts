@@ -57,7 +57,9 @@ export function tlsWarnings(parameters: ConnectionParameters): string[] {
   const mode = modeOf(parameters);
   const mentionsTls = (sslmode ?? ssl ?? sslrootcert ?? sslcert ?? sslkey) !== undefined;
   const isExplicit = ["disable", "no-verify", "verify-full"].includes(mode);
-  if (!mentionsTls || isExplicit || uselibpqcompat === "true") return [];
+  // The `pg` package applied `uselibpqcompat` only to `sslmode`.
+  const isIntended = uselibpqcompat === "true" && sslmode !== undefined;
+  if (!mentionsTls || isExplicit || isIntended) return [];
   const risk = tlsAttempts(parameters).includes(false)
     ? "permits unencrypted connections"
     : "does not ensure that the certificate belongs to the server";
