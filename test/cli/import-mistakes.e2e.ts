@@ -132,6 +132,15 @@ suite(
           late,
           /"mutex:late".*Copied: 1 key.*appeared after the check.*still rejects writes/s,
         );
+
+        const repeat = (...options: readonly string[]) =>
+          setup.run(setup.url, "--match", "lock:*", ...options);
+        const unchanged = await repeat();
+        expectExit(unchanged, 1, '"mutex:late"', "--block-other-data");
+        assert.not.match(unchanged.stdout, "Switch your clients");
+        expectExit(await repeat("--dry-run"), 1, "--block-other-data");
+        expectExit(await repeat("--block-other-data"), 0, "Switch your clients");
+        expectExit(await repeat("--match", "mutex:*"), 0, "Copied: 1 key");
       }));
 
     test("the import leaves a node without a majority, but only for another Paxlock node", () =>

@@ -116,6 +116,12 @@ class Import {
     return this.#parts.block?.wasInForce === false;
   }
 
+  /** This also applies to a repeated import, because unselected locks may have stopped the first one. */
+  #hasUnconfirmedData({ other }: Tally): boolean {
+    const { block, options } = this.#parts;
+    return other > 0 && block !== null && !options.has("block-other-data");
+  }
+
   #patternObjections({ selection }: Tally): string[] {
     if (this.#parts.options.has("allow-unmatched")) return [];
     return selection.unmatched.map(
@@ -135,7 +141,7 @@ class Import {
         `${keyCount(tally.failures.length)} cannot be copied. Select only your locks with --match, or add --allow-partial.`,
       );
     }
-    if (tally.other > 0 && this.#isWritable && !options.has("block-other-data")) {
+    if (this.#hasUnconfirmedData(tally)) {
       objections.push(
         `Redis has ${keyCount(tally.other)} that you did not select, and the block makes all keys read-only. ` +
           "Add --block-other-data, or block only the locks with ACL rules and add --already-blocked.",
@@ -164,17 +170,19 @@ class Import {
     const wasChecked = this.#isWritable;
     const knowsOtherData = wasChecked && options.has("block-other-data");
     const tally = await this.#pass("copy", { samples: !knowsOtherData });
-    const hasNewData = wasChecked && !knowsOtherData && tally.other > 0;
-    if (!wasChecked || hasNewData) print(selectionText(tally));
+    const hasOtherData = this.#hasUnconfirmedData(tally);
+    if (!wasChecked || hasOtherData) print(selectionText(tally));
     print(tallyText(tally, "copy"));
     if (block === null) await this.#requireUnchanged(tally);
     else await block.verify();
-    if (hasNewData) {
-      throw new ImportStopped(
-        `${keyCount(tally.other)} that you did not select appeared after the check; make sure that --match covers all locks`,
+    const objections = wasChecked ? [] : this.#patternObjections(tally);
+    if (hasOtherData) {
+      const keys = `${keyCount(tally.other)} that you did not select`;
+      const finding = wasChecked ? `${keys} appeared after the check` : `Redis has ${keys}`;
+      objections.push(
+        `${finding}. Make sure that you select all locks, and add --block-other-data if other keys remain.`,
       );
     }
-    const objections = wasChecked ? [] : this.#patternObjections(tally);
     if (objections.length > 0) throw new ImportStopped(objections.join("\n"));
     const missing = tally.failures.length;
     if (missing === 0) print("The import is complete. Switch your clients to Paxlock now.\n");
