@@ -41,17 +41,16 @@ spec:
                 - |
                   rm -f unverified .*.partial
                   set -- paxlock-*.backup
-                  for newest; do :; done
-                  while [ $# -gt 1 ]; do
-                    free=$(($(stat -f -c '%a * %S' .)))
-                    [ "$free" -lt $((2 * $(stat -c %s "$newest"))) ] || break
-                    echo "the volume is nearly full: deleting $1" >&2
+                  file="paxlock-$(date -u +%Y%m%dT%H%M%SZ).backup"
+                  until output=$(paxlock backup unverified --address paxlock:6379 2>&1); do
+                    echo "$output" >&2
+                    echo "$output" | grep -q 'cannot write unverified: the disk' || exit 1
+                    [ $# -gt 1 ] || exit 1
+                    echo "the volume is full: deleting $1" >&2
                     rm "$1"
                     shift
                   done
-                  [ $# -eq 1 ] || find "$@" -mtime +6 ! -name "$newest" -delete
-                  file="paxlock-$(date -u +%Y%m%dT%H%M%SZ).backup"
-                  paxlock backup unverified --address paxlock:6379
+                  echo "$output"
                   paxlock backup --verify unverified
                   mv unverified "$file"
                   find paxlock-*.backup -mtime +6 -delete

@@ -36,16 +36,24 @@ const THREE = "fill paxlock-01.backup paxlock-02.backup paxlock-03.backup";
 suite(
   "docker/backup-job",
   (test) => {
-    test("the job makes room on a full volume, and keeps the newest backup if it fails", async () => {
+    test("the job deletes backups early only if the new one does not fit, and never the newest", async () => {
       await withPaxlock({}, async ({ port }) => {
         assert.is(await filesAfter("", port), "new");
-        assert.is(await filesAfter(`${THREE} .unverified.0a.partial`, port), "02 03 new");
+        assert.is(await filesAfter(`${THREE} .unverified.0a.partial`, port), "01 02 03 new");
+        assert.is(await filesAfter(`${THREE} paxlock-04.backup`, port), "02 03 04 new");
+        assert.is(
+          await filesAfter("touch paxlock-01.backup; fill paxlock-02.backup x y z", port),
+          "02 x y z",
+        );
         assert.is(
           await filesAfter(`${THREE} paxlock-04.backup; touch -d 2000-01-01 *`, port),
           "new",
         );
         const failing = "export PAXLOCK_REQUIREPASS_FILE=missing";
-        assert.is(await filesAfter(`${THREE}; touch -d 2000-01-01 *; ${failing}`, port), "03");
+        assert.is(
+          await filesAfter(`${THREE}; touch -d 2000-01-01 *; ${failing}`, port),
+          "01 02 03",
+        );
       });
     });
   },
