@@ -79,7 +79,9 @@ function help(topics: readonly string[]): void {
 
 function unknownCommand(name: string): string {
   if (name.startsWith("-")) {
-    return `the command comes first: paxlock serve ${quote(name).slice(1, -1)}; see "paxlock --help"`;
+    // The value may be a password.
+    const option = name.replace(/=.*/s, "=…");
+    return `the command comes first: paxlock serve ${quote(option).slice(1, -1)}; see "paxlock --help"`;
   }
   const guess = closest(name, COMMANDS.keys());
   return `unknown command ${quote(name)}${guess === null ? "" : ` (did you mean ${guess}?)`}; see "paxlock --help"`;

@@ -50,8 +50,10 @@ function logIn(
   };
   const refuse = (): Reply => {
     const object = session.lastCommand.toUpperCase();
+    // For redis://password@host, clients may send the password as the user name.
+    const user = password === "" && findUser(name, server) === null ? "(redacted)" : name;
     server.aclLog.note(
-      { reason: "auth", context: contextOf(session), object, user: name },
+      { reason: "auth", context: contextOf(session), object, user },
       session,
       server,
     );

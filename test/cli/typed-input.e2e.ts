@@ -28,7 +28,16 @@ suite(
           assert.match(stderr, "WRONGPASS");
           assert.not.match(stderr, "s3cret");
         }
+        await admin.call("AUTH", "mistyped", "password");
+        const denials = JSON.stringify(await admin.call("ACL", "LOG"));
+        assert.match(denials, "mistyped");
+        assert.not.match(denials, "s3cret");
       }));
+
+    test("an option before the command is reported without its value", async () => {
+      const { stderr } = await runPaxlock(["--requirepass=s3cret"]);
+      assert.match(stderr, "paxlock serve --requirepass=…;");
+    });
 
     test("--nx-wait-keys and locks --match use every pattern of a list", () =>
       withPaxlock({ args: ["--nx-wait", "1m", "--nx-wait-keys", "a:*, b:*"] }, async (node) => {
