@@ -75,7 +75,7 @@ suite("cluster/roster", (test) => {
     const { sessionTimeoutMs } = first.core.timings;
     const isHeld = (): boolean => first.group(0).machine.inspect.sessionCount > 0;
     world.answered(
-      new LockClient(world.node(4)).ask(acquire("lock", "owner", { bind: true, ttlMs: 0 })),
+      new LockClient(world.node(4)).ask(acquire("0k", "owner", { bind: true, ttlMs: 0 })),
     );
     assert.is(world.answered(first.admin("paxos.removenode", "4")), OK);
     world.cut(4);
