@@ -204,7 +204,11 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
       if (!this.#paused && this.#postponed === null) this.end();
     });
     // A reset by the client is an ordinary end; "close" follows.
-    socket.on("error", () => undefined);
+    socket.on("error", () => {
+      // The client may have sent an unlock without waiting for the reply.
+      const waitedMs = this.#host.intake.leave(this);
+      if (waitedMs !== null && waitedMs <= this.#host.patienceMs) this.takeTurn();
+    });
     socket.on("close", () => {
       this.#forget();
       this.#host.closed(this);
@@ -623,7 +627,10 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
       this.reply(errorReply(this.#decoder.error), []);
       this.end();
     }
-    if (this.#inputEnded && !this.#paused && this.#postponed === null) this.end();
+    if (!this.#inputEnded) return;
+    // A command that blocks after its client has closed must not receive a lock or an element later.
+    if (this.#blocked !== null) this.kill();
+    else if (!this.#paused && this.#postponed === null) this.end();
   }
 
   #mustWaitForTurn(): boolean {

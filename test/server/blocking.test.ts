@@ -17,6 +17,9 @@ import { Counters } from "../../src/server/statistics.ts";
 import { encodeCommand } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 
+/** With this clock, input never waits so long for its turn that it is discarded. */
+const STOPPED_CLOCK = { ...systemClock, monotonicMs: () => 0 };
+
 interface Stage {
   readonly client: Socket;
   readonly connection: Connection;
@@ -30,6 +33,7 @@ interface Stage {
   readonly ended: string[];
   gone: number;
   readonly slowLog: SlowLog;
+  readonly intake: Intake;
 }
 
 /** A client of a server where BLOCK waits, NOW waits not at all, and anything else is answered OK. */
@@ -44,7 +48,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   const host: ConnectionHost = {
     counters: new Counters(),
     slowLog,
-    intake: new Intake({ clock: systemClock, scheduler: systemScheduler }, 5_000),
+    intake: new Intake({ clock: STOPPED_CLOCK, scheduler: systemScheduler }, 5_000),
     nowMs: () => performance.now(),
     wallSeconds: () => 0,
     outputLimits: () => ({ outputBytesMax: 0, outputSoftBytesMax: 0, outputSoftSeconds: 0 }),
@@ -103,6 +107,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
     ended: [],
     gone: 0,
     slowLog,
+    intake: host.intake,
   };
   connection.onGone = () => (stage.gone += 1);
   try {
@@ -143,6 +148,26 @@ suite("server/blocking", (test) => {
 
       await until("all answers", () => received() === "+OK\r\n:1\r\n+OK\r\n:2\r\n+OK\r\n+OK\r\n");
       assert.is(connection.session.blocked, false);
+    });
+  });
+
+  test("a client that closes while its blocking command yields to new connections does not wait", async () => {
+    await withConnection(async ({ client, intake, executed, ended, received }) => {
+      intake.backlog.isDraining = true;
+      client.end(commands("A", "BLOCK", "B"));
+      await until("close", () => client.closed);
+      assert.equal([executed, ended, received()], [["A", "BLOCK"], ["gone"], "+OK\r\n"]);
+    });
+  });
+
+  test("a reset does not discard commands that yield to new connections", async () => {
+    await withConnection(async (stage) => {
+      stage.intake.backlog.isDraining = true;
+      stage.client.write(commands("A", "B"));
+      await until("input", () => stage.connection.bufferedBytes > 0);
+      stage.client.resetAndDestroy();
+      await until("close", () => stage.gone === 1);
+      assert.equal(stage.executed, ["A", "B"]);
     });
   });
 
