@@ -191,9 +191,11 @@ function tryAcquireNx(keyspace: Keyspace, request: AcquireRequest, keys: readonl
   const { locks } = keyspace;
   const { db } = request;
   const terms = termsOf(request);
-  const hasPlaces = keyspace.level >= FEATURES.nxPlaces;
-  const place = hasPlaces ? placeOf(keyspace, request, keys) : null;
-  let isFree = !hasPlaces || request.waitMs > 0;
+  // A slot move can bring places, and requests without a wait, to a group below their level. Older logs have neither.
+  const place = placeOf(keyspace, request, keys);
+  const hasPlaces = place !== null || keyspace.level >= FEATURES.nxPlaces;
+  if (!hasPlaces && request.waitMs === 0) return null;
+  let isFree = request.waitMs > 0;
   for (const key of keys) {
     const item = keyspace.lookup(db, key);
     if (item !== null && item.content !== null) return WRONG_TYPE;
