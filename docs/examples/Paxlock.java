@@ -56,11 +56,19 @@ public final class Paxlock implements AutoCloseable {
     if (urls.length == 0 || this.ttl < 1000) {
       throw new IllegalArgumentException("pass a ttl of at least 1 second, and a redis:// URL");
     }
+    var uris = Arrays.stream(urls).map(URI::create).toList();
+    if (uris.stream().anyMatch(uri -> ("&" + uri.getQuery()).contains("&db="))) {
+      throw new IllegalArgumentException("Jedis ignores ?db= in a URL; write redis://host:port/db");
+    }
+    // A failover to another database or tenant would find the lock free.
+    var logins = uris.stream().map(uri -> JedisURIHelper.getUser(uri) + "/" + JedisURIHelper.getDBIndex(uri));
+    if (logins.distinct().count() > 1) {
+      throw new IllegalArgumentException("all URLs must have the same user and database");
+    }
     timeout = (int) Math.min(2000, this.ttl / 5); // Leaves a renewal time to try three nodes.
     var pool = new ConnectionPoolConfig();
     pool.setMaxTotal(-1); // Waiting requests must not use up the connections that renewals need.
-    for (String url : urls) {
-      var uri = URI.create(url);
+    for (URI uri : uris) {
       var config = DefaultJedisClientConfig.builder(uri).protocol(RedisProtocol.RESP2).timeoutMillis(timeout);
       pools.add(new ConnectionPool(JedisURIHelper.getHostAndPort(uri), config.build(), pool));
     }

@@ -59,6 +59,11 @@ func New(ttl time.Duration, urls ...string) (*Client, error) {
 		// A session keeps the queue position if its connection closes.
 		o.OnConnect = func(ctx context.Context, cn *redis.Conn) error { return cn.Do(ctx, "LOCK.SESSION").Err() }
 		c.nodes = append(c.nodes, redis.NewClient(o))
+		// A failover to another database or tenant would find the lock free.
+		if first := c.nodes[0].Options(); o.Username != first.Username || o.DB != first.DB {
+			c.Close()
+			return nil, errors.New("paxlock: all URLs must have the same user and database")
+		}
 	}
 	return c, nil
 }

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import itertools
 import math
+import os
 import random
 import re
 import threading
@@ -49,6 +50,10 @@ class Paxlock:
         # Waiting requests must not use up the connections that renewals need.
         options.update(max_connections=2**31, protocol=2)
         self._pools = [redis.ConnectionPool.from_url(url, **options) for url in urls]
+        # A failover to another database or tenant would find the lock free.
+        logins = [pool.connection_kwargs for pool in self._pools]
+        if len({(one.get("username"), one.get("db", 0)) for one in logins}) > 1:
+            raise ValueError("all URLs must have the same user and database")
         self._current = 0
 
     @contextmanager
@@ -56,14 +61,15 @@ class Paxlock:
         """Holds `key` during a `with` block, which raises LockLost at its end after a loss."""
         if not wait >= 0:
             raise ValueError("wait must be 0 or more")
-        lock = Lock(self, key)
+        lock, pid = Lock(self, key), os.getpid()
         lock._acquire(wait)
         try:
             threading.Thread(target=lock._keep_renewing, daemon=True).start()
             threading.Thread(target=lock._watch_deadline, daemon=True).start()
             yield lock
         finally:
-            lock._release()
+            if os.getpid() == pid:  # A forked child must not release its parent's lock.
+                lock._release()
         if lock.lost.is_set():
             lock.check()
 

@@ -14,7 +14,7 @@ import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { Driver, type Job } from "./driver.ts";
-import { PROJECTS, TOOLCHAINS } from "./projects.ts";
+import { output, PROJECTS, TOOLCHAINS } from "./projects.ts";
 import { withRelay } from "./relay.ts";
 
 const EXAMPLES = fileURLToPath(new URL("../../docs/examples", import.meta.url));
@@ -282,6 +282,39 @@ suite(
 
         await driver.kill();
         await untilQueued(observer, key, 0);
+      });
+    });
+
+    test("a list of URLs cannot make a failover switch to another database or tenant", async () => {
+      await withPaxlock({}, async ({ port }) => {
+        const url = urlOf(port);
+        for (const other of [`${url}/3`, `${url}?db=3`, url.replace("//", "//orders:x@")]) {
+          await withDrivers([url], async (drivers) => {
+            // The TypeScript client uses one login for all of its addresses.
+            for (const driver of drivers.filter(({ language }) => language !== "typescript")) {
+              driver.client(LEASE_MS.long, [other, url]);
+              await eventually(`${driver.language} rejects ${other}`, async () =>
+                Promise.resolve(/same user and database|ignores \?db=/.exec(driver.stderr)),
+              );
+            }
+          });
+        }
+      });
+    });
+
+    test("a forked Python process does not release its parent's lock when it exits", async () => {
+      const { python } = await (programs ??= buildDrivers());
+      assert.ok(python);
+      await withPaxlock({}, async ({ port }) => {
+        const program = `
+import os, sys, paxlock, redis
+with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
+    if os.fork() == 0:
+        sys.exit()
+    os.wait()
+    print(redis.from_url(sys.argv[1]).exists("k"))`;
+
+        assert.is(await output({ ...python, args: ["-c", program, urlOf(port)] }), "1\n");
       });
     });
 
