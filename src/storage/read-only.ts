@@ -2,10 +2,11 @@
 import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { NodeId } from "../base/ids.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import { checkIdentity } from "./folder.ts";
 import { liveOwnerOf } from "./folder-owner.ts";
-import { DATA_FILE, type FolderMeta, LMDB_FILE, META_ROW } from "./format.ts";
+import { DATA_FILE, type FolderMeta, LMDB_FILE, META_ROW, type PeerStart } from "./format.ts";
 import { isLmdb } from "./lmdb-reader.ts";
 import { readLog } from "./log-reader.ts";
 import { migrate } from "./migration.ts";
@@ -17,6 +18,8 @@ import { StateDamage } from "./state-rows.ts";
 export interface StoppedFolder {
   readonly meta: FolderMeta;
   readonly recovery: Recovery;
+  /** The nodes with which this one has been linked. */
+  readonly peers: ReadonlyMap<NodeId, PeerStart>;
   /** Visits every record that is still in a log file, including those that a checkpoint has made obsolete. */
   readonly visitLogFiles: (visit: (record: AcceptedRecord) => void) => void;
 }
@@ -51,10 +54,11 @@ export async function readStoppedFolder<T>(
 function stoppedFolder(directory: string, state: StateFile): StoppedFolder {
   const values = state.values();
   const meta = checkIdentity(values.get(META_ROW), { directory });
-  const { recovery, seed, logHead } = scan({ directory, meta, state, values });
+  const { recovery, peers, seed, logHead } = scan({ directory, meta, state, values });
   return {
     meta,
     recovery,
+    peers,
     visitLogFiles: (visit) => {
       readLog({ directory, seed, head: logHead }, (_, { records }) => records.forEach(visit));
     },

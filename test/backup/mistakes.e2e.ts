@@ -1,6 +1,7 @@
 /** Mistakes around a restore that only real data directories can show. */
 import { join } from "node:path";
 import * as assert from "uvu/assert";
+import { readDirectories } from "../../src/cli/backup/read-directories.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { eventually, textOf } from "../support/moves.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
@@ -39,20 +40,56 @@ suite(
       });
     });
 
-    test("the data directories of two clusters with the same ID are not combined", async () => {
+    for (const [kind, argsOf] of [
+      ["other --peers", soleMember],
+      ["the same options", async () => Promise.resolve(["--cluster-id", "locks"])],
+    ] as const) {
+      test(`the data directories of two clusters with one ID and ${kind} are not combined`, async () => {
+        await withTemporaryDirectory(async (scratch) => {
+          const directories = [join(scratch, "production"), join(scratch, "staging")];
+          for (const directory of directories) {
+            await withPaxlock({ args: await argsOf(), directory }, async (node) => {
+              await (await node.client()).call("SET", "k", directory);
+            });
+          }
+
+          const port = String(await freePort());
+          const { code, stderr } = await runPaxlock(["restore", ...directories, "--port", port]);
+
+          assert.match(stderr, "staging belongs to another cluster with the same ID");
+          assert.is(code, 1);
+        });
+      });
+    }
+
+    test("a survivor is not combined with nodes that lost their data and bootstrapped again", async () => {
       await withTemporaryDirectory(async (scratch) => {
-        const directories = [join(scratch, "production"), join(scratch, "staging")];
-        for (const directory of directories) {
-          await withPaxlock({ args: await soleMember(), directory }, async (node) => {
-            await (await node.client()).call("SET", "k", directory);
+        const peers = `1=127.0.0.1:${await freePort()},2=127.0.0.1:${await freePort()}`;
+        for (const cluster of ["old", "new"]) {
+          let finish = (): void => undefined;
+          const written = new Promise<void>((resolve) => (finish = resolve));
+          const options = (id: number) => ({
+            args: ["--node-id", String(id), "--peers", peers],
+            directory: join(scratch, `${cluster}-${id}`),
           });
+          await Promise.all([
+            withPaxlock(options(1), async () => written),
+            withPaxlock(options(2), async (node) => {
+              const client = await node.client();
+              await eventually("the key is written", async () =>
+                textOf(await client.call("SET", "k", cluster)) === "OK" ? true : null,
+              );
+            }).finally(finish),
+          ]);
         }
 
+        const directories = [join(scratch, "old-1"), join(scratch, "new-2")];
         const port = String(await freePort());
-        const { code, stderr } = await runPaxlock(["restore", ...directories, "--port", port]);
+        const { stderr } = await runPaxlock(["restore", ...directories, "--port", port]);
 
-        assert.match(stderr, "staging belongs to another cluster with the same ID");
-        assert.is(code, 1);
+        assert.match(stderr, "new-2 belongs to another cluster with the same ID");
+        const survivors = [join(scratch, "old-1"), join(scratch, "old-2")];
+        assert.is((await readDirectories(survivors, async (_, read) => read())).members.length, 2);
       });
     });
   },

@@ -14,6 +14,11 @@ import { loadLua } from "../../node/load-lua.ts";
 import { newMachine } from "../../node/recovery.ts";
 import { isMembersValue } from "../../paxos/members.ts";
 import { readStoppedFolder, type StoppedFolder } from "../../storage/read-only.ts";
+import { isEmptyDirectory } from "../../transport/bootstrap-check.ts";
+
+interface Identity extends Pick<StoppedFolder, "meta" | "peers"> {
+  readonly isEmpty: boolean;
+}
 
 /** Adds the name of the source to the errors of `read`. */
 type Naming = <T>(source: string, read: () => T | Promise<T>) => Promise<T>;
@@ -24,8 +29,9 @@ export async function readDirectories(
 ): Promise<ClusterCopy> {
   const scripts = createLuaEngine(await loadLua(), { redisVersion: REDIS_VERSION });
   let founders = "";
-  const read = (folder: StoppedFolder): CopySource & { readonly initialMembers: string } => {
-    const { clusterId, groups, initialMembers } = folder.meta;
+  const read = (folder: StoppedFolder): CopySource & Identity => {
+    const { meta, peers } = folder;
+    const { clusterId, groups } = meta;
     const parts = { groups, scripts, commands: machineCommands };
     const snapshots = survivorSnapshots(
       folder.recovery,
@@ -33,9 +39,11 @@ export async function readDirectories(
       checkpointedEntries(folder),
     );
     const source = { clusterId, foundingGroups: groups, snapshots };
-    return { ...source, initialMembers, clusterId: clusterIdOf(source) };
+    const isEmpty = isEmptyDirectory(folder.recovery, peers.size);
+    return { ...source, meta, peers, isEmpty, clusterId: clusterIdOf(source) };
   };
   const newest = new Map<GroupId, GroupSnapshot>();
+  const earlier = new Map<string, Identity>();
   let first: CopySource | undefined;
   for (const path of paths) {
     const source = await naming(path, () => readStoppedFolder(path, read));
@@ -46,15 +54,22 @@ export async function readDirectories(
       );
     }
     // Many clusters have the default ID. A node that has joined later does not know the initial members.
-    founders ||= source.initialMembers;
+    founders ||= source.meta.initialMembers;
     if (
       source.foundingGroups !== first.foundingGroups ||
-      !["", founders].includes(source.initialMembers)
+      !["", founders].includes(source.meta.initialMembers)
     ) {
       throw new CopyError(
         `${path} belongs to another cluster with the same ID, because it was bootstrapped with other --peers or --groups than the directories before it`,
       );
     }
+    for (const [otherPath, other] of earlier) {
+      if (!contradicts(source, other) && !contradicts(other, source)) continue;
+      throw new CopyError(
+        `${path} belongs to another cluster with the same ID as ${otherPath}, because they record different data directories for one node`,
+      );
+    }
+    earlier.set(path, { meta: source.meta, peers: source.peers, isEmpty: source.isEmpty });
     for (const snapshot of source.snapshots) {
       newest.set(snapshot.id, newerSnapshot(newest.get(snapshot.id) ?? snapshot, snapshot));
     }
@@ -64,6 +79,14 @@ export async function readDirectories(
   // Only a checkpoint or a membership change lists the members.
   if (copy.members.length > 0 || founders === "") return copy;
   return { ...copy, members: founders.split(",").map(foundingMember) };
+}
+
+/** True if `one` knows the node of `other` by a different data directory. An empty directory adds nothing to a copy. */
+function contradicts(one: Identity, other: Identity): boolean {
+  if (one.isEmpty || other.isEmpty) return false;
+  const { nodeId, incarnation } = other.meta;
+  const known = nodeId === one.meta.nodeId ? one.meta : one.peers.get(nodeId);
+  return known !== undefined && known.incarnation !== incarnation;
 }
 
 /**
