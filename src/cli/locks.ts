@@ -175,7 +175,7 @@ function cachedSearch(
   return async (covered) => {
     if (last.covered === covered.join() && performance.now() < last.untilMs) return last.coverage;
     const coverage = await searchOthers(namespaces, covered, async (client) =>
-      (await client.list(filter).next()).done === true ? null : "matching locks",
+      (await listMatching(client, filter).next()).done === true ? null : "matching locks",
     );
     if (json && notesText(coverage) !== notesText(last.coverage))
       process.stderr.write(notesText(coverage));

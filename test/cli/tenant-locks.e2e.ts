@@ -86,6 +86,7 @@ suite(
           (await cli("locks --queued")).stdout,
           "No locks in databases 0, 3.\nNote: tenant orders has matching locks; use --tenant orders\n",
         );
+        assert.match((await cli("locks --match mail*,st*")).stdout, "tenant orders has matching");
         const missed = await cli("break stock --yes");
         assert.equal(
           [missed.code, missed.stderr],
