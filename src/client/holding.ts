@@ -10,7 +10,7 @@ import {
   type LockLostError,
 } from "./errors.ts";
 import { HoldWatch } from "./hold-watch.ts";
-import { Lease, type LeaseSpan } from "./lease.ts";
+import { Lease, localDeadlineMs, type LeaseSpan } from "./lease.ts";
 import { LockRequest, type Granted } from "./lock-request.ts";
 import { ModeChanges } from "./mode-changes.ts";
 import { checkLease } from "./options.ts";
@@ -156,12 +156,16 @@ export class Holding implements Releasable {
   /** Sets a last lease instead of releasing the lock, which then outlives the client. Returns false if it was lost. */
   async expireIn(ttlMs: number): Promise<boolean> {
     const acquisition = this.#acquisition;
-    const { tools, tokens } = acquisition;
+    const { tools, tokens, doubts } = acquisition;
+    const span = { sentMs: tools.clock.nowMs(), remainingMs: ttlMs };
     this.#stop();
     tools.holdings.delete(this);
     tools.ledger.leave(acquisition);
     const renewal = { tokens, ttlMs, withinMs: RELEASE_MS_MAX, signal: tools.closing };
-    return (await renewAll(acquisition, renewal)) !== null;
+    if ((await renewAll(acquisition, renewal)) !== null) return true;
+    // An unanswered attempt may have set the lease, which then expired before the retry.
+    const endMs = localDeadlineMs(span, tools.settings.driftRatio);
+    return acquisition.doubts > doubts && tools.clock.nowMs() >= endMs;
   }
 
   /** Tells the program to stop, because the client is closing, and then releases the lock. */

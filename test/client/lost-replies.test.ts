@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { RefusedError, UnavailableError } from "../../src/client/errors.ts";
 import { WITHDRAWALS_MAX } from "../../src/client/lock-request.ts";
+import { HeldLock } from "../../src/client/lock.ts";
 import { suite } from "../support/suite.ts";
 import {
   errorOf,
@@ -72,6 +73,17 @@ suite("client/lost-replies", (test) => {
     await client.close();
 
     assert.is(lock.mode, "shared");
+  });
+
+  test("a last lease that expires before its retry is not reported as a loss", async () => {
+    for (const [replies, ttlMs, wasHeld] of [
+      [[LOST_REPLY, async () => sleep(20, null)], 10, true],
+      [[LOST_REPLY, null], SHORT_MS, false],
+      [[async () => sleep(20, null)], 10, false],
+    ] as const) {
+      const { client, lock } = await lockWith(...replies);
+      assert.is(await HeldLock.expireIn(lock, ttlMs).finally(async () => client.close()), wasHeld);
+    }
   });
 
   test("an outage leaves a limited number of withdrawals, and does not block available keys", async () => {
