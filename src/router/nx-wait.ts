@@ -93,8 +93,10 @@ export class NxWait {
       }
       this.#cancelTimer?.();
       sessions.close(session);
-      // A request without a wait cannot have been granted, so its errors do not concern the client.
-      this.#ended(waitMs === 0 && isError(reply) ? null : reply);
+      if (waitMs > 0) this.#ended(reply);
+      // A request without a wait is granted only if its keys have just moved to a group at a lower feature level.
+      else if (Array.isArray(reply)) this.#release(reply[0] as Reply);
+      else this.#ended(null);
     };
     const group = context.routes.groupOfKeys(db, keys);
     const sink = { context: this.#sink.context, resolve };

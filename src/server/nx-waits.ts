@@ -39,8 +39,8 @@ export class NxWaits {
   readonly #parts: NxWaitsParts;
   readonly #scripts = new AcquireScripts();
   /**
-   * The time at which each connection's last wait failed. Threads may be queued for the connection, one of them with the
-   * unlock, so a short wait is followed by an equal time without waits.
+   * The time at which each connection's last attempt failed. If the next one follows at once, threads may be queued for
+   * the connection, one of them with the unlock. A short wait is then skipped.
    */
   readonly #failedAtMs = new WeakMap<Connection, Millis>();
   #warnedAtMs = -Infinity;
@@ -124,12 +124,17 @@ export class NxWaits {
     const isBusy = hasPlaces && !isLong && pending.startedAtMs - failedAtMs < settingMs;
     const totalMs = Math.min(settingMs, attempt.ttlMs * BLOCKED_TTL_PART_MAX);
     const waitMs = Math.floor(totalMs - (nowMs - pending.startedAtMs));
-    if (mayBlock && !isBusy && waitMs > 0) this.#wait(attempt, waitMs, connection, pending);
-    else if (!hasPlaces) pending.resolve(attempt.busy);
-    else {
-      const sink = { context: pending, resolve: (reply: Reply) => pending.resolve(reply) };
+    if (mayBlock && !isBusy && waitMs > 0) {
+      this.#wait(attempt, waitMs, connection, pending);
+      return;
+    }
+    if (hasPlaces) {
+      // The reply does not wait for the place, because that would halve the throughput of a busy connection.
+      const sink = { context: { client: pending.client }, resolve: () => undefined };
       new NxWait(locks, attempt, sink).start(0, connection.session.address);
     }
+    this.#failedAtMs.set(connection, nowMs);
+    pending.resolve(attempt.busy);
   }
 
   #warnOfLevel(level: number): void {

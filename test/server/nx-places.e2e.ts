@@ -91,6 +91,7 @@ const RULES: Record<string, (connect: Connect) => Promise<void>> = {
       ["holder", "a", "b", "c"].map((value) => setNx("k", value)),
     );
     assert.equal(replies, ["OK", null, null, null]);
+    await untilQueued(client, "k", 2);
     assert.equal(await queueOf(client, "k", "polling"), ["idle", "idle"]);
   },
 };

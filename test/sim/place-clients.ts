@@ -43,7 +43,7 @@ export class PlaceClients {
 
   #begin(): void {
     this.#values += 1;
-    const value = this.#random.chance(1, 4) ? SHARED_VALUE : `q${this.#values}`;
+    const value = this.#random.chance(1, 4) ? SHARED_VALUE : `place-${this.#values}`;
     this.#attempt(value, this.#random.pick([1, 3, Infinity, Infinity]));
   }
 

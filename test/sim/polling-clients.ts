@@ -13,6 +13,7 @@ import { FEATURES } from "../../src/machine/feature-level.ts";
 import { Lane } from "../../src/router/lane.ts";
 import { NxWait } from "../../src/router/nx-wait.ts";
 import { Violation } from "./checkers/checker.ts";
+import { identityOfClient } from "./checkers/holder-clients.ts";
 import type { Clients } from "./clients.ts";
 import type { FaultyWorld } from "./fault-injector.ts";
 import type { Call } from "./history.ts";
@@ -90,7 +91,13 @@ export class PollingClients {
     const resolve = (reply: Reply): void => {
       clients.later(0, () => this.#ended(turn, call, reply));
     };
-    const wait = new NxWait(core.locks, attempt, { context: { lane: new Lane() }, resolve });
+    const wait = new NxWait(core.locks, attempt, {
+      context: {
+        lane: new Lane(),
+        client: swarm.identities ? identityOfClient(client) : undefined,
+      },
+      resolve,
+    });
     // The node receives the client's input in order.
     const input: (() => void)[] = [];
     const send = (step: () => void): void => {
