@@ -162,7 +162,7 @@ export const me = ofCommand({
       {
         user: text,
         tenant: orNull(text),
-        seesAllTenants: { ...flag, description: "True if the user may select any tenant" },
+        seesAllTenants: { ...flag, description: "True if the user may list and read all tenants" },
       },
       { limits, usage: object("TenantUsage", usage) },
     ),

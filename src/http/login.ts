@@ -71,11 +71,14 @@ export function selectableDatabases(request: FastifyRequest, server: ServerPort)
   );
 }
 
-/** True if the user may read the locks of every tenant. */
+/** True if the user may read the locks of every tenant, and list the tenants' names. */
 export function seesAllTenants(request: FastifyRequest, server: ServerPort): boolean {
-  const { spec } = present(commandNamed("tenant|get"), "there is such a command");
   const user = findUser(userOf(request), server);
-  return user?.tenant === null && user.access.denial(spec, ["tenant", "get", ""]) === null;
+  const mayRun = (name: string, ...args: string[]): boolean => {
+    const { spec } = present(commandNamed(`tenant|${name}`), "there is such a command");
+    return user?.tenant === null && user.access.denial(spec, ["tenant", name, ...args]) === null;
+  };
+  return mayRun("get", "") && mayRun("list");
 }
 
 /** Returns the status of the history as the user may see it. */

@@ -27,6 +27,7 @@ const USERS = {
   mail: "~* +@all tenant=mail",
   plain: "~* +@all -@admin -select",
   blind: "~* +@all -tenant|get",
+  unlisted: "~* +@all -tenant|list",
   viewer: "~* +@all -tenant|set",
   narrow: "~other:* +@all",
 };
@@ -176,6 +177,7 @@ suite(
         const expected = {
           admin: ["3", "orders"],
           blind: ["3"],
+          unlisted: ["3"],
           plain: [],
           mail: [],
           orders: ["0"],
@@ -186,6 +188,7 @@ suite(
           assert.is((await get(path, "narrow")).status, 403);
         }
         assert.equal(await places("locks?scan=10000"), ["3"]);
+        assert.equal(await places("locks?tenant=orders&scan=10000", "unlisted"), ["0"]);
         assert.equal(await places("locks?allTenants=true&sort=waiters"), ["orders", "3"]);
         assert.match(await (await get("locks/stock")).text(), "in database 0");
 

@@ -438,7 +438,7 @@ suite(
           "#/locks?search=stock",
           async (page) => {
             await page.getByText("No locks found.").waitFor();
-            await page.getByText("This user may not see the locks of tenants.").waitFor();
+            await page.getByText("This user may not list the locks of all tenants.").waitFor();
           },
           { login: "outsider:x", hasFailures: true },
         );

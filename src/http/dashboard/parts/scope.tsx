@@ -14,7 +14,7 @@ export function ScopeNote({
   const { db = "" } = params;
   if (tenant === "" && db === "") {
     return me.data?.seesAllTenants === true ? null : (
-      <p class="muted">This user may not see the locks of tenants.</p>
+      <p class="muted">This user may not list the locks of all tenants.</p>
     );
   }
   return (
