@@ -191,8 +191,10 @@ public final class Paxlock implements AutoCloseable {
     /** Tries the nodes in turn until one replies or {@code retry} returns false. */
     private Reply send(BooleanSupplier retry, long waitUntil, String command, Object... rest)
         throws InterruptedException {
+      // Redlock ports, which do not share their locks, reject IDs with this prefix.
+      String id = (pools.size() > 1 ? "failover/" : "") + owner;
       for (int attempt = 1, node = current; ; attempt++) {
-        var args = arguments(command).add(owner).addObjects(rest).add("SEQ").add(owner).add(number.incrementAndGet());
+        var args = arguments(command).add(owner).addObjects(rest).add("SEQ").add(id).add(number.incrementAndGet());
         var pool = pools.get(node);
         long sent = now(), wait = Math.min(waitUntil - sent, LONGEST_WAIT);
         try {

@@ -198,9 +198,13 @@ type reply struct {
 // send tries the nodes in turn until one replies or ctx is done.
 func (l *Lock) send(ctx context.Context, waitUntil time.Time, command string, rest ...any) reply {
 	c, node := l.client, l.client.current.Load()
+	id := l.owner
+	if len(c.nodes) > 1 {
+		id = "failover/" + id // Redlock ports, which do not share their locks, reject IDs with this prefix.
+	}
 	for attempt := 1; ; attempt++ {
 		args := append([]any{command, l.key, l.owner}, rest...)
-		args = append(args, "SEQ", l.owner, l.number.Add(1))
+		args = append(args, "SEQ", id, l.number.Add(1))
 		sent := time.Now()
 		value, err := c.call(ctx, c.nodes[node], min(waitUntil.Sub(sent), longestWait), args...)
 		if !isTemporary(err) {

@@ -209,8 +209,10 @@ class Lock:
     ) -> tuple[Any, float, bool]:
         """Tries the nodes in turn. Returns the reply, its send time, and whether it is a retry's."""
         client, node, failures = self._client, self._client._current, 0
+        # Redlock ports, which do not share their locks, reject IDs with this prefix.
+        seq_id = ("failover/" if len(client._pools) > 1 else "") + self._owner
         while True:
-            args = [command, self.key, self._owner, *rest, "SEQ", self._owner, next(self._numbers)]
+            args = [command, self.key, self._owner, *rest, "SEQ", seq_id, next(self._numbers)]
             sent = time.monotonic()
             wait = min(wait_until - sent, _LONGEST_WAIT)
             try:

@@ -5,6 +5,7 @@
  * server rejects an attempt that arrives after one with a higher number, and counts an ID only once, so any request can
  * be retried on any node. For servers that do not support numbers, see `unnumbered.ts`.
  */
+import { FAILOVER_ID_PREFIX } from "../base/failover-id.ts";
 import { classify, isUnsupported, NoAnswer } from "./failures.ts";
 import type { AcquireSettings } from "./options.ts";
 import type { Command } from "./requester.ts";
@@ -84,7 +85,12 @@ export class Acquisition {
   }
 
   #nextNumber(keys: readonly string[]): readonly string[] {
-    if (this.#numbers.size === 0) this.#id = this.tools.randomId();
+    if (this.#numbers.size === 0) {
+      const { settings, randomId } = this.tools;
+      const prefix = settings.endpoints.length > 1 ? FAILOVER_ID_PREFIX : "";
+      // The ID is stored with every lock, so the prefix does not lengthen it. 92 random bits remain.
+      this.#id = prefix + randomId().slice(prefix.length);
+    }
     const number = 1 + keys.reduce((max, key) => Math.max(max, this.#numbers.get(key) ?? 0), 0);
     for (const key of keys) this.#numbers.set(key, number);
     return ["SEQ", this.#id, String(number)];

@@ -194,6 +194,9 @@ export const INVALID_TENANT_NAME = errorReply(
 export const TOO_MANY_TENANTS = limitReply(
   `LIMIT a cluster has ${TENANTS_MAX} tenants at most; remove some with TENANT DEL`,
 );
+export const FAILOVER_AT_REDLOCK_PORT = errorReply(
+  "ERR a lock client with several addresses cannot use a Redlock port, because each one has its own locks; list only the main port of each node",
+);
 export const TENANT_AT_REDLOCK_PORT = errorReply(
   "NOPERM users of a tenant cannot log in at a Redlock port; connect to the port for all clients",
 );

@@ -1,4 +1,5 @@
 /** Parses the options that LOCK.ACQUIRE and LOCK.ACQUIREALL have in common. */
+import { FAILOVER_ID_PREFIX } from "../base/failover-id.ts";
 import {
   LOCK_CLAIM_MS_DEFAULT,
   LOCK_PERMITS_MAX,
@@ -7,6 +8,7 @@ import {
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { Asker, Acquisition, Sequence } from "../machine/locks/lock-operation.ts";
+import { isRedlockDatabase } from "../machine/namespace.ts";
 import { parseExpireTime } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { GivenOptions, OptionList } from "./lock-arguments.ts";
@@ -101,6 +103,9 @@ export function parseClaim(
   if (typeof claimMs !== "number") return claimMs;
   const sequence = parseSequence(given);
   if (sequence !== undefined && "kind" in sequence) return sequence;
+  if (isRedlockDatabase(form.db) && sequence?.id.startsWith(FAILOVER_ID_PREFIX) === true) {
+    return errors.FAILOVER_AT_REDLOCK_PORT;
+  }
   const held = given.get("token");
   if (held !== undefined) {
     const error = sequence === undefined ? errors.needsSequence("TOKEN") : tokenError(held);

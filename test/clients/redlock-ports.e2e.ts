@@ -2,7 +2,10 @@
 import { Redis } from "ioredis";
 import Redlock from "redlock5";
 import * as assert from "uvu/assert";
+import { createClient } from "../../src/client/index.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
+import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "./support.ts";
 
@@ -72,6 +75,24 @@ suite(
           for (const connection of connections) connection.disconnect();
         }
       }));
+
+    test("exec and acquireAll fail on a Redlock port that is one of several addresses", async () => {
+      const port = await freePort();
+      await withPaxlock({ args: ["--redlock-port", String(port)] }, async (node) => {
+        const addresses = [port, node.port].map((each) => `127.0.0.1:${each}`);
+        const exec = async (list: readonly string[]) =>
+          runPaxlock(["exec", "--address", list.join(","), "job", "--", "echo", "ran"]);
+        const { code, stdout, stderr } = await exec(addresses);
+        assert.equal([code, stdout], [1, ""]);
+        assert.match(stderr, "cannot use a Redlock port");
+        assert.is((await exec(addresses.slice(0, 1))).stdout, "ran\n");
+
+        const client = createClient({ addresses });
+        const outcome = await client.acquireAll(["a", "b"]).then(() => "granted", String);
+        await client.close();
+        assert.match(outcome, /RefusedError.*cannot use a Redlock port/);
+      });
+    });
   },
   { timeoutMs: 90_000 },
 );

@@ -11,6 +11,7 @@ import type { SpawnOptions } from "../support/managed-process.ts";
 import { eventually, taken } from "../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { Driver, type Job } from "./driver.ts";
@@ -315,6 +316,27 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
     print(redis.from_url(sys.argv[1]).exists("k"))`;
 
         assert.is(await output({ ...python, args: ["-c", program, urlOf(port)] }), "1\n");
+      });
+    });
+
+    test("a Redlock port grants locks only to clients that have no other address", async () => {
+      const [port, down] = [await freePort(), await freePort()];
+      await withPaxlock({ args: ["--redlock-port", String(port)] }, async (node) => {
+        const [main, redlock] = [urlOf(node.port), urlOf(port)];
+        await withDrivers([main], async (drivers) => {
+          for (const driver of drivers) {
+            const key = driver.language;
+            const first = driver.client(LEASE_MS.long, [redlock, main])(key);
+            const afterFailover = driver.client(LEASE_MS.long, [urlOf(down), redlock])(
+              key,
+              WAIT_MS,
+            );
+            for (const job of [first, afterFailover])
+              assert.match(await job.until("ended"), "cannot use a Redlock port", job.name);
+            await takeTurns([driver.client(LEASE_MS.long, [redlock])(key)]);
+            await takeTurns([driver.client(LEASE_MS.long, [urlOf(down), main])(key)]);
+          }
+        });
       });
     });
 
