@@ -31,7 +31,7 @@ export async function measureEmbedded(short: boolean): Promise<LoadRow[]> {
     const emptyBytes = process.memoryUsage.rss();
     let startMs = cpuMs();
     const database = await startEmbedded(directory, (error) => {
-      throw error;
+      if (error !== null) throw error;
     });
     add("CPU time of the first start", "ms", cpuMs() - startMs);
     const url = `postgres://postgres@localhost/postgres?host=${encodeURIComponent(database.socketDirectory)}`;

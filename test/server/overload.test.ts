@@ -79,6 +79,7 @@ class Stage {
     };
     const dispatcher = new Dispatcher({
       node: {
+        history: { gate: { isClosed: false } },
         remote: { isEnabled: false },
         scripts: { mayBeRemote: false },
         routes: { groupOfOperation: () => 0 },

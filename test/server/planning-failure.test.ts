@@ -14,7 +14,11 @@ import { suite } from "../support/suite.ts";
 function dispatch(lines: readonly string[], changes: Partial<ServerPort>): string[] {
   const events: string[] = [];
   const dispatcher = new Dispatcher({
-    node: { remote: { isEnabled: false }, scripts: { mayBeRemote: false } },
+    node: {
+      history: { gate: { isClosed: false } },
+      remote: { isEnabled: false },
+      scripts: { mayBeRemote: false },
+    },
     port: fakeServer(changes),
     counters: new Counters(),
     warn: (text: string) => events.push(text),

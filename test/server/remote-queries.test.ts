@@ -33,6 +33,7 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
   const node = {
     groups,
     hosted: [],
+    history: { gate: { isClosed: false } },
     remote: { isEnabled: false },
     catalog: { scriptGeneration: 0 },
     routes: { hasMoved: true, groupOfKeys: () => 0 },
