@@ -1,7 +1,7 @@
 /** The client of a write reaches the log and the inspection commands, whichever node it connects to. */
 import * as assert from "uvu/assert";
 import { Client } from "../../src/client/client.ts";
-import { fieldsOf } from "../support/moves.ts";
+import { eventually, fieldsOf } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
@@ -85,37 +85,42 @@ suite(
     });
 
     test("the log names the user of administrative commands, and a restart keeps a waiting SET's client", async () => {
-      await withPaxlock({ args: ["--groups", "2", "--nx-wait", "5000"] }, async (paxlock) => {
-        const client = await paxlock.client();
-        const commands = [
-          ALICE,
-          ["AUTH", "alice", "secret"],
-          ["CLIENT", "SETNAME", "ops"],
-          ["ACL", "SETUSER", "bob"],
-          ["TENANT", "SET", "orders"],
-          ["FLUSHALL"],
-          ["SET", "k", "first", "PX", "50"],
-          ["SET", "k", "second", "NX", "PX", "60000"],
-        ];
-        for (const command of commands)
-          assert.is(await client.call(...command), "OK", command.join(" "));
-        await client.call("PAXOS.MOVE", "SLOTS", "0-0", "TO", "1");
-        const address = await addressOf(client);
-        await paxlock.kill();
+      const attempt = (): Promise<true | null> =>
+        withPaxlock({ args: ["--groups", "2", "--nx-wait", "5000"] }, async (paxlock) => {
+          const client = await paxlock.client();
+          const commands = [
+            ALICE,
+            ["AUTH", "alice", "secret"],
+            ["CLIENT", "SETNAME", "ops"],
+            ["ACL", "SETUSER", "bob"],
+            ["TENANT", "SET", "orders"],
+            ["FLUSHALL"],
+            ["SET", "k", "first", "PX", "50"],
+            ["SET", "k", "second", "NX", "PX", "60000"],
+          ];
+          for (const command of commands)
+            assert.is(await client.call(...command), "OK", command.join(" "));
+          await client.call("PAXOS.MOVE", "SLOTS", "0-0", "TO", "1");
+          const address = await addressOf(client);
+          await paxlock.kill();
 
-        const { stdout } = await runPaxlock(["log", "dump", "--dir", paxlock.directory]);
-        const named = stdout
-          .split("\n")
-          .filter((line) => line.endsWith('name "ops", user "alice"'));
-        for (const part of ['"bob"', '"orders"', "flush", "map-move"]) {
-          assert.ok(
-            named.some((line) => line.includes(part)),
-            `${part} in ${stdout}`,
-          );
-        }
-        await paxlock.restart();
-        assert.equal(await holderOf(await paxlock.client(), "k"), [address, "ops", "alice"]);
-      });
+          const { stdout } = await runPaxlock(["log", "dump", "--dir", paxlock.directory]);
+          await paxlock.restart();
+          assert.equal(await holderOf(await paxlock.client(), "k"), [address, "ops", "alice"]);
+          // Once a second, an idle node replaces its log with a checkpoint.
+          if (stdout.includes("checkpoint at index")) return null;
+          const named = stdout
+            .split("\n")
+            .filter((line) => line.endsWith('name "ops", user "alice"'));
+          for (const part of ['"bob"', '"orders"', "flush", "map-move"]) {
+            assert.ok(
+              named.some((line) => line.includes(part)),
+              `${part} in ${stdout}`,
+            );
+          }
+          return true;
+        });
+      await eventually("the commands are still in the log when the node is killed", attempt);
     });
   },
   { timeoutMs: 120_000 },

@@ -123,7 +123,7 @@ suite(
             const [admin, tenant] = [await node.client(), await node.client()];
             const key = "k".repeat(60_000);
             await use(admin, "neighbour", "a");
-            await admin.call("TENANT", "SET", "shop", "RATE", 200);
+            await admin.call("TENANT", "SET", "shop");
             await admin.call("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "tenant=shop");
             await tenant.call("AUTH", "app", "pw");
             await tenant.pipeline([
@@ -131,12 +131,15 @@ suite(
               ["PEXPIRE", key, 600_000],
             ]);
             const members = Array.from({ length: 2_999 }, (_, at) => [0, `m${at}`]).flat();
-            const [added, next] = await tenant.pipeline([
-              ["ZADD", key, ...members],
-              ["ZADD", "other", 0, "m"],
-            ]);
-            assert.is(added, 2_999);
-            assert.match(JSON.stringify(next), "QUOTA");
+            await admin.call("TENANT", "SET", "shop", "RATE", 200);
+            // The node's own rate limit charges for the size of a request. Only the group charges for its events.
+            const admitted = (...command: (string | number)[]): Promise<string> =>
+              eventually("the node admits the command", async () => {
+                const reply = JSON.stringify(await tenant.call(...command));
+                return reply.includes("sends more than") ? null : reply;
+              });
+            assert.is(await admitted("ZADD", key, ...members), "2999");
+            assert.match(await admitted("ZADD", "other", 0, "m"), "QUOTA");
             mkdirSync(join(scratch, "later"));
             await untilInfo(admin, DRAINED);
 
