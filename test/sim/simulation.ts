@@ -18,6 +18,7 @@ import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { decodeEntry } from "../../src/wire/entry-codec.ts";
 import { decodeGroupMeta } from "../../src/wire/state-codec.ts";
+import { isFormerMember } from "../../src/cluster/roster-policy.ts";
 import { Acknowledged } from "./checkers/acknowledged.ts";
 import { Agreement } from "./checkers/agreement.ts";
 import { AtomicPuts } from "./checkers/atomic-puts.ts";
@@ -911,7 +912,8 @@ export class Simulation implements World, FaultyWorld {
 
   /**
    * All connections close: nothing that belongs to them must be left after that. A leader that has only just
-   * taken over gives a node that it does not hear the whole session timeout.
+   * taken over gives a node that it does not hear the whole session timeout. The timeout of a removed node starts when its
+   * removal is recorded.
    */
   #endSessions(): void {
     const { lockClients, sessionGraceMs, sessionTimeoutMs, quietMs } = this.swarm;
@@ -919,16 +921,35 @@ export class Simulation implements World, FaultyWorld {
     this.lockClients.closeAll();
     const closedMs = this.events.nowMs;
     const enoughMs = sessionGraceMs + sessionTimeoutMs + SLACK_MS;
+    const startedMs = new Map<string, number>();
     for (;;) {
-      const [left] = this.#lockQueue.twins.flatMap(({ state }) => state.sessions);
-      if (left === undefined) return;
-      const sinceMs = this.events.nowMs - closedMs;
-      if (Math.min(sinceMs, ...this.#ledForMs()) >= enoughMs || sinceMs >= quietMs) {
+      const sessions = this.#lockQueue.twins.flatMap(({ state }) => state.sessions);
+      if (sessions.length === 0) return;
+      const { nowMs } = this.events;
+      for (const { id, homes } of sessions) {
+        if (homes.some(({ node }) => this.#awaitsVerdict(node))) startedMs.set(id, nowMs);
+      }
+      const ledMs = this.#ledForMs();
+      const left = sessions.find(
+        ({ id }) =>
+          Math.min(nowMs - (startedMs.get(id) ?? closedMs), ...ledMs) >= enoughMs ||
+          nowMs - closedMs >= quietMs,
+      );
+      if (left !== undefined) {
         const what = `session ${left.id} still waits or holds`;
         throw new Violation(this.#lockQueue.name, `all connections are closed, and ${what}`);
       }
       this.events.runUntil(this.events.nowUs + REST_EVERY_MS * 1000);
     }
+  }
+
+  #awaitsVerdict(node: number): boolean {
+    return this.#nodes.some(
+      ({ core, retired }) =>
+        !retired &&
+        core?.catalog.roster.directories.get(node)?.isRemoved === false &&
+        isFormerMember(core, node),
+    );
   }
 
   #judge(): void {
