@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { pathToFileURL } from "node:url";
-import type { ViewGroup } from "../../src/commands/cluster-view.ts";
+import type { ViewGroup } from "../../src/commands/paxos/cluster-view.ts";
 import { compile } from "../../test/support/bundle.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
 import { withTemporaryDirectory } from "../../test/support/temporary-directory.ts";

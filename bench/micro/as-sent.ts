@@ -5,7 +5,7 @@
  * `node --import tsx bench/micro/as-sent.ts`. Fifty in an entry, on 20,000 held locks.
  */
 import { errorReply } from "../../src/base/reply.ts";
-import { setSpec } from "../../src/commands/set.ts";
+import { setSpec } from "../../src/commands/data/set.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { set } from "../../src/machine/keyspace/string-operations.ts";

@@ -90,7 +90,7 @@ export interface ClusterCopy {
   /** The documents of group 0, which include the replicated settings. */
   readonly documents: ReadonlyMap<DocumentName, string>;
   readonly users: ReadonlyMap<string, ClusterRecord>;
-  /** The fields, which include the limits, are listed in `commands/tenant.ts`. */
+  /** The fields, which include the limits, are listed in `commands/access/tenant.ts`. */
   readonly tenants: ReadonlyMap<string, ClusterRecord>;
   /** The cached scripts of all groups, once per owner. */
   readonly scripts: readonly Pick<Script, "sha" | "body" | "owner" | "loaded">[];

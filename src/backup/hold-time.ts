@@ -1,6 +1,6 @@
 /** Determines how long recovered slots must stay closed [R1]. */
 import type { Millis } from "../base/ids.ts";
-import { DEFAULT_USER, userOf } from "../commands/acl-user.ts";
+import { DEFAULT_USER, userOf } from "../commands/access/acl-user.ts";
 import type { ClusterCopy } from "./copy.ts";
 
 type Leases = Pick<ClusterCopy, "tenants" | "users" | "longestLeaseMs" | "longestDelayMs">;

@@ -10,7 +10,7 @@
 import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/key-slots.ts";
 import { sha1Hex } from "../base/sha1.ts";
-import { DEFAULT_USER } from "../commands/acl-user.ts";
+import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import { GROUP_IN_USE, OTHER_RESTORE, RESTORE_NOT_CANCELLABLE } from "../machine/error-replies.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { CounterFloor, LoadedRecord } from "../machine/recovery/fields.ts";

@@ -10,7 +10,7 @@ import { openFolder } from "../storage/folder.ts";
 import { DATA_FILE, LMDB_FILE } from "../storage/format.ts";
 import { StorageOpenError } from "../storage/folder-storage.ts";
 import { scan } from "../storage/recovery.ts";
-import { complain, EXIT, UsageError } from "./complain.ts";
+import { complain, EXIT, UsageError } from "./output/complain.ts";
 import type { DumpRange } from "./log-text.ts";
 import { dump, lineText } from "./log-text.ts";
 import { LOG_DUMP_COMMAND } from "./own-commands.ts";

@@ -7,7 +7,7 @@
 import { closest } from "../config/closest.ts";
 import { quote } from "../config/values.ts";
 import { VERSION } from "../config/version.ts";
-import { complain, EXIT, UsageError } from "./complain.ts";
+import { complain, EXIT, UsageError } from "./output/complain.ts";
 import { commandHelp, COMMANDS, generalHelp } from "./help.ts";
 
 type Run = (argv: readonly string[]) => Promise<void>;
@@ -15,21 +15,21 @@ type Run = (argv: readonly string[]) => Promise<void>;
 /** Commands are loaded on demand, so that help and version do not pay for the logger and the storage engine. */
 const LOADERS = new Map<string, () => Promise<Run>>([
   ["serve", async () => (await import("./serve.ts")).serve],
-  ["local", async () => (await import("./local.ts")).local],
-  ["status", async () => (await import("./status.ts")).status],
-  ["member", async () => (await import("./member.ts")).member],
+  ["local", async () => (await import("./local/local.ts")).local],
+  ["status", async () => (await import("./admin/status.ts")).status],
+  ["member", async () => (await import("./admin/member.ts")).member],
   ["log", async () => (await import("./log-dump.ts")).log],
-  ["exec", async () => (await import("./exec.ts")).exec],
-  ["locks", async () => (await import("./locks.ts")).locks],
-  ["info", async () => (await import("./lock-info.ts")).info],
-  ["break", async () => (await import("./lock-break.ts")).breakLock],
-  ["history", async () => (await import("./history.ts")).history],
-  ["tenants", async () => (await import("./tenants.ts")).tenants],
-  ["split", async () => (await import("./split.ts")).split],
-  ["abandon", async () => (await import("./abandon.ts")).abandon],
+  ["exec", async () => (await import("./exec/exec.ts")).exec],
+  ["locks", async () => (await import("./locks/locks.ts")).locks],
+  ["info", async () => (await import("./locks/lock-info.ts")).info],
+  ["break", async () => (await import("./locks/lock-break.ts")).breakLock],
+  ["history", async () => (await import("./locks/history.ts")).history],
+  ["tenants", async () => (await import("./admin/tenants.ts")).tenants],
+  ["split", async () => (await import("./admin/split.ts")).split],
+  ["abandon", async () => (await import("./admin/abandon.ts")).abandon],
   ["backup", async () => (await import("./backup/backup.ts")).backup],
   ["restore", async () => (await import("./restore/restore.ts")).restore],
-  ["move", async () => (await import("./move.ts")).move],
+  ["move", async () => (await import("./admin/move.ts")).move],
   ["import", async () => (await import("./import/import.ts")).importLocks],
 ]);
 

@@ -12,7 +12,7 @@ import { OPTIONS } from "../config/options.ts";
 import { strayArgument } from "../config/stray-argument.ts";
 import { ambiguityOf, parseDuration, showDuration } from "../config/quantities.ts";
 import { quote } from "../config/values.ts";
-import { UsageError } from "./complain.ts";
+import { UsageError } from "./output/complain.ts";
 import type { OwnCommand, OwnOption } from "./own-commands.ts";
 
 export interface SplitOptions {

@@ -20,10 +20,10 @@ import { tuneGarbageCollector } from "../node/memory.ts";
 import { createLog, isPretty, streamSink } from "../node/log.ts";
 import type { RunningNode } from "../node/node.ts";
 import { StartError } from "../node/start-error.ts";
-import { EXIT, UsageError, warn } from "./complain.ts";
+import { EXIT, UsageError, warn } from "./output/complain.ts";
 import { loadProcessConfiguration } from "./own-options.ts";
 import { readyText, tryLine } from "./ready.ts";
-import { onHangup } from "./terminal.ts";
+import { onHangup } from "./output/terminal.ts";
 
 /** How long to wait at exit for the last log lines to be read. */
 const LOG_DRAIN_MS = 1_000;
@@ -75,7 +75,7 @@ async function openAutoJoin(
   log: Logger,
 ): Promise<AutoJoin | null> {
   if (configuration.autoJoin === "") return null;
-  const { clusterConnector } = await import("./auto-join.ts");
+  const { clusterConnector } = await import("./connection/auto-join.ts");
   const { AutoJoin: Joiner } = await import("../node/auto-join.ts");
   return new Joiner(configuration, clusterConnector(configuration.autoJoin, argv), log);
 }

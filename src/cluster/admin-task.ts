@@ -7,8 +7,8 @@ import type { Group } from "../group/group.ts";
 import type { ReplySink } from "../group/request.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { NodeContext } from "../router/node-context.ts";
-import type { AddressProbe } from "./address-checks.ts";
-import type { LeadershipCheck } from "./leadership-check.ts";
+import type { AddressProbe } from "./members/address-checks.ts";
+import type { LeadershipCheck } from "./leaders/leadership-check.ts";
 
 export const WAIT = Symbol("wait");
 

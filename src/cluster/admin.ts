@@ -10,13 +10,13 @@ import { causeOf, isError, OK } from "../base/reply.ts";
 import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
-import { parseAbandon } from "../commands/paxos-abandon.ts";
-import { balanceReply } from "../commands/paxos-balance.ts";
-import { parsePrefer } from "../commands/paxos-prefer.ts";
-import { parseSplit } from "../commands/paxos-split.ts";
-import { REMOVE_SEVERAL } from "../commands/paxos.ts";
-import { statusReply } from "../commands/paxos-status.ts";
-import { BEFORE_STOP } from "../commands/stop-check.ts";
+import { parseAbandon } from "../commands/paxos/paxos-abandon.ts";
+import { balanceReply } from "../commands/paxos/paxos-balance.ts";
+import { parsePrefer } from "../commands/paxos/paxos-prefer.ts";
+import { parseSplit } from "../commands/paxos/paxos-split.ts";
+import { REMOVE_SEVERAL } from "../commands/paxos/paxos.ts";
+import { statusReply } from "../commands/paxos/paxos-status.ts";
+import { BEFORE_STOP } from "../commands/paxos/stop-check.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { placementOperation } from "../machine/moves/map-operations.ts";
 import { hostsOf } from "../machine/placement.ts";
@@ -42,19 +42,19 @@ import {
   WAIT,
 } from "./admin-task.ts";
 import type { Balancer } from "./balance/balancer.ts";
-import type { Drains } from "./drains.ts";
+import type { Drains } from "./members/drains.ts";
 import type { FeatureLevels } from "./feature-levels.ts";
-import type { LeadershipPolicy } from "./leadership-policy.ts";
-import { KEEP_GROUP } from "./manual-handovers.ts";
-import { isRepeatedRemoval, MemberCommands } from "./member-commands.ts";
-import type { PlacementPolicy } from "./placement-policy.ts";
-import type { PreferencePolicy } from "./preference-policy.ts";
-import { removeSeveral } from "./removals.ts";
+import type { LeadershipPolicy } from "./leaders/leadership-policy.ts";
+import { KEEP_GROUP } from "./leaders/manual-handovers.ts";
+import { isRepeatedRemoval, MemberCommands } from "./members/member-commands.ts";
+import type { PlacementPolicy } from "./placement/placement-policy.ts";
+import type { PreferencePolicy } from "./leaders/preference-policy.ts";
+import { removeSeveral } from "./members/removals.ts";
 import { SplitCommand } from "./split/split-command.ts";
 import { runningNodeError } from "./split/split-policy.ts";
 import type { AskNode } from "./split/survey.ts";
 import { SURVEY, surveyReply } from "./split/survey.ts";
-import { StopPermit } from "./stop-permit.ts";
+import { StopPermit } from "./members/stop-permit.ts";
 
 interface AdminParts {
   readonly leadership: LeadershipPolicy;

@@ -22,7 +22,7 @@ import {
 import { changeMapOperation } from "../machine/moves/map-operations.ts";
 import { moveOperation, REFUSED, TAKEN } from "../machine/moves/move-steps.ts";
 import type { Outgoing } from "../machine/moves/ownership.ts";
-import { nextFounding } from "./choose-hosts.ts";
+import { nextFounding } from "./placement/choose-hosts.ts";
 import { bytesMaxToRecord } from "./memory-limit.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";

@@ -7,13 +7,13 @@
 import { FEATURE_LEVEL, FEATURES } from "../machine/feature-level.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { ScriptCommand, MachineCommands } from "../machine/script/port.ts";
-import { accessOf } from "./access.ts";
+import { accessOf } from "./access/access.ts";
 import * as errors from "./error-replies.ts";
 import { limitError } from "../machine/operations/table.ts";
 import { NOT_ALLOWED_IN_SCRIPT } from "./plans.ts";
 import type { Parsed } from "./spec.ts";
 import { refusing } from "./spec.ts";
-import { isForTenants } from "./tenant-access.ts";
+import { isForTenants } from "./access/tenant-access.ts";
 import type { Command } from "./table.ts";
 import { ALL, asSent, commandNamed, hasArity, lookup } from "./table.ts";
 

@@ -4,7 +4,7 @@
  */
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
-import type { ElementRequest } from "../machine/locks/elements.ts";
+import type { ElementRequest } from "../machine/locks/pops/elements.ts";
 import type {
   LockAcquireAllOperation,
   LockAcquireOperation,

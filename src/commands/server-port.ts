@@ -9,8 +9,8 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { KeyCounts } from "../machine/keyspace/slot-counts.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import type { UserRecord } from "../machine/users.ts";
-import type { RecoveryStatus } from "./recovery-status.ts";
-import type { NodeStatus } from "./paxos-status.ts";
+import type { RecoveryStatus } from "./paxos/recovery-status.ts";
+import type { NodeStatus } from "./paxos/paxos-status.ts";
 import type { ClientNode } from "./plan.ts";
 import type { Denial, Session, TrackingOptions } from "./session.ts";
 import type {
@@ -21,7 +21,7 @@ import type {
   TenantUsage,
   TrackingStatistics,
 } from "./statistics.ts";
-import type { UsersState } from "./unconfirmed-users.ts";
+import type { UsersState } from "./access/unconfirmed-users.ts";
 
 export interface ServerPort {
   readonly version: string;

@@ -3,7 +3,7 @@ import { unreachable } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Transport } from "../base/ports.ts";
 import type { Admin } from "../cluster/admin.ts";
-import type { LostNodes } from "../cluster/lost-nodes.ts";
+import type { LostNodes } from "../cluster/members/lost-nodes.ts";
 import type { PeerContext } from "../group/context.ts";
 import { findGroup } from "../group/group.ts";
 import type { Replica } from "../replica/replica.ts";

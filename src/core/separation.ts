@@ -8,7 +8,7 @@
  */
 import type { GroupId, NodeId, Slot } from "../base/ids.ts";
 import type { Lineage } from "../base/lineage.ts";
-import { clusterIdOf } from "../cluster/status.ts";
+import { clusterIdOf } from "../cluster/status/status.ts";
 import type { ClusterMap, ForeignPart } from "../machine/cluster-map.ts";
 import type { Machine } from "../machine/machine.ts";
 import { firstEntry, SPLIT_INDEX_GAP } from "../machine/split/seed.ts";

@@ -20,9 +20,9 @@ export interface NodeReport {
   readonly diskFailure: string;
   /** The node's memory limit for keys and values. */
   readonly stateBytesMax: number;
-  /** The request rates of tenants, encoded by `server/tenant-rates.ts`. */
+  /** The request rates of tenants, encoded by `server/tenants/tenant-rates.ts`. */
   readonly tenantDemand: string;
-  /** The counters of `cluster/activity.ts`, or an empty string. */
+  /** The counters of `cluster/status/activity.ts`, or an empty string. */
   readonly activity: string;
   /** The node's `--zone`, or an empty string. */
   readonly zone: string;

@@ -7,7 +7,7 @@
 import type { GroupId, Slot } from "../base/ids.ts";
 import type { EventDemand, EventKind, EventOf, GroupEvent } from "../machine/events.ts";
 import { addDemand, demandFor } from "../machine/events.ts";
-import { ticketId } from "../machine/locks/ticket-id.ts";
+import { ticketId } from "../machine/locks/tickets/ticket-id.ts";
 import { listingDatabase } from "../machine/namespace.ts";
 import type { KeyWitness } from "./key-witness.ts";
 

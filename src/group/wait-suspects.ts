@@ -13,7 +13,7 @@
  * An owner may hold a lock in one group and wait in another, so the test takes two rounds: first {@link countFronts} in
  * every group, then {@link findSuspects} in every group with the merged counts.
  */
-import type { OwnerVisitor, WaiterVisitor } from "../machine/locks/wait-parties.ts";
+import type { OwnerVisitor, WaiterVisitor } from "../machine/locks/deadlocks/wait-parties.ts";
 
 /** The holders and waiters of one group's locks. */
 export interface WaitParties {

@@ -2,7 +2,7 @@
 import { HISTORY_WARNINGS } from "../base/history-query.ts";
 import { HISTORY_KINDS } from "../base/history-sink.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
-import { RECOVERY_STATES } from "../commands/recovery-status.ts";
+import { RECOVERY_STATES } from "../commands/paxos/recovery-status.ts";
 import { PLACE_PHASES, TICKET_STATES } from "../machine/locks/lock-records.ts";
 
 type Schema = Readonly<Record<string, unknown>>;

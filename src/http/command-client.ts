@@ -7,7 +7,7 @@
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { present } from "../base/assert.ts";
 import { HTTP_WAITS_MAX } from "../base/limits.ts";
-import { findUser } from "../commands/acl-user.ts";
+import { findUser } from "../commands/access/acl-user.ts";
 import { notForTenants } from "../commands/error-replies.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { commandNamed } from "../commands/table.ts";

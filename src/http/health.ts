@@ -1,7 +1,7 @@
 /** Readiness: a node that cannot serve all groups says why, and gets no clients. */
-import { DEFAULT_USER } from "../commands/acl-user.ts";
+import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import type { ServerPort } from "../commands/server-port.ts";
-import { requiredGroups } from "../commands/server-state.ts";
+import { requiredGroups } from "../commands/redis/server-state.ts";
 
 export type Phase = "starting" | "serving" | "stopping";
 

@@ -4,13 +4,13 @@ import { formatEndpoint } from "../base/address.ts";
 import { present } from "../base/assert.ts";
 import type { HistoryStatus } from "../base/history-sink.ts";
 import { DATABASES } from "../base/limits.ts";
-import type { User } from "../commands/acl-user.ts";
-import { DEFAULT_USER, defaultUser, findUser } from "../commands/acl-user.ts";
+import type { User } from "../commands/access/acl-user.ts";
+import { DEFAULT_USER, defaultUser, findUser } from "../commands/access/acl-user.ts";
 import { notPermitted } from "../commands/error-replies.ts";
 import type { Refusal, ServerPort } from "../commands/server-port.ts";
 import type { CommandSpec } from "../commands/spec.ts";
 import { commandNamed } from "../commands/table.ts";
-import { visibleHistory } from "../commands/visibility.ts";
+import { visibleHistory } from "../commands/access/visibility.ts";
 import { problemOf, type Problem } from "./problem.ts";
 
 type Credentials = readonly [name: string, password: string];

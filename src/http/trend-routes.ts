@@ -1,7 +1,7 @@
 /** The routes that return the last hour of activity. They send no commands, so they also work without a leader. */
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { present } from "../base/assert.ts";
-import { findUser } from "../commands/acl-user.ts";
+import { findUser } from "../commands/access/acl-user.ts";
 import { notForTenants } from "../commands/error-replies.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { lookup } from "../commands/table.ts";

@@ -1,7 +1,7 @@
 /** Keeps the last hour of the cluster's activity and of each tenant's usage in memory. */
 import { addIncrease, noDurations, quantileMs } from "../base/duration-counts.ts";
 import type { NodeId } from "../base/ids.ts";
-import type { NodeActivity } from "../cluster/activity.ts";
+import type { NodeActivity } from "../cluster/status/activity.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { totalKeys } from "../commands/statistics.ts";
 import { databaseOf, type TenantRecord } from "../machine/tenants.ts";

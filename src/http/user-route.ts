@@ -1,8 +1,8 @@
 /** The route that returns the logged-in user and, for a tenant's user, the tenant's limits and usage. */
 import type { FastifyInstance } from "fastify";
-import { findUser } from "../commands/acl-user.ts";
-import { infoSpec } from "../commands/info.ts";
-import { limitsReply, usageReply } from "../commands/tenant.ts";
+import { findUser } from "../commands/access/acl-user.ts";
+import { infoSpec } from "../commands/redis/info.ts";
+import { limitsReply, usageReply } from "../commands/access/tenant.ts";
 import * as answers from "./answers.ts";
 import { STARTING, type ServingNode } from "./command-client.ts";
 import { textOf, toJson } from "./json.ts";

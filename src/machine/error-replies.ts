@@ -259,7 +259,7 @@ export const VOTE_FENCED = errorReply(
   "TRYAGAIN the key is held at the Redlock ports of other nodes, which may include a removed node; it was not set",
 );
 
-/** Ends the wait of an NX request whose turn has come. Only nodes see it, see `locks/places.ts`. */
+/** Ends the wait of an NX request whose turn has come. Only nodes see it, see `locks/polling/places.ts`. */
 export const CALLED = errorReply("ERR the lock is free for this request; repeat it");
 
 /** The reply to SET NX GET for a free key that is reserved for queued waiters. Nil would wrongly mean success. */

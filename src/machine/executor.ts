@@ -16,7 +16,7 @@ import {
 import { FEATURE_LEVEL, FEATURES } from "./feature-level.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { upgrade } from "./legacy/json-commands.ts";
-import { AcquireScripts } from "./locks/acquire-scripts.ts";
+import { AcquireScripts } from "./locks/libraries/acquire-scripts.ts";
 import type { MachineState } from "./machine-state.ts";
 import { MessageBudget } from "./message-budget.ts";
 import { isAsExpected, isMisrouted } from "./moves/guard.ts";

@@ -132,7 +132,7 @@ export const FEATURES = {
    * locks. Acquire scripts and MSETNX report rejections, and a lock that is overwritten by another type is broken.
    */
   lockView: 7,
-  /** A failed `SET … NX` can wait in the lock's queue, see `locks/nx-request.ts`. */
+  /** A failed `SET … NX` can wait in the lock's queue, see `locks/polling/nx-request.ts`. */
   nxWait: 7,
   /** A cluster can split in two. Groups then log seals, and the cluster map lists what the other cluster has. */
   split: 7,

@@ -1,4 +1,4 @@
-/** The section of the cluster map that says which nodes should lead, see `cluster/leadership-policy.ts`. */
+/** The section of the cluster map that says which nodes should lead, see `cluster/leaders/leadership-policy.ts`. */
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { ClusterMap, LeaderPreference } from "./cluster-map.ts";
 import { hostsOf, isDraining } from "./placement.ts";

@@ -26,7 +26,7 @@ import { FEATURE_LEVEL, FEATURES, levelRefusal } from "./feature-level.ts";
 import { Inspector } from "./inspector.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { fenceVotes } from "./keyspace/redlock-votes.ts";
-import { serveBlockedPops } from "./locks/elements.ts";
+import { serveBlockedPops } from "./locks/pops/elements.ts";
 import { expireDue } from "./locks/expiry.ts";
 import { grantWaiters } from "./locks/grant-waiters.ts";
 import type { StateOptions } from "./machine-state.ts";

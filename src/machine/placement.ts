@@ -2,7 +2,7 @@
  * The placement section of the cluster map: which nodes should host each group.
  *
  * The map only states the goal. The leader of each group changes its members step by step until they match, see
- * `cluster/membership-policy.ts`. Replacing a lost node, draining a node and repairing zones therefore only edit the map.
+ * `cluster/members/membership-policy.ts`. Replacing a lost node, draining a node and repairing zones therefore only edit the map.
  */
 import type { GroupId, NodeId, WallMillis } from "../base/ids.ts";
 import { GROUPS_MAX, PLACEMENT_ACTIONS_KEPT_MAX } from "../base/limits.ts";

@@ -1,5 +1,5 @@
 /**
- * Stores tenant records. `commands/tenant.ts` defines their fields.
+ * Stores tenant records. `commands/access/tenant.ts` defines their fields.
  *
  * Group 0 holds the authoritative list of tenants. Every other group keeps a copy of each record to enforce
  * the limits.

@@ -1,4 +1,4 @@
-/** Stores ACL user records. `commands/acl-user.ts` defines their fields. */
+/** Stores ACL user records. `commands/access/acl-user.ts` defines their fields. */
 import { USERS_DATABASE } from "../base/limits.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import type { ClusterRecord } from "./records.ts";

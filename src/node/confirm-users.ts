@@ -1,6 +1,6 @@
 /**
  * Finds out when a restarted node knows the current users. Until then, a permission that was revoked while the node was
- * down would work again; see `commands/unconfirmed-users.ts`.
+ * down would work again; see `commands/access/unconfirmed-users.ts`.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../base/assert.ts";

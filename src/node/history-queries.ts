@@ -1,7 +1,7 @@
 /** Chooses the database that answers this node's history queries, and reports how current that database is. */
 import type { GroupMarks } from "../base/history-sink.ts";
 import { collectMarks } from "../cluster/history/marks.ts";
-import { clusterIdOf } from "../cluster/status.ts";
+import { clusterIdOf } from "../cluster/status/status.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { ExportProgress } from "../history/answers.ts";

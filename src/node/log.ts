@@ -13,7 +13,7 @@ import { pino, stdTimeFunctions } from "pino";
 import type * as PinoPretty from "pino-pretty";
 import type { LogFormat, LogLevel } from "../config/configuration.ts";
 import { fromBytes } from "../config/values.ts";
-import type { LockLogLine } from "../server/lock-log.ts";
+import type { LockLogLine } from "../server/locks/lock-log.ts";
 
 export type { Logger };
 

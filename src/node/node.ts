@@ -11,7 +11,7 @@ import type { NodeCore } from "../core/node-core.ts";
 import type { OpenSinks } from "../history/sinks.ts";
 import { seedKeyMaps } from "../machine/keyspace/key-map.ts";
 import { missingHeapMb, nodeStateBytesMax } from "../machine/state-bytes.ts";
-import { LockLog } from "../server/lock-log.ts";
+import { LockLog } from "../server/locks/lock-log.ts";
 import { Server } from "../server/server.ts";
 import type { PeerListener } from "../transport/listener.ts";
 import type { AutoJoin } from "./auto-join.ts";

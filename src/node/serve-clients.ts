@@ -1,7 +1,7 @@
 /** Connects the RESP and HTTP servers to the started groups, and begins to execute client commands. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { raiseRedlockLevel } from "../cluster/redlock-level.ts";
-import { DEFAULT_USER } from "../commands/acl-user.ts";
+import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import type { ListenerKind } from "../commands/session.ts";
 import type { Settings } from "../config/settings.ts";
 import type { HttpServer } from "../http/http-server.ts";
@@ -10,10 +10,10 @@ import { ClientRoutes } from "../server/client-routes.ts";
 import { Dispatcher } from "../server/dispatcher.ts";
 import { EventMessages } from "../server/event-messages.ts";
 import { LocalClient } from "../server/local-client.ts";
-import { LockChannels } from "../server/lock-channels.ts";
-import type { LockLog } from "../server/lock-log.ts";
-import { LockPlans } from "../server/lock-plans.ts";
-import { NxWaits } from "../server/nx-waits.ts";
+import { LockChannels } from "../server/locks/lock-channels.ts";
+import type { LockLog } from "../server/locks/lock-log.ts";
+import { LockPlans } from "../server/locks/lock-plans.ts";
+import { NxWaits } from "../server/locks/nx-waits.ts";
 import { announceSwitch } from "../server/master-names.ts";
 import { createServerPort } from "../server/server-port.ts";
 import type { Dispatch } from "../server/server.ts";

@@ -136,7 +136,7 @@ export class Replica implements GroupHost {
     const group = new GroupReplica(recovered, forwards, this);
     this.#byId[group.id] = group;
     this.#groups.splice(this.#groups.findLastIndex(({ id }) => id < group.id) + 1, 0, group);
-    // Sending to a bare majority pays off only with one busy group. With placement, `cluster/bare-majority.ts` turns it
+    // Sending to a bare majority pays off only with one busy group. With placement, `cluster/placement/bare-majority.ts` turns it
     // on again where that is the case.
     if (group.id > 0) for (const { paxos } of this.#groups) paxos.spareNobody();
     return group;

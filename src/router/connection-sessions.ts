@@ -18,7 +18,7 @@ import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Group } from "../group/group.ts";
 import { attachmentOf, clearLossOperation } from "../machine/locks/lost-sessions.ts";
-import { nxSessionId } from "../machine/locks/nx-request.ts";
+import { nxSessionId } from "../machine/locks/polling/nx-request.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "../group/request.ts";
 import { isMoved } from "../machine/results.ts";
@@ -54,7 +54,7 @@ export class LockSessions {
     return session;
   }
 
-  /** Opens the session of one NX request, see `machine/locks/nx-request.ts`. */
+  /** Opens the session of one NX request, see `machine/locks/polling/nx-request.ts`. */
   openForNx(address: string): LockSession {
     return this.open(address, nxSessionId(this.#context.options.newSessionId()));
   }

@@ -2,7 +2,7 @@
 import type { Millis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
-import type { ElementRequest } from "../machine/locks/elements.ts";
+import type { ElementRequest } from "../machine/locks/pops/elements.ts";
 import type {
   LockAcquireAllOperation,
   LockAcquireOperation,

@@ -14,13 +14,13 @@ import { LOCK_REQUESTS_ASKED_MAX, LOCK_REQUESTS_CONNECTION_MAX } from "../base/l
 import { isError } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import { elementOperation } from "../machine/locks/elements.ts";
+import { elementOperation } from "../machine/locks/pops/elements.ts";
 import type { RequestState } from "../machine/locks/find-request.ts";
 import { lookUpOperation, requestStates } from "../machine/locks/find-request.ts";
 import type { WaitEndedEvent } from "../machine/events.ts";
 import type { Asker } from "../machine/locks/lock-operation.ts";
 import { acquireAllOperation, acquireOperation } from "../machine/locks/lock-operation.ts";
-import { ticketId } from "../machine/locks/ticket-id.ts";
+import { ticketId } from "../machine/locks/tickets/ticket-id.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
 import type { BlockedTable } from "./blocked-table.ts";

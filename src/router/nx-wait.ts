@@ -1,9 +1,9 @@
 /**
  * Queues a `SET … NX` or an acquire script that has found its lock taken, and translates the end of the wait into that
- * command's reply. The wait itself is a `LockRequest`; `machine/locks/nx-request.ts` describes how it differs.
+ * command's reply. The wait itself is a `LockRequest`; `machine/locks/polling/nx-request.ts` describes how it differs.
  *
  * A group with places does not grant a queued request. It calls the request, and this node then repeats it to take the
- * lock, which shows that the node and its client are still there (`machine/locks/places.ts`).
+ * lock, which shows that the node and its client are still there (`machine/locks/polling/places.ts`).
  *
  * The client receives the success reply only for a grant, and the failure reply only when the request is known to be
  * over and to hold nothing. In all other cases it receives an error, as any write may.

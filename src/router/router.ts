@@ -22,7 +22,7 @@ import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { CROSS_SLOT, NO_MOVES_YET } from "../commands/error-replies.ts";
 import { FOREIGN_KEY, MOVED } from "../machine/error-replies.ts";
-import { findTicketOperation } from "../machine/locks/tickets.ts";
+import { findTicketOperation } from "../machine/locks/tickets/tickets.ts";
 import { guarded } from "../machine/moves/guard.ts";
 import { databaseOf, needsGuard, sizeOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";

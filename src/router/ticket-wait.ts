@@ -9,7 +9,7 @@ import type { GroupId } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { LockPlan, TicketCheck } from "../commands/plan.ts";
 import * as errors from "../group/error-replies.ts";
-import { ticketId } from "../machine/locks/ticket-id.ts";
+import { ticketId } from "../machine/locks/tickets/ticket-id.ts";
 import { BlockedRequest } from "./blocked-request.ts";
 import type { BlockedTable } from "./blocked-table.ts";
 import type { RoutedSink } from "./lane.ts";

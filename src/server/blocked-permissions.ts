@@ -1,6 +1,6 @@
 /** Checks a blocked command again after its user's permissions have changed. */
 import { present } from "../base/assert.ts";
-import { ticketCheck } from "../commands/lock-ticket.ts";
+import { ticketCheck } from "../commands/lock/lock-ticket.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { denialOf, lookup } from "../commands/table.ts";
 import { TicketWait } from "../router/ticket-wait.ts";

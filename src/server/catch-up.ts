@@ -5,7 +5,7 @@
 import type { GroupId, Millis } from "../base/ids.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
-import { clusterIdOf } from "../cluster/status.ts";
+import { clusterIdOf } from "../cluster/status/status.ts";
 import { SPLIT_UNDECIDED } from "../group/error-replies.ts";
 import { wrapSink } from "../group/request.ts";
 import type { NodeCore } from "../core/node-core.ts";

@@ -3,7 +3,7 @@ import type { SlotRange } from "../base/hash-slot.ts";
 import { HASH_SLOTS } from "../base/hash-slot.ts";
 import type { HashSlot, Millis } from "../base/ids.ts";
 import { namespaceOf } from "../base/key-slots.ts";
-import { preferredLeader } from "../cluster/leadership-policy.ts";
+import { preferredLeader } from "../cluster/leaders/leadership-policy.ts";
 import type { ClientNode } from "../commands/plan.ts";
 import type { ClientRoutesPort, NodeRange } from "../commands/server-port.ts";
 import { findGroup } from "../group/group.ts";

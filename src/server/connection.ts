@@ -19,7 +19,7 @@ import {
 } from "../base/limits.ts";
 import type { ErrorReply, PushReply, Reply } from "../base/reply.ts";
 import { errorReply, isError } from "../base/reply.ts";
-import { isSubscriber } from "../commands/pubsub.ts";
+import { isSubscriber } from "../commands/redis/pubsub.ts";
 import { ReplyWriter } from "../resp/encoder.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { replyBytes } from "../resp/reply-size.ts";

@@ -16,10 +16,10 @@ import {
 } from "../base/limits.ts";
 import type { ErrorReply, PushReply, Reply, StatusReply } from "../base/reply.ts";
 import type { SubscriptionPlan } from "../commands/plan.ts";
-import { matchesChannel } from "../commands/pubsub.ts";
+import { matchesChannel } from "../commands/redis/pubsub.ts";
 import type { Subscriptions } from "../commands/server-port.ts";
 import type { ListenerKind } from "../commands/session.ts";
-import type { Viewer } from "../commands/visibility.ts";
+import type { Viewer } from "../commands/access/visibility.ts";
 import { notifiedKey } from "../machine/keyspace/key-events.ts";
 import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
 import type { Protocol } from "../resp/encoder.ts";

@@ -14,16 +14,16 @@ import {
 } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { ErrorReply } from "../base/reply.ts";
-import { defaultUser, findUser, needsLogin } from "../commands/acl-user.ts";
+import { defaultUser, findUser, needsLogin } from "../commands/access/acl-user.ts";
 import type { ListenerKind } from "../commands/session.ts";
 import type { Settings } from "../config/settings.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
-import type { UsersState } from "../commands/unconfirmed-users.ts";
+import type { UsersState } from "../commands/access/unconfirmed-users.ts";
 import type { UserRecord } from "../machine/users.ts";
 import { defaultDecoderLimits, RequestDecoder } from "../resp/decoder.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import { ClientPause } from "./client-pause.ts";
-import { ClientQuota } from "./client-quota.ts";
+import { ClientQuota } from "./tenants/client-quota.ts";
 import type { ConnectionHost, OutputLimits } from "./connection.ts";
 import { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
@@ -37,7 +37,7 @@ import { ClientSession } from "./session.ts";
 import { SlowLog } from "./slow-log.ts";
 import { StaleInput } from "./stale-input.ts";
 import { Counters } from "./statistics.ts";
-import { TenantPacer } from "./tenant-pacer.ts";
+import { TenantPacer } from "./tenants/tenant-pacer.ts";
 import { Tracking } from "./tracking.ts";
 import type { UserWatch } from "./user-watch.ts";
 

@@ -4,7 +4,7 @@
  * Unlike in Redis, the time includes waiting for the disk. Under load every command may be slow, so recording
  * must be cheap: entries go into a ring buffer, and arguments are copied only when they need truncating.
  */
-import { withoutPasswords } from "../commands/monitor.ts";
+import { withoutPasswords } from "../commands/redis/monitor.ts";
 import type { SlowEntry } from "../commands/statistics.ts";
 
 /** As Redis: at most 32 arguments of at most 128 characters each are kept. */

@@ -9,7 +9,7 @@
  * As in Redis, a key name is shared by all databases. Each tenant has its own names, see `machine/namespace.ts`.
  */
 import { TRACKED_KEYS_MAX, TRACKED_NAMES_BYTES_MAX } from "../base/limits.ts";
-import { isSubscriber } from "../commands/pubsub.ts";
+import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { TrackingOptions } from "../commands/session.ts";
 import type { TrackingStatistics } from "../commands/statistics.ts";
 import type { EventFilter, EventSource, Witnesses } from "../group/subscriptions.ts";

@@ -1,5 +1,5 @@
 /** Detects which ACL users have changed since the previous check, using this node's copy of group 0. */
-import type { UsersState } from "../commands/unconfirmed-users.ts";
+import type { UsersState } from "../commands/access/unconfirmed-users.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { EventSource } from "../group/subscriptions.ts";
 import type { UserRecord } from "../machine/users.ts";

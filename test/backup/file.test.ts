@@ -12,7 +12,7 @@ import { copySummary } from "../../src/cli/backup/summary.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { encodeBlock } from "../../src/wire/row-blocks.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
-import { command } from "../cluster/split-world.ts";
+import { command } from "../cluster/split/split-world.ts";
 import { newMachine, setNx } from "../replica/world.ts";
 import { golden } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";

@@ -6,7 +6,7 @@ import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { OK } from "../../src/base/reply.ts";
 import { missingText } from "../../src/cli/backup/summary.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
-import { placedWorld } from "../cluster/placed-world.ts";
+import { placedWorld } from "../cluster/placement/placed-world.ts";
 import type { ClusterWorld } from "../replica/cluster-world.ts";
 import { setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";

@@ -17,7 +17,7 @@ import { ByteWriter } from "../../src/base/bytes.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
-import { elementOperation } from "../../src/machine/locks/elements.ts";
+import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { writeOperation } from "../../src/machine/operations/table.ts";
 import type { CounterFloor, LoadedRecord } from "../../src/machine/recovery/fields.ts";

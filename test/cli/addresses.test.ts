@@ -1,11 +1,11 @@
 /** Lists of addresses, and error messages that must not contain a password. No test here opens a connection. */
 import * as assert from "uvu/assert";
 import { formatEndpoint } from "../../src/base/address.ts";
-import { clusterConnector } from "../../src/cli/auto-join.ts";
+import { clusterConnector } from "../../src/cli/connection/auto-join.ts";
 import { importOptions } from "../../src/cli/import/options.ts";
 import { STATUS_COMMAND } from "../../src/cli/own-commands.ts";
 import { loadProcessConfiguration, splitOptions } from "../../src/cli/own-options.ts";
-import { targetOf, type Target } from "../../src/cli/target.ts";
+import { targetOf, type Target } from "../../src/cli/connection/target.ts";
 import { clientSettings } from "../../src/client/options.ts";
 import { suite } from "../support/suite.ts";
 

@@ -1,6 +1,6 @@
 /** The wording of the client library's errors on the command line. */
 import * as assert from "uvu/assert";
-import { messageOf } from "../../src/cli/cluster-client.ts";
+import { messageOf } from "../../src/cli/connection/cluster-client.ts";
 import { RefusedError } from "../../src/client/errors.ts";
 import { wrongCluster } from "../../src/machine/error-replies.ts";
 import { suite } from "../support/suite.ts";

@@ -7,7 +7,7 @@ import { constants, hostname } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { EFFECTS } from "../../src/cli/exec-signals.ts";
+import { EFFECTS } from "../../src/cli/exec/exec-signals.ts";
 import { Client } from "../../src/client/client.ts";
 import { withFakeCluster, type FakeCluster } from "../client/fake-cluster.ts";
 import { ManagedProcess, type SpawnOptions } from "../support/managed-process.ts";

@@ -2,7 +2,7 @@
 import { execFileSync, spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import * as assert from "uvu/assert";
-import { jobRuns, ownSession, signalJob } from "../../src/cli/job-processes.ts";
+import { jobRuns, ownSession, signalJob } from "../../src/cli/exec/job-processes.ts";
 import { suite } from "../support/suite.ts";
 
 suite("cli/job-processes", (test) => {

@@ -9,7 +9,7 @@ import {
   readLocalCluster,
   refuseCluster,
   rotateLog,
-} from "../../src/cli/local-folder.ts";
+} from "../../src/cli/local/local-folder.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 

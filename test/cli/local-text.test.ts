@@ -6,9 +6,9 @@ import {
   leaders,
   localScreen,
   type ShownNode,
-} from "../../src/cli/local-text.ts";
-import { Screen } from "../../src/cli/screen.ts";
-import type { GroupStatus, NodeStatus } from "../../src/commands/paxos-status.ts";
+} from "../../src/cli/local/local-text.ts";
+import { Screen } from "../../src/cli/output/screen.ts";
+import type { GroupStatus, NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
 import { suite } from "../support/suite.ts";
 
 function status(node: number, leads: readonly number[]): NodeStatus {

@@ -8,7 +8,7 @@ import {
   shown,
   time,
   type ShownLock,
-} from "../../src/cli/locks-text.ts";
+} from "../../src/cli/locks/locks-text.ts";
 import type { LockHolder, LockOptions, LockWaiter } from "../../src/client/replies.ts";
 import { suite } from "../support/suite.ts";
 

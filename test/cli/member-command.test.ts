@@ -1,6 +1,6 @@
 /** The arguments of `paxlock member`. */
 import * as assert from "uvu/assert";
-import { parseMemberArguments } from "../../src/cli/member-command.ts";
+import { parseMemberArguments } from "../../src/cli/admin/member-command.ts";
 import { suite } from "../support/suite.ts";
 
 const parse = (line: string) => parseMemberArguments(line.split(" ").filter(Boolean));

@@ -1,10 +1,10 @@
 /** Moves and the slots of groups in words, and the options of `paxlock move`. */
 import * as assert from "uvu/assert";
-import type { GroupSlots, MoveProgress } from "../../src/cli/layout.ts";
-import { orderOf } from "../../src/cli/move.ts";
-import { moveText } from "../../src/cli/move-text.ts";
-import { statusText } from "../../src/cli/status-text.ts";
-import type { ClusterView, ViewGroup } from "../../src/commands/cluster-view.ts";
+import type { GroupSlots, MoveProgress } from "../../src/cli/admin/layout.ts";
+import { orderOf } from "../../src/cli/admin/move.ts";
+import { moveText } from "../../src/cli/admin/move-text.ts";
+import { statusText } from "../../src/cli/admin/status-text.ts";
+import type { ClusterView, ViewGroup } from "../../src/commands/paxos/cluster-view.ts";
 import { suite } from "../support/suite.ts";
 import { valueOrUsageError } from "./usage-error.ts";
 

@@ -1,6 +1,6 @@
 /** `paxlock move` against real nodes, and what the other commands and the HTTP port show of founded groups. */
 import * as assert from "uvu/assert";
-import type { Layout, MoveProgress } from "../../src/cli/layout.ts";
+import type { Layout, MoveProgress } from "../../src/cli/admin/layout.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { eventually, groupOf, keyIn, openGroups, taken } from "../support/moves.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";

@@ -1,8 +1,8 @@
 /** The connection of `paxlock` commands to a node: replies in any pieces, and nothing else's. */
 import { createServer, type AddressInfo, type Socket } from "node:net";
 import * as assert from "uvu/assert";
-import { clusterConnector } from "../../src/cli/auto-join.ts";
-import { NodeClient, NodeUnreachable } from "../../src/cli/node-client.ts";
+import { clusterConnector } from "../../src/cli/connection/auto-join.ts";
+import { NodeClient, NodeUnreachable } from "../../src/cli/connection/node-client.ts";
 import { ClusterPort } from "../../src/cli/restore/cluster-port.ts";
 import { parseReply } from "../../src/resp/reply-parser.ts";
 import { suite } from "../support/suite.ts";

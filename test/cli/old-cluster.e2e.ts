@@ -2,9 +2,9 @@
 import { createServer } from "node:net";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import { NodeClient } from "../../src/cli/node-client.ts";
+import { NodeClient } from "../../src/cli/connection/node-client.ts";
 import { probeOldCluster } from "../../src/cli/restore/old-cluster.ts";
-import { readStatus } from "../../src/commands/paxos-status.ts";
+import { readStatus } from "../../src/commands/paxos/paxos-status.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";

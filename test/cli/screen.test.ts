@@ -1,6 +1,6 @@
 /** A text that is drawn over itself: how far up the terminal it begins anew. */
 import * as assert from "uvu/assert";
-import { Screen } from "../../src/cli/screen.ts";
+import { Screen } from "../../src/cli/output/screen.ts";
 import { suite } from "../support/suite.ts";
 
 const ESCAPE = "\u001b[";

@@ -1,4 +1,4 @@
-/** Tests a split from the command line and with a TLS client. `cluster/splitting.e2e.ts` splits a cluster under load. */
+/** Tests a split from the command line and with a TLS client. `cluster/split/splitting.e2e.ts` splits a cluster under load. */
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { eventually, taken, textOf } from "../support/moves.ts";

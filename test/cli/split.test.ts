@@ -1,6 +1,6 @@
-/** The options of `paxlock split`. `cluster/splitting.e2e.ts` runs the command against real nodes. */
+/** The options of `paxlock split`. `cluster/split/splitting.e2e.ts` runs the command against real nodes. */
 import * as assert from "uvu/assert";
-import { orderOf } from "../../src/cli/split.ts";
+import { orderOf } from "../../src/cli/admin/split.ts";
 import { suite } from "../support/suite.ts";
 
 const orderWith = (options: Readonly<Record<string, string>>) =>

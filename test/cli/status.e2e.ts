@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import type { ClusterView } from "../../src/commands/cluster-view.ts";
+import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { eventually } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";

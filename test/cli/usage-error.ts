@@ -1,5 +1,5 @@
 /** Lets a test compare the result of parsing a command line with either a value or an error message. */
-import { UsageError } from "../../src/cli/complain.ts";
+import { UsageError } from "../../src/cli/output/complain.ts";
 
 export function valueOrUsageError<T>(parse: () => T): T | string {
   try {

@@ -14,7 +14,7 @@ import {
   type Load,
   type Login,
 } from "../cluster/scaling.ts";
-import { scaleOutAndSplit } from "../cluster/splitting.ts";
+import { scaleOutAndSplit } from "../cluster/split/splitting.ts";
 import { ManagedProcess, type SpawnOptions } from "../support/managed-process.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { Program } from "../support/programs.ts";

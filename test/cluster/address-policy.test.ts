@@ -1,7 +1,7 @@
 /** When the leader of group 0 records the address that a node announces. */
 import * as assert from "uvu/assert";
 import type { ProbeResult } from "../../src/base/ports.ts";
-import { AddressPolicy } from "../../src/cluster/address-policy.ts";
+import { AddressPolicy } from "../../src/cluster/members/address-policy.ts";
 import type { NodeContext } from "../../src/router/node-context.ts";
 import { suite } from "../support/suite.ts";
 

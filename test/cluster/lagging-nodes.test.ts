@@ -20,7 +20,7 @@ import {
   settle,
   smallWorld,
   votersAt,
-} from "./placed-world.ts";
+} from "./placement/placed-world.ts";
 
 const APPEND: Operation = { kind: "append", db: 0, key: "n", value: "x" };
 

@@ -3,16 +3,16 @@ import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { MapReply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
-import { statusText } from "../../src/cli/status-text.ts";
-import { viewCluster } from "../../src/commands/cluster-view.ts";
-import { parsePrefer } from "../../src/commands/paxos-prefer.ts";
-import { readStatus, statusReply } from "../../src/commands/paxos-status.ts";
+import { statusText } from "../../src/cli/admin/status-text.ts";
+import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
+import { parsePrefer } from "../../src/commands/paxos/paxos-prefer.ts";
+import { readStatus, statusReply } from "../../src/commands/paxos/paxos-status.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
-import { moveTo, placedWorld, restart } from "./placed-world.ts";
-import { SplitWorld } from "./split-world.ts";
+import { moveTo, placedWorld, restart } from "./placement/placed-world.ts";
+import { SplitWorld } from "./split/split-world.ts";
 
 const timings = { steadyMs: 1_000, handbackIntervalMs: 200 };
 

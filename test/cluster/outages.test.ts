@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";
-import { placedWorld } from "./placed-world.ts";
+import { placedWorld } from "./placement/placed-world.ts";
 
 function isCutOff(world: ClusterWorld, node: NodeId): boolean {
   const { groups, outages } = world.node(node).core;

@@ -1,12 +1,12 @@
 /** PAXOS.REMOVENODE CHECK and DRAIN. */
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
-import { REMOVE_SEVERAL } from "../../src/commands/paxos.ts";
+import { REMOVE_SEVERAL } from "../../src/commands/paxos/paxos.ts";
 import { hostsOf } from "../../src/machine/placement.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";
 import { ask, assertKeys, balanced, members } from "./balance/balanced-world.ts";
-import { placedWorld } from "./placed-world.ts";
+import { placedWorld } from "./placement/placed-world.ts";
 
 function several(world: ClusterWorld, words: string): string {
   const reply = ask(world, 2, REMOVE_SEVERAL, ...words.split(" "));

@@ -8,7 +8,7 @@ import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { acquire, LockClient } from "../replica/lock-world.ts";
 import { setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
-import { placedWorld, restart } from "./placed-world.ts";
+import { placedWorld, restart } from "./placement/placed-world.ts";
 
 /** Lists the roster as `1 2 -3`, where a minus sign marks a removed node. */
 function rosterAt({ core }: TestNode): string {

@@ -11,7 +11,7 @@ import {
 } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
-import { Crowd, LONG_MS } from "./moves-crowd.ts";
+import { Crowd, LONG_MS } from "./moves/moves-crowd.ts";
 
 /** Clients that run during the whole test. */
 export interface Load {

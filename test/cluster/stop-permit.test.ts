@@ -4,11 +4,11 @@ import type { NodeId } from "../../src/base/ids.ts";
 import { STOP_PERMIT_MS } from "../../src/base/limits.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { OK } from "../../src/base/reply.ts";
-import { BEFORE_STOP } from "../../src/commands/stop-check.ts";
+import { BEFORE_STOP } from "../../src/commands/paxos/stop-check.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";
-import { placedWorld, restart } from "./placed-world.ts";
+import { placedWorld, restart } from "./placement/placed-world.ts";
 
 function ask(world: ClusterWorld, node: NodeId): string {
   const reply = world.answered(world.node(node).admin(BEFORE_STOP));

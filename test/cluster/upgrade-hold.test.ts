@@ -3,16 +3,16 @@ import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import { OK } from "../../src/base/reply.ts";
-import { statusText } from "../../src/cli/status-text.ts";
-import { viewCluster } from "../../src/commands/cluster-view.ts";
-import { readStatus, statusReply } from "../../src/commands/paxos-status.ts";
+import { statusText } from "../../src/cli/admin/status-text.ts";
+import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
+import { readStatus, statusReply } from "../../src/commands/paxos/paxos-status.ts";
 import { FEATURE_LEVEL, FEATURES, ROLLBACK_LEVEL_MIN } from "../../src/machine/feature-level.ts";
 import { isWrite, levelOf } from "../../src/machine/operations/table.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { get, setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 import { kinds, operationOf } from "../wire/samples.ts";
-import { placedWorld, restart } from "./placed-world.ts";
+import { placedWorld, restart } from "./placement/placed-world.ts";
 
 /** A level below that of PAXOS.PREFER, which the tests use as a held feature. */
 const OLD = FEATURES.leaderPreference - 1;

@@ -1,15 +1,15 @@
 /** The two checks with which an orchestrator keeps a majority running: a node counts, and a node may stop. */
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
-import { CAUGHT_UP_LAG_MAX } from "../../src/cluster/leadership-policy.ts";
-import { Voting } from "../../src/cluster/voting.ts";
-import { viewCluster } from "../../src/commands/cluster-view.ts";
-import { stopObstacle } from "../../src/commands/stop-check.ts";
+import { CAUGHT_UP_LAG_MAX } from "../../src/cluster/leaders/leadership-policy.ts";
+import { Voting } from "../../src/cluster/members/voting.ts";
+import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
+import { stopObstacle } from "../../src/commands/paxos/stop-check.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
-import { placedWorld } from "./placed-world.ts";
+import { placedWorld } from "./placement/placed-world.ts";
 
 function obstacle(world: ClusterWorld, asked: TestNode): string | null {
   const statuses = world.up.map(({ core }) => core.status());

@@ -1,8 +1,8 @@
 /** Cycles of owners that wait for one another, and whom to refuse. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import type { GroupEdge } from "../../src/cluster/wait-graph.ts";
-import { findCycles, ownersOf } from "../../src/cluster/wait-graph.ts";
+import type { GroupEdge } from "../../src/cluster/deadlocks/wait-graph.ts";
+import { findCycles, ownersOf } from "../../src/cluster/deadlocks/wait-graph.ts";
 import { suite } from "../support/suite.ts";
 
 /** `a>b` at 10: a waits for b since then, by a waiter of its own unless one is named. */

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { ELEMENT_ANSWER_KEPT_MS } from "../../src/base/limits.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { elementOperation } from "../../src/machine/locks/elements.ts";
+import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { stateOf } from "../machine/locks/lock-rig.ts";

@@ -1,11 +1,11 @@
 /** One picture from what several nodes say, and how it is printed. */
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import { viewCluster } from "../../src/commands/cluster-view.ts";
-import { cannotServe, settledView } from "../../src/cli/status.ts";
-import { ranges, table } from "../../src/cli/columns.ts";
-import { statusJson, statusText } from "../../src/cli/status-text.ts";
-import type { GroupStatus, NodeStatus } from "../../src/commands/paxos-status.ts";
+import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
+import { cannotServe, settledView } from "../../src/cli/admin/status.ts";
+import { ranges, table } from "../../src/cli/output/columns.ts";
+import { statusJson, statusText } from "../../src/cli/admin/status-text.ts";
+import type { GroupStatus, NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
 import { suite } from "../support/suite.ts";
 
 /** A group that node 1 leads, as `node` of three sees it. */

@@ -1,9 +1,9 @@
 /** A session and a server for commands to work on, without sockets, clocks or groups. */
 import { createHash } from "node:crypto";
-import { AclLog } from "../../src/commands/acl-log.ts";
+import { AclLog } from "../../src/commands/access/acl-log.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Plan } from "../../src/commands/plan.ts";
-import { publish } from "../../src/commands/pubsub.ts";
+import { publish } from "../../src/commands/redis/pubsub.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
 import type { Session } from "../../src/commands/session.ts";

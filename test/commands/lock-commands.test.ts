@@ -16,7 +16,7 @@ import {
 } from "../../src/base/limits.ts";
 import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { errorReply, isError } from "../../src/base/reply.ts";
-import { HELP_LINES } from "../../src/commands/lock-help.ts";
+import { HELP_LINES } from "../../src/commands/lock/lock-help.ts";
 import { operationKeys } from "../../src/machine/operations/table.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { Plan } from "../../src/commands/plan.ts";
@@ -25,7 +25,7 @@ import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { commandSyntax } from "../tidy/command-syntax.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf, words } from "./fakes.ts";
-import { ticketId } from "../../src/machine/locks/ticket-id.ts";
+import { ticketId } from "../../src/machine/locks/tickets/ticket-id.ts";
 
 /** What a command becomes: an error's text, or its plan without what cannot be compared. */
 function planned(line: string | readonly string[]): unknown {

@@ -9,7 +9,7 @@ import {
 } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import { matchesChannel, subscriptionsReply } from "../../src/commands/pubsub.ts";
+import { matchesChannel, subscriptionsReply } from "../../src/commands/redis/pubsub.ts";
 import type { PubSubPort, Subscriptions } from "../../src/commands/server-port.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";

@@ -6,7 +6,7 @@ import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { Plan } from "../../src/commands/plan.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { elementOperation } from "../../src/machine/locks/elements.ts";
+import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";

@@ -21,7 +21,7 @@ import { fileURLToPath } from "node:url";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import type { ClusterView } from "../../src/commands/cluster-view.ts";
+import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { findProgram } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
 import { Engine } from "./engine.ts";

@@ -4,7 +4,7 @@ import type { EventFilter } from "../../src/group/subscriptions.ts";
 import { Subscriptions } from "../../src/group/subscriptions.ts";
 import type { GroupEvent } from "../../src/machine/events.ts";
 import { demandFor } from "../../src/machine/events.ts";
-import { ticketId } from "../../src/machine/locks/ticket-id.ts";
+import { ticketId } from "../../src/machine/locks/tickets/ticket-id.ts";
 import { lockEvent } from "../support/events.ts";
 import { suite } from "../support/suite.ts";
 

@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import * as assert from "uvu/assert";
-import type { NodeStatus } from "../../src/commands/paxos-status.ts";
+import type { NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
-import type { UsersState } from "../../src/commands/unconfirmed-users.ts";
+import type { UsersState } from "../../src/commands/access/unconfirmed-users.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { Settings } from "../../src/config/settings.ts";
 import { Subscriptions } from "../../src/group/subscriptions.ts";

@@ -1,7 +1,7 @@
 /** The last hour of activity: how the reports of nodes are combined, and how long points are kept. */
 import * as assert from "uvu/assert";
 import { countDuration, noDurations, quantileMs } from "../../src/base/duration-counts.ts";
-import type { NodeActivity } from "../../src/cluster/activity.ts";
+import type { NodeActivity } from "../../src/cluster/status/activity.ts";
 import { Trends } from "../../src/http/trends.ts";
 import { fakeServer } from "../commands/fakes.ts";
 import { suite } from "../support/suite.ts";

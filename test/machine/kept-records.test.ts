@@ -4,7 +4,7 @@ import { isError, OK } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { planCommand } from "../../src/commands/table.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
-import { elementOperation } from "../../src/machine/locks/elements.ts";
+import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import { lookUpOperation, requestStates } from "../../src/machine/locks/find-request.ts";
 import type { Asker } from "../../src/machine/locks/lock-operation.ts";
 import { attachmentOf } from "../../src/machine/locks/lost-sessions.ts";

@@ -12,7 +12,7 @@
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
-import { edgesOf } from "../../src/commands/lock-deadlocks.ts";
+import { edgesOf } from "../../src/commands/lock/lock-deadlocks.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import type { LockEvent } from "../../src/machine/events.ts";
 import type { LockEdge } from "../../src/machine/locks/lock-views.ts";

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { preferredLeader } from "../../src/cluster/leadership-policy.ts";
+import { preferredLeader } from "../../src/cluster/leaders/leadership-policy.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import { suite } from "../support/suite.ts";

@@ -2,8 +2,8 @@
 import * as assert from "uvu/assert";
 import { LOST_SESSION_KEPT_MS } from "../../src/base/limits.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
-import type { LockConnection } from "../../src/server/lock-connection.ts";
-import { LockPlans } from "../../src/server/lock-plans.ts";
+import type { LockConnection } from "../../src/server/locks/lock-connection.ts";
+import { LockPlans } from "../../src/server/locks/lock-plans.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "../replica/cluster-world.ts";

@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { errorReply } from "../../src/base/reply.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
-import type { ElementRequest } from "../../src/machine/locks/elements.ts";
+import type { ElementRequest } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "../replica/cluster-world.ts";

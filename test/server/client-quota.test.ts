@@ -1,7 +1,7 @@
 /** The division of `maxclients` among tenants, other users and connections that have not logged in. */
 import * as assert from "uvu/assert";
 import { FIRST_TENANT_DATABASE as FIRST, TENANTS_MAX } from "../../src/base/limits.ts";
-import { ClientQuota } from "../../src/server/client-quota.ts";
+import { ClientQuota } from "../../src/server/tenants/client-quota.ts";
 import { suite } from "../support/suite.ts";
 
 const MAX_CLIENTS = 100;

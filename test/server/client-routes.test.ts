@@ -11,7 +11,7 @@ import { planCommand } from "../../src/commands/table.ts";
 import { ClientRoutes } from "../../src/server/client-routes.ts";
 import type { GroupRoute } from "../../src/server/slot-table.ts";
 import { slotTable } from "../../src/server/slot-table.ts";
-import { edit, placedWorld } from "../cluster/placed-world.ts";
+import { edit, placedWorld } from "../cluster/placement/placed-world.ts";
 import { fakeServer, fakeSession, words } from "../commands/fakes.ts";
 import type { ClusterWorld } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";

@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import type { LockEventKind } from "../../src/machine/events.ts";
 import type { SetOperation } from "../../src/machine/operation.ts";
-import { LockLog, type LockLogLine } from "../../src/server/lock-log.ts";
+import { LockLog, type LockLogLine } from "../../src/server/locks/lock-log.ts";
 import { suite } from "../support/suite.ts";
 import { lockEvent } from "../support/events.ts";
 import { Subscriptions } from "../../src/group/subscriptions.ts";

@@ -1,6 +1,6 @@
 /** Checks the acquire scripts that `--nx-wait` recognises against the Lua interpreter. */
 import * as assert from "uvu/assert";
-import { AcquireScripts } from "../../src/server/nx-attempts.ts";
+import { AcquireScripts } from "../../src/server/locks/nx-attempts.ts";
 import { clientScripts } from "../script/client-scripts.ts";
 import { newEngine, ScriptNode, shaOf } from "../script/script-fixture.ts";
 import { suite } from "../support/suite.ts";

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { NO_GROUP } from "../../src/router/routes.ts";
 import type { Connection } from "../../src/server/connection.ts";
-import { NxWaits } from "../../src/server/nx-waits.ts";
+import { NxWaits } from "../../src/server/locks/nx-waits.ts";
 import type { PendingReply } from "../../src/server/reply-queue.ts";
 import { fakeServer, fakeSession } from "../commands/fakes.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";

@@ -1,7 +1,7 @@
 /** Backpressure for floods, with a clock and timers that the test controls. */
 import * as assert from "uvu/assert";
 import { TENANT_PACE_EXTRA, TENANT_PACE_FACTOR } from "../../src/base/limits.ts";
-import { TenantPacer } from "../../src/server/tenant-pacer.ts";
+import { TenantPacer } from "../../src/server/tenants/tenant-pacer.ts";
 import { suite } from "../support/suite.ts";
 
 const [LOUD, QUIET] = [34, 35];

@@ -2,7 +2,7 @@
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
-import { shareOf, TenantRates } from "../../src/server/tenant-rates.ts";
+import { shareOf, TenantRates } from "../../src/server/tenants/tenant-rates.ts";
 import { suite } from "../support/suite.ts";
 
 const DB = 34;

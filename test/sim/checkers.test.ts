@@ -26,7 +26,7 @@ import { OneLease } from "./checkers/one-lease.ts";
 import { SameState } from "./checkers/same-state.ts";
 import { TokensRise } from "./checkers/tokens.ts";
 import type { Call } from "./history.ts";
-import { operationOf } from "./clients.ts";
+import { operationOf } from "./clients/clients.ts";
 import { suite } from "../support/suite.ts";
 import { acquired, call, KEY, read, refused, released } from "./histories.ts";
 

@@ -12,7 +12,7 @@
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { Violation } from "./checkers/checker.ts";
-import type { SimDisk } from "./disk.ts";
+import type { SimDisk } from "./host/disk.ts";
 import type { FaultyWorld } from "./fault-injector.ts";
 import type { SimNode } from "./sim-node.ts";
 import { NONE } from "./trace.ts";

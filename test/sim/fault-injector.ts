@@ -10,7 +10,7 @@ import type { Fault } from "./faults.ts";
 import type { SimNode } from "./sim-node.ts";
 import { addressOf } from "./sim-node.ts";
 import type { EventQueue } from "./event-queue.ts";
-import type { Network } from "./network.ts";
+import type { Network } from "./host/network.ts";
 import type { Swarm } from "./swarm.ts";
 import type { Tally } from "./tally.ts";
 import type { TraceKind } from "./trace.ts";

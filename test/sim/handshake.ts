@@ -9,7 +9,7 @@ import type { Identity, Refusal } from "../../src/transport/handshake.ts";
 import { splitRoleOf } from "../../src/transport/handshake.ts";
 import { DEFAULT_TIMING } from "../../src/transport/timing.ts";
 import type { PeerAnswer } from "../../src/transport/verdict.ts";
-import type { SimDisk } from "./disk.ts";
+import type { SimDisk } from "./host/disk.ts";
 
 export interface HandshakeOptions {
   readonly id: NodeId;

@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply } from "../../src/base/reply.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { NOBODY } from "../../src/commands/lock-acquire-options.ts";
+import { NOBODY } from "../../src/commands/lock/lock-acquire-options.ts";
 import type { LockOutcome } from "../support/events.ts";
 import type {
   LockAcquireAllOperation,

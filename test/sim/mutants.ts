@@ -269,14 +269,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "an element goes to whoever has come last",
-    file: "machine/locks/elements.ts",
+    file: "machine/locks/pops/elements.ts",
     find: "for (const waiter of queue.queue ?? []) {",
     replace: "for (const waiter of [...(queue.queue ?? [])].reverse()) {",
     flags: ELEMENTS,
   },
   {
     title: "an element goes to a client whose node is lost",
-    file: "machine/locks/elements.ts",
+    file: "machine/locks/pops/elements.ts",
     find: "    if (!isReachable(keyspace, waiter)) continue;\n",
     replace: "",
     flags: ELEMENTS,
@@ -302,7 +302,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "what a start has read counts as flushed",
-    file: "../test/sim/disk.ts",
+    file: "../test/sim/host/disk.ts",
     find: "    this.#writeAgain();\n    const recovery",
     replace: "    const recovery",
     flags: ["--faults=disk,crash"],
@@ -310,7 +310,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a flush that failed is tried again without writing",
-    file: "../test/sim/page-cache.ts",
+    file: "../test/sim/host/page-cache.ts",
     find: "    this.#writes.get(write.place)?.takeBack();",
     replace: "    if (this.#writes.has(write.place)) return;",
     flags: ["--faults=disk,crash"],
@@ -657,7 +657,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the victim of a deadlock is refused without a second look",
-    file: "cluster/deadlocks.ts",
+    file: "cluster/deadlocks/deadlocks.ts",
     find: "if (cycles.length > 0) this.#fence(cycles);",
     replace:
       "const confirmed = cycles.flatMap(({ edges }) => edges);\n    this.#abortVictims({ number: 0, startMs: 0, unanswered: new Set(), confirmed });",
@@ -679,7 +679,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "each waiter of a cycle is refused",
-    file: "cluster/deadlocks.ts",
+    file: "cluster/deadlocks/deadlocks.ts",
     find: "for (const cycle of findCycles(confirmed, CYCLES_MAX)) {",
     replace:
       "const turned = (edges: readonly GroupEdge[], at: number) => [...edges.slice(at), ...edges.slice(0, at)];\n    const cycles = findCycles(confirmed, CYCLES_MAX).flatMap(({ edges }) =>\n      edges.map((victim, at) => ({ edges: turned(edges, at), victim })),\n    );\n    for (const cycle of cycles) {",
@@ -687,28 +687,28 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the oldest of a cycle is refused",
-    file: "cluster/wait-graph.ts",
+    file: "cluster/deadlocks/wait-graph.ts",
     find: "(isYounger(edge, youngest) ? edge : youngest)",
     replace: "(isYounger(edge, youngest) ? youngest : edge)",
     flags: [...CIRCLES, "--faults=none"],
   },
   {
     title: "nobody waits for the verdict on a cycle before looking again",
-    file: "cluster/deadlocks.ts",
+    file: "cluster/deadlocks/deadlocks.ts",
     find: "if (this.#abortsInFlight > 0) return;",
     replace: "",
     scenario: { file: "cluster/deadlocks.test.ts", title: "no look begins while a verdict" },
   },
   {
     title: "a node whose verdict was void looks again at once",
-    file: "cluster/deadlocks.ts",
+    file: "cluster/deadlocks/deadlocks.ts",
     find: "          else this.#backOff();\n",
     replace: "",
     scenario: { file: "cluster/deadlocks.test.ts", title: "another one has made void" },
   },
   {
     title: "a verdict on a cycle is carried out though somebody has looked again since",
-    file: "machine/locks/deadlock-victim.ts",
+    file: "machine/locks/deadlocks/deadlock-victim.ts",
     find: "  if (look !== locks.deadlockLook) return 0;\n",
     replace: "  if (look === 0) return 0;\n",
     scenario: {
@@ -727,7 +727,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "nobody looks for deadlocks of several groups",
-    file: "cluster/deadlocks.ts",
+    file: "cluster/deadlocks/deadlocks.ts",
     find: "if (this.#abortsInFlight > 0) return;",
     replace: "if (this.#abortsInFlight > 0 || this.#context.groups.length > 1) return;",
     flags: ["--lock-clients=12", "--groups=2", "--faults=none", "--ticks=1000"],
@@ -755,7 +755,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a ticket that is cancelled keeps its place",
-    file: "machine/locks/tickets.ts",
+    file: "machine/locks/tickets/tickets.ts",
     find: 'else if (operation.kind === "lock-cancel")\n      endWaitUngranted(keyspace, waiter, null, "cancelled");\n',
     replace: "",
     flags: ["--lock-clients=12"],
@@ -793,7 +793,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the sessions of a node that starts anew live on",
-    file: "cluster/lost-nodes.ts",
+    file: "cluster/members/lost-nodes.ts",
     find: "if (sessionBoot < boot) lost.set(",
     replace: "if (sessionBoot < 0) lost.set(",
     flags: ["--lock-clients=12", "--faults=crash"],
@@ -1034,7 +1034,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the turn of a sleeping client never starts",
-    file: "machine/locks/places.ts",
+    file: "machine/locks/polling/places.ts",
     find: "if (place.polling.turnMs > 0) return false;",
     replace: 'if (place.polling.phase !== "blocked") return false;',
     flags: POLLING,
@@ -1071,7 +1071,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "preferred leaders pass a group back and forth",
-    file: "cluster/leadership-policy.ts",
+    file: "cluster/leaders/leadership-policy.ts",
     find: "    if (first === self) return [];\n",
     replace: "    if (first === self) return named.slice(1);\n",
     known: "mutant-1",

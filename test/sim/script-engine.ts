@@ -15,7 +15,7 @@ import type {
   ScriptOutcome,
   ScriptRun,
 } from "../../src/machine/script/port.ts";
-import { hold, HOLD_SHA } from "./collection-scripts.ts";
+import { hold, HOLD_SHA } from "./clients/collection-scripts.ts";
 
 const NO_LUA = errorReply("ERR the simulator runs the scripts of lock clients only");
 

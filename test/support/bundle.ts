@@ -50,7 +50,7 @@ type Output =
 const STARTING: Readonly<Record<string, readonly string[]>> = {
   "src/storage/work-thread.ts": ["src/storage/log-thread.ts", "src/storage/state-thread.ts"],
   "src/history/embedded/database.ts": ["src/history/embedded/history-thread.ts"],
-  "src/cli/job-guard.ts": ["src/cli/end-job.ts"],
+  "src/cli/exec/job-guard.ts": ["src/cli/exec/end-job.ts"],
 };
 
 /** Changes the text of a source file; `path` is absolute. */

@@ -1,8 +1,8 @@
 /** Several `paxlock serve` processes that form a cluster on loopback, on free ports. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { viewCluster, type ClusterView } from "../../src/commands/cluster-view.ts";
-import { readStatus, type NodeStatus } from "../../src/commands/paxos-status.ts";
+import { viewCluster, type ClusterView } from "../../src/commands/paxos/cluster-view.ts";
+import { readStatus, type NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
 import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import type { FlakyNetwork } from "./flaky-proxy.ts";
 import { eventually } from "./moves.ts";

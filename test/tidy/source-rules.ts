@@ -128,7 +128,7 @@ const readReplyText = [
   "src/machine/result-encoding.ts",
   "src/wire/reply-codec.ts",
   // An error that passes through a Lua script is only a string, so ACL LOG has no type to go by.
-  "src/commands/acl-log.ts",
+  "src/commands/access/acl-log.ts",
 ];
 
 /** The error texts that stand in several places of `src`. */

@@ -13,7 +13,7 @@ import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Acquisition, LockMode } from "../../src/machine/locks/lock-operation.ts";
-import { isNxRequest } from "../../src/machine/locks/nx-request.ts";
+import { isNxRequest } from "../../src/machine/locks/polling/nx-request.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { QUEUED } from "../../src/machine/results.ts";
 import { programOf } from "../machine/machine-fixture.ts";

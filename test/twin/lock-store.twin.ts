@@ -2,7 +2,7 @@
  * The key space of the dumb twin of the lock machine: who holds what and who waits, in plain arrays,
  * and the few changes of which all operations of the twin are made.
  */
-import { isNxRequest } from "../../src/machine/locks/nx-request.ts";
+import { isNxRequest } from "../../src/machine/locks/polling/nx-request.ts";
 import type { LockMode } from "../../src/machine/locks/lock-operation.ts";
 import type {
   TicketState,

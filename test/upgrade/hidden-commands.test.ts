@@ -34,7 +34,7 @@ const JSON_WRITERS = [
   ...["counter-mark", "records"].map((name) => `machine/abandon/${name}.ts`),
   ...["outbox", "settings"].map((name) => `machine/history/${name}.ts`),
   ...["json-commands", "pop-arguments"].map((name) => `machine/legacy/${name}.ts`),
-  "machine/locks/elements.ts",
+  "machine/locks/pops/elements.ts",
   "machine/member-directories.ts",
   ...["map-operations", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),
   ...["recovery-state", "steps"].map((name) => `machine/recovery/${name}.ts`),

@@ -10,13 +10,13 @@ import { present } from "../../src/base/assert.ts";
 import { KeySlots, keySlot } from "../../src/base/key-slots.ts";
 import { DATABASES } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import type { ElementRequest } from "../../src/machine/locks/elements.ts";
-import { elementOperation, putBackOperation } from "../../src/machine/locks/elements.ts";
+import type { ElementRequest } from "../../src/machine/locks/pops/elements.ts";
+import { elementOperation, putBackOperation } from "../../src/machine/locks/pops/elements.ts";
 import { lookUpOperation } from "../../src/machine/locks/find-request.ts";
 import type { Asker, LockWithdrawOperation } from "../../src/machine/locks/lock-operation.ts";
 import { attachmentOf, clearLossOperation } from "../../src/machine/locks/lost-sessions.ts";
 import { giveUpOperation } from "../../src/machine/locks/release.ts";
-import { findTicketOperation } from "../../src/machine/locks/tickets.ts";
+import { findTicketOperation } from "../../src/machine/locks/tickets/tickets.ts";
 import { guarded } from "../../src/machine/moves/guard.ts";
 import {
   changeMapOperation,

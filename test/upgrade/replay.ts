@@ -3,7 +3,7 @@ import type { Slot } from "../../src/base/ids.ts";
 import type { AcceptedRecord } from "../../src/base/ports.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import { REDIS_VERSION } from "../../src/commands/redis-version.ts";
+import { REDIS_VERSION } from "../../src/commands/redis/redis-version.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { guarded } from "../../src/machine/moves/guard.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";

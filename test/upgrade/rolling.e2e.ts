@@ -1,7 +1,7 @@
 /** Rolling upgrades from real builds of earlier releases: what survives them, and when the feature level rises. */
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import type { ClusterView } from "../../src/commands/cluster-view.ts";
+import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { beginMove, eventually, followMove, taken, textOf } from "../support/moves.ts";

@@ -2,13 +2,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { CopyError, isPartial } from "../../backup/copy.ts";
 import { type ClientReply, isErrorReply } from "../../resp/reply-parser.ts";
-import { complain, EXIT, UsageError, warn } from "../complain.ts";
-import type { NodeAddress } from "../node-client.ts";
-import { NodeClient, NodeUnreachable, rotated } from "../node-client.ts";
+import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
+import type { NodeAddress } from "../connection/node-client.ts";
+import { NodeClient, NodeUnreachable, rotated } from "../connection/node-client.ts";
 import { BACKUP_COMMAND } from "../own-commands.ts";
 import { splitOptions } from "../own-options.ts";
-import { PatientClient, RETRY_LIMIT_MS } from "../patient-client.ts";
-import { addressOf } from "../target.ts";
+import { PatientClient, RETRY_LIMIT_MS } from "../connection/patient-client.ts";
+import { addressOf } from "../connection/target.ts";
 import { unlessStopped } from "../unless-stopped.ts";
 import type { Progress } from "./download.ts";
 import { BackupFailure, download } from "./download.ts";

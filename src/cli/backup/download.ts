@@ -5,13 +5,13 @@ import { formatEndpoint } from "../../base/address.ts";
 import type { WallMillis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import { SYNTAX_ERROR } from "../../commands/error-replies.ts";
-import type { BeginReply } from "../../commands/paxos-backup.ts";
+import type { BeginReply } from "../../commands/paxos/paxos-backup.ts";
 import { VERSION } from "../../config/version.ts";
 import type { ClientReply } from "../../resp/reply-parser.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import { decodeGroupMeta } from "../../wire/state-codec.ts";
-import type { NodeClient } from "../node-client.ts";
-import { TRANSIENT_ERROR } from "../patient-client.ts";
+import type { NodeClient } from "../connection/node-client.ts";
+import { TRANSIENT_ERROR } from "../connection/patient-client.ts";
 import type { Output } from "./output.ts";
 
 export type Missing = Pick<ClusterCopy, "missingGroups" | "missingSlots">;

@@ -7,7 +7,7 @@ import { present } from "../../base/assert.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { AcceptedRecord } from "../../base/ports.ts";
 import { machineCommands } from "../../commands/machine-commands.ts";
-import { REDIS_VERSION } from "../../commands/redis-version.ts";
+import { REDIS_VERSION } from "../../commands/redis/redis-version.ts";
 import { createLuaEngine } from "../../machine/script/engine.ts";
 import { foundingMember } from "../../node/cluster.ts";
 import { loadLua } from "../../node/load-lua.ts";

@@ -1,7 +1,7 @@
 /** Describes a copy of a cluster for an operator. */
 import type { ClusterCopy } from "../../backup/copy.ts";
 import { showDuration } from "../../config/quantities.ts";
-import { count } from "../move-text.ts";
+import { count } from "../admin/move-text.ts";
 import type { Missing } from "./download.ts";
 
 export function copySummary(copy: ClusterCopy): string {

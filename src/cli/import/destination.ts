@@ -2,9 +2,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { formatEndpoint } from "../../base/address.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
-import { EXIT } from "../complain.ts";
-import { NodeClient, NodeUnreachable, rotated, type NodeAddress } from "../node-client.ts";
-import { TRANSIENT_ERROR } from "../patient-client.ts";
+import { EXIT } from "../output/complain.ts";
+import {
+  NodeClient,
+  NodeUnreachable,
+  rotated,
+  type NodeAddress,
+} from "../connection/node-client.ts";
+import { TRANSIENT_ERROR } from "../connection/patient-client.ts";
 import { PROBE_KEY, PROBE_SCRIPT, RECEIPT_PREFIX, receiptKey, receiptOf } from "./receipts.ts";
 import { textOf } from "./redis.ts";
 import { isCounter, type SourceKey } from "./source-keys.ts";

@@ -5,9 +5,9 @@
  * Redis, copies the keys, and verifies that the block still holds. After a failure the block stays, because some
  * clients may have moved to Paxlock already.
  */
-import { complain, warn } from "../complain.ts";
-import { confirm } from "../confirm.ts";
-import { Screen } from "../screen.ts";
+import { complain, warn } from "../output/complain.ts";
+import { confirm } from "../output/confirm.ts";
+import { Screen } from "../output/screen.ts";
 import { stopSignal } from "../unless-stopped.ts";
 import { Destination } from "./destination.ts";
 import { importOptions, type ImportOptions } from "./options.ts";

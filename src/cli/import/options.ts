@@ -9,11 +9,11 @@ import { patternWarnings } from "../../config/key-patterns.ts";
 import { toBytes } from "../../config/values.ts";
 import { splitPatterns } from "../../machine/keyspace/pattern-list.ts";
 import { readAuthorities, readKeyPair, TlsFileError } from "../../transport/tls-files.ts";
-import { UsageError } from "../complain.ts";
-import type { NodeAddress } from "../node-client.ts";
+import { UsageError } from "../output/complain.ts";
+import type { NodeAddress } from "../connection/node-client.ts";
 import { IMPORT_COMMAND } from "../own-commands.ts";
 import { splitOptions } from "../own-options.ts";
-import { addressOf, databaseOf } from "../target.ts";
+import { addressOf, databaseOf } from "../connection/target.ts";
 
 type Flag = Exclude<(typeof IMPORT_COMMAND.options)[number], { placeholder: string }>["name"];
 

@@ -6,8 +6,8 @@
  */
 import { formatEndpoint, type Endpoint } from "../../base/address.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
-import { EXIT } from "../complain.ts";
-import { NodeClient, NodeUnreachable, type NodeAddress } from "../node-client.ts";
+import { EXIT } from "../output/complain.ts";
+import { NodeClient, NodeUnreachable, type NodeAddress } from "../connection/node-client.ts";
 import { ImportStopped } from "./stopped.ts";
 
 const REPLY_TIMEOUT_MS = 30_000;

@@ -1,5 +1,5 @@
 /** The error that ends an import. */
-import { EXIT } from "../complain.ts";
+import { EXIT } from "../output/complain.ts";
 
 export class ImportStopped extends Error {
   readonly exitCode: number;

@@ -9,8 +9,8 @@ import { errorReply, isError, OK } from "../../base/reply.ts";
 import type { Operation } from "../../machine/operation.ts";
 import { writeOperation } from "../../machine/operations/table.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
-import type { NodeAddress } from "../node-client.ts";
-import { PatientClient, RETRY_LIMIT_MS } from "../patient-client.ts";
+import type { NodeAddress } from "../connection/node-client.ts";
+import { PatientClient, RETRY_LIMIT_MS } from "../connection/patient-client.ts";
 import { unlessStopped } from "../unless-stopped.ts";
 
 const LOGIN_ERROR = /\b(NOAUTH|NOPERM|WRONGPASS) /;

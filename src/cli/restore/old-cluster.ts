@@ -4,10 +4,10 @@ import type { ClusterCopy } from "../../backup/copy.ts";
 import type { Probe } from "../../backup/restore-plan.ts";
 import type { Endpoint } from "../../base/address.ts";
 import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
-import type { NodeStatus } from "../../commands/paxos-status.ts";
-import { readStatus } from "../../commands/paxos-status.ts";
-import type { NodeAddress } from "../node-client.ts";
-import { NodeClient, NodeUnreachable } from "../node-client.ts";
+import type { NodeStatus } from "../../commands/paxos/paxos-status.ts";
+import { readStatus } from "../../commands/paxos/paxos-status.ts";
+import type { NodeAddress } from "../connection/node-client.ts";
+import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
 
 /** The machines of a lost cluster often drop packets, and the restore must not wait long for them. */
 const PROBE_MS = 1_500;

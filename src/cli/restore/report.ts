@@ -5,7 +5,7 @@ import { longestKnownLease } from "../../backup/hold-time.ts";
 import type { LoadPlan, RestoreTarget } from "../../backup/restore-plan.ts";
 import type { Millis } from "../../base/ids.ts";
 import { showDuration } from "../../config/quantities.ts";
-import { count } from "../move-text.ts";
+import { count } from "../admin/move-text.ts";
 
 const OLD_CLUSTER = {
   stopped: "has stopped: none of its known addresses leads to it",

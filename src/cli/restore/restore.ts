@@ -12,20 +12,20 @@ import {
   unfinishedRestores,
 } from "../../backup/restore-steps.ts";
 import { formatEndpoint } from "../../base/address.ts";
-import type { NodeStatus } from "../../commands/paxos-status.ts";
-import { readStatus } from "../../commands/paxos-status.ts";
+import type { NodeStatus } from "../../commands/paxos/paxos-status.ts";
+import { readStatus } from "../../commands/paxos/paxos-status.ts";
 import { quote } from "../../config/values.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import { readCopy } from "../backup/read-copy.ts";
-import { complain, EXIT, UsageError, warn } from "../complain.ts";
-import { confirm } from "../confirm.ts";
-import type { NodeAddress } from "../node-client.ts";
-import { NodeUnreachable } from "../node-client.ts";
+import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
+import { confirm } from "../output/confirm.ts";
+import type { NodeAddress } from "../connection/node-client.ts";
+import { NodeUnreachable } from "../connection/node-client.ts";
 import { RESTORE_COMMAND } from "../own-commands.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
-import { canAsk } from "../plan.ts";
-import { addressOf } from "../target.ts";
+import { canAsk } from "../output/plan.ts";
+import { addressOf } from "../connection/target.ts";
 import { stopSignal } from "../unless-stopped.ts";
 import { ClusterPort } from "./cluster-port.ts";
 import { probeOldCluster } from "./old-cluster.ts";

@@ -8,7 +8,7 @@ import {
 } from "../../backup/counter-floor.ts";
 import { holdFor, longestKnownLease } from "../../backup/hold-time.ts";
 import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
-import type { AbandonPlan, AbandonRequest } from "../../commands/paxos-abandon.ts";
+import type { AbandonPlan, AbandonRequest } from "../../commands/paxos/paxos-abandon.ts";
 import { findGroup } from "../../group/group.ts";
 import { decodeCounterMark, markedTimeOf } from "../../machine/abandon/counter-mark.ts";
 import { abandonedRecord } from "../../machine/abandon/records.ts";
@@ -20,7 +20,7 @@ import type { CounterFloor } from "../../machine/recovery/fields.ts";
 import { MERGED_HOLD_MS } from "../../machine/recovery/fields.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { best, durationText, nodesText } from "../balance/cluster-state.ts";
-import { clusterIdOf } from "../status.ts";
+import { clusterIdOf } from "../status/status.ts";
 import { agreedOffset } from "./clocks.ts";
 import { targetAmong } from "./recovery-round.ts";
 import type { SurvivorReport } from "./survivors.ts";

@@ -2,7 +2,7 @@
 import type { NodeId } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
-import { parseBackup } from "../../commands/paxos-backup.ts";
+import { parseBackup } from "../../commands/paxos/paxos-backup.ts";
 import * as errors from "../../group/error-replies.ts";
 import { findGroup } from "../../group/group.ts";
 import { FEATURES } from "../../machine/feature-level.ts";

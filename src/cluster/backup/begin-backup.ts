@@ -10,7 +10,7 @@ import type { GroupId, Millis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import { MOVES_PAUSE_MS } from "../../base/limits.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
-import type { BeginReply } from "../../commands/paxos-backup.ts";
+import type { BeginReply } from "../../commands/paxos/paxos-backup.ts";
 import * as errors from "../../group/error-replies.ts";
 import type { Group } from "../../group/group.ts";
 import { hasLeader } from "../../group/group.ts";
@@ -21,7 +21,7 @@ import { moveOperation } from "../../machine/moves/move-steps.ts";
 import { ownSlots } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { AskNode } from "../split/survey.ts";
-import { clusterIdOf } from "../status.ts";
+import { clusterIdOf } from "../status/status.ts";
 import type { OpenReply } from "./open-snapshots.ts";
 
 /** The admin command with which one node asks a group's leader for a snapshot: `paxos.snapshot group`. */

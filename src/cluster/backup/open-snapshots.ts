@@ -7,14 +7,14 @@ import type { GroupId, Millis, Slot, WallMillis } from "../../base/ids.ts";
 import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, SNAPSHOT_CHUNK_BYTES } from "../../base/limits.ts";
 import { ReadFailure, type SnapshotView, type StoredRow } from "../../base/ports.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
-import type { SnapshotReply } from "../../commands/paxos-backup.ts";
+import type { SnapshotReply } from "../../commands/paxos/paxos-backup.ts";
 import * as errors from "../../group/error-replies.ts";
 import { findGroup } from "../../group/group.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import { nativeLatin1 } from "../../resp/latin-buffer.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { encodeBlock } from "../../wire/row-blocks.ts";
-import { LeadershipCheck } from "../leadership-check.ts";
+import { LeadershipCheck } from "../leaders/leadership-check.ts";
 
 /** A snapshot, followed by the slots that its group owns in it, see `KeySlots.text`. */
 export type OpenReply = readonly [snapshot: SnapshotReply, slots: string];

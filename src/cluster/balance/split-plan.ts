@@ -12,7 +12,7 @@ import type { Split } from "../../machine/cluster-map.ts";
 import { openMoves } from "../../machine/cluster-map.ts";
 import { hostsOf, isDraining, zoneOf } from "../../machine/placement.ts";
 import { isLeaving, ownSlots, slotsOfNamespaces } from "../../machine/split/sides.ts";
-import { chooseHosts } from "../choose-hosts.ts";
+import { chooseHosts } from "../placement/choose-hosts.ts";
 import type { ClusterState, GroupState, Step } from "./cluster-state.ts";
 import {
   best,

@@ -12,7 +12,7 @@ import {
 import { selectingPatterns } from "../../machine/keyspace/pattern-list.ts";
 import type { Operation } from "../../machine/operation.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import { clusterIdOf } from "../status.ts";
+import { clusterIdOf } from "../status/status.ts";
 
 /** The pause before the same write is repeated, which lets the local replica apply the first one. */
 const REPEAT_MS = 1_000;

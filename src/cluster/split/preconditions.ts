@@ -1,7 +1,7 @@
 /** Decides whether a split may start. */
 import { childClusterId } from "../../base/lineage.ts";
 import { CLUSTER_ID_LENGTH_MAX, STATE_DATABASES } from "../../base/limits.ts";
-import type { SplitRequest } from "../../commands/paxos-split.ts";
+import type { SplitRequest } from "../../commands/paxos/paxos-split.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { foreignNameError } from "../../machine/split/rules.ts";
 import { foreignParts } from "../../machine/split/sides.ts";
@@ -9,7 +9,7 @@ import { databaseOf } from "../../machine/tenants.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { ClusterState } from "../balance/cluster-state.ts";
 import { nodesText, replicaCount, sum } from "../balance/cluster-state.ts";
-import { clusterIdOf } from "../status.ts";
+import { clusterIdOf } from "../status/status.ts";
 
 /** Returns the id of the cluster that the next split creates. */
 export function nextClusterId(context: NodeContext): string {

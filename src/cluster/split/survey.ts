@@ -3,7 +3,7 @@ import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import { namespaceOf } from "../../base/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
-import type { WrongSideConnection } from "../../commands/paxos-split.ts";
+import type { WrongSideConnection } from "../../commands/paxos/paxos-split.ts";
 import type { ReplySink } from "../../group/request.ts";
 import type { Split } from "../../machine/cluster-map.ts";
 import type { NodeContext } from "../../router/node-context.ts";

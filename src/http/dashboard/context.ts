@@ -1,6 +1,6 @@
 /** The data that the header and all views share. It is polled regardless of which view is open. */
 import type { HistoryAnswer } from "../../base/history-query.ts";
-import type { ClusterView } from "../../commands/cluster-view.ts";
+import type { ClusterView } from "../../commands/paxos/cluster-view.ts";
 import { get } from "./api.ts";
 import {
   clusterProblems,

@@ -1,6 +1,6 @@
 /** The hash data type. Fields are kept in insertion order. */
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
-import type { CollectionHolds } from "../locks/collection-hold.ts";
+import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 
 /** As in an untouched Redis, a hash with more fields, or a longer one, is a hash table. */

@@ -4,7 +4,7 @@ import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { HeapItem } from "../../base/heap.ts";
 import { NOT_IN_HEAP } from "../../base/heap.ts";
 import type { Millis } from "../../base/ids.ts";
-import { encodeHolds } from "../locks/collection-hold.ts";
+import { encodeHolds } from "../locks/libraries/collection-hold.ts";
 import { COPY, rowFormat } from "../row-fields.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import type { Content } from "./value-type.ts";

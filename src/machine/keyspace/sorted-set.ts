@@ -1,7 +1,7 @@
 /** The sorted set data type. Members are ordered by score, and then by their bytes. */
 import { ChunkedList } from "../../base/chunked-list.ts";
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
-import type { CollectionHolds } from "../locks/collection-hold.ts";
+import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 
 /** As in an untouched Redis, one with more members, or a longer one, is a skip list. */

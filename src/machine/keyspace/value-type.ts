@@ -5,7 +5,7 @@
  * modify it through `content-commands.ts`.
  */
 import type { NotificationClass } from "../events.ts";
-import type { CollectionHolds } from "../locks/collection-hold.ts";
+import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
 
 export interface Content {
   /** The type's name, as listed in `value-decoder.ts` and returned by TYPE. */

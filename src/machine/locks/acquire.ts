@@ -48,10 +48,10 @@ import { locksOf } from "./lock-facts.ts";
 import { keepAlive } from "./sessions.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { nextInLine } from "./next-in-line.ts";
-import { isNxRequest } from "./nx-request.ts";
-import { isFirst as isFirstPlace } from "./find-place.ts";
-import type { Phase } from "./places.ts";
-import { phaseOfAttempt, placeOf } from "./places.ts";
+import { isNxRequest } from "./polling/nx-request.ts";
+import { isFirst as isFirstPlace } from "./polling/find-place.ts";
+import type { Phase } from "./polling/places.ts";
+import { phaseOfAttempt, placeOf } from "./polling/places.ts";
 
 type AcquireRequest = LockAcquireOperation | LockAcquireAllOperation;
 

@@ -2,12 +2,12 @@
 import { isDue } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { LockRecord } from "./lock-records.ts";
-import { ElementAnswer } from "./element-answers.ts";
+import { ElementAnswer } from "./pops/element-answers.ts";
 import { Holder, Lock, Place, SequenceRecord, Session, Ticket, Waiter } from "./lock-records.ts";
 import { LostSession } from "./lost-sessions.ts";
-import { endPhase } from "./places.ts";
+import { endPhase } from "./polling/places.ts";
 import { endSession } from "./sessions.ts";
-import { endUnclaimed } from "./tickets.ts";
+import { endUnclaimed } from "./tickets/tickets.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 
 /** Expires up to `limit` overdue keys and records, ordered by deadline and then by row id. */

@@ -35,8 +35,8 @@ import { Place } from "./lock-records.ts";
 import { locksOf } from "./lock-facts.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
-import { isNxRequest } from "./nx-request.ts";
-import { endPhase, removeUsedPlaces, startTurn } from "./places.ts";
+import { isNxRequest } from "./polling/nx-request.ts";
+import { endPhase, removeUsedPlaces, startTurn } from "./polling/places.ts";
 
 /** Call this after each operation, and after expiring records. */
 export function grantWaiters(keyspace: Keyspace): void {

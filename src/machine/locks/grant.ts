@@ -13,7 +13,7 @@ import { isOwnedBy, lockOf } from "./lock-facts.ts";
 import type { Asker, Acquisition } from "./lock-operation.ts";
 import type { Holder, Lock, SequenceRecord, Terms } from "./lock-records.ts";
 import { formatToken } from "./format-token.ts";
-import { isNxRequest } from "./nx-request.ts";
+import { isNxRequest } from "./polling/nx-request.ts";
 
 /** The remaining time that replies report for a lease that never expires. */
 export const NO_EXPIRY = -1;

@@ -3,8 +3,8 @@ import type { Millis } from "../../base/ids.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import { holdsInOrder } from "./collection-hold.ts";
-import { layoutOf } from "./collection-layouts.ts";
+import { holdsInOrder } from "./libraries/collection-hold.ts";
+import { layoutOf } from "./libraries/collection-layouts.ts";
 import { clientOfHold, earlier, inOrder, isLock, lockOf } from "./lock-facts.ts";
 import type { LockMode } from "./lock-operation.ts";
 

@@ -5,8 +5,8 @@
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
-import { ElementAnswer } from "./element-answers.ts";
-import { POP_TERMS } from "./elements.ts";
+import { ElementAnswer } from "./pops/element-answers.ts";
+import { POP_TERMS } from "./pops/elements.ts";
 import { Holder, NO_OPTIONS, SequenceRecord, Session, Ticket } from "./lock-records.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
 import type { LockStateRow } from "./lock-rows.ts";

@@ -8,7 +8,7 @@ import type { Digest } from "../digest.ts";
 import { COPY, rowFormat } from "../row-fields.ts";
 import type { RowFields } from "../row-fields.ts";
 import { markOf } from "../row-ledger.ts";
-import { ElementAnswer } from "./element-answers.ts";
+import { ElementAnswer } from "./pops/element-answers.ts";
 import { inOrder } from "./lock-facts.ts";
 import { LOCK_MODES, LOCK_POLICIES } from "./lock-operation.ts";
 import type { LockNotice, LockOptions, LockRecord, Polling } from "./lock-records.ts";

@@ -20,20 +20,20 @@ import { PerDatabase } from "../keyspace/per-database.ts";
 import { promoteSuccessor, successorOf } from "../legacy/provisional-holds.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
-import { findPlace, isFirst, isVacant } from "./find-place.ts";
+import { findPlace, isFirst, isVacant } from "./polling/find-place.ts";
 import { HolderTable } from "./holder-table.ts";
 import { earlier, inOrder, lockOf, locksOf, recordBytes, needsRow } from "./lock-facts.ts";
 import type { Ending, KeyspacePort } from "./keyspace-port.ts";
-import { ElementQueues } from "./element-queues.ts";
+import { ElementQueues } from "./pops/element-queues.ts";
 import { LockLedger } from "./lock-ledger.ts";
 import { LockNotifier } from "./lock-notifier.ts";
 import type { DeadlockRecord, Holder, LockOptions, Place, Waiter } from "./lock-records.ts";
 import { ElementQueue, Lock, NO_OPTIONS } from "./lock-records.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
-import { isNxRequest } from "./nx-request.ts";
+import { isNxRequest } from "./polling/nx-request.ts";
 import { SequenceTable } from "./sequence-table.ts";
 import { SessionTable } from "./session-table.ts";
-import { TicketTable } from "./ticket-table.ts";
+import { TicketTable } from "./tickets/ticket-table.ts";
 import { WaiterTable } from "./waiter-table.ts";
 
 export class LockTable {

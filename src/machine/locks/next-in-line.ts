@@ -1,7 +1,7 @@
 /** Finds the waiter that gets a lock next. */
 import { isOwnedBy } from "./lock-facts.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
-import { isNxRequest } from "./nx-request.ts";
+import { isNxRequest } from "./polling/nx-request.ts";
 
 /**
  * True if the owner of a multi-key request already holds this lock. The request then blocks no other waiter for

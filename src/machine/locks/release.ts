@@ -7,7 +7,7 @@ import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { confirmIfProvisional } from "../legacy/confirm.ts";
 import type { Operation, OperationOf } from "../operation.ts";
-import { holdsInOrder } from "./collection-hold.ts";
+import { holdsInOrder } from "./libraries/collection-hold.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 import { grantOfRequest } from "./find-request.ts";
 import { formatToken } from "./format-token.ts";
@@ -29,13 +29,13 @@ import type {
   LockSetOptionsOperation,
   LockWithdrawOperation,
 } from "./lock-operation.ts";
-import { wakeRedissonWaiters } from "./library-keys.ts";
+import { wakeRedissonWaiters } from "./libraries/library-keys.ts";
 import { holderCount, holdersOf, isDataCollection } from "./lock-holders.ts";
 import type { Holder } from "./lock-records.ts";
 import { inOrder, lockOf } from "./lock-facts.ts";
 import { Place } from "./lock-records.ts";
-import { isNxRequest } from "./nx-request.ts";
-import { endAttempt } from "./places.ts";
+import { isNxRequest } from "./polling/nx-request.ts";
+import { endAttempt } from "./polling/places.ts";
 
 /** Releases a grant, whatever its hold count. */
 export function releaseGrant(keyspace: Keyspace, { item, holder }: Grant): void {

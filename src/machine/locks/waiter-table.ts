@@ -19,7 +19,7 @@ import type { LockNotifier } from "./lock-notifier.ts";
 import type { Lock, Terms, WaiterFields, WaitTerms } from "./lock-records.ts";
 import { MovedWaiter, Place, Waiter } from "./lock-records.ts";
 import type { SessionTable } from "./session-table.ts";
-import { keysOfElementWait } from "./pop-command.ts";
+import { keysOfElementWait } from "./pops/pop-command.ts";
 import { SortedWaiters } from "./wait-queue.ts";
 import { SharedTerms } from "./wait-terms.ts";
 

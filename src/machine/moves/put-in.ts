@@ -12,7 +12,7 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import { fenceMovedVotes } from "../keyspace/redlock-votes.ts";
 import { LockRestore } from "../locks/lock-restore.ts";
 import { bindAllToLongest, mergeSession } from "../locks/sessions.ts";
-import { ticketNumber } from "../locks/ticket-id.ts";
+import { ticketNumber } from "../locks/tickets/ticket-id.ts";
 import { isRedlockDatabase } from "../namespace.ts";
 import { removeTenant, tenantNames, writeTenant } from "../tenants.ts";
 import type { Packet, PacketRow } from "./packet.ts";

@@ -5,7 +5,7 @@ import { databasesOf, keySlot, NAMESPACES } from "../../base/key-slots.ts";
 import type { Item } from "../keyspace/item.ts";
 import { BUCKET_SLOTS } from "../keyspace/keyed-rows.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import { keysOfElementWait } from "../locks/pop-command.ts";
+import { keysOfElementWait } from "../locks/pops/pop-command.ts";
 import { lockOf } from "../locks/lock-facts.ts";
 import type { Holder, Lock, SequenceRecord, Ticket, Waiter } from "../locks/lock-records.ts";
 import { bucketOf } from "./bucket-index.ts";

@@ -16,7 +16,7 @@ import type {
   Waiter,
 } from "../locks/lock-records.ts";
 import { toRecordRow } from "../locks/lock-rows.ts";
-import { ticketId } from "../locks/ticket-id.ts";
+import { ticketId } from "../locks/tickets/ticket-id.ts";
 import type { PacketRow } from "./packet.ts";
 import { encodePacketRow } from "./packet.ts";
 import type { Contents } from "./slot-contents.ts";

@@ -6,11 +6,11 @@
 import { setClusterNodes } from "../cluster-nodes.ts";
 import { FEATURES } from "../feature-level.ts";
 import { popArguments } from "../legacy/pop-arguments.ts";
-import { popOrWait, putBack } from "../locks/elements.ts";
+import { popOrWait, putBack } from "../locks/pops/elements.ts";
 import { lookUp } from "../locks/find-request.ts";
 import { giveUp } from "../locks/release.ts";
-import { destinationOf } from "../locks/pop-command.ts";
-import { slotOfTicket } from "../locks/tickets.ts";
+import { destinationOf } from "../locks/pops/pop-command.ts";
+import { slotOfTicket } from "../locks/tickets/tickets.ts";
 import { changeMap, changePlacement, changePreference, readMap } from "../moves/map-operations.ts";
 import { executeMoveStep } from "../moves/move-steps.ts";
 import { defineOperation } from "./definition.ts";

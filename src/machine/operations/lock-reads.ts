@@ -1,5 +1,5 @@
 /** Operations that inspect locks without changing them. */
-import { lockDeadlocks, lockEdges } from "../locks/edges.ts";
+import { lockDeadlocks, lockEdges } from "../locks/deadlocks/edges.ts";
 import {
   checkToken,
   getOptions,
@@ -8,7 +8,7 @@ import {
   lockState,
   lockToken,
 } from "../locks/lock-view.ts";
-import { listAllLocks, withRedlock } from "../locks/redlock-view.ts";
+import { listAllLocks, withRedlock } from "../locks/libraries/redlock-view.ts";
 import { defineOperation } from "./definition.ts";
 import {
   db,

@@ -9,7 +9,7 @@ import {
 } from "../../base/limits.ts";
 import { FEATURES } from "../feature-level.ts";
 import { confirm } from "../legacy/confirm.ts";
-import { beginDeadlockSearch, rejectVictim } from "../locks/deadlock-victim.ts";
+import { beginDeadlockSearch, rejectVictim } from "../locks/deadlocks/deadlock-victim.ts";
 import type { Sequence } from "../locks/lock-operation.ts";
 import { LOCK_MODES, LOCK_POLICIES } from "../locks/lock-operation.ts";
 import {
@@ -18,10 +18,10 @@ import {
   releaseInOrder,
   renewInOrder,
 } from "../locks/numbered-requests.ts";
-import { breakAnyLock } from "../locks/redlock-view.ts";
+import { breakAnyLock } from "../locks/libraries/redlock-view.ts";
 import { setOptions, withdraw } from "../locks/release.ts";
 import { detachSession, nodeLost, attachSession } from "../locks/sessions.ts";
-import { ticket } from "../locks/tickets.ts";
+import { ticket } from "../locks/tickets/tickets.ts";
 import { defineOperation } from "./definition.ts";
 import type { Fields } from "./fields.ts";
 import {

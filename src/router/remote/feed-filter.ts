@@ -9,7 +9,7 @@
 import { FEED_BUCKETS } from "../../base/limits.ts";
 import type { Subject } from "../../group/subscriptions.ts";
 import type { EventKind, GroupEvent } from "../../machine/events.ts";
-import { ticketId } from "../../machine/locks/ticket-id.ts";
+import { ticketId } from "../../machine/locks/tickets/ticket-id.ts";
 import { bareName } from "../../machine/namespace.ts";
 import type { FeedClause } from "../../wire/remote-messages.ts";
 

@@ -6,7 +6,7 @@ import { mset } from "../../machine/machine-fixture.ts";
 import { textOf } from "../../replica/cluster-world.ts";
 import { Answer, get, setNx } from "../../replica/world.ts";
 import { suite } from "../../support/suite.ts";
-import { placedWorld, restart, settle } from "../placed-world.ts";
+import { placedWorld, restart, settle } from "../placement/placed-world.ts";
 import { ask, assertKeys, balanced, members, untilBalanced } from "./balanced-world.ts";
 
 suite("balancer/bad input", (test) => {

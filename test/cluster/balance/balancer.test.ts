@@ -1,7 +1,7 @@
 /** The balancer, PAXOS.BALANCE and drains on whole nodes, in virtual time. */
 import * as assert from "uvu/assert";
 import { OK } from "../../../src/base/reply.ts";
-import { spreadLeaders } from "../../../src/cluster/spread-leaders.ts";
+import { spreadLeaders } from "../../../src/cluster/leaders/spread-leaders.ts";
 import { hostsOf, isDraining } from "../../../src/machine/placement.ts";
 import { ClusterWorld, textOf } from "../../replica/cluster-world.ts";
 import { suite } from "../../support/suite.ts";

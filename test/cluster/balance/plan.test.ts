@@ -5,7 +5,7 @@ import { KeySlots } from "../../../src/base/key-slots.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { desiredNodes, planNext } from "../../../src/cluster/balance/plan.ts";
 import { replacementOutlook, zoneConflicts } from "../../../src/cluster/balance/repairs.ts";
-import { removalError } from "../../../src/cluster/drains.ts";
+import { removalError } from "../../../src/cluster/members/drains.ts";
 import { hostsOf } from "../../../src/machine/placement.ts";
 import { suite } from "../../support/suite.ts";
 import type { Part } from "./model.ts";

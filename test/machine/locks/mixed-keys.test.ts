@@ -11,7 +11,7 @@ import type { Reply } from "../../../src/base/reply.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import { HOLD_END_KINDS } from "../../../src/machine/events.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../../src/machine/feature-level.ts";
-import { nxSessionId } from "../../../src/machine/locks/nx-request.ts";
+import { nxSessionId } from "../../../src/machine/locks/polling/nx-request.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
 import { moveOperation, TAKEN } from "../../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../../src/machine/operation.ts";

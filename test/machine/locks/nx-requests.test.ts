@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { LockAcquireOperation } from "../../../src/machine/locks/lock-operation.ts";
-import { nxSessionId } from "../../../src/machine/locks/nx-request.ts";
+import { nxSessionId } from "../../../src/machine/locks/polling/nx-request.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { isQueued } from "../../../src/machine/results.ts";
 import { suite } from "../../support/suite.ts";

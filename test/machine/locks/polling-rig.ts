@@ -1,7 +1,7 @@
 /** A machine whose clients poll with SET NX. The rig sends the operations that their nodes would send. */
 import type { Reply } from "../../../src/base/reply.ts";
 import type { LockAcquireOperation } from "../../../src/machine/locks/lock-operation.ts";
-import { nxSessionId } from "../../../src/machine/locks/nx-request.ts";
+import { nxSessionId } from "../../../src/machine/locks/polling/nx-request.ts";
 import { CommandRig } from "./command-rig.ts";
 import { asking, field } from "./lock-rig.ts";
 

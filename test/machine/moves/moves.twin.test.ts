@@ -5,7 +5,7 @@
  */
 import * as assert from "uvu/assert";
 import { Prng } from "../../../src/base/prng.ts";
-import { ticketId } from "../../../src/machine/locks/ticket-id.ts";
+import { ticketId } from "../../../src/machine/locks/tickets/ticket-id.ts";
 import { guarded } from "../../../src/machine/moves/guard.ts";
 import { needsGuard } from "../../../src/machine/operations/table.ts";
 import type { Operation } from "../../../src/machine/operation.ts";

@@ -10,9 +10,9 @@ import {
 import { errorReply, OK } from "../../../src/base/reply.ts";
 import { MOVED } from "../../../src/machine/error-replies.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
-import { elementOperation, putBackOperation } from "../../../src/machine/locks/elements.ts";
+import { elementOperation, putBackOperation } from "../../../src/machine/locks/pops/elements.ts";
 import { lookUpOperation, requestStates } from "../../../src/machine/locks/find-request.ts";
-import { ticketId } from "../../../src/machine/locks/ticket-id.ts";
+import { ticketId } from "../../../src/machine/locks/tickets/ticket-id.ts";
 import { guarded } from "../../../src/machine/moves/guard.ts";
 import { moveOperation, REFUSED, TAKEN } from "../../../src/machine/moves/move-steps.ts";
 import { isMoved } from "../../../src/machine/results.ts";

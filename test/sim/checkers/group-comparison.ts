@@ -3,7 +3,7 @@
  * for different keys: so a token is known by its issuer, too.
  */
 import type { GroupId } from "../../../src/base/ids.ts";
-import { ticketId } from "../../../src/machine/locks/ticket-id.ts";
+import { ticketId } from "../../../src/machine/locks/tickets/ticket-id.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { Comparison } from "../../twin/lock-comparison.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";

@@ -10,7 +10,7 @@ import type { Operation } from "../../../src/machine/operation.ts";
 import { Lane } from "../../../src/router/lane.ts";
 import type { Checker, Step } from "../checkers/checker.ts";
 import { Violation } from "../checkers/checker.ts";
-import { operationOf } from "../clients.ts";
+import { operationOf } from "../clients/clients.ts";
 import type { FaultyWorld } from "../fault-injector.ts";
 
 const VALUE = "x".repeat(VALUE_BYTES_MAX / 4);

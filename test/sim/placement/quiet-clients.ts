@@ -3,11 +3,11 @@
  * keep its sessions even in a group that it does not host and has no reason to contact [S2].
  */
 import type { Reply } from "../../../src/base/reply.ts";
-import { NOBODY } from "../../../src/commands/lock-acquire-options.ts";
+import { NOBODY } from "../../../src/commands/lock/lock-acquire-options.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { Violation } from "../checkers/checker.ts";
 import type { FaultyWorld } from "../fault-injector.ts";
-import type { SimConnection } from "../lock-connection.ts";
+import type { SimConnection } from "../clients/lock-connection.ts";
 import type { LockAsk } from "../lock-history.ts";
 import { isArray } from "../lock-history.ts";
 import type { SimNode } from "../sim-node.ts";

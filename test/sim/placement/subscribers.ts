@@ -5,7 +5,7 @@ import { HOLD_END_KINDS, LOCK_KINDS } from "../../../src/machine/events.ts";
 import { STAGES } from "../../../src/group/subscriptions.ts";
 import type { EventFeeds, Subscriber } from "../checkers/event-feeds.ts";
 import type { FaultyWorld } from "../fault-injector.ts";
-import type { SimProcess } from "../process.ts";
+import type { SimProcess } from "../host/process.ts";
 
 /** Hosts always buffer some of these kinds, and the others only on demand. */
 const KIND_SETS: readonly (readonly EventKind[])[] = [

@@ -12,7 +12,7 @@ import { HOLD_END_KINDS } from "../../../src/machine/events.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { EventQueue } from "../event-queue.ts";
 import { LASTING, planFaults, type Fault } from "../faults.ts";
-import { SimProcess } from "../process.ts";
+import { SimProcess } from "../host/process.ts";
 import { SimCluster } from "../recovery/sim-cluster.ts";
 import { NotAlive, type RunOptions } from "../simulation.ts";
 import { drawSwarm, type Swarm } from "../swarm.ts";

@@ -4,7 +4,7 @@ import type { Prng } from "../../../src/base/prng.ts";
 import type { Link, LinkEvents, RawReply } from "../../../src/client/link.ts";
 import { isErrorReply, parseReply } from "../../../src/resp/reply-parser.ts";
 import type { EventQueue } from "../event-queue.ts";
-import type { SimProcess } from "../process.ts";
+import type { SimProcess } from "../host/process.ts";
 
 /** The faults injected into one request: a delayed request, a delayed reply or a broken connection. */
 export interface Fate {

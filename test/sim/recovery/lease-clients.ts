@@ -1,13 +1,13 @@
 /** Clients that take locks, and go on believing in their leases whatever happens to the cluster. */
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
-import { lockAcquireAllSpec } from "../../../src/commands/lock-acquire-all.ts";
-import { lockAcquireSpec } from "../../../src/commands/lock-acquire.ts";
+import { lockAcquireAllSpec } from "../../../src/commands/lock/lock-acquire-all.ts";
+import { lockAcquireSpec } from "../../../src/commands/lock/lock-acquire.ts";
 import type { Session } from "../../../src/commands/session.ts";
 import type { ServerPort } from "../../../src/commands/server-port.ts";
 import type { Belief, RecoveredLocks } from "../checkers/recovered-locks.ts";
 import type { EventQueue } from "../event-queue.ts";
-import type { SimConnection } from "../lock-connection.ts";
+import type { SimConnection } from "../clients/lock-connection.ts";
 import type { LockAsk } from "../lock-history.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Swarm } from "../swarm.ts";

@@ -10,7 +10,7 @@
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { Violation } from "../checkers/checker.ts";
-import type { SimDisk } from "../disk.ts";
+import type { SimDisk } from "../host/disk.ts";
 import { Operator } from "../operator.ts";
 import type { SimNode, WrongDisk } from "../sim-node.ts";
 import { addressOf } from "../sim-node.ts";

@@ -12,7 +12,7 @@ import { ownGroups } from "../../../src/machine/split/sides.ts";
 import { newMachine } from "../../../src/node/recovery.ts";
 import type { RecoveredLocks } from "../checkers/recovered-locks.ts";
 import { Operator } from "../operator.ts";
-import { SimProcess } from "../process.ts";
+import { SimProcess } from "../host/process.ts";
 import { nativeScripts } from "../script-engine.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Disaster } from "./disaster.ts";

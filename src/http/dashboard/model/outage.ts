@@ -1,5 +1,5 @@
 /** Describes a node that is down: since when, and what happens to its replicas. */
-import type { ViewNode } from "../../../commands/cluster-view.ts";
+import type { ViewNode } from "../../../commands/paxos/cluster-view.ts";
 import { clock, day, duration, sentence } from "./format.ts";
 
 /** `atMs` is the time at which the status was received. */

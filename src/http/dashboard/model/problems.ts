@@ -1,9 +1,9 @@
 /** Finds the problems that the Overview reports. The thresholds are those of `docker/alerts.yaml`. */
 import type { HistoryAnswer } from "../../../base/history-query.ts";
 import type { HistoryStatus } from "../../../base/history-sink.ts";
-import type { ClusterView } from "../../../commands/cluster-view.ts";
-import { recoveryWarnings } from "../../../commands/recovery-status.ts";
-import { toleranceOf } from "../../../commands/tolerance.ts";
+import type { ClusterView } from "../../../commands/paxos/cluster-view.ts";
+import { recoveryWarnings } from "../../../commands/paxos/recovery-status.ts";
+import { toleranceOf } from "../../../commands/paxos/tolerance.ts";
 import { bytes, clock, count, day, duration, plural, sentence } from "./format.ts";
 import { outageText } from "./outage.ts";
 import type { Activity, Tenant } from "./responses.ts";

@@ -1,0 +1,197 @@
+/** `paxlock abandon`: shows the cluster's plan for a lost group, has it carried out, and follows the recovery. */
+import { GROUPS_MAX } from "../../base/limits.ts";
+import { SYNTAX_ERROR } from "../../commands/error-replies.ts";
+import { HOLD_MS_MAX } from "../../commands/paxos/paxos-abandon.ts";
+import { showDuration } from "../../config/quantities.ts";
+import { quote } from "../../config/values.ts";
+import type { ClientReply } from "../../resp/reply-parser.ts";
+import { isErrorReply } from "../../resp/reply-parser.ts";
+import { complain, EXIT, UsageError } from "../output/complain.ts";
+import type { PlannedAbandonment } from "./layout.ts";
+import { readAbandoned, readAbandonPlan } from "./layout.ts";
+import { NodeUnreachable } from "../connection/node-client.ts";
+import { ABANDON_COMMAND } from "../own-commands.ts";
+import { ownDuration, splitOptions } from "../own-options.ts";
+import { follow, PatientClient, RETRY_LIMIT_MS } from "../connection/patient-client.ts";
+import type { PlanRow } from "../output/plan.ts";
+import { canAsk, mayProceed, showPlan } from "../output/plan.ts";
+import { addressOf } from "../connection/target.ts";
+
+const POLLING = { pollMs: 200, hint: "run the same command again to continue" };
+
+/** The options that are passed on to PAXOS.ABANDON, where they are spelled without dashes. */
+const OPTIONS = ["hold", "tokens-above", "empty", "force-hold", "force-tokens"];
+
+export async function abandon(argv: readonly string[]): Promise<void> {
+  const options = splitOptions(argv, ABANDON_COMMAND);
+  const { own, operands } = options;
+  const words = requestOf(operands[0] ?? "", own);
+  if (!own.has("yes") && !own.has("dry-run") && !canAsk()) {
+    throw new UsageError(
+      "cannot ask for confirmation without a terminal; check the plan with --dry-run, and add --yes to abandon the group",
+    );
+  }
+  const client = new PatientClient(addressOf(options));
+  try {
+    await client.connect();
+    const reply = await request(client, [...words, "DRYRUN"]);
+    if (reply === undefined) return;
+    const plan = readAbandonPlan(reply);
+    showPlan(planRows(plan));
+    if (own.has("dry-run")) return print("Dry run: nothing was changed.");
+    if (plan.action !== "none") {
+      const question =
+        plan.action === "lengthen" ? "Lengthen the hold?" : `Abandon group ${plan.group} for good?`;
+      if (!own.has("yes") && !(await mayProceed(question))) return;
+      if ((await request(client, words)) === undefined) return;
+    }
+    await followRecovery(client, plan);
+  } catch (thrown) {
+    if (!(thrown instanceof NodeUnreachable)) throw thrown;
+    complain(thrown.message, EXIT.unavailable);
+  } finally {
+    client.close();
+  }
+}
+
+/** Converts the options into the arguments of PAXOS.ABANDON. Throws a `UsageError` if they are invalid. */
+function requestOf(group: string, own: ReadonlyMap<string, string>): readonly string[] {
+  if (!/^\d{1,5}$/.test(group) || Number(group) >= GROUPS_MAX) {
+    throw new UsageError(`${quote(group)} is not a group number; paxlock status lists the groups`);
+  }
+  const above = own.get("tokens-above") ?? "0";
+  if (!/^\d{1,20}$/.test(above)) {
+    throw new UsageError(`--tokens-above: ${quote(above)} is not a fencing token`);
+  }
+  // A plain number would mean milliseconds, and a hold that is a thousand times too short is unsafe.
+  const hold = own.get("hold") ?? "";
+  if (/^\d+$/.test(hold)) throw new UsageError(`--hold needs a unit, as in --hold ${hold}s`);
+  const holdMs = ownDuration(own, { name: "hold", min: 1, max: HOLD_MS_MAX, otherwise: 0 });
+  const values = new Map([
+    ["hold", [String(holdMs)]],
+    ["tokens-above", [above]],
+  ]);
+  const given = OPTIONS.filter((name) => own.has(name));
+  return [
+    String(Number(group)),
+    ...given.flatMap((name) => [wordOf(name), ...(values.get(name) ?? [])]),
+  ];
+}
+
+function wordOf(option: string): string {
+  return option.replace("-", "").toUpperCase();
+}
+
+/** Rewrites an error of PAXOS.ABANDON in terms of this command's options. */
+function errorText(text: string): string {
+  if (text === SYNTAX_ERROR.text || text.includes("unknown command")) {
+    return "the cluster cannot show a plan, because it runs a release before 0.6.0; use the PAXOS.ABANDON command of that release";
+  }
+  const reason = text
+    .replace(/^ERR /, "")
+    .replace(", in milliseconds", "")
+    .replaceAll(/\bHOLD (\d+)/g, (_, ms: string) => `HOLD ${duration(Number(ms))}`);
+  return OPTIONS.reduce(
+    (result, name) => result.replaceAll(new RegExp(`\\b${wordOf(name)}\\b`, "g"), `--${name}`),
+    reason,
+  );
+}
+
+/** The command is idempotent, so it is repeated after transient failures. Returns undefined after reporting an error. */
+async function request(
+  client: PatientClient,
+  words: readonly string[],
+): Promise<ClientReply | undefined> {
+  let reply: ClientReply | undefined;
+  await follow(async () => {
+    const result = await client.call("PAXOS.ABANDON", ...words);
+    if (typeof result === "string") return result;
+    if (isErrorReply(result.reply)) complain(errorText(result.reply.text), EXIT.failed);
+    else reply = result.reply;
+    return true;
+  }, POLLING);
+  return reply;
+}
+
+async function followRecovery(client: PatientClient, plan: PlannedAbandonment): Promise<void> {
+  let shown = "";
+  let shownMs = performance.now();
+  await follow(async () => {
+    const result = await client.call("PAXOS.ABANDON");
+    if (typeof result === "string") return result;
+    const progress = readAbandoned(result.reply).find(({ group }) => group === plan.group);
+    if (progress === undefined) return `the cluster does not report on group ${plan.group}`;
+    const { state, detail, holdMs } = progress;
+    if (state !== "recovering") {
+      print(...resultLines(plan, holdMs));
+      return true;
+    }
+    // A recovery that is stuck alternates between its first step and the problem.
+    if (detail !== "" && !shown.includes(`${detail}\n`)) {
+      print(`Recovering: ${detail}`);
+      [shown, shownMs] = [`${shown.slice(-1_000)}${detail}\n`, performance.now()];
+    }
+    if (performance.now() - shownMs < RETRY_LIMIT_MS) return false;
+    complain(
+      "the recovery is waiting, and continues by itself; paxlock status shows why",
+      EXIT.timedOut,
+    );
+    return true;
+  }, POLLING);
+}
+
+function planRows(plan: PlannedAbandonment): readonly PlanRow[] {
+  const { group, action, cluster, hosts, unreachable, survivor, target, holdMs } = plan;
+  const subject = `group ${group} of cluster ${cluster}`;
+  const hold = `the hash slots of the group are closed for ${duration(holdMs)}`;
+  const warnings = plan.warnings.map((text): PlanRow => ["Warning", text]);
+  if (action === "none")
+    return [
+      [
+        "Action",
+        `none, because ${subject} is already abandoned, with a hold of ${duration(holdMs)}`,
+      ],
+    ];
+  if (action === "lengthen" && target === null) {
+    return [
+      ["Action", `lengthen the hold of abandoned ${subject}`],
+      ["Hold", `${hold} from now`],
+      ...warnings,
+    ];
+  }
+  const states = hosts.map((id) => (unreachable.includes(id) ? `${id} (lost)` : String(id)));
+  const source = survivor === null ? "without keys" : `from the replica on node ${survivor}`;
+  return [
+    ["Action", `${action === "abandon" ? "abandon" : "continue to recover"} ${subject}`],
+    ...(hosts.length > 0 ? [["Hosts", states.join(", ")] as const] : []),
+    ["Recovery", `${source}, into ${target === null ? "another group" : `group ${target}`}`],
+    ["Hold", hold],
+    [
+      "Tokens",
+      `continue above ${plan.tokensAbove}, with ${plan.headroomYears} years of headroom below 2^53`,
+    ],
+    ["Lost", plan.lost],
+    ["Sessions", "all lock sessions end, also those in other groups"],
+    ...warnings,
+  ];
+}
+
+function resultLines({ group, hosts, unreachable }: PlannedAbandonment, holdMs: number): string[] {
+  const left = duration(Math.ceil(holdMs / 1000) * 1000);
+  const state = holdMs === 0 ? "are served again" : `are loaded, and stay closed for up to ${left}`;
+  const result = `Group ${group} is abandoned. Its hash slots ${state}.`;
+  const lost = unreachable.filter((id) => hosts.length === 0 || hosts.includes(id));
+  if (lost.length === 0) return [result];
+  return [
+    result,
+    `Next, remove the nodes that are lost for good: paxlock member remove ${lost.join(" ")}`,
+  ];
+}
+
+function duration(ms: number): string {
+  return showDuration(ms, "milliseconds");
+}
+
+function print(...lines: readonly string[]): void {
+  process.stdout.write(`${lines.join("\n")}\n`);
+}

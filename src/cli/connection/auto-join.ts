@@ -1,0 +1,25 @@
+/** Builds the client connections that a node with `--auto-join` makes to its cluster. */
+import { fromBytes, toBytes } from "../../config/values.ts";
+import { rotated } from "./node-client.ts";
+import { PatientClient } from "./patient-client.ts";
+import { addressOf, parseAddressList } from "./target.ts";
+
+/**
+ * Each client starts at the next address, because the list may include the joining node itself. A password in a URL
+ * overrides the node's own. Throws a `UsageError` if `autoJoin` is invalid.
+ */
+export function clusterConnector(autoJoin: string, argv: readonly string[]): () => PatientClient {
+  const list = fromBytes(autoJoin) ?? autoJoin;
+  const logins = parseAddressList(list, "auto-join").flatMap(({ login }) => login ?? []);
+  const passwords = logins.flatMap((login) => login.password ?? []);
+  const own = new Map([["address", list]]);
+  let address = addressOf({ serve: argv, own, operands: [], command: [] });
+  const password = passwords[0] === undefined ? address.password : toBytes(passwords[0]);
+  const userMayBePassword =
+    logins[0]?.userMayBePassword === true && ["", toBytes(address.user ?? "")].includes(password);
+  return () => {
+    const client = new PatientClient({ ...address, password, userMayBePassword });
+    address = rotated(address);
+    return client;
+  };
+}

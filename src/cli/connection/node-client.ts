@@ -1,0 +1,231 @@
+/**
+ * A minimal RESP2 client for CLI commands. It sends one request at a time, each with a timeout. Strings are
+ * latin-1.
+ *
+ * The CLI avoids `ioredis` here because loading it takes longer than starting Node, and containers run
+ * `paxlock status --quick` every 5 seconds as a health check.
+ */
+import { connect, type Socket } from "node:net";
+import { connect as connectTls, TLSSocket, type ConnectionOptions } from "node:tls";
+import { formatEndpoint, type Endpoint } from "../../base/address.ts";
+import { errorMessage } from "../../base/error-message.ts";
+import { toBytes } from "../../config/values.ts";
+import {
+  CLIENT_REPLY_BYTES_MAX,
+  isErrorReply,
+  parseReply,
+  type ClientReply,
+} from "../../resp/reply-parser.ts";
+import { tlsFailure } from "./tls-failure.ts";
+
+export interface NodeAddress {
+  readonly host: string;
+  readonly port: number;
+  /** Tried in order if the node cannot be reached. */
+  readonly fallbacks?: readonly Endpoint[];
+  /** Left out: the default user. */
+  readonly user?: string | undefined;
+  /** True if `user` is first tried as the password of the default user, for `redis://password@host`. */
+  readonly userMayBePassword?: boolean;
+  /** Empty: none is sent, unless there is a user. */
+  readonly password: string;
+  /** Left out: without TLS. */
+  readonly tls?: ConnectionOptions | undefined;
+}
+
+/** Moves the first endpoint to the end. A retry needs this, because a node that is cut off or not a member still replies. */
+export function rotated(address: NodeAddress): NodeAddress {
+  const { host, port, fallbacks: [next, ...others] = [] } = address;
+  if (next === undefined) return address;
+  return { ...address, ...next, fallbacks: [...others, { host, port }] };
+}
+
+/** Why a node could not be asked, in words for a person. */
+export class NodeUnreachable extends Error {
+  override readonly name = "NodeUnreachable";
+  /** True if nothing listens at the address, or the node rejects the login. */
+  readonly isRefused: boolean;
+
+  constructor(message: string, { isRefused = false } = {}) {
+    super(message);
+    this.isRefused = isRefused;
+  }
+}
+
+/** Returns the failure for an error reply. */
+export function rejection(endpoint: Endpoint, text: string): NodeUnreachable {
+  const isRefused = /^(WRONGPASS|NOAUTH|NOPERM|DENIED|ERR AUTH) /.test(text);
+  return new NodeUnreachable(`${formatEndpoint(endpoint)}: ${text}`, { isRefused });
+}
+
+interface Waiting {
+  readonly resolve: (reply: ClientReply) => void;
+  readonly reject: (reason: Error) => void;
+}
+
+/** One connection; whoever opens it closes it. */
+export class NodeClient {
+  /** The node that it is connected to. */
+  readonly endpoint: Endpoint;
+  readonly #socket: Socket;
+  readonly #timeoutMs: number;
+  #input = "";
+  readonly #waiting: Waiting[] = [];
+  #failure: Error | null = null;
+
+  private constructor(socket: Socket, endpoint: Endpoint, timeoutMs: number) {
+    this.endpoint = endpoint;
+    this.#socket = socket;
+    this.#timeoutMs = timeoutMs;
+    socket.setNoDelay(true);
+    socket.on("data", (chunk) => {
+      this.#receive(chunk.toString("latin1"));
+    });
+    socket.on("error", (error) => {
+      this.#fail(new Error(tlsFailure(error.message) ?? error.message));
+    });
+    socket.on("close", () => {
+      // A TLS port closes the connection of a client without TLS, and sends no reply.
+      const hint =
+        socket instanceof TLSSocket || socket.bytesRead > 0
+          ? ""
+          : "; if its port uses TLS, give a rediss:// address";
+      this.#fail(new Error(`the node closed the connection${hint}`));
+    });
+  }
+
+  /** Connects to the first node that can be reached and logs in; rejects with {@link NodeUnreachable}. */
+  static async open(address: NodeAddress, timeoutMs: number): Promise<NodeClient> {
+    const endpoints = [address, ...(address.fallbacks ?? [])];
+    const failures: string[] = [];
+    let isRefused = true;
+    for (const { host, port } of endpoints) {
+      let client: NodeClient | null = null;
+      try {
+        client = await NodeClient.#openOne({ ...address, host, port }, timeoutMs);
+        // A stopped process still accepts connections. Any reply shows that the node is running.
+        if (failures.length < endpoints.length - 1) await client.call("PING");
+        return client;
+      } catch (thrown) {
+        if (!(thrown instanceof NodeUnreachable)) throw thrown;
+        client?.close();
+        const where = client === null ? "" : `${formatEndpoint(client.endpoint)}: `;
+        failures.push(where + thrown.message);
+        isRefused &&= thrown.isRefused;
+      }
+    }
+    throw new NodeUnreachable(failures.join(" | "), { isRefused });
+  }
+
+  static async #openOne(address: NodeAddress, timeoutMs: number): Promise<NodeClient> {
+    const { host, port, user, password, tls } = address;
+    const socket = tls === undefined ? connect({ host, port }) : connectTls({ ...tls, host, port });
+    await new Promise<void>((resolve, reject) => {
+      const timer = setTimeout(() => {
+        socket.destroy();
+        reject(
+          new NodeUnreachable(`no reply from ${formatEndpoint(address)} within ${timeoutMs} ms`),
+        );
+      }, timeoutMs);
+      socket.once(tls === undefined ? "connect" : "secureConnect", () => {
+        clearTimeout(timer);
+        resolve();
+      });
+      socket.once("error", (error: NodeJS.ErrnoException) => {
+        clearTimeout(timer);
+        const isRefused = error.code === "ECONNREFUSED";
+        reject(new NodeUnreachable(connectFailure(address, error), { isRefused }));
+      });
+    });
+    socket.removeAllListeners("error");
+    const client = new NodeClient(socket, { host, port }, timeoutMs);
+    if (password === "" && user === undefined) return client;
+    try {
+      if (
+        address.userMayBePassword === true &&
+        !isErrorReply(await client.call("AUTH", toBytes(user ?? "")))
+      )
+        return client;
+      const reply = await client.call(
+        "AUTH",
+        ...(user === undefined ? [] : [toBytes(user)]),
+        password,
+      );
+      // A server without AUTH quotes the arguments of the unknown command.
+      if (isErrorReply(reply)) throw rejection(address, reply.text.replace(/, with args .*/s, ""));
+    } catch (thrown) {
+      client.close();
+      throw thrown;
+    }
+    return client;
+  }
+
+  /** Sends one request. An error reply is a value; no reply in time is {@link NodeUnreachable}. */
+  async call(...args: readonly string[]): Promise<ClientReply> {
+    if (this.#failure !== null) throw new NodeUnreachable(this.#failure.message);
+    const parts = args.map((text) => `$${text.length}\r\n${text}\r\n`);
+    this.#socket.write(Buffer.from(`*${args.length}\r\n${parts.join("")}`, "latin1"));
+    let timer: NodeJS.Timeout | undefined;
+    try {
+      return await new Promise<ClientReply>((resolve, reject) => {
+        timer = setTimeout(() => {
+          this.#fail(new Error(`no reply within ${this.#timeoutMs} ms`));
+        }, this.#timeoutMs);
+        this.#waiting.push({ resolve, reject });
+      });
+    } catch (thrown) {
+      throw new NodeUnreachable(thrown instanceof Error ? thrown.message : String(thrown));
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** True when requests may still be sent. */
+  get isOpen(): boolean {
+    return this.#failure === null;
+  }
+
+  close(): void {
+    this.#fail(new Error("the connection is closed"));
+  }
+
+  #receive(text: string): void {
+    this.#input += text;
+    if (this.#input.length > CLIENT_REPLY_BYTES_MAX) {
+      this.#fail(new Error("the reply is too long to come from a Paxlock node"));
+      return;
+    }
+    while (this.#waiting.length > 0) {
+      const parsed = parseReply(this.#input);
+      if (parsed === null) return;
+      if (parsed === "malformed") {
+        this.#fail(new Error("the reply is not RESP, so this is not a Paxlock node"));
+        return;
+      }
+      this.#input = this.#input.slice(parsed.end);
+      this.#waiting.shift()?.resolve(parsed.reply);
+    }
+  }
+
+  #fail(reason: Error): void {
+    if (this.#failure !== null) return;
+    this.#failure = reason;
+    this.#socket.destroy();
+    for (const { reject } of this.#waiting.splice(0)) reject(reason);
+  }
+}
+
+function connectFailure(address: NodeAddress, error: NodeJS.ErrnoException): string {
+  switch (String(error.code)) {
+    case "ECONNREFUSED":
+      return (
+        `no node answers at ${formatEndpoint(address)}; check that it is running and that --host ` +
+        "and --port are correct"
+      );
+    case "ENOTFOUND":
+    case "EAI_AGAIN":
+      return `cannot resolve the host name ${address.host}`;
+    default:
+      return `${formatEndpoint(address)} cannot be reached: ${tlsFailure(error.message) ?? errorMessage(error)}`;
+  }
+}

@@ -1,0 +1,350 @@
+/**
+ * `paxlock local`: runs a cluster on this machine, with one process per node. `npm start` runs this command.
+ * With `--nodes 1`, it is equivalent to `paxlock serve`.
+ *
+ * | event | result |
+ * |---|---|
+ * | a signal, or the terminal closes | stops all nodes gracefully; exit code 0 |
+ * | a second signal | kills all nodes; exit code 128 plus the signal number |
+ * | a node fails to start | stops the other nodes and prints the error; exit code 1 or 2 |
+ * | a node exits later | shows the node as down and continues, so that users can try a failover |
+ * | the last node exits | exit code 1 |
+ */
+import { existsSync } from "node:fs";
+import { createServer } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Configuration } from "../../config/configuration.ts";
+import { VERSION } from "../../config/version.ts";
+import { REPLICA_COUNTS } from "../../base/replica-counts.ts";
+import { VERDICT_EXIT_CODE } from "../../node/start-error.ts";
+import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
+import {
+  LocalFolderError,
+  nodePaths,
+  openLocalFolder,
+  readLocalCluster,
+  refuseCluster,
+  refuseLoneNode,
+} from "./local-folder.ts";
+import { openLocalHistory } from "./local-history.ts";
+import { LocalNode } from "./local-node.ts";
+import type { Shown, ShownNode } from "./local-text.ts";
+import { changes, isWhole, localScreen, tryLines } from "./local-text.ts";
+import { LOCAL_COMMAND, LOCAL_NODES } from "../own-commands.ts";
+import { loadProcessConfiguration, ownNumber, splitOptions } from "../own-options.ts";
+import { Screen } from "../output/screen.ts";
+import { reachable } from "../connection/target.ts";
+import { onHangup } from "../output/terminal.ts";
+
+/** A node's peer port is its client port plus this offset. */
+const PEER_PORT_DISTANCE = 10_000;
+const PORT_MAX = 65_535;
+const LOOK_INTERVAL_MS = 500;
+/** A node that has not stopped after this time is killed. */
+const STOP_LIMIT_MS = 30_000;
+
+/** The signals that stop all nodes, each with the exit code that is used if a second signal forces an immediate exit. */
+const STOP_SIGNALS = { SIGTERM: 143, SIGINT: 130 } as const;
+type StopSignal = keyof typeof STOP_SIGNALS;
+
+/** Options that this command sets for each node, so users cannot set them. */
+const SET_HERE = ["node-id", "peers", "join", "peer-bind"] as const;
+
+export async function local(argv: readonly string[]): Promise<void> {
+  const split = splitOptions(argv, LOCAL_COMMAND);
+  const nodes = ownNumber(split.own, {
+    name: "nodes",
+    min: 1,
+    max: LOCAL_NODES.max,
+    otherwise: LOCAL_NODES.default,
+  });
+  // The option of `serve` cannot be checked here, because it needs the peers.
+  const replicas = split.own.has("replicas")
+    ? ownNumber(split.own, { name: "replicas", min: 0, max: LOCAL_NODES.max, otherwise: 0 })
+    : null;
+  if (
+    replicas !== null &&
+    replicas !== 0 &&
+    !(REPLICA_COUNTS.includes(replicas) && replicas <= nodes)
+  ) {
+    throw new UsageError(
+      `--replicas must be 0, 3 or 5, and at most the number of nodes (${nodes})`,
+    );
+  }
+  const configuration = loadProcessConfiguration(split.serve);
+  try {
+    if (nodes === 1) {
+      refuseCluster(configuration.directory);
+      const history = await openLocalHistory(configuration, split.serve);
+      // Imported late, because the supervisor of a cluster needs neither the logger nor the storage engine.
+      await (await import("../serve.ts")).serve(history.serve, history.close);
+      return;
+    }
+    const problem = clusterProblem(configuration, nodes);
+    if (problem !== null) throw new UsageError(problem);
+    for (const warning of configuration.warnings) warn(warning);
+    await runCluster({ configuration, nodes, replicas, serve: split.serve });
+  } catch (thrown) {
+    if (!(thrown instanceof LocalFolderError)) throw thrown;
+    complain(thrown.message, EXIT.failed);
+  }
+}
+
+interface ClusterOptions {
+  readonly configuration: Configuration;
+  readonly nodes: number;
+  /** Null if the option is not given. */
+  readonly replicas: number | null;
+  /** Options of `serve` for every node. */
+  readonly serve: readonly string[];
+}
+
+/** The reason why a cluster cannot run with these options, or null. */
+function clusterProblem({ port, given }: Configuration, nodes: number): string | null {
+  const set = SET_HERE.find((name) => given.has(name));
+  if (set !== undefined) {
+    return (
+      `${set} is set by paxlock local for each node; omit it, or start the nodes yourself with ` +
+      "paxlock serve"
+    );
+  }
+  const announced = [...given].find((name) => /^announce-.*port$/.test(name));
+  if (announced !== undefined) {
+    return `${announced} would be the same for all nodes; start the nodes yourself with paxlock serve`;
+  }
+  const last = port + nodes - 1 + PEER_PORT_DISTANCE;
+  if (port === 0 || last > PORT_MAX) {
+    return (
+      `--port: a cluster of ${nodes} nodes needs a port from 1 to ` +
+      `${PORT_MAX - PEER_PORT_DISTANCE - nodes + 1}, because each node's peer port is ` +
+      `${PEER_PORT_DISTANCE} higher`
+    );
+  }
+  return null;
+}
+
+async function runCluster(options: ClusterOptions): Promise<void> {
+  const { configuration, nodes: count } = options;
+  const { port, bind, directory, password } = configuration;
+  refuseLoneNode(directory);
+  const ids = Array.from({ length: count }, (_, index) => index + 1);
+  const taken = await takenPort(
+    bind[0] ?? "",
+    ids.map((id) => port + id - 1),
+  );
+  if (taken !== null) {
+    complain(taken, EXIT.failed);
+    return;
+  }
+  const placed = count === LOCAL_NODES.placed && options.replicas === null ? { replicas: 3 } : {};
+  openLocalFolder(directory, { nodes: count, port, ...placed });
+  const { serve, close } = await openLocalHistory(configuration, options.serve);
+  // An existing cluster keeps the setting with which it was created.
+  const replicas = options.replicas ?? readLocalCluster(directory)?.replicas;
+  const peers = ids.map((id) => `${id}=127.0.0.1:${port + id - 1 + PEER_PORT_DISTANCE}`).join(",");
+  const host = reachable(bind[0] ?? "");
+  // All nodes are created here and now, so there is no existing cluster to wait for.
+  const isNew = ids.every((id) => !existsSync(nodePaths(directory, id).data));
+  const wait = isNew && !configuration.given.has("bootstrap-wait") ? ["--bootstrap-wait", "0"] : [];
+  const supervisor = new Supervisor(
+    ids.map((id) => {
+      const { data, log } = nodePaths(directory, id);
+      const own = ["--node-id", String(id), "--port", String(port + id - 1), "--dir", data];
+      for (const name of ["redlock", "sentinel", "cluster", "http"] as const) {
+        const first = configuration[`${name}Port`];
+        if (first > 0) own.push(`--${name}-port`, String(first + id - 1));
+      }
+      if (replicas !== undefined) own.push("--replicas", String(replicas));
+      const args = ["serve", ...serve, ...own, ...wait, "--peers", peers, "--log-format", "json"];
+      const command = [
+        process.execPath,
+        ...process.execArgv,
+        process.argv[1] ?? "",
+        ...args,
+      ] as const;
+      return new LocalNode({ id, host, port: port + id - 1, password, logFile: log, command });
+    }),
+    { directory, password: password !== "" },
+  );
+  const exitCode = await supervisor.run();
+  await close();
+  process.exit(exitCode);
+}
+
+/** Starts the nodes, displays their status and stops them. */
+class Supervisor {
+  readonly #nodes: readonly LocalNode[];
+  readonly #about: Pick<Shown, "directory" | "password">;
+  readonly #screen = new Screen(process.stdout);
+  readonly #takesEnter = process.stdin.isTTY && process.stdout.isTTY;
+  readonly #wake: { now: () => void } = { now: () => undefined };
+  #before: readonly ShownNode[] = [];
+  #saidReady = false;
+  #stopSignal: StopSignal | "SIGHUP" | null = null;
+  /** The first node that exited before it ever replied. */
+  #unstarted: LocalNode | null = null;
+  readonly #answered = new Set<LocalNode>();
+
+  constructor(nodes: readonly LocalNode[], about: Pick<Shown, "directory" | "password">) {
+    this.#nodes = nodes;
+    this.#about = about;
+  }
+
+  /** Returns the exit code. */
+  async run(): Promise<number> {
+    this.#listen();
+    if (!this.#screen.inPlace) {
+      const { length } = this.#nodes;
+      process.stdout.write(
+        `Paxlock ${VERSION} runs ${length} nodes; data and logs in ${this.#about.directory}, pid ${process.pid}\n`,
+      );
+    }
+    for (const node of this.#nodes) this.#start(node);
+    for (;;) {
+      await Promise.all(this.#nodes.map(async (node) => node.ask()));
+      for (const node of this.#nodes) if (node.state === "up") this.#answered.add(node);
+      this.#show();
+      if (this.#stopSignal !== null || this.#unstarted !== null) break;
+      if (this.#nodes.every(({ state }) => state === "ended")) {
+        complain("all nodes have exited", EXIT.failed);
+        return EXIT.failed;
+      }
+      await this.#pause();
+    }
+    return this.#stop();
+  }
+
+  #start(node: LocalNode): void {
+    node.start(() => {
+      // The other nodes can serve without one that has a verdict, for example because it was removed.
+      const hasVerdict = node.exitCode === VERDICT_EXIT_CODE && this.#nodes.length > 1;
+      if (!this.#answered.has(node) && !hasVerdict) this.#unstarted ??= node;
+      this.#wake.now();
+    });
+  }
+
+  async #stop(): Promise<number> {
+    for (const node of this.#nodes) node.signal("SIGTERM");
+    const endMs = performance.now() + STOP_LIMIT_MS;
+    let late = false;
+    while (this.#nodes.some(({ state }) => state !== "ended")) {
+      if (performance.now() > endMs && !late) {
+        late = true;
+        for (const node of this.#nodes) node.signal("SIGKILL");
+      }
+      this.#show();
+      await this.#pause();
+    }
+    this.#show();
+    const unstarted = this.#unstarted;
+    if (unstarted !== null && this.#stopSignal === null) {
+      const { id } = unstarted.options;
+      const why = unstarted.complaint === "" ? unstarted.ending : unstarted.complaint;
+      const code = unstarted.exitCode ?? EXIT.failed;
+      complain(`node ${id} could not start: ${why}; its log is ${unstarted.options.logFile}`, code);
+      return code === 0 ? EXIT.failed : code;
+    }
+    const failed = this.#nodes.find(({ exitCode }) => exitCode !== 0);
+    if (late && failed !== undefined) {
+      complain(`node ${failed.options.id} did not stop in time and was killed`, EXIT.failed);
+      return EXIT.failed;
+    }
+    return 0;
+  }
+
+  #listen(): void {
+    onHangup(() => {
+      this.#stopSignal ??= "SIGHUP";
+      this.#wake.now();
+    });
+    for (const [name, exitCode] of Object.entries(STOP_SIGNALS) as [StopSignal, number][]) {
+      process.on(name, () => {
+        if (this.#stopSignal !== null) {
+          for (const node of this.#nodes) node.signal("SIGKILL");
+          process.exit(exitCode);
+        }
+        this.#stopSignal = name;
+        this.#wake.now();
+      });
+    }
+    if (!this.#takesEnter) return;
+    // Reading fails when the terminal is closed.
+    process.stdin.on("error", () => undefined);
+    process.stdin.setEncoding("utf8").on("data", (text: string) => {
+      this.#screen.scrolled(text.split("\n").length - 1);
+      if (this.#stopSignal !== null) return;
+      for (const node of this.#nodes) if (node.state === "ended") this.#start(node);
+      this.#wake.now();
+    });
+  }
+
+  #show(): void {
+    const nodes = this.#nodes.map(
+      ({ state, pid, ending, complaint, status, options }): ShownNode => {
+        return { state, pid, ending, complaint, status, options };
+      },
+    );
+    const shown: Shown = {
+      ...this.#about,
+      version: VERSION,
+      nodes,
+      stopping: this.#stopSignal !== null,
+      enterStarts: this.#takesEnter,
+    };
+    if (this.#screen.inPlace) {
+      this.#screen.show(localScreen(shown));
+      return;
+    }
+    for (const line of changes(this.#before, nodes, shown.stopping))
+      process.stdout.write(`${line}\n`);
+    this.#before = nodes;
+    if (!this.#saidReady && isWhole(nodes)) {
+      this.#saidReady = true;
+      process.stdout.write(`ready; try: ${tryLines(shown).join("; ")}\n`);
+    }
+  }
+
+  /** Waits until the next status poll is due or an event interrupts the wait. */
+  async #pause(): Promise<void> {
+    const woken = new Promise<void>((resolve) => (this.#wake.now = resolve));
+    const stop = new AbortController();
+    await Promise.race([
+      woken,
+      sleep(LOOK_INTERVAL_MS, null, { signal: stop.signal }).catch(() => null),
+    ]);
+    stop.abort();
+  }
+}
+
+/** Returns an error message for the first client or peer port that is in use, or null if all are free. */
+async function takenPort(bound: string, ports: readonly number[]): Promise<string | null> {
+  for (const port of ports) {
+    for (const [host, tried] of [
+      [bound === "*" ? undefined : bound, port],
+      ["127.0.0.1", port + PEER_PORT_DISTANCE],
+    ] as const) {
+      const code = await listenFailure(host, tried);
+      if (code === null) continue;
+      const all = `${ports.join(", ")}, and each of these plus ${PEER_PORT_DISTANCE}`;
+      return code === "EADDRINUSE"
+        ? `port ${tried} is in use by another process; stop that process or choose another --port ` +
+            `(this cluster uses ${all})`
+        : `cannot listen on port ${tried} of ${host ?? "this machine"} (${code}); choose another --port or --bind`;
+    }
+  }
+  return null;
+}
+
+function listenFailure(host: string | undefined, port: number): Promise<string | null> {
+  return new Promise((resolve) => {
+    const server = createServer();
+    server.once("error", (error: NodeJS.ErrnoException) => {
+      resolve(error.code ?? error.message);
+    });
+    server.listen({ port, ...(host === undefined ? {} : { host }) }, () => {
+      server.close(() => {
+        resolve(null);
+      });
+    });
+  });
+}

@@ -1,0 +1,116 @@
+/** `paxlock history`: shows recorded lock events, or the holders and waiters of a lock at a past time. */
+import type { HistoryAnswer } from "../../base/history-query.ts";
+import { HISTORY_COUNT } from "../../base/history-query.ts";
+import { clockWarnings } from "../../history/answers.ts";
+import { eventsCsv, stateCsv } from "../../history/csv.ts";
+import { inOrder } from "../../history/event-order.ts";
+import { QueryError, TimeZone } from "../../history/times.ts";
+import { historyCommand, readAnswer } from "../../history/typed-query.ts";
+import { isErrorReply } from "../../resp/reply-parser.ts";
+import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
+import { eventsText, notesOf, stateText } from "./history-text.ts";
+import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
+import { HISTORY_COMMAND, LOCKS_SHOWN } from "../own-commands.ts";
+import { ownNumber, splitOptions, type SplitOptions } from "../own-options.ts";
+import { addressOf, databaseOf } from "../connection/target.ts";
+
+/** Longer than a node waits for the database, so that the node's error arrives first. */
+const REPLY_MS = 40_000;
+
+export async function history(argv: readonly string[]): Promise<void> {
+  if (argv[0] === "check") {
+    // Without a URL, "check" is the key of a lock.
+    if (/^(?:[^-]|--read-only$)/.test(argv[1] ?? "")) {
+      return (await import("./history-check.ts")).checkHistory(argv.slice(1));
+    }
+    warn('showing the lock named "check"; to test a database, run paxlock history check URL');
+  }
+  const split = splitOptions(argv, HISTORY_COMMAND);
+  const { own } = split;
+  const { default: otherwise, max } = LOCKS_SHOWN;
+  const limit = ownNumber(own, { name: "limit", min: 1, max, otherwise });
+  const { zone, args } = parseQuery(split);
+  let client: NodeClient | null = null;
+  try {
+    client = await NodeClient.open(addressOf(split), REPLY_MS);
+    const answer = await fetchPages(client, args, limit);
+    if (answer !== null) print(answer, zone, split);
+  } catch (thrown) {
+    if (!(thrown instanceof NodeUnreachable)) throw thrown;
+    complain(thrown.message, /\bWRONGPASS\b/.test(thrown.message) ? EXIT.failed : EXIT.unavailable);
+  } finally {
+    client?.close();
+  }
+}
+
+function parseQuery(split: SplitOptions): { readonly zone: TimeZone; readonly args: string[] } {
+  const { own, operands } = split;
+  const [key] = operands;
+  if (own.has("json") && own.has("csv")) {
+    throw new UsageError("--json and --csv cannot be used together");
+  }
+  if (own.has("at") && (own.has("from") || own.has("to"))) {
+    throw new UsageError("--at cannot be used together with --from or --to");
+  }
+  if (own.has("at") && key === undefined) throw new UsageError("--at needs a KEY");
+  const names = ["owner", "from", "to", "at", "tenant", "cluster"];
+  const query = {
+    ...Object.fromEntries(names.map((name) => [name, own.get(name)])),
+    key,
+    escaped: own.has("escaped"),
+    db: databaseOf(split) ?? undefined,
+  };
+  try {
+    const zone = new TimeZone(own.get("time-zone"));
+    return { zone, args: historyCommand(query, { zone, nowMs: Date.now() }) };
+  } catch (thrown) {
+    throw thrown instanceof QueryError ? new UsageError(thrown.message) : thrown;
+  }
+}
+
+/** Returns the newest `limit` events as one answer. Reports an error reply and returns null. */
+async function fetchPages(
+  client: NodeClient,
+  args: readonly string[],
+  limit: number,
+): Promise<HistoryAnswer | null> {
+  const pages: HistoryAnswer[] = [];
+  for (let missing = limit; ;) {
+    const cursor = pages.at(-1)?.cursor ?? null;
+    const count = ["COUNT", String(Math.min(missing, HISTORY_COUNT.max))];
+    const reply = await client.call(
+      ...args,
+      ...count,
+      ...(cursor === null ? [] : ["CURSOR", cursor]),
+    );
+    if (isErrorReply(reply)) {
+      const isTemporary = /^(TRYAGAIN|CLUSTERDOWN|LOADING) /.test(reply.text);
+      const message = Buffer.from(reply.text, "latin1").toString("utf8");
+      complain(message, isTemporary ? EXIT.unavailable : EXIT.failed);
+      return null;
+    }
+    const page = readAnswer(String(reply));
+    pages.push(page);
+    missing -= page.events.length;
+    if (page.cursor !== null && missing > 0) continue;
+    const [first = page] = pages;
+    const events = inOrder(pages.flatMap((each) => each.events));
+    // A clock step between two pages is visible only in the merged events.
+    const isWarned = first.warnings.some(({ code }) => code === "clock");
+    const warnings = [...first.warnings, ...(isWarned ? [] : clockWarnings(events))];
+    return { ...first, events, warnings, cursor: page.cursor };
+  }
+}
+
+function print(answer: HistoryAnswer, zone: TimeZone, { own, operands }: SplitOptions): void {
+  const isState = own.has("at");
+  const notes = notesOf(answer, zone);
+  if (own.has("json")) process.stdout.write(`${JSON.stringify({ zone: zone.name, ...answer })}\n`);
+  else if (own.has("csv")) {
+    process.stdout.write((isState ? stateCsv : eventsCsv)(answer, zone));
+    for (const note of notes) warn(note);
+  } else {
+    const lines = isState ? stateText(answer, zone) : eventsText(answer, zone, operands.length > 0);
+    process.stdout.write([...lines, ...notes.map((note) => `! ${note}`), ""].join("\n"));
+  }
+}

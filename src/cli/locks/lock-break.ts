@@ -1,0 +1,74 @@
+/**
+ * `paxlock break KEY`: asks for confirmation, then forcibly releases a lock.
+ *
+ * Exits with 0 if the lock was broken, and with 1 if the lock was free or has changed hands, or the user declined.
+ */
+import type { Client } from "../../client/client.ts";
+import { RefusedError } from "../../client/errors.ts";
+import type { InterveneOptions } from "../../client/intervene.ts";
+import type { LockInfo } from "../../client/replies.ts";
+import { quote } from "../../config/values.ts";
+import { withClient } from "../connection/cluster-client.ts";
+import { complain, EXIT, UsageError } from "../output/complain.ts";
+import { confirm } from "../output/confirm.ts";
+import { fetchLock } from "./lock-info.ts";
+import { infoText, type ShownLock } from "./locks-text.ts";
+import { notesText, searchKey } from "./other-namespaces.ts";
+import { BREAK_COMMAND } from "../own-commands.ts";
+import { splitOptions } from "../own-options.ts";
+
+export async function breakLock(argv: readonly string[]): Promise<void> {
+  const split = splitOptions(argv, BREAK_COMMAND);
+  const [key = ""] = split.operands;
+  const asks = !split.own.has("yes");
+  await withClient(split, "paxlock-break", async (client, namespaces) => {
+    if (asks && !process.stdin.isTTY) {
+      throw new UsageError(
+        "cannot ask for confirmation without a terminal; add --yes to break the lock",
+      );
+    }
+    const lock = asks ? await fetchLock(client, key) : null;
+    const target = asks ? targetOf(lock) : await presentTarget(client, key);
+    const coverage = await searchKey(namespaces, key);
+    process.stderr.write(notesText(coverage));
+    const name = quote(key) + coverage.where;
+    if (lock !== null && target !== null && !(await isConfirmed(lock, coverage.where))) {
+      complain("the lock was not broken", EXIT.failed);
+      return;
+    }
+    const reason = split.own.get("reason") ?? "";
+    const count = target === null ? 0 : await client.break(key, { ...target, reason });
+    if (count > 0) process.stdout.write(`${name} was taken from ${holders(count)}.\n`);
+    else if (target?.token === undefined) complain(`nobody holds ${name}`, EXIT.failed);
+    else complain(`${name} was not broken, because its holder has changed`, EXIT.failed);
+  });
+}
+
+/** Names the oldest holder, so that the break cannot hit a later one. Returns null for a free lock. */
+function targetOf(lock: LockInfo | null): InterveneOptions | null {
+  const token = lock?.holders[0]?.token;
+  return token === undefined ? null : { token };
+}
+
+async function presentTarget(client: Client, key: string): Promise<InterveneOptions | null> {
+  try {
+    return targetOf(await client.info(key));
+  } catch (thrown) {
+    // A user may have permission to break a lock, but not to inspect it.
+    if (thrown instanceof RefusedError && thrown.serverCode === "NOPERM") return {};
+    throw thrown;
+  }
+}
+
+/** Prints the lock's holders and asks for confirmation. */
+async function isConfirmed(lock: ShownLock, where: string): Promise<boolean> {
+  process.stdout.write(infoText(lock.key, lock, where));
+  const question =
+    "\nA holder may keep working as if it still had the lock. Take it from " +
+    `${holders(lock.holders.length)}?`;
+  return confirm(question);
+}
+
+function holders(count: number): string {
+  return count === 1 ? "its holder" : `its ${count} holders`;
+}

@@ -1,0 +1,228 @@
+/** The output of `paxlock locks` and `paxlock info`: holders and waiters, as tables or as JSON. */
+import type {
+  LockHolder,
+  LockInfo,
+  LockIntervention,
+  LockOptions,
+  LockWaiter,
+} from "../../client/replies.ts";
+import { table } from "../output/columns.ts";
+
+/** A lock with the first of those who wait for it. */
+export interface ShownLock extends LockInfo {
+  readonly key: string;
+  /** Set in a list, which can cover several databases. */
+  readonly db?: number;
+  readonly queue: readonly LockWaiter[];
+}
+
+/** Longer texts of users are cut in tables. */
+const CELL_LENGTH_MAX = 48;
+
+/** One row for each holder and waiter, under the key of their lock. */
+export function locksText(
+  locks: readonly ShownLock[],
+  { limit, more }: { readonly limit: number; readonly more: boolean },
+  where = "",
+): string {
+  if (locks.length === 0) return `No locks${where}.\n`;
+  const first = locks.some(({ db = 0 }) => db !== 0) ? 0 : 1;
+  const rows = locks.flatMap(lockRows).map((row) => row.slice(first));
+  const head = [
+    "db",
+    "key",
+    "mode",
+    "who",
+    "state",
+    "token",
+    "for",
+    "left",
+    "client",
+    "data",
+  ].slice(first);
+  const waiting = locks.reduce((sum, { waiters }) => sum + waiters, 0);
+  const count = `${plural(locks.length, "lock")}${where}, ${waiting} waiting`;
+  return [...table(head, rows), "", more ? moreText(limit) : count, ""].join("\n");
+}
+
+/** Said where not all locks are shown. */
+export function moreText(limit: number): string {
+  return `The first ${limit} locks; there are more: raise --limit, or use --match.`;
+}
+
+/** One JSON object in one line. Tokens are texts, since programs lose integers above 2^53. */
+export function lockJson(lock: ShownLock | null): string {
+  return `${JSON.stringify(lock, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value))}\n`;
+}
+
+/** A text that differs when something has happened to the locks, and not with time alone. */
+export function locksSignature(locks: readonly ShownLock[]): string {
+  return JSON.stringify(
+    locks.map(({ db, key, mode, holders, waiters, queue, revoke }) => [
+      db,
+      key,
+      mode,
+      waiters,
+      revoke?.reason ?? null,
+      holders.map(({ owner, token, holds }) => [owner, String(token), holds]),
+      queue.map(({ owner, position }) => [owner, position]),
+    ]),
+  );
+}
+
+/** The details of one lock. `where` names its namespace, see `Coverage`. */
+export function infoText(key: string, lock: ShownLock | null, where = ""): string {
+  if (lock === null) return `${shown(key)} is free${where}: it has no holders and no waiters.\n`;
+  const { holders, queue, waiters, revoke, lastBreak, delayMs } = lock;
+  const lines = [`${shown(key)}${where}: ${modeText(lock)}`];
+  if (holders.length === 0) lines.push("", "No holders.");
+  else {
+    const head = ["holder", "token", "holds", "for", "left", "client", "session", "data"];
+    lines.push(
+      "",
+      ...table(
+        head,
+        holders.map((holder) => holderCells(lock, holder)),
+      ),
+    );
+  }
+  if (delayMs > 0) {
+    lines.push(
+      "",
+      `Not granted for another ${time(delayMs)}: the last holder did not release it (lock delay).`,
+    );
+  }
+  if (waiters > 0) {
+    const head = ["waiter", "mode", "priority", "for", "left", "client", "ticket", "data"];
+    lines.push("", ...table(head, queue.map(waiterCells)));
+    if (queue.length < waiters) lines.push(`  and ${waiters - queue.length} more`);
+  } else lines.push("", "No waiters.");
+  if (revoke !== null) lines.push("", interventionText("It was revoked", revoke));
+  if (lastBreak !== null) lines.push("", interventionText("It was broken", lastBreak));
+  const options = optionTexts(lock.options);
+  if (options.length > 0) lines.push("", `Options: ${options.join(", ")}.`);
+  return `${lines.join("\n")}\n`;
+}
+
+/** `2 h 5 min`, `3.4 s`, `20 ms`: as exact as a person reads it. */
+export function time(ms: number): string {
+  if (ms < 1_000) return `${ms} ms`;
+  if (ms < 60_000) return `${(ms / 1_000).toFixed(1)} s`;
+  const minutes = Math.floor(ms / 60_000);
+  if (minutes < 60) return `${minutes} min ${Math.floor((ms % 60_000) / 1_000)} s`;
+  const hours = Math.floor(minutes / 60);
+  if (hours < 48) return `${hours} h ${minutes % 60} min`;
+  return `${Math.floor(hours / 24)} d ${hours % 24} h`;
+}
+
+/** Text of users as one cell: no control characters, which a terminal would obey, and not too long. */
+export function shown(text: string): string {
+  const clean = [...text].map((character) => (/\p{C}/u.test(character) ? "?" : character));
+  if (clean.length > CELL_LENGTH_MAX) return `${clean.slice(0, CELL_LENGTH_MAX - 1).join("")}…`;
+  return clean.length === 0 ? '""' : clean.join("");
+}
+
+function lockRows(lock: ShownLock): string[][] {
+  const rows = [
+    ...lock.holders.map((holder) => [
+      shown(holder.owner),
+      holder.holds === 1 ? "holds" : `holds ${holder.holds}×`,
+      String(holder.token),
+      time(holder.sinceMs),
+      left(holder.remainingMs),
+      clientText(holder),
+      holder.data === "" ? "" : shown(holder.data),
+    ]),
+    ...lock.queue.map((waiter) => [
+      shown(waiter.owner),
+      `waits, ${waiter.position}.`,
+      "",
+      time(waiter.waitedMs),
+      time(waiter.remainingMs),
+      clientText(waiter),
+      waiter.data === "" ? "" : shown(waiter.data),
+    ]),
+  ];
+  const hidden = lock.waiters - lock.queue.length;
+  if (hidden > 0) rows.push([`and ${hidden} more waiting`, "", "", "", "", "", ""]);
+  if (rows.length === 0) rows.push(["nobody", "", "", "", "", "", ""]);
+  return rows.map((row, index) =>
+    index === 0
+      ? [String(lock.db ?? 0), shown(lock.key), modeText(lock), ...row]
+      : ["", "", "", ...row],
+  );
+}
+
+function modeText({ mode, limit, holders }: LockInfo): string {
+  if (mode !== "permits") return mode;
+  return `permits ${holders.reduce((sum, { permits }) => sum + permits, 0)}/${limit}`;
+}
+
+function holderCells({ mode }: LockInfo, holder: LockHolder): string[] {
+  const { owner, token, holds, permits, remainingMs, sinceMs, session, data } = holder;
+  return [
+    shown(owner),
+    String(token),
+    mode === "permits" ? plural(permits, "permit") : String(holds),
+    time(sinceMs),
+    left(remainingMs),
+    clientText(holder) || "-",
+    session === "" ? "-" : shown(session),
+    data === "" ? "-" : shown(data),
+  ];
+}
+
+function waiterCells(waiter: LockWaiter): string[] {
+  const { position, owner, mode, priority, waitedMs, remainingMs } = waiter;
+  const { ticket, data } = waiter;
+  return [
+    `${position}. ${shown(owner)}`,
+    mode,
+    String(priority),
+    time(waitedMs),
+    time(remainingMs),
+    clientText(waiter) || "-",
+    ticket === "" ? "-" : shown(ticket),
+    data === "" ? "-" : shown(data),
+  ];
+}
+
+/** Those that are set. */
+function optionTexts({ limit, policy, maxTtlMs, delayMs, maxWaiters }: LockOptions): string[] {
+  return [
+    ...(limit === 0 ? [] : [`limit ${limit}`]),
+    ...(policy === "fifo" ? [] : ["by priority"]),
+    ...(maxTtlMs === 0 ? [] : [`leases up to ${time(maxTtlMs)}`]),
+    ...(delayMs === 0 ? [] : [`delay ${time(delayMs)}`]),
+    ...(maxWaiters === 0 ? [] : [`up to ${plural(maxWaiters, "waiter")}`]),
+  ];
+}
+
+/** Formats a client as `10.0.0.7:51234 (billing-1, user alice)`, without the default user. Empty if it is unknown. */
+function clientText({
+  address,
+  clientName,
+  user,
+}: Pick<LockHolder, "address" | "clientName" | "user">): string {
+  if (address === "") return "";
+  const names = [
+    ...(clientName === "" ? [] : [shown(clientName)]),
+    ...(user === "" || user === "default" ? [] : [`user ${shown(user)}`]),
+  ];
+  return names.length === 0 ? shown(address) : `${shown(address)} (${names.join(", ")})`;
+}
+
+function interventionText(what: string, intervention: LockIntervention): string {
+  const { reason, agoMs, by, byClientName, byUser } = intervention;
+  const who =
+    by === "" ? "" : ` from ${clientText({ address: by, clientName: byClientName, user: byUser })}`;
+  return `${what} ${time(agoMs)} ago${who}${reason === "" ? "" : `: ${shown(reason)}`}.`;
+}
+
+function left(remainingMs: number): string {
+  return remainingMs < 0 ? "no expiry" : time(remainingMs);
+}
+
+export function plural(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}

@@ -1,0 +1,84 @@
+/** Lists a cluster's namespaces, which are its numbered databases and its tenants, and opens a client for each. */
+import { Client } from "../../client/client.ts";
+import { Dialer } from "../../client/dialer.ts";
+import { ClientClosedError, RefusedError } from "../../client/errors.ts";
+import { clientSettings, type ClientOptions } from "../../client/options.ts";
+import { NODE_PLATFORM, type Platform } from "../../client/platform.ts";
+import { Requester } from "../../client/requester.ts";
+
+/** The number of a database, or the name of a tenant. */
+export type Namespace = number | string;
+
+export function namespaceText(namespace: Namespace): string {
+  return `${typeof namespace === "number" ? "database" : "tenant"} ${namespace}`;
+}
+
+export class Namespaces {
+  /** The namespace that the command line names. */
+  readonly selected: Namespace;
+  readonly #options: ClientOptions;
+  readonly #clients = new Map<Namespace, Client>();
+  readonly #dialer: Dialer;
+  readonly #requester: Requester;
+
+  constructor(options: ClientOptions, selected: Namespace) {
+    this.selected = selected;
+    this.#options = options;
+    this.#dialer = new Dialer(clientSettings(options), NODE_PLATFORM);
+    this.#requester = new Requester(this.#dialer);
+  }
+
+  /** A tenant's client can only inspect, revoke and break locks. */
+  client(namespace: Namespace): Client {
+    // A search may still be running when `--watch` is interrupted.
+    if (this.#dialer.closed.aborted) throw new ClientClosedError();
+    const client =
+      this.#clients.get(namespace) ??
+      (typeof namespace === "number"
+        ? new Client({ ...this.#options, db: namespace })
+        : new Client(this.#options, { connect: connectToTenant(namespace) }));
+    this.#clients.set(namespace, client);
+    return client;
+  }
+
+  /** Returns database 0 and the others that have keys. */
+  async databases(): Promise<number[]> {
+    return [...new Set([0, ...(await this.client(0).databases())])];
+  }
+
+  /** Returns null for a tenant's user, who has only one namespace. */
+  async tenants(): Promise<string[] | null> {
+    try {
+      const { reply } = await this.#requester.send("listing", ["TENANT", "LIST"], {
+        keys: ["tenants"],
+      });
+      return (reply as readonly (readonly ["name", string])[]).map(([, name]) => name);
+    } catch (thrown) {
+      if (
+        thrown instanceof RefusedError &&
+        thrown.message.includes("this user belongs to a tenant")
+      )
+        return null;
+      throw thrown;
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#dialer.close();
+    await Promise.all([...this.#clients.values()].map(async (client) => client.close()));
+  }
+}
+
+function connectToTenant(tenant: string): Platform["connect"] {
+  return (...connection) => {
+    const link = NODE_PLATFORM.connect(...connection);
+    return {
+      ready: link.ready,
+      call: async (args) =>
+        link.call(
+          args[0]?.startsWith("LOCK.") === true ? ["TENANT", "CALL", tenant, ...args] : args,
+        ),
+      close: () => link.close(),
+    };
+  };
+}

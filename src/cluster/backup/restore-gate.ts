@@ -1,0 +1,53 @@
+/**
+ * Records `--bootstrap restore` in the groups. Without the record, a node that lacks the option, or is restarted without
+ * it, would grant the locks of the lost cluster with low tokens and no hold.
+ */
+import type { GroupId } from "../../base/ids.ts";
+import { isError } from "../../base/reply.ts";
+import type { Group } from "../../group/group.ts";
+import { hasLeader } from "../../group/group.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import type { FeatureLevels } from "../feature-levels.ts";
+import { ignoresRestoreOption, isBootstrapping } from "../status/recovery-status.ts";
+
+export class RestoreGate {
+  readonly #context: NodeContext;
+  readonly #levels: FeatureLevels;
+  /** The groups whose record is written or on its way. */
+  readonly #sent = new Set<GroupId>();
+  #hasWarned = false;
+
+  constructor(context: NodeContext, levels: FeatureLevels) {
+    this.#context = context;
+    this.#levels = levels;
+  }
+
+  /** Call this periodically. */
+  run(): void {
+    const { options, groups, catalog, onEvent } = this.#context;
+    if (!this.#hasWarned && ignoresRestoreOption(this.#context)) {
+      this.#hasWarned = true;
+      onEvent({ kind: "restore-ignored" });
+    }
+    // The record cannot be undone, so adding the option to a node of a running cluster must not write it.
+    if (options.awaitsRestore !== true || !isBootstrapping(this.#context)) return;
+    const first = this.#context.group(0);
+    this.#record(first);
+    if (first.hosted?.restoreStage !== "awaiting") return;
+    // A node that has just restarted may not know the state of group 0 yet, so every group rejects requests itself. A
+    // later group might take no part in the restore, and would stay closed.
+    for (const group of groups) if (group.id < catalog.foundingGroups) this.#record(group);
+  }
+
+  #record(group: Group): void {
+    if (this.#sent.has(group.id) || !hasLeader(group)) return;
+    if (this.#levels.levelError("a restore", FEATURES.recovery) !== null) return;
+    if (!this.#levels.raise([group], FEATURES.recovery)) return;
+    this.#sent.add(group.id);
+    group.write(
+      { kind: "recovery-step", id: "", step: { name: "await" } },
+      { resolve: (reply) => void (isError(reply) && this.#sent.delete(group.id)) },
+    );
+  }
+}

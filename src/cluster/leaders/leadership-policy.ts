@@ -1,0 +1,268 @@
+/**
+ * Decides when this node transfers the leadership of a group.
+ *
+ * Each group has a preferred leader, which spreads the leaders evenly over the nodes that PAXOS.PREFER has named, or
+ * otherwise over all nodes. A node that is shutting down or has a failing disk transfers all its groups to other nodes.
+ *
+ * Groups return to their preferred leader one at a time (a _handback_). The preferred node must be caught up and must
+ * have been connected for `steadyMs`. The current leader must also have led for `steadyMs`, because the preferred node
+ * may have just given the group away for a good reason. If a handback does not last, the delay before the next one
+ * doubles, so that an unstable node cannot cause endless leader changes.
+ */
+import type { GroupId, Millis, NodeId, Slot } from "../../base/ids.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import type { HostedGroup } from "../../group/hosted-group.ts";
+import { isPreferred, preferenceOf } from "../../machine/leader-preference.ts";
+import { ManualHandovers } from "./manual-handovers.ts";
+import { spreadLeaders } from "./spread-leaders.ts";
+
+/**
+ * A follower counts as caught up if it lags by at most this many log entries. The leader learns a follower's progress
+ * only from heartbeats, and a busy group commits hundreds of entries between two heartbeats.
+ */
+export const CAUGHT_UP_LAG_MAX = 1_024;
+
+const HANDBACK_WAIT_MS_MAX = 60_000;
+
+/** How long a leader with a failing disk waits for other nodes to report that their disks are failing too. */
+const DISK_REPORT_WAIT_MS: Millis = 300;
+
+interface Handback {
+  readonly tick: number;
+  readonly waitMs: number;
+}
+
+/** Returns a group's voters, rotated by the group id so that the preferred leader comes first. */
+function votersByPreference(group: HostedGroup): readonly NodeId[] {
+  return rotated(votersOf(group), group.id);
+}
+
+function votersOf({ summary }: HostedGroup): readonly NodeId[] {
+  return summary.members.filter(({ voter }) => voter).map(({ id }) => id);
+}
+
+function rotated(nodes: readonly NodeId[], by: number): readonly NodeId[] {
+  const first = by % Math.max(1, nodes.length);
+  return [...nodes.slice(first), ...nodes.slice(0, first)];
+}
+
+/** Returns the node that should lead a group if the operator prefers none, or 0 if the group has no voters. */
+export function preferredLeader(group: HostedGroup): NodeId {
+  return votersByPreference(group)[0] ?? 0;
+}
+
+/** Only the group's leader may call this, because followers do not know each other's progress. */
+export function isCaughtUp(group: HostedGroup, node: NodeId): boolean {
+  return lagOf(group, node) <= CAUGHT_UP_LAG_MAX;
+}
+
+function lagOf({ summary, progress }: HostedGroup, node: NodeId): number {
+  return summary.chosenSlot - progress.chosenAt(node);
+}
+
+export class LeadershipPolicy {
+  readonly manual: ManualHandovers;
+  readonly #context: NodeContext;
+  /** The tick at which each peer connected. */
+  readonly #connectedSince = new Map<NodeId, number>();
+  /** For each group and learner, the tick at which the learner was first seen to be caught up. */
+  readonly #caughtUpSince = new Map<string, number>();
+  readonly #handbacks = new Map<GroupId, Handback>();
+  /** For each group that this node leads, the tick at which this policy first saw it as the leader. */
+  readonly #leaderSince = new Map<GroupId, number>();
+  #lastHandbackTick = 0;
+  /** The version of the leader preference to which {@link #handbacks} refers. */
+  #preferenceVersion = 0;
+  /** The tick at which this node's disk started failing, or null while the disk works. */
+  #diskFailedTick: number | null = null;
+  /** For each group, the log index whose commit proves that a majority can write without this node's disk. */
+  readonly #proofIndexes = new Map<GroupId, Slot>();
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+    this.manual = new ManualHandovers(context);
+  }
+
+  connected(peer: NodeId): void {
+    this.#connectedSince.set(peer, this.#context.tick);
+  }
+
+  disconnected(peer: NodeId): void {
+    this.#connectedSince.delete(peer);
+  }
+
+  /**
+   * True if `node` may have started less than one leader lease ago. Such a node makes no Paxos promises yet [P8], so a
+   * transfer to it would leave the group without a leader until the next election timeout.
+   */
+  mayHaveJustStarted(node: NodeId, { summary }: HostedGroup): boolean {
+    const since = this.#connectedSince.get(node);
+    if (since === undefined) return false;
+    // The node's waiting period starts with its first tick, which may come one tick after it has connected.
+    return this.#msSince(since) < summary.leaseMs + 2 * this.#context.timings.tickMs;
+  }
+
+  /**
+   * A replica that was just created from a snapshot also waits for one lease before it promises. Call this repeatedly
+   * for a learner that has caught up. It returns true once that wait is certainly over.
+   */
+  hasOutwaitedLease(node: NodeId, { id, summary }: HostedGroup): boolean {
+    const name = `${id} ${node}`;
+    const since = this.#caughtUpSince.get(name) ?? this.#context.tick;
+    const isOver = this.#msSince(since) >= summary.leaseMs;
+    if (isOver) this.#caughtUpSince.delete(name);
+    else this.#caughtUpSince.set(name, since);
+    return isOver;
+  }
+
+  /**
+   * Transfers this node's groups to other nodes. Call this periodically while the disk is failing.
+   *
+   * A group is transferred only after the other nodes have committed an entry without this node. If a majority of
+   * disks is full, no new leader could be elected, so the current leader stays and keeps serving reads.
+   */
+  giveUpForDisk(): void {
+    this.#diskFailedTick ??= this.#context.tick;
+    // All disks store the same entries, so they tend to fill up at almost the same time.
+    if (this.#msSince(this.#diskFailedTick) < DISK_REPORT_WAIT_MS) return;
+    for (const group of this.#context.hosted) {
+      if (!group.isLeader || group.alone || group.summary.refusesWrites) continue;
+      // Entries that were in flight when the disk failed may have filled the other disks as well. Only a later entry
+      // proves that a majority can still write.
+      const proof = this.#proofIndexes.get(group.id) ?? group.progress.nextSlot;
+      this.#proofIndexes.set(group.id, proof);
+      if (group.summary.chosenSlot < proof) group.openEntry();
+      else this.giveUp(group);
+    }
+  }
+
+  /** Starts transferring all groups. Returns true while this node still leads a group that has other members. */
+  giveUpAll(): boolean {
+    const led = this.#context.hosted.filter((group) => group.isLeader && !group.alone);
+    for (const group of led) this.giveUp(group);
+    return led.length > 0;
+  }
+
+  /** Transfers a group to the best successor. Does nothing if no node can take over now. */
+  giveUp(group: HostedGroup): void {
+    if (this.#successors(group).some((node) => group.handOver(node))) this.#context.wake(group.id);
+  }
+
+  /** Returns at most one group to its preferred leader. Call this only while the disk works. */
+  giveBack(): void {
+    const { handbackIntervalMs } = this.#context.timings;
+    this.#diskFailedTick = null;
+    this.#proofIndexes.clear();
+    this.#trackLeadership();
+    if (this.#msSince(this.#lastHandbackTick) < handbackIntervalMs) return;
+    const spread = this.#spreadLeaders();
+    for (const group of this.#context.hosted) {
+      if (!group.leads || group.alone) continue;
+      const targets = this.#handbackTargets(group, spread);
+      if (targets.length === 0) this.manual.settle(group.id);
+      if (this.manual.isKept(group)) continue;
+      if (!targets.some((node) => this.#isHandbackDue(group, node) && group.handOver(node)))
+        continue;
+      this.#recordHandback(group.id);
+      this.#context.wake(group.id);
+      return;
+    }
+  }
+
+  /** Lists the groups that this node keeps only because of PAXOS.HANDOVER. */
+  handedOverGroups(): readonly GroupId[] {
+    const kept = this.#context.hosted.filter((group) => this.manual.isKept(group));
+    const spread = kept.length === 0 ? null : this.#spreadLeaders();
+    return kept
+      .filter((group) => this.#handbackTargets(group, spread).length > 0)
+      .map(({ id }) => id);
+  }
+
+  /**
+   * Lists the nodes that should lead a group rather than this one, best first. The first choice depends only on
+   * replicated state, and a named node yields to no other. Nodes with different links thus cannot pass a group in a circle.
+   */
+  #handbackTargets(
+    group: HostedGroup,
+    spread: ReadonlyMap<GroupId, NodeId> | null,
+  ): readonly NodeId[] {
+    const { self, reports } = this.#context;
+    const named = this.#namedVoters(group);
+    const first = spread?.get(group.id) ?? named[0] ?? preferredLeader(group);
+    if (first === self) return [];
+    if (named.length === 0 || named.includes(self)) return [first];
+    const working = named.filter(
+      (node) => this.#connectedSince.has(node) && reports.diskFailureOf(node) === "",
+    );
+    if (working.length > 0) return [first, ...working];
+    return [preferredLeader(group)].filter((node) => node !== self);
+  }
+
+  /** Lists the voters that PAXOS.PREFER has named, best first. The groups of one node have different second choices. */
+  #namedVoters(group: HostedGroup): readonly NodeId[] {
+    const { map } = this.#context.routes;
+    const named = votersOf(group).filter((node) => isPreferred(map, group.id, node));
+    const [first, ...others] = rotated(named, group.id);
+    return first === undefined
+      ? []
+      : [first, ...rotated(others, Math.floor(group.id / named.length))];
+  }
+
+  /** With placement, rotating by the group id would give some nodes several busy groups and others none. */
+  #spreadLeaders(): ReadonlyMap<GroupId, NodeId> | null {
+    const { routes, groups } = this.#context;
+    if (routes.map.placement === undefined || this.#leaderSince.size === 0) return null;
+    const busy = groups.filter(({ summary }) => summary.slots.size > 0);
+    return spreadLeaders(
+      routes.map,
+      busy.map(({ id }) => id),
+    );
+  }
+
+  #trackLeadership(): void {
+    const { version } = preferenceOf(this.#context.routes.map);
+    // Transfers that followed an earlier preference say nothing about the stability of a node.
+    if (version !== this.#preferenceVersion) this.#handbacks.clear();
+    this.#preferenceVersion = version;
+    for (const { id, leads } of this.#context.hosted) {
+      if (!leads) this.#leaderSince.delete(id);
+      else if (!this.#leaderSince.has(id)) this.#leaderSince.set(id, this.#context.tick);
+    }
+  }
+
+  #isHandbackDue(group: HostedGroup, preferred: NodeId): boolean {
+    if (preferred === 0 || preferred === this.#context.self) return false;
+    const { steadyMs } = this.#context.timings;
+    const leaderSince = this.#leaderSince.get(group.id);
+    if (leaderSince === undefined || this.#msSince(leaderSince) < steadyMs) return false;
+    if (this.#context.reports.diskFailureOf(preferred) !== "") return false;
+    const since = this.#connectedSince.get(preferred);
+    if (since === undefined || this.#msSince(since) < steadyMs) return false;
+    const last = this.#handbacks.get(group.id);
+    if (last !== undefined && this.#msSince(last.tick) < last.waitMs) return false;
+    return isCaughtUp(group, preferred);
+  }
+
+  #recordHandback(group: GroupId): void {
+    const { tick, timings } = this.#context;
+    const last = this.#handbacks.get(group);
+    const isRecent = last !== undefined && this.#msSince(last.tick) < HANDBACK_WAIT_MS_MAX;
+    const waitMs = isRecent ? Math.min(last.waitMs * 2, HANDBACK_WAIT_MS_MAX) : timings.steadyMs;
+    this.#handbacks.set(group, { tick, waitMs });
+    this.#lastHandbackTick = tick;
+  }
+
+  /** Lists the voters that could take over: caught-up voters in order of preference, then the others by lag. */
+  #successors(group: HostedGroup): readonly NodeId[] {
+    const { self, reports } = this.#context;
+    const lag = (node: NodeId): number => (isCaughtUp(group, node) ? 0 : lagOf(group, node));
+    return [...new Set([...this.#namedVoters(group), ...votersByPreference(group)])]
+      .filter((node) => node !== self && this.#connectedSince.has(node))
+      .filter((node) => !this.mayHaveJustStarted(node, group) && reports.diskFailureOf(node) === "")
+      .sort((one, other) => lag(one) - lag(other));
+  }
+
+  #msSince(tick: number): number {
+    return (this.#context.tick - tick) * this.#context.timings.tickMs;
+  }
+}

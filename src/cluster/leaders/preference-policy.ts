@@ -1,0 +1,103 @@
+/**
+ * Writes the leader preference to the cluster map: for PAXOS.PREFER, and when nodes leave or change their zone.
+ *
+ * The map lists the nodes of the preferred zones. If each node resolved the zones from the reports that it has received,
+ * the nodes could disagree about a node that is down, and would then pass a group back and forth.
+ */
+import type { NodeId } from "../../base/ids.ts";
+import type { ErrorReply } from "../../base/reply.ts";
+import { isError, OK } from "../../base/reply.ts";
+import type { PreferRequest } from "../../commands/paxos/paxos-prefer.ts";
+import { preferenceReply } from "../../commands/paxos/paxos-prefer.ts";
+import * as errors from "../../group/error-replies.ts";
+import type { ReplySink } from "../../group/request.ts";
+import { wrapSink } from "../../group/request.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import { preferenceOf } from "../../machine/leader-preference.ts";
+import { mapOfReply, READ_MAP } from "../../machine/moves/map-operations.ts";
+import { zoneOf } from "../../machine/placement.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import type { FeatureLevels } from "../feature-levels.ts";
+
+export class PreferencePolicy {
+  readonly #context: NodeContext;
+  readonly #levels: FeatureLevels;
+  #isWriting = false;
+
+  constructor(context: NodeContext, levels: FeatureLevels) {
+    this.#context = context;
+    this.#levels = levels;
+  }
+
+  /** Call this periodically on every node. */
+  run(): void {
+    const { routes, members, hosted } = this.#context;
+    const { leaders } = routes.map;
+    if (leaders === undefined || hosted[0]?.leads !== true || this.#isWriting) return;
+    const { version: expected, zones } = leaders;
+    const nodes = members
+      .map(({ id }) => id)
+      .filter((id) => {
+        const zone = zones.length === 0 ? null : this.#zoneOf(id);
+        return zone === null ? leaders.nodes.includes(id) : zones.includes(zone);
+      });
+    if (nodes.length === leaders.nodes.length && nodes.every((id) => leaders.nodes.includes(id)))
+      return;
+    this.#isWriting = true;
+    this.#context
+      .group(0)
+      .write(
+        { kind: "leader-preference", expected, nodes, zones },
+        { resolve: () => void (this.#isWriting = false) },
+      );
+  }
+
+  /** Returns false, and never resolves `sink`, if the cluster is not ready yet and the caller must try again. */
+  request(request: PreferRequest, sink: ReplySink): boolean {
+    const group = this.#context.group(0);
+    if (request.kind === "show") {
+      group.read(
+        READ_MAP,
+        wrapSink(sink, (reply) => {
+          const map = mapOfReply(reply);
+          sink.resolve(map === null ? reply : preferenceReply(preferenceOf(map)));
+        }),
+      );
+      return true;
+    }
+    const { zones } = request;
+    const error =
+      this.#levels.levelError("PAXOS.PREFER", FEATURES.leaderPreference) ??
+      this.#nameError(request);
+    if (error !== null) {
+      sink.resolve(error);
+      return true;
+    }
+    if (!this.#levels.raise([group], FEATURES.leaderPreference)) return false;
+    const nodes = [...request.nodes, ...zones.flatMap((zone) => this.#nodesIn(zone))];
+    group.write(
+      { kind: "leader-preference", expected: null, nodes, zones },
+      wrapSink(sink, (reply) => sink.resolve(isError(reply) ? reply : OK)),
+    );
+    return true;
+  }
+
+  #nameError({ nodes, zones }: Extract<PreferRequest, { kind: "set" }>): ErrorReply | null {
+    const stranger = nodes.find((node) => !this.#context.members.some(({ id }) => id === node));
+    if (stranger !== undefined) return errors.notAMember(stranger);
+    if (zones.every((zone) => zone !== "" && this.#nodesIn(zone).length > 0)) return null;
+    const known = this.#context.members.map(({ id }) => this.#zoneOf(id) ?? "");
+    return errors.unknownZone([...new Set(known.filter((zone) => zone !== ""))]);
+  }
+
+  #nodesIn(zone: string): NodeId[] {
+    return this.#context.members.map(({ id }) => id).filter((id) => this.#zoneOf(id) === zone);
+  }
+
+  /** Returns null if the zone is unknown, because the node has not reported since this node started. */
+  #zoneOf(node: NodeId): string | null {
+    const { self, options, reports, routes } = this.#context;
+    if (node === self) return options.zone ?? "";
+    return reports.of(node)?.zone ?? (zoneOf(routes.map, node) || null);
+  }
+}

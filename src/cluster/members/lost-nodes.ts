@@ -1,0 +1,85 @@
+/**
+ * Ends the lock sessions of failed nodes, so that their unreachable clients do not block other clients.
+ *
+ * A group's leader ends the sessions of every node that has been silent for the session timeout. A new leader starts
+ * the timeout afresh. A restarted node ends the sessions of its own earlier boots, whose connections no longer exist.
+ * With placement, the node may have no replica of the group, so the leader also does that, using the node's reports.
+ *
+ * The timeout is counted in ticks, so a node that resumes after a pause does not take all other nodes for failed.
+ */
+import type { GroupId, NodeId } from "../../base/ids.ts";
+import type { SessionView } from "../../machine/locks/lock-views.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import type { LockCleanups } from "../../router/lock-cleanups.ts";
+import { isFormerMember } from "./roster-policy.ts";
+
+export class LostNodes {
+  readonly #context: NodeContext;
+  readonly #cleanups: LockCleanups;
+  /** The tick at which the last message from each node arrived. */
+  readonly #heardTick = new Map<NodeId, number>();
+  /** For each group that this node leads, the tick at which its current term was first seen here. */
+  readonly #leaderSinceTick = new Map<GroupId, number>();
+
+  constructor(context: NodeContext, cleanups: LockCleanups) {
+    this.#context = context;
+    this.#cleanups = cleanups;
+  }
+
+  heard(node: NodeId): void {
+    this.#heardTick.set(node, this.#context.tick);
+  }
+
+  /** Ends the sessions of lost nodes. Call this several times per session timeout. */
+  run(): void {
+    const { tick, groups, catalog } = this.#context;
+    // A removed node is cut off before its verdict stops it. Until then, its clients stay connected and rely on their
+    // bound locks, so its timeout starts only when the removal is recorded.
+    for (const [node, { isRemoved }] of catalog.roster.directories) {
+      if (!isRemoved && isFormerMember(this.#context, node)) this.heard(node);
+    }
+    for (const group of groups) {
+      if (group.hosted?.leads !== true) this.#leaderSinceTick.delete(group.id);
+      else if (!this.#leaderSinceTick.has(group.id)) this.#leaderSinceTick.set(group.id, tick);
+      const sessions = group.hosted?.queries.sessions(0) ?? [];
+      for (const [node, boot] of this.#lostBoots(group.id, sessions)) {
+        this.#endSessions(group.id, node, boot);
+      }
+    }
+  }
+
+  /** Maps each lost node to the latest boot whose sessions must end. */
+  #lostBoots(group: GroupId, sessions: readonly SessionView[]): ReadonlyMap<NodeId, number> {
+    const { self, boot } = this.#context;
+    const lost = new Map<NodeId, number>();
+    for (const { node, boot: sessionBoot, endsMs } of sessions) {
+      if (endsMs !== 0) continue;
+      if (node === self) {
+        if (sessionBoot < boot) lost.set(self, boot - 1);
+      } else if (this.#isLost(group, node) || this.#hasRestarted(group, node, sessionBoot)) {
+        lost.set(node, Math.max(sessionBoot, lost.get(node) ?? 0));
+      }
+    }
+    return lost;
+  }
+
+  #hasRestarted(group: GroupId, node: NodeId, sinceBoot: number): boolean {
+    return (
+      this.#leaderSinceTick.has(group) && (this.#context.reports.of(node)?.boot ?? 0) > sinceBoot
+    );
+  }
+
+  #isLost(group: GroupId, node: NodeId): boolean {
+    const leaderSince = this.#leaderSinceTick.get(group);
+    if (leaderSince === undefined) return false;
+    const { tick, timings } = this.#context;
+    const silentSince = Math.max(leaderSince, this.#heardTick.get(node) ?? -Infinity);
+    return (tick - silentSince) * timings.tickMs >= timings.sessionTimeoutMs;
+  }
+
+  #endSessions(group: GroupId, node: NodeId, boot: number): void {
+    const graceMs = this.#context.timings.sessionGraceMs;
+    const name = `lost ${group} ${node} ${boot}`;
+    this.#cleanups.send(group, { kind: "lock-node-lost", node, boot, graceMs }, { name });
+  }
+}

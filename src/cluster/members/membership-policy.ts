@@ -1,0 +1,142 @@
+/**
+ * Steers the members of each group toward their goal, one change at a time [P10]. The goal is stored in group 0, so an
+ * interrupted change completes without the operator.
+ *
+ * Without placement, the goal is the membership of group 0, which only operators change. With placement, it is the
+ * group's hosts in the cluster map. Group 0 then keeps all nodes as members, and its hosts are its voters.
+ */
+import type { NodeId, Slot } from "../../base/ids.ts";
+import { hostsOf, placementVersion } from "../../machine/placement.ts";
+import type { Member, MemberChange } from "../../paxos/members.ts";
+import type { HostedGroup } from "../../group/hosted-group.ts";
+import { isCaughtUp, type LeadershipPolicy } from "../leaders/leadership-policy.ts";
+import { isRosterBehind } from "./roster-policy.ts";
+import { READ_VERSION, readLatestVersion } from "../../router/lock-version.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+
+export class MembershipPolicy {
+  readonly #context: NodeContext;
+  readonly #leadership: LeadershipPolicy;
+  /** For a group's member list, a version of group 0 that is at least as new. Infinity while it is being read. */
+  readonly #goalVersions = new WeakMap<readonly Member[], Slot>();
+
+  constructor(context: NodeContext, leadership: LeadershipPolicy) {
+    this.#context = context;
+    this.#leadership = leadership;
+  }
+
+  /** Starts the next membership change in each group that this node leads. */
+  run(): void {
+    const context = this.#context;
+    for (const group of context.hosted) {
+      const change = group.leads ? nextChange(context, group, this.#leadership) : null;
+      if (change === null) continue;
+      if (group.id === 0 && change.kind === "promote" && isRosterBehind(context)) continue;
+      // A leader cannot remove or demote itself, so it transfers leadership and leaves that to its successor.
+      if (change.id === context.self) this.#leadership.giveUp(group);
+      else if (this.#mayUndoChange(group, change)) continue;
+      else if (group.changeMembers(change) === null) context.wake(group.id);
+    }
+  }
+
+  /**
+   * True until this node's copy of group 0 is known to be as new as the group's members. An older copy would undo the
+   * latest change. Without placement, that closes and reopens a reply window, so a resent write would run twice.
+   */
+  #mayUndoChange({ summary }: HostedGroup, { kind }: MemberChange): boolean {
+    const first = this.#context.group(0);
+    if (kind === "promote" || summary.clusterNodes.length > 0) return false;
+    // The read succeeds only if this node has the lease of group 0.
+    if (first.tryRead(READ_VERSION) !== undefined) return false;
+    const { members } = summary;
+    const versions = this.#goalVersions;
+    if (!versions.has(members)) {
+      versions.set(members, Infinity);
+      readLatestVersion(first, (version) => {
+        if (version === null) versions.delete(members);
+        else versions.set(members, version);
+      });
+    }
+    return first.summary.lockVersion < (versions.get(members) ?? Infinity);
+  }
+}
+
+function nextChange(
+  context: NodeContext,
+  group: HostedGroup,
+  leadership: LeadershipPolicy,
+): MemberChange | null {
+  const isPlaced = context.routes.map.placement !== undefined;
+  // Do not remove a member before the group has logged the cluster's node list, or the removed node could no
+  // longer forward writes [G3]. If the group has the list but the map has no placement, this node's copy of the
+  // map is stale.
+  if (isPlaced !== group.summary.clusterNodes.length > 0) return null;
+  // A map that is older than the seal may name hosts on the other side of a split.
+  if (placementVersion(context.routes.map) < (group.summary.ownership.seal?.version ?? 0))
+    return null;
+  return isPlaced ? towardHosts(context, group, leadership) : towardMembers(group, context.members);
+}
+
+/**
+ * No step reduces the number of failures that the group survives, even if this node's map is out of date. A learner
+ * counts for no majority, and is promoted only while it works. A voter leaves only if more than the desired number
+ * remain, and only if it is unreachable or all desired hosts are working voters.
+ */
+function towardHosts(
+  context: NodeContext,
+  group: HostedGroup,
+  leadership: LeadershipPolicy,
+): MemberChange | null {
+  const { self, outbound, reports } = context;
+  const { members, clusterNodes } = group.summary;
+  const hosts = hostsOf(context.routes.map, group.id);
+  const isReachable = (id: NodeId): boolean => id === self || outbound.isConnected(id);
+  const isWorking = (id: NodeId): boolean =>
+    isReachable(id) && reports.diskFailureOf(id) === "" && mayPromote(group, id);
+  const desired = members.filter(({ id }) => hosts.includes(id));
+  const extra = members.filter(({ id }) => !hosts.includes(id));
+
+  const ready = desired.find(
+    ({ id, voter }) => !voter && isWorking(id) && leadership.hasOutwaitedLease(id, group),
+  );
+  if (ready !== undefined) return { kind: "promote", id: ready.id };
+  const learner = extra.find(({ voter }) => !voter);
+  if (learner !== undefined && group.id !== 0 && group.membersAreSettled) {
+    return { kind: "remove", id: learner.id };
+  }
+  const missing = context.members.find(
+    ({ id }) => hosts.includes(id) && !desired.some((member) => member.id === id),
+  );
+  // A member may become the leader, whose own writes bypass admission. So the vote fence must come first [G3].
+  if (missing !== undefined && clusterNodes.includes(missing.id)) {
+    return { kind: "add", id: missing.id, address: missing.address };
+  }
+
+  if (members.filter(({ voter }) => voter).length <= hosts.length) return null;
+  const leaving = extra.filter(({ voter }) => voter).map(({ id }) => id);
+  const isComplete =
+    desired.length === hosts.length && desired.every(({ id, voter }) => voter && isWorking(id));
+  // The leader leaves last, so that its successor is one of the desired hosts.
+  const id =
+    leaving.find((node) => !isReachable(node)) ??
+    (isComplete ? (leaving.find((node) => node !== self) ?? leaving[0]) : undefined);
+  // A removed node deletes its replica, so it is demoted first. It is removed once the other voters durably know that
+  // they no longer need its vote [G1].
+  return id === undefined ? null : { kind: "demote", id };
+}
+
+/** Returns the next change toward `wanted`: first add missing nodes, then promote learners, then remove extra nodes. */
+function towardMembers(group: HostedGroup, wanted: readonly Member[]): MemberChange | null {
+  const { members } = group.summary;
+  const missing = wanted.find(({ id }) => !members.some((member) => member.id === id));
+  if (missing !== undefined) return { kind: "add", id: missing.id, address: missing.address };
+  const ready = members.find(({ id, voter }) => !voter && mayPromote(group, id));
+  if (ready !== undefined) return { kind: "promote", id: ready.id };
+  const extra = members.find(({ id }) => !wanted.some((member) => member.id === id));
+  return extra === undefined ? null : { kind: "remove", id: extra.id };
+}
+
+function mayPromote(group: HostedGroup, node: NodeId): boolean {
+  // A learner that has never replied is not caught up, even if the log is short.
+  return group.progress.chosenAt(node) > 0 && isCaughtUp(group, node);
+}

@@ -1,0 +1,97 @@
+/**
+ * Keeps the roster in group 0 current [D2]. The leader of that group writes it.
+ *
+ *     member that the leader has met ─▶ directory recorded ── left every group ─▶ removed
+ *
+ * The removal is recorded after the membership change, because it stops the node. Until the node has left every group,
+ * one of them may need its vote.
+ */
+import type { NodeId } from "../../base/ids.ts";
+import type { MemberDirectory } from "../../base/roster.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import { partOfNode } from "../../machine/split/sides.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import type { FeatureLevels } from "../feature-levels.ts";
+
+export class RosterPolicy {
+  readonly #context: NodeContext;
+  readonly #levels: FeatureLevels;
+  /** The nodes whose record has no reply yet. */
+  readonly #writing = new Set<NodeId>();
+  /** The tick since which no group has needed a former member. */
+  readonly #unneededSince = new Map<NodeId, number>();
+
+  constructor(context: NodeContext, levels: FeatureLevels) {
+    this.#context = context;
+    this.#levels = levels;
+  }
+
+  /** Call this periodically. */
+  run(): void {
+    const first = this.#context.group(0);
+    if (first.hosted?.leads !== true) {
+      this.#unneededSince.clear();
+      return;
+    }
+    const changes = [...unrecordedMembers(this.#context), ...this.#removals()];
+    if (changes.length === 0) return;
+    const level = FEATURES.memberDirectories;
+    if (this.#levels.levelError("the roster", level) !== null) return;
+    if (!this.#levels.raise([first], level)) return;
+    for (const [node, directory] of changes.filter(([id]) => !this.#writing.has(id))) {
+      this.#writing.add(node);
+      const resolve = (): void => void this.#writing.delete(node);
+      first.write({ kind: "member-directory", node, ...directory }, { resolve });
+    }
+  }
+
+  /** A removed node gets one request timeout to answer its clients, which may be waiting for this very removal. */
+  #removals(): Change[] {
+    const { catalog, tick, requestTicks } = this.#context;
+    const removals: Change[] = [];
+    for (const [node, { id, isRemoved }] of catalog.roster.directories) {
+      if (isRemoved || !this.#isUnneeded(node)) {
+        this.#unneededSince.delete(node);
+        continue;
+      }
+      const since = this.#unneededSince.get(node) ?? tick;
+      this.#unneededSince.set(node, since);
+      if (tick - since >= requestTicks) removals.push([node, { id, isRemoved: true }]);
+    }
+    return removals;
+  }
+
+  /** A voter that restarts uses the members of its last checkpoint, so the change must be in a majority of those. */
+  #isUnneeded(node: NodeId): boolean {
+    if (!isFormerMember(this.#context, node)) return false;
+    return this.#context.groups.every(
+      ({ summary, hosted }) =>
+        !summary.members.some(({ id }) => id === node) && (hosted?.membersAreSettled ?? true),
+    );
+  }
+}
+
+type Change = readonly [NodeId, MemberDirectory];
+
+function unrecordedMembers({ members, catalog, outbound }: NodeContext): Change[] {
+  const { directories } = catalog.roster;
+  return members.flatMap(({ id: node }): Change[] => {
+    const id = directories.has(node) ? null : outbound.directoryOf(node);
+    return id === null ? [] : [[node, { id, isRemoved: false }]];
+  });
+}
+
+/**
+ * True while this node knows a member's directory that the roster lacks. Membership changes wait meanwhile, so that every later
+ * leader knows the directories of all earlier members.
+ */
+export function isRosterBehind(context: NodeContext): boolean {
+  if (context.group(0).summary.level < FEATURES.memberDirectories) return false;
+  return unrecordedMembers(context).length > 0;
+}
+
+/** True if `node` was a member and has been removed. A node that left in a split was not removed. */
+export function isFormerMember({ members, catalog, routes }: NodeContext, node: NodeId): boolean {
+  if (!catalog.roster.directories.has(node) || members.some(({ id }) => id === node)) return false;
+  return partOfNode(routes.map, node) === undefined;
+}

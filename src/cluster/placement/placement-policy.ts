@@ -1,0 +1,201 @@
+/**
+ * Turns placement on, for PAXOS.REPLICAS or `--replicas`, and keeps the facts about nodes up to date: their zones in
+ * the cluster map, and the cluster's node list in every group [G3].
+ */
+import type { GroupId, NodeId } from "../../base/ids.ts";
+import type { Reply } from "../../base/reply.ts";
+import { errorReply, isError, OK } from "../../base/reply.ts";
+import { NO_OP } from "../../group/no-op.ts";
+import type { ReplySink } from "../../group/request.ts";
+import { IGNORE_REPLY, wrapSink } from "../../group/request.ts";
+import type { NodeReport } from "../../group/peer-reports.ts";
+import { foundedGroups } from "../../machine/cluster-map.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import { placementOperation } from "../../machine/moves/map-operations.ts";
+import type { Operation } from "../../machine/operation.ts";
+import { hostsOf, isDraining, placementVersion, zoneOf } from "../../machine/placement.ts";
+import { isRetiredGroup, ownGroups, partOfNode } from "../../machine/split/sides.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import { chooseHosts, eligibleHosts } from "./choose-hosts.ts";
+
+type NodeOptions = Pick<NodeReport, "zone" | "replicas">;
+
+export class PlacementPolicy {
+  readonly #context: NodeContext;
+  /** For each group, the number of this policy's writes that have no reply yet. */
+  readonly #pending = new Map<GroupId, number>();
+  #hasWarned = false;
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  /** Call this periodically on every node. */
+  run(): void {
+    const { routes, hosted } = this.#context;
+    const maintainsMap = hosted[0]?.leads === true && !this.#isWriting(0);
+    this.#warnIfOptionIsIgnored();
+    if (routes.map.placement === undefined) {
+      if (maintainsMap) this.#followOption();
+      return;
+    }
+    if (maintainsMap) this.#updateNodes();
+    this.#logNodeLists();
+  }
+
+  /** Returns the reason why the replica count cannot be set to `count` now, or null. Any node can check this. */
+  replicasError(count: number): Reply {
+    const reason = this.#countError(count) ?? this.#firstUseError();
+    return reason === null ? null : errorReply(`ERR ${reason}`);
+  }
+
+  /**
+   * Sets the replica count, after {@link replicasError} has found no error. Returns false, and never resolves `sink`, if
+   * the cluster is not ready yet and the caller must try again.
+   */
+  setReplicas(count: number, sink: ReplySink): boolean {
+    const { groups, members, routes } = this.#context;
+    const { map } = routes;
+    // An idle group reaches a new feature level only with its next entry.
+    const behind = groups.filter(({ summary }) => summary.level < FEATURES.placement);
+    for (const { id } of behind) if (!this.#isWriting(id)) this.#write(id, NO_OP);
+    if (behind.length > 0 || groups.length < ownGroups(map).length) return false;
+    const isFirstUse = map.placement === undefined;
+    if (isFirstUse && members.some(({ id }) => this.#optionsOf(id) === undefined)) return false;
+    const eligible = eligibleHosts(this.#context, count).map(({ id }) => id);
+    const hosts: (readonly NodeId[])[] = [];
+    for (let id = 0; id < foundedGroups(map); id += 1) {
+      const wanted = isRetiredGroup(map, id) ? 0 : count;
+      const current = hostsOf(map, id);
+      // A host that is down may only be restarting. The balancer replaces it after --replace-after.
+      const kept = count < current.length ? [] : current.filter((node) => !isDraining(map, node));
+      const candidates = [...new Set([...eligible, ...kept])].map((node) => ({
+        id: node,
+        zone: this.#optionsOf(node)?.zone ?? zoneOf(map, node),
+      }));
+      hosts.push(chooseHosts(candidates, wanted, { others: hosts, current }));
+    }
+    const note = { action: `keep ${count} replicas of each group`, reason: "set by an operator" };
+    const options = { expected: placementVersion(map), note };
+    this.#write(
+      0,
+      placementOperation({ kind: "replicas", count, hosts }, options),
+      wrapSink(sink, (reply) => sink.resolve(isError(reply) ? reply : OK)),
+    );
+    // The zones follow immediately, so that the balancer does not act on a map without them.
+    this.#updateNodes();
+    return true;
+  }
+
+  #countError(count: number): string | null {
+    const { members, routes } = this.#context;
+    const nodes = members.filter(({ id }) => !isDraining(routes.map, id)).length;
+    if (nodes >= count) return null;
+    const draining = nodes < members.length ? " that are not being drained" : "";
+    return `${count} replicas need at least ${count} nodes, but the cluster has ${nodes}${draining}; add nodes with PAXOS.ADDNODE first`;
+  }
+
+  /** Placement starts from a cluster in which every node supports it, and votes in every group. */
+  #firstUseError(): string | null {
+    const { self, members, groups, routes, outbound, catalog } = this.#context;
+    if (routes.map.placement !== undefined) return null;
+    for (const { id } of members) {
+      if (id !== self && !outbound.isConnected(id)) {
+        return `node ${id} cannot be reached, so its release and zone are unknown; start it or remove it first`;
+      }
+      const level = id === self ? catalog.supportedLevel : outbound.featureLevelOf(id);
+      if (level < FEATURES.placement) {
+        return `node ${id} supports feature level ${level}, but placement needs level ${FEATURES.placement}; upgrade all nodes first`;
+      }
+    }
+    const nodes = members.map(({ id }) => id).join();
+    const changing = groups.find(
+      ({ summary }) => summary.members.map(({ id, voter }) => (voter ? id : 0)).join() !== nodes,
+    );
+    if (changing === undefined) return null;
+    return `a membership change is still in progress in group ${changing.id}; wait until PAXOS.STATUS shows the same voters in every group, then retry`;
+  }
+
+  /**
+   * `--replicas` turns placement on once all nodes have the same value. One misconfigured node therefore cannot change
+   * a cluster, and a crash during the bootstrap does not lose the setting.
+   */
+  #followOption(): void {
+    const { replicas = 0 } = this.#context.options;
+    if (replicas === 0 || this.#dissenter() !== undefined) return;
+    if (this.replicasError(replicas) === null) this.setReplicas(replicas, IGNORE_REPLY);
+  }
+
+  /** Returns a node whose `--replicas` is different from this node's, or not known yet. */
+  #dissenter(): NodeId | undefined {
+    const { members, options } = this.#context;
+    return members.find(({ id }) => this.#optionsOf(id)?.replicas !== options.replicas)?.id;
+  }
+
+  #warnIfOptionIsIgnored(): void {
+    const { options, routes, members, onEvent } = this.#context;
+    const { replicas = 0 } = options;
+    if (replicas === 0 || this.#hasWarned) return;
+    const actual = routes.map.placement?.replicas;
+    const node = members.find(({ id }) => (this.#optionsOf(id)?.replicas ?? replicas) !== replicas);
+    if (actual === undefined ? node === undefined : actual === replicas) return;
+    this.#hasWarned = true;
+    const reason =
+      actual === undefined
+        ? `node ${node?.id} was started without the same value`
+        : `the cluster already keeps ${actual} replicas`;
+    onEvent({ kind: "replicas-ignored", replicas, reason });
+  }
+
+  /** Records the zones that nodes have reported, and removes the entries of nodes that have left the cluster. */
+  #updateNodes(): void {
+    const { members, routes } = this.#context;
+    const { map } = routes;
+    const hasLeft = (node: NodeId): boolean => !members.some(({ id }) => id === node);
+    for (const { id: node } of members) {
+      const zone = partOfNode(map, node) === undefined ? this.#optionsOf(node)?.zone : undefined;
+      if (zone === undefined || zone === zoneOf(map, node)) continue;
+      this.#write(0, placementOperation({ kind: "zone", node, zone }));
+    }
+    for (const { node } of map.placement?.zones ?? []) {
+      if (hasLeft(node)) this.#write(0, placementOperation({ kind: "zone", node, zone: "" }));
+    }
+    for (const node of map.placement?.draining.filter(hasLeft) ?? []) {
+      this.#write(0, placementOperation({ kind: "drain", node, draining: false }));
+    }
+  }
+
+  #logNodeLists(): void {
+    const nodes = this.#context.members.map(({ id }) => id);
+    const asOf = this.#context.group(0).summary.appliedSlot;
+    for (const { id, leads, summary } of this.#context.hosted) {
+      if (!leads || this.#isWriting(id) || summary.clusterNodes.join() === nodes.join()) continue;
+      this.#write(id, { kind: "cluster-nodes", asOf, nodes });
+    }
+  }
+
+  /** Returns undefined if the node has not reported since this node started. */
+  #optionsOf(node: NodeId): NodeOptions | undefined {
+    const { self, options, reports } = this.#context;
+    const { zone = "", replicas = 0 } = options;
+    return node === self ? { zone, replicas } : reports.of(node);
+  }
+
+  #isWriting(group: GroupId): boolean {
+    return (this.#pending.get(group) ?? 0) > 0;
+  }
+
+  #write(group: GroupId, operation: Operation, sink = IGNORE_REPLY): void {
+    const count = (change: number): void => {
+      this.#pending.set(group, (this.#pending.get(group) ?? 0) + change);
+    };
+    count(1);
+    this.#context.group(group).write(operation, {
+      context: sink.context,
+      resolve: (reply) => {
+        count(-1);
+        sink.resolve(reply);
+      },
+    });
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * Measures this node's activity for the charts of the dashboard. The counters travel in the periodic report to the peers,
+ * so every node can chart the whole cluster. They are totals, so a lost report loses no counts.
+ */
+import { addIncrease, noDurations } from "../../base/duration-counts.ts";
+import type { Millis, NodeId } from "../../base/ids.ts";
+import { AcquireTimer } from "../../router/acquire-timer.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+
+export interface ClientCounts {
+  readonly commands: number;
+  readonly errors: number;
+  readonly connections: number;
+}
+
+/** Sent to peers as JSON. Fields may be added, but never renamed. */
+export interface NodeActivity extends ClientCounts {
+  /** The totals start again when the node's boot counter changes. */
+  readonly boot: number;
+  /** The node's own monotonic time. */
+  readonly atMs: Millis;
+  readonly stateBytes: number;
+  readonly acquireTimes: readonly number[];
+  readonly waitTimes: readonly number[];
+}
+
+type Context = Pick<NodeContext, "self" | "boot" | "clock" | "members" | "groups" | "reports"> & {
+  readonly stateBytes: number;
+};
+
+export class ActivityMeter {
+  readonly timer = new AcquireTimer();
+  /** Null until the node serves clients. */
+  clientCounts: (() => ClientCounts) | null = null;
+  readonly #context: Context;
+  readonly #waitTimes = noDurations();
+  /** The previous reading of each replica's wait times. */
+  readonly #readings = new WeakMap<readonly number[], readonly number[]>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Samples one lock request per tick. */
+  tick(): void {
+    this.timer.isDue = true;
+  }
+
+  /** Returns this node's encoded activity, or an empty string if it serves no clients yet. */
+  report(): string {
+    const { boot, clock, groups, stateBytes } = this.#context;
+    if (this.clientCounts === null) return "";
+    for (const { hosted } of groups) {
+      if (hosted === null) continue;
+      const { waitTimes, leads } = hosted;
+      // Every replica counts every wait, so only the leader reports it.
+      if (leads)
+        addIncrease(this.#waitTimes, this.#readings.get(waitTimes) ?? waitTimes, waitTimes);
+      this.#readings.set(waitTimes, [...waitTimes]);
+    }
+    return JSON.stringify({
+      ...this.clientCounts(),
+      boot,
+      atMs: Math.round(clock.monotonicMs()),
+      stateBytes,
+      acquireTimes: this.timer.times,
+      waitTimes: this.#waitTimes,
+    } satisfies NodeActivity);
+  }
+
+  /** Returns the last known activity of each member, including this node. */
+  ofMembers(): Map<NodeId, NodeActivity> {
+    const { self, members, reports } = this.#context;
+    const known = new Map<NodeId, NodeActivity>();
+    for (const { id } of members) {
+      const text = id === self ? this.report() : (reports.of(id)?.activity ?? "");
+      if (text !== "") known.set(id, JSON.parse(text) as NodeActivity);
+    }
+    return known;
+  }
+}

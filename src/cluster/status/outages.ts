@@ -1,0 +1,83 @@
+/**
+ * Tracks the outages of nodes and groups. Tells an outage of a group from a problem of this node, for
+ * readiness checks with placement.
+ *
+ * A node that cannot serve a group should get no clients, but only if another node can do better. If a group has failed
+ * for all nodes, taking them out of the load balancer would also stop the groups that still work.
+ */
+import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
+import type { Group } from "../../group/group.ts";
+import { hasLeader } from "../../group/group.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+
+/** Nodes notice the loss of a leader at different times. A peer's report counts only if it is this much later. */
+const REPORT_DELAY_LEASES = 3;
+
+export class Outages {
+  readonly #context: NodeContext;
+  /** For each leaderless group, the tick at which this node noticed. */
+  readonly #leaderlessSince = new Map<GroupId, number>();
+  /** For each member without a link, the monotonic time at which this node noticed. */
+  #downSinceMs = new Map<NodeId, Millis>();
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  /** The groups whose leader this node can reach, for its report to the peers. Empty without placement. */
+  get reachableGroups(): readonly GroupId[] {
+    const { groups, routes } = this.#context;
+    return routes.map.placement === undefined ? [] : groups.filter(hasLeader).map(({ id }) => id);
+  }
+
+  /** Returns how long this node has had no link to a member, or null. */
+  downMs(node: NodeId): Millis | null {
+    const { clock, outbound } = this.#context;
+    const sinceMs = this.#downSinceMs.get(node);
+    return sinceMs === undefined || outbound.isConnected(node)
+      ? null
+      : Math.floor(clock.monotonicMs() - sinceMs);
+  }
+
+  /** Call this periodically. */
+  run(): void {
+    const { groups, tick, members, self, outbound, clock } = this.#context;
+    const down = members.filter(({ id }) => id !== self && !outbound.isConnected(id));
+    this.#downSinceMs = new Map(
+      down.map(({ id }) => [id, this.#downSinceMs.get(id) ?? clock.monotonicMs()]),
+    );
+    for (const { id, summary } of groups) {
+      if (!summary.leaderless) this.#leaderlessSince.delete(id);
+      else if (!this.#leaderlessSince.has(id)) this.#leaderlessSince.set(id, tick);
+    }
+  }
+
+  /**
+   * Returns the groups that have no leader or reject writes on every node, while this node serves other groups. Empty
+   * without placement, where all groups depend on the same nodes.
+   */
+  failedGroups(): ReadonlySet<GroupId> {
+    const { groups, routes } = this.#context;
+    if (routes.map.placement === undefined || this.#isInMinority()) return new Set();
+    const works = (group: Group): boolean => hasLeader(group) && !group.summary.refusesWrites;
+    if (!groups.some((group) => group.summary.slots.size > 0 && works(group))) return new Set();
+    const failed = groups.filter((group) =>
+      group.summary.leaderless ? !this.#peerReachesLeader(group) : group.summary.refusesWrites,
+    );
+    return new Set(failed.map(({ id }) => id));
+  }
+
+  /** Exactly half of the nodes is enough: three of six nodes must keep serving when the other three fail. */
+  #isInMinority(): boolean {
+    const { members, self, outbound } = this.#context;
+    const reached = members.filter(({ id }) => id === self || outbound.isConnected(id));
+    return 2 * reached.length < members.length;
+  }
+
+  #peerReachesLeader({ id: group, summary }: Group): boolean {
+    const { members, reports, clock, tick, timings } = this.#context;
+    const leaderlessMs = (tick - (this.#leaderlessSince.get(group) ?? tick)) * timings.tickMs;
+    const sinceMs = clock.monotonicMs() - leaderlessMs + REPORT_DELAY_LEASES * summary.leaseMs;
+    return members.some(({ id }) => reports.reachesLeader(id, group, sinceMs));
+  }
+}

@@ -1,0 +1,130 @@
+/** Builds the reply to PAXOS.STATUS from this node's view of the cluster. */
+import type { HistoryStatus } from "../../base/history-sink.ts";
+import type { GroupId, NodeId } from "../../base/ids.ts";
+import type { HistoryHealth } from "../../commands/paxos/history-health.ts";
+import type {
+  GroupStatus,
+  MemberNode,
+  NodeStatus,
+  Outage,
+} from "../../commands/paxos/paxos-status.ts";
+import { hostsOf, zoneOf } from "../../machine/placement.ts";
+import { describeBallot } from "../../paxos/ballot.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import type { Group } from "../../group/group.ts";
+import type { Balancer } from "../balance/balancer.ts";
+import { marksOf } from "../history/marks.ts";
+import type { Outages } from "./outages.ts";
+import { recoveryStatus } from "./recovery-status.ts";
+
+/** A split changes the id of the leaving nodes while they run. */
+export function clusterIdOf({ routes, options }: NodeContext): string {
+  return routes.map.origin?.cluster ?? options.cluster ?? "";
+}
+
+type StatusContext = NodeContext & { readonly outages: Outages; readonly balancer: Balancer };
+
+export function nodeStatus(
+  context: StatusContext,
+  startedAtMs: number,
+  handedOver: readonly GroupId[],
+  exporter: { status(): HistoryStatus; health(): HistoryHealth | null },
+): NodeStatus {
+  const { self, members, groups, outbound, clock, options } = context;
+  const { map } = context.routes;
+  const { version = "", clients = { host: "", ports: new Map() } } = options;
+  const nodes = members.map(({ id, address, voter }): MemberNode => ({
+    node: id,
+    address,
+    connected: id === self || outbound.isConnected(id),
+    ...linkProblem(context, id),
+    ...outageOf(context, id),
+    voter,
+    ...levelsOf(context, id),
+    ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
+  }));
+  const certificates = options.certificates?.() ?? [];
+  const recovery = recoveryStatus(context);
+  const [{ sinks }, history] = [exporter.status(), exporter.health()];
+  const sinkErrors = sinks.flatMap(({ name, error }) =>
+    error === null || error === "" ? [] : [{ sink: ascii(name), error: ascii(error) }],
+  );
+  return {
+    node: self,
+    cluster: clusterIdOf(context),
+    version,
+    clients,
+    uptimeMs: clock.monotonicMs() - startedAtMs,
+    diskFailure: context.diskFailure,
+    rescuesDefaultUser: options.rescuesDefaultUser ?? false,
+    ...(certificates.length === 0 ? {} : { certificates }),
+    ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),
+    ...(map.origin === undefined ? {} : { isSplitOff: true }),
+    ...(recovery === null ? {} : { recovery }),
+    ...(sinkErrors.length === 0 ? {} : { sinkErrors }),
+    ...(history === null ? {} : { history }),
+    nodes,
+    groups: groups.map((group) => ({
+      ...groupStatus(context, group),
+      ...(handedOver.includes(group.id) ? { handedOver: true } : {}),
+    })),
+    ...(map.leaders === undefined ? {} : { preference: map.leaders }),
+    ...(map.placement === undefined ? {} : { replicas: map.placement.replicas }),
+  };
+}
+
+function outageOf({ outages, balancer }: StatusContext, node: NodeId): Outage {
+  const downMs = outages.downMs(node);
+  return downMs === null ? {} : { downMs, ...balancer.outlook(node) };
+}
+
+function linkProblem({ outbound }: NodeContext, node: NodeId): Pick<MemberNode, "problem"> {
+  const problem = outbound.problemOf(node);
+  return problem === null ? {} : { problem };
+}
+
+function levelsOf(
+  { self, catalog, outbound }: NodeContext,
+  node: NodeId,
+): Pick<MemberNode, "featureLevel" | "heldLevel"> {
+  if (node !== self && !outbound.isConnected(node)) return { featureLevel: 0 };
+  const featureLevel = node === self ? catalog.releaseLevel : outbound.releaseLevelOf(node);
+  const hold = node === self ? outbound.hold.level : outbound.heldLevelOf(node);
+  const heldLevel = outbound.hold.levelUnder(hold, featureLevel);
+  return heldLevel < featureLevel ? { featureLevel, heldLevel } : { featureLevel };
+}
+
+function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group): GroupStatus {
+  const { summary, hosted } = group;
+  const role = hosted?.progress.role ?? "follower";
+  const leaseMs = (hosted?.progress.confirmedUntil ?? -Infinity) - clock.monotonicMs();
+  const historyMarks = hosted === null ? [] : marksOf(hosted);
+  return {
+    group: group.id,
+    role,
+    leader: summary.leaderless ? 0 : summary.leader,
+    ballot: summary.ballot === 0 ? "-" : describeBallot(summary.ballot),
+    chosenSlot: summary.chosenSlot,
+    appliedSlot: summary.appliedSlot,
+    // A single-node cluster has an infinite lease, which is reported as 0.
+    leaseMs: Number.isFinite(leaseMs) ? leaseMs : 0,
+    logBytes: hosted?.logBytes ?? 0,
+    refusesWrites: summary.refusesWrites,
+    featureLevel: summary.level,
+    members: summary.members.map(({ id, voter }) => ({
+      node: id,
+      voter,
+      chosenSlot:
+        hosted !== null && (id === self || role === "leader") ? hosted.progress.chosenAt(id) : -1,
+    })),
+    ...(map.placement === undefined
+      ? {}
+      : { hosts: hostsOf(map, group.id), hosted: hosted !== null }),
+    ...(historyMarks.length === 0 ? {} : { historyMarks }),
+  };
+}
+
+/** Replies carry bytes, and the text of a database's error can be in any language. */
+function ascii(text: string): string {
+  return text.replace(/[^ -~]+/g, " ");
+}

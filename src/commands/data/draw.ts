@@ -1,0 +1,71 @@
+/** Picks random elements of a hash, set or sorted set, for commands such as SRANDMEMBER. */
+import { COMBINED_ELEMENTS_MAX } from "../../base/limits.ts";
+import type { Reply } from "../../base/reply.ts";
+import type { Content } from "../../machine/keyspace/value-type.ts";
+import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
+import { isWord, parseInteger } from "../arguments.ts";
+import type { Run } from "./content-commands.ts";
+import { reading } from "./content-commands.ts";
+import * as errors from "../error-replies.ts";
+
+const COUNT_MAX = 2n ** 63n - 1n;
+
+/** The names of all elements, by place. */
+type Names = Pick<readonly string[], "length" | "at" | "slice">;
+
+/** So many names, each once; all where there are no more. */
+function drawOnce(keyspace: Keyspace, names: Names, count: number): readonly string[] {
+  if (count >= names.length) return names.slice();
+  if (count === 1) return drawAgain(keyspace, names, count);
+  const all = names.slice();
+  for (let index = 0; index < count; index += 1) {
+    const other = index + keyspace.draw(all.length - index);
+    const drawn = all[other] ?? "";
+    all[other] = all[index] ?? "";
+    all[index] = drawn;
+  }
+  return all.slice(0, count);
+}
+
+/** So many names, any of them again and again. */
+function drawAgain(keyspace: Keyspace, names: Names, count: number): readonly string[] {
+  if (names.length === 0) return [];
+  return Array.from({ length: count }, () => names.at(keyspace.draw(names.length)) ?? "");
+}
+
+/** The values that elements have beside their names, and the option that asks for them. */
+interface More<T> {
+  readonly word: string;
+  readonly of: (value: T, name: string) => Reply;
+}
+
+/** HRANDFIELD and its kin: one element, or so many; below 0 they may come again. */
+export function drawing<T extends Content>(
+  type: new () => T,
+  namesOf: (value: T) => Names,
+  more: More<T> | null,
+): Run {
+  return (keyspace, args, db) => {
+    const [, , counted, option = ""] = args;
+    if (more === null && args.length > 3) return errors.SYNTAX_ERROR;
+    const count = counted === undefined ? 1 : parseInteger(counted);
+    if (count === null) return errors.NOT_AN_INTEGER;
+    if (count < -COUNT_MAX) return errors.notBetween(-COUNT_MAX, COUNT_MAX);
+    const shown = args.length > 3 ? more : null;
+    if (args.length > 4 || (shown !== null && !isWord(option, shown.word))) {
+      return errors.SYNTAX_ERROR;
+    }
+    // As in Redis, for its reply has two elements for each.
+    const most = COUNT_MAX / 2n;
+    if (shown !== null && (count > most || count < -most)) return errors.OUT_OF_RANGE;
+    return reading(type, (value) => {
+      if (value.size > 0 && count < -COMBINED_ELEMENTS_MAX) return errors.TOO_MANY_DRAWN;
+      const draw = count < 0 ? drawAgain : drawOnce;
+      const names = draw(keyspace, namesOf(value), Math.abs(Number(count)));
+      if (counted === undefined) return names[0] ?? null;
+      if (shown === null) return names;
+      const entries = names.map((name) => [name, shown.of(value, name)] as const);
+      return { kind: "map", entries, pairs: true };
+    })(keyspace, args, db);
+  };
+}

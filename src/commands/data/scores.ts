@@ -1,0 +1,130 @@
+/** Parses and formats sorted set scores and score ranges, as Redis does. */
+import type { ErrorReply, Reply } from "../../base/reply.ts";
+import type { Scored, SortedSet } from "../../machine/keyspace/sorted-set.ts";
+import { parseInteger } from "../arguments.ts";
+import * as errors from "../error-replies.ts";
+import { parseLongDouble } from "./long-double.ts";
+
+/** The number that a text is for C, or null: anything but a number, and one that is out of range. */
+export function parseScore(text: string): number | null {
+  const exact = parseLongDouble(text);
+  if (exact === null) return null;
+  if (exact === "infinite") return text.startsWith("-") ? -Infinity : Infinity;
+  // The nearest double to a decimal number is not always that to its long double.
+  const score = /x/i.test(text) ? Number(exact.digits) * 2 ** exact.exponent : Number(text);
+  if (!Number.isFinite(score) || (score === 0 && exact.digits !== 0n)) return null;
+  return score;
+}
+
+export function double(value: number): Reply {
+  return { kind: "double", value };
+}
+
+/** Members, each with its score where that is wanted. */
+export function shown(found: readonly Scored[], withScores: boolean): Reply {
+  if (!withScores) return found.map(({ member }) => member);
+  const entries = found.map(({ member, score }) => [member, double(score)] as const);
+  return { kind: "map", entries, pairs: true };
+}
+
+/** The first place of a range, and the one behind its last. */
+export type Range = (set: SortedSet) => readonly [start: number, end: number];
+
+interface Bound<T> {
+  readonly value: T;
+  readonly isOpen: boolean;
+}
+
+/** From one score to another, as in `(1 +inf`. */
+export function scoreRange(low: string, high: string): Range | ErrorReply {
+  const from = scoreBound(low);
+  const to = scoreBound(high);
+  if (from === null || to === null) return errors.RANGE_NOT_A_FLOAT;
+  return (set) => {
+    const start = set.sorted.countWhile(({ score }) => isBelow(score, from, !from.isOpen));
+    return [
+      start,
+      Math.max(
+        start,
+        set.sorted.countWhile(({ score }) => isBelow(score, to, to.isOpen)),
+      ),
+    ];
+  };
+}
+
+function scoreBound(text: string): Bound<number> | null {
+  const isOpen = text.startsWith("(");
+  const value = boundOf(isOpen ? text.slice(1) : text);
+  return value === null ? null : { value, isOpen };
+}
+
+/** Longer bounds are no numbers. */
+const BOUND_MAX = 5 * 1024;
+
+/** A bound may have blanks in front, be empty, which is 0, or be out of range. */
+function boundOf(text: string): number | null {
+  if (text === "") return 0;
+  const digits = text.replace(/^[ \t\n\v\f\r]+/, "");
+  const isDecimal =
+    digits.length <= BOUND_MAX && /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(digits);
+  return isDecimal ? Number(digits) : parseScore(digits);
+}
+
+/** True when something stands before a bound; `strictly` where what equals it does not. */
+function isBelow<T>(one: T, { value }: Bound<T>, strictly: boolean): boolean {
+  return strictly ? one < value : one <= value;
+}
+
+const LOWEST = "-";
+const HIGHEST = "+";
+
+/** From one member to another where all have one score, as in `[a (b`. */
+export function lexRange(low: string, high: string): Range | ErrorReply {
+  const from = lexBound(low);
+  const to = lexBound(high);
+  if (from === null || to === null) return errors.INVALID_LEX_RANGE;
+  const placeOf = (set: SortedSet, bound: Bound<string> | string, strictly: boolean): number => {
+    if (typeof bound === "string") return bound === LOWEST ? 0 : set.size;
+    return searched(set, ({ member }) => isBelow(member, bound, strictly));
+  };
+  return (set) => {
+    const start = placeOf(set, from, typeof from !== "string" && !from.isOpen);
+    const end = placeOf(set, to, typeof to !== "string" && to.isOpen);
+    return [start, Math.max(start, end)];
+  };
+}
+
+/**
+ * How many members from the first one on are so, by looks at the middle of what is left. Where scores differ, members are
+ * in no order of their own, and each replica must come to the same place: this depends on nothing but the members.
+ */
+function searched({ size, sorted }: SortedSet, holds: (one: Scored) => boolean): number {
+  let low = 0;
+  let high = size;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (holds(sorted.at(middle) as Scored)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+function lexBound(text: string): Bound<string> | string | null {
+  if (text === LOWEST || text === HIGHEST) return text;
+  const isOpen = text.startsWith("(");
+  return isOpen || text.startsWith("[") ? { value: text.slice(1), isOpen } : null;
+}
+
+/** From one place to another; below 0 they count from the end, and `reversed` they all do. */
+export function rankRange(first: string, last: string, reversed: boolean): Range | ErrorReply {
+  const start = parseInteger(first);
+  const end = parseInteger(last);
+  if (start === null || end === null) return errors.NOT_AN_INTEGER;
+  return ({ size }) => {
+    const at = (index: number | bigint): number =>
+      Number(index) < 0 ? size + Number(index) : Number(index);
+    const from = Math.max(0, at(start));
+    const to = Math.max(from, Math.min(size, at(end) + 1));
+    return reversed ? [Math.max(0, size - to), Math.max(0, size - from)] : [from, to];
+  };
+}

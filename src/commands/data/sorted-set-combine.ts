@@ -1,0 +1,261 @@
+/** ZUNION, ZINTER, ZDIFF and their variants. Plain sets are accepted as input, with a score of 1 for each member. */
+import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import type { Item } from "../../machine/keyspace/item.ts";
+import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
+import { MemberSet } from "../../machine/keyspace/member-set.ts";
+import { comesBefore, SortedSet } from "../../machine/keyspace/sorted-set.ts";
+import { isWord, parseInteger } from "../arguments.ts";
+import type { Run } from "./content-commands.ts";
+import {
+  combinedError,
+  COUNT_LIMIT,
+  lengthError,
+  parseCountLimit,
+  store,
+} from "./content-commands.ts";
+import * as errors from "../error-replies.ts";
+import type { ArgumentSpec } from "../metadata.ts";
+import { parseScore, shown } from "./scores.ts";
+import type { CommandSpec } from "../spec.ts";
+import { countedKeys, keyAt, KEYS, oneOf, token } from "../spec.ts";
+
+type Way = "union" | "inter" | "diff";
+
+/** Whether a command stores, returns or counts the combined set. This determines its options. */
+type Use = "stored" | "shown" | "counted";
+
+type Scores = ReadonlyMap<string, number>;
+
+/** Members with their scores; null for another type. */
+function scoresOf(item: Item | null): Scores | null {
+  if (item === null) return new Map();
+  const { content } = item;
+  if (content instanceof MemberSet) return new Map([...content.members].map((one) => [one, 1]));
+  if (!(content instanceof SortedSet)) return null;
+  return new Map(content.sorted.slice().map(({ member, score }) => [member, score]));
+}
+
+interface Options {
+  readonly weights: readonly number[];
+  readonly aggregate: "sum" | "min" | "max";
+  readonly withScores: boolean;
+  /** The maximum number of members to count; 0 means no limit. */
+  readonly limit: number;
+}
+
+interface Combined extends Options {
+  readonly result: Scores;
+}
+
+/** Parses the arguments, starting at `numkeys`, and combines the sets. */
+function combined(
+  keyspace: Keyspace,
+  {
+    name,
+    db,
+    args,
+  }: { readonly name: string; readonly db: number; readonly args: readonly string[] },
+  way: Way,
+  use: Use,
+): Combined | ErrorReply {
+  const [counted = "", ...rest] = args;
+  const count = parseInteger(counted);
+  if (count === null) return errors.NOT_AN_INTEGER;
+  if (count < 1) return errors.noInputKeys(name.toLowerCase());
+  if (count > rest.length) return errors.SYNTAX_ERROR;
+  const keys = rest.slice(0, Number(count));
+  const known = new Map<string, Scores>();
+  for (const key of new Set(keys)) {
+    const scores = scoresOf(keyspace.lookup(db, key));
+    if (scores === null) return errors.WRONG_TYPE;
+    known.set(key, scores);
+  }
+  const sources = keys.map((key) => known.get(key) ?? new Map<string, number>());
+  const tooMany = combinedError(
+    keyspace,
+    sources.map(({ size }) => size),
+  );
+  if (tooMany !== null) return tooMany;
+  const options = parseOptions(rest.slice(keys.length), keys.length, way, use);
+  if ("text" in options) return options;
+  const result = way === "diff" ? difference(sources) : combine(sources, way, options);
+  return { ...options, result };
+}
+
+function parseOptions(
+  args: readonly string[],
+  keys: number,
+  way: Way,
+  use: Use,
+): Options | ErrorReply {
+  const weighs = way !== "diff" && use !== "counted";
+  let weights: readonly number[] = Array.from({ length: keys }, () => 1);
+  let aggregate: Options["aggregate"] = "sum";
+  let withScores = false;
+  let limit = 0;
+  for (let index = 0; index < args.length; index += 1) {
+    const word = args[index] ?? "";
+    const next = args[index + 1];
+    if (weighs && isWord(word, "weights") && index + keys < args.length) {
+      const given = args.slice(index + 1, index + 1 + keys).map(parseScore);
+      if (given.includes(null)) return errors.WEIGHT_NOT_A_FLOAT;
+      weights = given.map(Number);
+      index += keys;
+    } else if (weighs && isWord(word, "aggregate") && next !== undefined) {
+      const found = (["sum", "min", "max"] as const).find((one) => isWord(next, one));
+      if (found === undefined) return errors.SYNTAX_ERROR;
+      aggregate = found;
+      index += 1;
+    } else if (use === "shown" && isWord(word, "withscores")) {
+      withScores = true;
+    } else if (use === "counted" && isWord(word, "limit") && next !== undefined) {
+      const most = parseCountLimit(next);
+      if (typeof most !== "number") return most;
+      limit = most;
+      index += 1;
+    } else return errors.SYNTAX_ERROR;
+  }
+  return { weights, aggregate, withScores, limit };
+}
+
+/** Combines the sets' scores. As in Redis, a NaN result, such as infinity times 0, becomes 0. */
+function combine(
+  sources: readonly Scores[],
+  way: "union" | "inter",
+  { weights, aggregate }: Options,
+): Scores {
+  const result = new Map<string, number>();
+  for (const [index, source] of sources.entries()) {
+    for (const [member, score] of source) {
+      const before = result.get(member);
+      // A member that is missing from the first set cannot be in the intersection.
+      if (way === "inter" && index > 0 && before === undefined) continue;
+      const weighed = score * (weights[index] ?? 1) || 0;
+      if (before === undefined) result.set(member, weighed);
+      else if (aggregate === "sum") result.set(member, before + weighed || 0);
+      else result.set(member, Math[aggregate](before, weighed));
+    }
+    if (way !== "inter") continue;
+    for (const member of result.keys()) if (!source.has(member)) result.delete(member);
+  }
+  return result;
+}
+
+/** Members of the first set that no other set has. */
+function difference([first = new Map(), ...others]: readonly Scores[]): Scores {
+  return new Map([...first].filter(([member]) => !others.some((other) => other.has(member))));
+}
+
+function storing(way: Way): Run {
+  return (keyspace, [name = "", target = "", ...args], db) => {
+    const found = combined(keyspace, { name, db, args }, way, "stored");
+    if ("text" in found) return found;
+    const { result } = found;
+    const bytes = [...result.keys()].reduce((sum, { length }) => sum + length, 0);
+    // Reject an oversized result before sorting it, because sorting would take too long.
+    const error = lengthError("zset", {
+      size: result.size,
+      bytes: bytes + result.size * ELEMENT_OVERHEAD_BYTES,
+    });
+    if (error !== null) return error;
+    const value = new SortedSet();
+    for (const [member, score] of result) value.put(member, score);
+    return store(keyspace, { db, key: target }, value, `z${way}store`);
+  };
+}
+
+function showing(way: Way): Run {
+  return (keyspace, [name = "", ...args], db) => {
+    const found = combined(keyspace, { name, db, args }, way, "shown");
+    if ("text" in found) return found;
+    const members = [...found.result].map(([member, score]) => ({ member, score }));
+    members.sort((a, b) => (comesBefore(a, b) ? -1 : 1));
+    return shown(members, found.withScores);
+  };
+}
+
+function count(keyspace: Keyspace, args: readonly string[], db: number): Reply {
+  const [name = "", ...rest] = args;
+  const found = combined(keyspace, { name, db, args: rest }, "inter", "counted");
+  if ("text" in found) return found;
+  const { result, limit } = found;
+  return limit === 0 ? result.size : Math.min(result.size, limit);
+}
+
+const shape = {
+  group: "sorted-set",
+  complexity: "O(N*log(N)) with N members of all sets",
+} as const;
+
+const NUMBER_OF_KEYS = { name: "numkeys", type: "integer" } as const;
+const WEIGHTS: readonly ArgumentSpec[] = [
+  { name: "weight", type: "integer", token: "WEIGHTS", optional: true, multiple: true },
+  oneOf("aggregate", [token("SUM"), token("MIN"), token("MAX")], {
+    token: "AGGREGATE",
+    optional: true,
+  }),
+];
+
+function storeSpec(name: string, way: Way, summary: string): CommandSpec {
+  const isDifference = way === "diff";
+  return {
+    ...shape,
+    name,
+    arity: -4,
+    flags: ["write", "denyoom", "movablekeys"],
+    keySpecs: [keyAt(1, ["OW", "update"]), countedKeys(2, ["RO", "access"])],
+    summary,
+    since: isDifference ? "6.2.0" : "2.0.0",
+    level: isDifference ? FEATURES.moreOfContents : FEATURES.commandsInLog,
+    arguments: [
+      { name: "destination", type: "key", keySpecIndex: 0 },
+      NUMBER_OF_KEYS,
+      { name: "key", type: "key", keySpecIndex: 1, multiple: true },
+      ...(isDifference ? [] : WEIGHTS),
+    ],
+    run: storing(way),
+  };
+}
+
+const reads = {
+  ...shape,
+  arity: -3,
+  flags: ["readonly", "movablekeys"],
+  keySpecs: [countedKeys(1, ["RO", "access"])],
+  level: FEATURES.moreOfContents,
+} as const;
+
+function showSpec(name: string, way: Way, summary: string): CommandSpec {
+  return {
+    ...reads,
+    name,
+    summary,
+    since: "6.2.0",
+    arguments: [
+      NUMBER_OF_KEYS,
+      KEYS,
+      ...(way === "diff" ? [] : WEIGHTS),
+      token("WITHSCORES", { optional: true }),
+    ],
+    run: showing(way),
+  };
+}
+
+export const combineSpecs: readonly CommandSpec[] = [
+  showSpec("zdiff", "diff", "Returns the members of a sorted set that others do not have"),
+  storeSpec("zdiffstore", "diff", "Keeps what ZDIFF returns under a key"),
+  showSpec("zinter", "inter", "Returns the members that several sorted sets have"),
+  storeSpec("zinterstore", "inter", "Keeps the members that several sorted sets have"),
+  showSpec("zunion", "union", "Returns the members that any of several sorted sets has"),
+  storeSpec("zunionstore", "union", "Keeps the members that any of several sorted sets has"),
+  {
+    ...reads,
+    name: "zintercard",
+    summary: "Counts the members that several sorted sets have",
+    since: "7.0.0",
+    arguments: [NUMBER_OF_KEYS, KEYS, COUNT_LIMIT],
+    run: count,
+  },
+];

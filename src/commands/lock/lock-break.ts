@@ -1,0 +1,73 @@
+/** LOCK.REVOKE, which asks the holders to release a lock, and LOCK.BREAK, which releases it by force. */
+import type { ErrorReply } from "../../base/reply.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import type { LockBreakOperation } from "../../machine/locks/lock-operation.ts";
+import type { ScriptCommand } from "../../machine/script/port.ts";
+import { readOptions, TOKEN, tokenError } from "./lock-arguments.ts";
+import type { Plan } from "../plan.ts";
+import { answer } from "../plans.ts";
+import type { Session } from "../session.ts";
+import type { CommandSpec } from "../spec.ts";
+import { KEY, keyAt } from "../spec.ts";
+
+type Kind = LockBreakOperation["kind"];
+
+const WITHOUT_TOKEN = [["reason", 1]] as const;
+const OPTIONS = [...WITHOUT_TOKEN, ["token", 1]] as const;
+
+function parseBreak(
+  args: readonly string[],
+  from: { readonly db: number; readonly address: string },
+  kind: Kind,
+  allowsToken = true,
+): LockBreakOperation | ErrorReply {
+  const given = readOptions(args, 2, allowsToken ? OPTIONS : WITHOUT_TOKEN);
+  if ("kind" in given) return given;
+  const { db, address } = from;
+  const operation = { kind, db, key: args[1] ?? "", reason: given.get("reason") ?? "", address };
+  const token = given.get("token");
+  return token === undefined ? operation : (tokenError(token) ?? { ...operation, token });
+}
+
+function planBreak(args: readonly string[], session: Session, kind: Kind): Plan {
+  const operation = parseBreak(args, session, kind);
+  return operation.kind === "error" ? answer(operation) : { kind: "operation", operation };
+}
+
+/** A script does not know its client, so the operation has no address. */
+function inScript(args: readonly string[], db: number, level: number, kind: Kind): ScriptCommand {
+  const operation = parseBreak(args, { db, address: "" }, kind, level >= FEATURES.numberedRequests);
+  if (operation.kind === "error") return { kind: "reply", reply: operation };
+  return { kind: "operation", operation, write: true };
+}
+
+const shape = {
+  arity: -2,
+  flags: ["write"],
+  categories: ["keyspace", "dangerous"],
+  group: "lock",
+  since: "0.1.0",
+  complexity: "O(N) with N holders",
+  arguments: [KEY, TOKEN, { name: "reason", type: "string", token: "REASON", optional: true }],
+} as const;
+
+export const lockBreakSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "lock.revoke",
+    keySpecs: [keyAt(1, ["RW", "access", "update"])],
+    summary:
+      "Asks the holders to release a lock. Returns the number of holders, or 0 if none of them has TOKEN",
+    plan: (args, session) => planBreak(args, session, "lock-revoke"),
+    script: (args, db, level) => inScript(args, db, level, "lock-revoke"),
+  },
+  {
+    ...shape,
+    name: "lock.break",
+    keySpecs: [keyAt(1, ["RW", "access", "delete"])],
+    summary:
+      "Releases a lock by force. Returns the number of former holders, or 0 if none of them has TOKEN",
+    plan: (args, session) => planBreak(args, session, "lock-break"),
+    script: (args, db, level) => inScript(args, db, level, "lock-break"),
+  },
+];

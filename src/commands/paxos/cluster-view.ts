@@ -1,0 +1,445 @@
+/**
+ * Combines the status reports of all nodes into one view of the cluster.
+ *
+ * No single node has the full picture: only a group's leader knows the lease and the followers' lag, and only
+ * a node itself knows how much it has applied.
+ */
+import type { GroupId, NodeId } from "../../base/ids.ts";
+import { CERTIFICATE_OPTIONS, type CertificateStatus } from "../../base/tls-settings.ts";
+import { ROLLBACK_LEVEL_MIN } from "../../machine/feature-level.ts";
+import type { GroupStatus, NodeStatus, Outage, SinkError } from "./paxos-status.ts";
+import { recoveryWarnings, type RecoveryStatus } from "./recovery-status.ts";
+import { isBehind, lostGroupProblems, toleranceOf, type Tolerance } from "./tolerance.ts";
+
+export interface ViewNode extends Outage {
+  readonly node: NodeId;
+  /** Where its peers reach it; empty for a node alone. */
+  readonly address: string;
+  readonly state: "up" | "down";
+  /** For a node that is down: true if it was reached but the handshake failed. Absent if no node reports a cause. */
+  readonly rejected?: boolean;
+  /** Why the node is down or rejected. */
+  readonly reason?: string;
+  readonly voter: boolean;
+  /** Null where it did not answer. */
+  readonly version: string | null;
+  /** The highest feature level that it supports; null if no node reports it. */
+  readonly featureLevel: number | null;
+  /** Why its disk takes no writes; empty while it does, null where it did not answer. */
+  readonly diskFailure: string | null;
+  readonly leads: readonly GroupId[];
+  /** Absent while placement is off. */
+  readonly zone?: string;
+  /** Absent if the node does not use TLS or did not reply. */
+  readonly certificates?: readonly CertificateStatus[];
+  /** Absent unless a history sink is failing on this node. */
+  readonly sinkErrors?: readonly SinkError[];
+  /** Absent unless a recovery keeps the node from serving some keys. */
+  readonly recovery?: RecoveryStatus;
+  /** Set if the node is stopping, or if `paxlock status --before-stop` has permitted it to stop. */
+  readonly stopping?: boolean;
+}
+
+export interface ViewMember {
+  readonly node: NodeId;
+  readonly voter: boolean;
+  /** How far it knows the log to be chosen; null where nobody could say. */
+  readonly chosenSlot: number | null;
+  /** Slots behind the leader; null where nobody could say. */
+  readonly behind: number | null;
+}
+
+export interface ViewGroup {
+  readonly group: GroupId;
+  /** 0: none is known. */
+  readonly leader: NodeId;
+  readonly ballot: string;
+  readonly chosenSlot: number;
+  readonly appliedSlot: number;
+  /** Time left of the leader's lease; null where the leader did not answer. */
+  readonly leaseMs: number | null;
+  /** True when writes are refused, because too few disks take them. */
+  readonly refusesWrites: boolean;
+  readonly members: readonly ViewMember[];
+  /** The nodes that should vote in the group. Absent while placement is off. */
+  readonly hosts?: readonly NodeId[];
+  /** Set if the leader keeps the group only because of PAXOS.HANDOVER. */
+  readonly handedOver?: boolean;
+}
+
+/** The backup job of the old cluster keeps succeeding, so nothing else shows that it no longer covers these tenants. */
+const NO_BACKUP_SINCE_SPLIT =
+  "a split has created this cluster, and it has no backup of its own; run paxlock backup";
+
+export interface ClusterView {
+  readonly cluster: string;
+  /** The node that was asked first. */
+  readonly asked: NodeId;
+  readonly nodes: readonly ViewNode[];
+  readonly groups: readonly ViewGroup[];
+  readonly tolerance: Tolerance;
+  /** The feature level that all groups use; null if only nodes of version 0.1.0 answered. */
+  readonly featureLevel: number | null;
+  /** Present while `--hold-feature-level` holds back an upgrade. `supportedLevel` is the level that all nodes support. */
+  readonly upgrade?: { readonly supportedLevel: number; readonly heldBy: readonly NodeId[] };
+  /** Absent if all nodes are equally preferred. `nodes` includes the nodes of the zones. */
+  readonly preferredLeaders?: {
+    readonly nodes: readonly NodeId[];
+    readonly zones: readonly string[];
+  };
+  /** The wall time of the last completed backup. Absent if there has been none. */
+  readonly lastBackupMs?: number;
+  /** True when nodes differ in version or feature level. That is normal during a rolling upgrade. */
+  readonly mixed: boolean;
+  /** Changes of members that are not through in every group, one sentence each. */
+  readonly changes: readonly string[];
+  /** One sentence for each risky setting. The cluster serves normally, so these are not problems. */
+  readonly warnings: readonly string[];
+  /** One sentence for each problem; empty when all is well. */
+  readonly problems: readonly string[];
+}
+
+/**
+ * Puts together what nodes said. `statuses` begins with the node that was asked first, whose word
+ * decides who is a member; a member that is not among them did not answer.
+ */
+export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): ClusterView {
+  const statuses = [asked, ...others.filter(({ node }) => node !== asked.node)];
+  const groups = asked.groups.map(({ group, hosts }) => ({
+    ...viewGroup(group, statuses),
+    ...(hosts === undefined ? {} : { hosts }),
+  }));
+  const nodes = asked.nodes.map(({ node, address, voter, zone }): ViewNode => {
+    const status = statuses.find((each) => each.node === node);
+    return {
+      node,
+      address,
+      voter,
+      state: status === undefined ? "down" : "up",
+      ...(status === undefined
+        ? { ...causeOfOutage(node, statuses), ...outageOf(node, statuses) }
+        : {}),
+      version: status?.version ?? null,
+      featureLevel: highestLevel(
+        statuses.map((each) => each.nodes.find((one) => one.node === node)),
+      ),
+      diskFailure: status?.diskFailure ?? null,
+      leads: groups.filter(({ leader }) => leader === node).map(({ group }) => group),
+      ...(zone === undefined ? {} : { zone }),
+      ...(status?.certificates === undefined ? {} : { certificates: status.certificates }),
+      ...(status?.sinkErrors === undefined ? {} : { sinkErrors: status.sinkErrors }),
+      ...(status?.recovery === undefined ? {} : { recovery: status.recovery }),
+      ...(status?.isStopping === true ? { stopping: true } : {}),
+    };
+  });
+  const upgrade = heldUpgrade(statuses, nodes);
+  const lastBackupMs = Math.max(...statuses.map((status) => status.lastBackupMs ?? 0));
+  return {
+    cluster: asked.cluster,
+    asked: asked.node,
+    nodes,
+    groups,
+    tolerance: toleranceOf(nodes, groups),
+    featureLevel: levelInUse(statuses, groups),
+    ...(upgrade === null ? {} : { upgrade }),
+    ...preferredLeaders(statuses),
+    ...(lastBackupMs === 0 ? {} : { lastBackupMs }),
+    mixed:
+      differ(nodes.map((each) => each.version)) || differ(nodes.map((each) => each.featureLevel)),
+    changes: memberChanges(asked.nodes, groups),
+    warnings: [
+      ...statuses
+        .filter(({ rescuesDefaultUser }) => rescuesDefaultUser)
+        .map(
+          ({ node }) =>
+            `node ${node} runs with --rescue-default-user, so the default user has all permissions there; restart it without the option`,
+        ),
+      ...certificateWarnings(nodes),
+      ...(asked.isSplitOff === true && lastBackupMs === 0 ? [NO_BACKUP_SINCE_SPLIT] : []),
+      ...recoveryWarnings(statuses),
+      ...(upgrade === null ? [] : [upgradeWarning(upgrade, nodes, statuses)]),
+      ...nodes
+        .filter(({ stopping }) => stopping)
+        .map(({ node }) => `node ${node} is about to stop`),
+    ],
+    problems: [
+      ...nodeProblems(nodes),
+      ...diskProblems(nodes, groups),
+      ...groupProblems(groups, nodes),
+      ...behindProblems(nodes, groups),
+      ...lostGroupProblems(nodes, groups),
+    ],
+  };
+}
+
+type HeldUpgrade = NonNullable<ClusterView["upgrade"]>;
+
+function heldUpgrade(
+  statuses: readonly NodeStatus[],
+  nodes: readonly ViewNode[],
+): HeldUpgrade | null {
+  const heldBy = statuses
+    .filter((status) =>
+      status.nodes.some((each) => each.node === status.node && each.heldLevel !== undefined),
+    )
+    .map(({ node }) => node)
+    .sort((a, b) => a - b);
+  const supportedLevel = Math.min(...nodes.map(({ featureLevel }) => featureLevel ?? Infinity));
+  return heldBy.length === 0 ? null : { supportedLevel, heldBy };
+}
+
+function upgradeWarning(
+  { heldBy, supportedLevel }: HeldUpgrade,
+  nodes: readonly ViewNode[],
+  statuses: readonly NodeStatus[],
+): string {
+  const isReady = nodes.every(({ featureLevel }) => featureLevel === supportedLevel);
+  const held = `held by ${heldBy.length === 1 ? "node" : "nodes"} ${heldBy.join(", ")}`;
+  const when = isReady ? "" : " once all nodes run the new release";
+  // One group at a higher level is enough for an older release to refuse the data directory.
+  const levels = statuses.flatMap(({ groups }) => groups.map(({ featureLevel }) => featureLevel));
+  const level = Math.max(...levels);
+  const newest = Math.max(...nodes.map(({ featureLevel }) => featureLevel ?? 0));
+  const rollback =
+    level >= ROLLBACK_LEVEL_MIN && level < newest
+      ? `, or roll back to a release with feature level ${level}`
+      : "; a rollback is not possible";
+  return `an upgrade awaits confirmation (${held}); run PAXOS.UPGRADE CONFIRM${when}${rollback}`;
+}
+
+/** A follower may not have applied the latest change yet. */
+function preferredLeaders(statuses: readonly NodeStatus[]): Pick<ClusterView, "preferredLeaders"> {
+  const known = statuses.flatMap(({ preference }) => preference ?? []);
+  const { nodes = [], zones = [] } = known.sort((a, b) => b.version - a.version)[0] ?? {};
+  return nodes.length + zones.length === 0 ? {} : { preferredLeaders: { nodes, zones } };
+}
+
+/** An expired certificate is not a problem by itself: open connections stay, and a file may list an unused authority. */
+function certificateWarnings(nodes: readonly ViewNode[]): string[] {
+  return nodes.flatMap(({ node, certificates = [] }) =>
+    certificates
+      .filter(({ state }) => state !== "valid")
+      .map(({ kind, subject, state, remainingMs }) => {
+        const hours = Math.ceil(remainingMs / 3_600_000);
+        const left = hours > 48 ? `${Math.ceil(hours / 24)} days` : `${hours} h`;
+        const when = state === "expired" ? "has expired" : `expires within ${left}`;
+        return `node ${node}: the certificate "${subject}" in --${CERTIFICATE_OPTIONS[kind]} ${when}; renew the file`;
+      }),
+  );
+}
+
+/** Prefers a rejection, because a rejected node may have contacted only some of its peers. */
+function causeOfOutage(
+  node: NodeId,
+  statuses: readonly NodeStatus[],
+): Pick<ViewNode, "rejected" | "reason"> {
+  const problems = statuses.flatMap(
+    ({ nodes }) => nodes.find((each) => each.node === node)?.problem ?? [],
+  );
+  const problem = problems.find(({ rejected }) => rejected) ?? problems[0];
+  return problem === undefined ? {} : { rejected: problem.rejected, reason: problem.reason };
+}
+
+/** Takes the longest time, because a node that has restarted counts only from its own start. */
+function outageOf(node: NodeId, statuses: readonly NodeStatus[]): Outage {
+  const reports = statuses.flatMap(({ nodes }) => nodes.filter((each) => each.node === node));
+  const times = reports.flatMap(({ downMs }) => downMs ?? []);
+  const [replaceInMs] = reports.flatMap((report) => report.replaceInMs ?? []);
+  const [notReplaced] = reports.flatMap((report) => report.notReplaced ?? []);
+  return {
+    ...(times.length === 0 ? {} : { downMs: Math.max(...times) }),
+    ...(replaceInMs === undefined ? {} : { replaceInMs }),
+    ...(notReplaced === undefined ? {} : { notReplaced }),
+  };
+}
+
+/** Null if no report has a level. */
+function highestLevel(
+  reports: readonly ({ readonly featureLevel: number } | undefined)[],
+): number | null {
+  const level = Math.max(...reports.map((report) => report?.featureLevel ?? 0));
+  return level > 0 ? level : null;
+}
+
+/** A group's level never falls, so the highest report is the newest. */
+function levelInUse(statuses: readonly NodeStatus[], groups: readonly ViewGroup[]): number | null {
+  const levels = groups
+    .map(({ group }) =>
+      highestLevel(statuses.map((each) => each.groups.find((one) => one.group === group))),
+    )
+    .filter((level) => level !== null);
+  return levels.length === 0 ? null : Math.min(...levels);
+}
+
+function differ(values: readonly unknown[]): boolean {
+  return new Set(values.filter((value) => value !== null)).size > 1;
+}
+
+interface Said {
+  readonly node: NodeId;
+  readonly status: GroupStatus;
+}
+
+function viewGroup(group: GroupId, statuses: readonly NodeStatus[]): ViewGroup {
+  const said = statuses.flatMap(({ node, groups }): Said[] => {
+    const status = groups.find((each) => each.group === group);
+    return status === undefined ? [] : [{ node, status }];
+  });
+  const newest = said.reduce((best, each) =>
+    rank(each) > rank(best) || (rank(each) === rank(best) && leads(each) && !leads(best))
+      ? each
+      : best,
+  );
+  const { status } = newest;
+  const known = leads(newest) ? newest.node : status.leader;
+  // A node that others take for the leader, but that denies it, is no leader.
+  const denied = said.some((each) => each.node === known && !leads(each));
+  return {
+    group,
+    leader: denied ? 0 : known,
+    ballot: status.ballot,
+    chosenSlot: status.chosenSlot,
+    appliedSlot: status.appliedSlot,
+    leaseMs: leads(newest) ? status.leaseMs : null,
+    refusesWrites: status.refusesWrites,
+    ...(status.handedOver === true ? { handedOver: true } : {}),
+    members: status.members.map(({ node, voter, chosenSlot }) => {
+      const own =
+        said.find((each) => each.node === node && each.status.hosted !== false)?.status
+          .chosenSlot ?? -1;
+      const reached = Math.max(own, chosenSlot);
+      return {
+        node,
+        voter,
+        chosenSlot: reached < 0 ? null : reached,
+        behind: reached < 0 ? null : Math.max(0, status.chosenSlot - reached),
+      };
+    }),
+  };
+}
+
+function leads({ status }: Said): boolean {
+  return status.role === "leader";
+}
+
+/** Ballots in order: by round, then by node. */
+function rank({ status }: Said): number {
+  const [round = "0", node = "0"] = status.ballot === "-" ? [] : status.ballot.split(".");
+  return Number(round) * 256 + Number(node);
+}
+
+function nodeProblems(nodes: readonly ViewNode[]): string[] {
+  return nodes
+    .filter(({ state }) => state === "down")
+    .map(({ node, address, rejected, reason }) => {
+      const name = `node ${node}${address === "" ? "" : ` (${address})`}`;
+      return rejected === true ? `${name} is rejected: ${reason}` : `${name} is down or cut off`;
+    });
+}
+
+function diskProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]): string[] {
+  const refusing = groups.filter(({ refusesWrites }) => refusesWrites).map(({ group }) => group);
+  return [
+    ...nodes.flatMap(({ node, diskFailure }) =>
+      diskFailure === null || diskFailure === ""
+        ? []
+        : [`the disk of node ${node} does not accept writes (${diskFailure})`],
+    ),
+    ...(refusing.length === 0
+      ? []
+      : [`${groupList(refusing)} too few working disks: writes are rejected`]),
+  ];
+}
+
+function groupProblems(groups: readonly ViewGroup[], nodes: readonly ViewNode[]): string[] {
+  const leaderless = groups.filter(({ leader }) => leader === 0).map(({ group }) => group);
+  const unheard = groups.filter(({ leader }) => {
+    return leader !== 0 && nodes.find(({ node }) => node === leader)?.state !== "up";
+  });
+  // A sole voter needs no confirmation from other nodes.
+  const without = groups.filter(({ leaseMs, members }) => {
+    return leaseMs === 0 && members.filter(({ voter }) => voter).length > 1;
+  });
+  return [
+    ...(leaderless.length === 0 ? [] : [`${groupList(leaderless)} no leader`]),
+    ...unheard.map(
+      ({ group, leader }) => `group ${group} is led by node ${leader}, which does not reply`,
+    ),
+    ...without.map(
+      ({ group, leader }) =>
+        `group ${group}: node ${leader} is the leader, but cannot reach a majority`,
+    ),
+  ];
+}
+
+/**
+ * A voter that lacks a part of the log is up but no help yet: if another node stopped now, its groups would have to
+ * wait for it.
+ */
+function behindProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]): string[] {
+  return nodes
+    .filter(({ state }) => state === "up")
+    .flatMap(({ node }) => {
+      const behind = groups.flatMap(({ members }) =>
+        members.filter((each) => each.node === node && each.voter && isBehind(each)),
+      );
+      if (behind.length === 0) return [];
+      const most = Math.max(...behind.map((each) => each.behind ?? 0));
+      return [
+        `node ${node} is still catching up in ${behind.length} ` +
+          `${behind.length === 1 ? "group" : "groups"}, by up to ${most} log entries`,
+      ];
+    });
+}
+
+/** Group 0 is ahead: the others follow it, one step at a time. */
+function memberChanges(nodes: NodeStatus["nodes"], groups: readonly ViewGroup[]): string[] {
+  const ids = new Set(nodes.map(({ node }) => node));
+  for (const { members } of groups) for (const { node } of members) ids.add(node);
+  return [...ids]
+    .sort((one, other) => one - other)
+    .flatMap((id) => {
+      const stays = nodes.some(({ node }) => node === id);
+      return CHANGES.flatMap((does) => {
+        const affected = groups.filter((group) => changeOf(id, group, stays) === does);
+        return change(
+          id,
+          does,
+          affected.map(({ group }) => group),
+        );
+      });
+    });
+}
+
+const CHANGES = [
+  "is waiting to join",
+  "is catching up in",
+  "is leaving",
+  "is giving up its vote in",
+] as const;
+
+/** Compares a node's role in a group with the role that it should have. `stays` is true for a member of the cluster. */
+function changeOf(
+  id: NodeId,
+  { group, members, hosts }: ViewGroup,
+  stays: boolean,
+): (typeof CHANGES)[number] | null {
+  const member = members.find(({ node }) => node === id);
+  if (stays && (hosts?.includes(id) ?? true)) {
+    if (member === undefined) return "is waiting to join";
+    return member.voter ? null : "is catching up in";
+  }
+  if (member === undefined) return null;
+  // Every node keeps a replica of group 0.
+  if (stays && group === 0) return member.voter ? "is giving up its vote in" : null;
+  return "is leaving";
+}
+
+function change(node: NodeId, does: string, groups: readonly GroupId[]): string[] {
+  if (groups.length === 0) return [];
+  return [`node ${node} ${does} ${groups.length === 1 ? "group" : "groups"} ${groups.join(", ")}`];
+}
+
+function groupList(groups: readonly GroupId[]): string {
+  return groups.length === 1 ? `group ${groups[0]} has` : `groups ${groups.join(", ")} have`;
+}

@@ -1,0 +1,75 @@
+/** The state of the history in PAXOS.STATUS, and the findings that `paxlock status` derives from it. */
+import { groupBy } from "../../base/group-by.ts";
+import type { Millis, NodeId } from "../../base/ids.ts";
+
+/** Lost events never return, so a warning without an end would hide later ones. */
+const LOSS_WARNING_MS = 86_400_000;
+
+export interface HistoryHealth {
+  /** The reason why events are not recorded or not exported, or an empty string. */
+  readonly failure: string;
+  /** The node's `--history-owners`. Empty if it names no sink. */
+  readonly owners: string;
+  readonly losses: readonly HistoryLoss[];
+}
+
+export interface HistoryLoss {
+  readonly sink: string;
+  /** The group or node that keeps the count. All replicas of a group report it. */
+  readonly source: string;
+  readonly events: number;
+  /** The time since the count last rose. */
+  readonly ageMs: Millis;
+}
+
+interface Report {
+  readonly node: NodeId;
+  readonly history?: HistoryHealth;
+  readonly sinkErrors?: readonly { readonly sink: string; readonly error: string }[];
+}
+
+/** Returns one sentence for each reason why events are not being stored now. */
+export function historyProblems(reports: readonly Report[]): string[] {
+  const errors = reports.flatMap(({ node, sinkErrors = [] }) =>
+    sinkErrors.map((one) => ({ ...one, node })),
+  );
+  const failures = new Set(reports.flatMap(({ history }) => history?.failure || []));
+  return [
+    ...[...failures].map((failure) => `history: ${failure}`),
+    ...bySink(errors).map(
+      ([sink, own]) =>
+        `history sink ${sink} is failing on ${nodeList(own)}: ${own[0]?.error ?? ""}`,
+    ),
+  ];
+}
+
+export function historyWarnings(reports: readonly Report[]): string[] {
+  const losses = reports.flatMap(({ history }) => history?.losses ?? []);
+  const warnings = bySink(losses).flatMap(([sink, own]) => {
+    const ageMs = Math.min(...own.map((loss) => loss.ageMs));
+    if (ageMs > LOSS_WARNING_MS) return [];
+    const counts = new Map<string, number>();
+    for (const { source, events } of own)
+      counts.set(source, Math.max(events, counts.get(source) ?? 0));
+    const total = [...counts.values()].reduce((sum, events) => sum + events, 0);
+    return `history sink ${sink} has a gap: events were lost ${Math.floor(ageMs / 60_000)} min ago (${total} counted since the sink was added)`;
+  });
+  const plain = reports.filter(({ history }) => history?.owners === "text");
+  if (plain.length > 0 && reports.some(({ history }) => history?.owners === "digest")) {
+    warnings.push(
+      `history stores owners as text on ${nodeList(plain)}; give all nodes --history-owners digest`,
+    );
+  }
+  return warnings;
+}
+
+function bySink<Item extends { readonly sink: string }>(
+  items: readonly Item[],
+): [string, Item[]][] {
+  return [...groupBy(items, ({ sink }) => sink)];
+}
+
+function nodeList(items: readonly { readonly node: NodeId }[]): string {
+  const ids = items.map(({ node }) => node).sort((a, b) => a - b);
+  return `${ids.length === 1 ? "node" : "nodes"} ${ids.join(", ")}`;
+}

@@ -1,0 +1,86 @@
+/** PAXOS.RESTORE, through which `paxlock restore` reads the groups and writes its steps to them. */
+import { ByteReader } from "../../base/bytes.ts";
+import { OPERATION_BYTES_MAX } from "../../base/limits.ts";
+import type { Reply } from "../../base/reply.ts";
+import { isError } from "../../base/reply.ts";
+import { overLimit } from "../../machine/error-replies.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import type { OperationOf } from "../../machine/operation.ts";
+import { levelOf, readOperation } from "../../machine/operations/table.ts";
+import { clockFloor, ORIGIN_COUNTER } from "../../machine/recovery/clock-floor.ts";
+import { FLOOR_MAX } from "../../machine/recovery/fields.ts";
+import { parseInteger } from "../arguments.ts";
+import * as errors from "../error-replies.ts";
+import type { Plan } from "../plan.ts";
+import { answer } from "../plans.ts";
+import type { ServerPort } from "../server-port.ts";
+import type { CommandSpec } from "../spec.ts";
+
+/** A batch of records, and one more record of the largest size. */
+const STEP_BYTES_MAX = 2 * OPERATION_BYTES_MAX;
+
+function planRestore([, groupText, step, ...rest]: readonly string[], server: ServerPort): Plan {
+  // The level in use rises only with a write, which a new cluster may not have had since its last node connected.
+  const supports = (level: number): boolean =>
+    server.featureLevel() >= level ||
+    server.status().nodes.every(({ featureLevel, heldLevel = featureLevel }) => heldLevel >= level);
+  if (!supports(FEATURES.recovery)) return answer(errors.NO_RESTORE_YET);
+  if (groupText === undefined) {
+    const merge = (replies: readonly Reply[]): Reply => replies.find(isError) ?? replies;
+    return { kind: "every-group", operation: { kind: "recovery-read" }, merge };
+  }
+  if (step === undefined || rest.length > 0) return answer(errors.SYNTAX_ERROR);
+  const group = Number(parseInteger(groupText) ?? -1);
+  if (group < 0 || group >= server.groups)
+    return answer(errors.notAGroup(groupText, server.groups));
+  if (step.length > STEP_BYTES_MAX) return answer(overLimit("a step", step.length, STEP_BYTES_MAX));
+  const decoded = decodeStep(step);
+  if (decoded === null) return answer(errors.NOT_A_RESTORE_STEP);
+  const operation = withClockFloor(decoded, server);
+  if (!supports(levelOf(operation))) return answer(errors.NO_RESTORE_YET);
+  const changesAccess =
+    group === 0 && ["finish", "complete", "cancel"].includes(operation.step.name);
+  return { kind: "group", group, operation, ...(changesAccess ? { changesAccess } : {}) };
+}
+
+/**
+ * [R2] Raises a floor that release 0.5 has computed, which is below the tokens of any recovery by a later release. A
+ * higher floor is kept, because its sender has compared several clocks, and this node's may be fast.
+ */
+function withClockFloor(
+  operation: OperationOf<"recovery-step">,
+  server: ServerPort,
+): OperationOf<"recovery-step"> {
+  const { step } = operation;
+  if (step.name !== "begin" || step.floor.tokenCounter > ORIGIN_COUNTER) return operation;
+  const tokenCounter = clockFloor(Number(server.wallMicroseconds() / 1000n));
+  if (tokenCounter <= step.floor.tokenCounter || tokenCounter > FLOOR_MAX.tokenCounter)
+    return operation;
+  return { ...operation, step: { ...step, floor: { ...step.floor, tokenCounter } } };
+}
+
+function decodeStep(text: string): OperationOf<"recovery-step"> | null {
+  const bytes = new Uint8Array(text.length);
+  for (let index = 0; index < text.length; index += 1) bytes[index] = text.charCodeAt(index);
+  const reader = new ByteReader(bytes);
+  const operation = readOperation(reader, reader.u8());
+  return operation?.kind === "recovery-step" && reader.finished() ? operation : null;
+}
+
+export const restoreSpec: CommandSpec = {
+  name: "paxos.restore",
+  arity: -1,
+  flags: ["admin", "noscript", "loading", "stale", "no_multi", "skip_slowlog"],
+  tips: ["nondeterministic_output"],
+  group: "paxos",
+  since: "0.5.0",
+  complexity: "O(N) in the size of the step",
+  level: FEATURES.recovery,
+  summary:
+    "Used by paxlock restore to apply one encoded step in a group. Without arguments, returns the restore state and the remaining hold of every group as JSON",
+  arguments: [
+    { name: "group", type: "integer", optional: true },
+    { name: "step", type: "string", optional: true },
+  ],
+  plan: (args, _session, server) => planRestore(args, server),
+};

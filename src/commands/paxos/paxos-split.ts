@@ -1,0 +1,135 @@
+/** PAXOS.SPLIT and its reply. `cluster/split/` executes the command on the leader of group 0. */
+import type { NodeId } from "../../base/ids.ts";
+import { NODE_ID_MAX, TENANTS_MAX } from "../../base/limits.ts";
+import type { ErrorReply, MapReply, Reply } from "../../base/reply.ts";
+import type { ForeignPart } from "../../machine/cluster-map.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import { isWord, parseInteger } from "../arguments.ts";
+import * as errors from "../error-replies.ts";
+import { answer } from "../plans.ts";
+import type { CommandSpec } from "../spec.ts";
+import { oneOf, token } from "../spec.ts";
+
+/** The nodes and tenants that leave. Both lists are sorted and have no duplicates. */
+export interface SplitRequest {
+  readonly nodes: readonly NodeId[];
+  readonly tenants: readonly string[];
+}
+
+export type SplitOrder =
+  | { readonly kind: "status" }
+  | { readonly kind: "cancel" }
+  | { readonly kind: "commit"; readonly force: boolean }
+  | { readonly kind: "abandon"; readonly node: NodeId }
+  | ({ readonly kind: "start" } & SplitRequest)
+  | ({ readonly kind: "check" } & SplitRequest);
+
+/** A client connection to a node that will not serve its keys after the split. */
+export interface WrongSideConnection {
+  readonly node: NodeId;
+  readonly address: string;
+  readonly user: string;
+  /** The name from CLIENT SETNAME, or an empty string. */
+  readonly name: string;
+}
+
+export interface SplitStatus extends SplitRequest {
+  /** `planned` and `done` occur only in the reply to CHECK, and `none` only without it. */
+  readonly stage: "none" | "planned" | "preparing" | "ready" | "committed" | "done";
+  /** The current step, or the reason for waiting. */
+  readonly detail: string;
+  /** The id of the cluster that replies. */
+  readonly cluster: string;
+  /** The number of connections on the wrong side. `connections` lists some of them for each node. */
+  readonly wrongSide: number;
+  readonly connections: readonly WrongSideConnection[];
+  /** The nodes whose connections are unknown. */
+  readonly silent: readonly NodeId[];
+  /** The clusters on the other side of earlier splits. */
+  readonly others: readonly Omit<ForeignPart, "groups" | "users">[];
+}
+
+/** `args[0]` is the command name. */
+export function parseSplit(args: readonly string[]): SplitOrder | ErrorReply {
+  const [, word, ...rest] = args;
+  const kind = word?.toLowerCase();
+  if (kind === undefined) return { kind: "status" };
+  if (kind === "cancel" && rest.length === 0) return { kind };
+  const force = rest.length === 1 && isWord(rest[0] ?? "", "force");
+  if (kind === "commit" && (force || rest.length === 0)) return { kind, force };
+  if (kind === "abandon" && rest.length === 1) {
+    const node = parseNode(rest[0] ?? "");
+    return typeof node === "number" ? { kind, node } : node;
+  }
+  const middle = rest.findIndex((one) => isWord(one, "tenants"));
+  const hasLists = isWord(rest[0] ?? "", "nodes") && middle > 1 && middle < rest.length - 1;
+  const isShort = rest.length <= NODE_ID_MAX + TENANTS_MAX;
+  if ((kind !== "start" && kind !== "check") || !hasLists || !isShort) return errors.SYNTAX_ERROR;
+  const nodes = new Set<NodeId>();
+  for (const text of rest.slice(1, middle)) {
+    const node = parseNode(text);
+    if (typeof node !== "number") return node;
+    nodes.add(node);
+  }
+  const tenants = [...new Set(rest.slice(middle + 1))].sort();
+  return { kind, nodes: [...nodes].sort((a, b) => a - b), tenants };
+}
+
+function parseNode(text: string): NodeId | ErrorReply {
+  const id = parseInteger(text);
+  return id === null || id < 1 || id > NODE_ID_MAX ? errors.notANodeId(text) : Number(id);
+}
+
+export function splitReply(status: SplitStatus): Reply {
+  const { stage, detail, nodes, tenants, cluster, wrongSide, silent } = status;
+  return map({
+    ...{ stage, detail, nodes, tenants, cluster, "wrong-side": wrongSide, silent },
+    connections: status.connections.map((connection) => map({ ...connection })),
+    others: status.others.map((other) =>
+      map({
+        ...{ cluster: other.cluster, nodes: other.nodes, addresses: other.addresses },
+        ...{ tenants: other.tenants, "default-databases": Number(other.namespaces.includes(0)) },
+        ...(other.tlsAddresses && { "tls-addresses": other.tlsAddresses }),
+      }),
+    ),
+  });
+}
+
+function map(fields: Readonly<Record<string, Reply>>): MapReply {
+  return { kind: "map", entries: Object.entries(fields) };
+}
+
+export const splitSpec: CommandSpec = {
+  name: "paxos.split",
+  arity: -1,
+  flags: ["admin", "noscript", "loading", "stale"],
+  tips: ["nondeterministic_output"],
+  group: "paxos",
+  since: "0.4.0",
+  complexity: "O(N) in the number of client connections",
+  level: FEATURES.split,
+  summary:
+    "Splits the cluster in two. START prepares the nodes and tenants that leave, CHECK reports on such a split without starting it, COMMIT passes the point of no return, and CANCEL gives up before that. Afterwards, ABANDON removes a leaving node that is lost for good, even if that loses the leaving tenants. Without arguments, returns the progress and the connections on the wrong side",
+  arguments: [
+    oneOf(
+      "step",
+      [
+        token("START"),
+        token("CHECK"),
+        token("COMMIT"),
+        token("CANCEL"),
+        { name: "node-id", type: "integer", token: "ABANDON" },
+      ],
+      {
+        optional: true,
+      },
+    ),
+    { name: "node-id", type: "integer", token: "NODES", optional: true, multiple: true },
+    { name: "tenant", type: "string", token: "TENANTS", optional: true, multiple: true },
+    token("FORCE", { optional: true }),
+  ],
+  plan: (args) => {
+    const order = parseSplit(args);
+    return order.kind === "error" ? answer(order) : { kind: "paxos", args };
+  },
+};

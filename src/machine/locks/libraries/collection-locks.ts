@@ -1,0 +1,305 @@
+/**
+ * Keeps the holders of locks that are stored as a hash or a sorted set, and issues their fencing tokens.
+ *
+ * [K6] Holders follow the net effect of an operation. Lock scripts write an element before they set the TTL, and may
+ * remove an element and add it again, so the keyspace only reports what it changes. When the operation ends, or asks
+ * for the holders, they are compared with the value. A new owner or an upgrade gets a new token; any other holder keeps
+ * its token.
+ *
+ * A collection becomes a lock when it has a TTL, and remains one after PERSIST. A collection that has neither a TTL nor
+ * holders is not tracked at all, and neither is one on a Redlock port, where it is only a vote.
+ *
+ * Holds count against the memory and tenant limits [K5]. The write has already succeeded when they are granted, so an
+ * owner whose hold does not fit has no token until a later write.
+ */
+import type { Millis } from "../../../base/ids.ts";
+import {
+  COLLECTION_LOCK_ELEMENTS_MAX,
+  COLLECTION_RENEWALS_MAX,
+  STATE_DATABASES,
+} from "../../../base/limits.ts";
+import { FEATURES } from "../../feature-level.ts";
+import type { Item } from "../../keyspace/item.ts";
+import { isDue } from "../../keyspace/item.ts";
+import type { Content } from "../../keyspace/value-type.ts";
+import type { WriteLimits } from "../../keyspace/write-limits.ts";
+import { isRedlockDatabase } from "../../namespace.ts";
+import type { CollectionHold } from "./collection-hold.ts";
+import { CollectionHolds, holdBytes, holdsInOrder } from "./collection-hold.ts";
+import type { Claim, Layout } from "./collection-layouts.ts";
+import { layoutOf } from "./collection-layouts.ts";
+import type { Ending, KeyspacePort } from "../keyspace-port.ts";
+import { hasLapsed, isHelperCollection } from "./library-keys.ts";
+import type { LockNotifier } from "../lock-notifier.ts";
+
+interface Host extends KeyspacePort {
+  readonly tokenEpoch: number;
+  readonly limits: WriteLimits;
+  scanned: number;
+  hasKeysIn(db: number): boolean;
+  nextTokenCounter(): number;
+}
+
+/** The changes that the running operation has made to one key. */
+class Changes {
+  readonly db: number;
+  readonly key: string;
+  /** The holds from before the operation. */
+  readonly holds: CollectionHolds | null;
+  /** The deadline from before the operation. */
+  readonly deadlineMs: Millis;
+  readonly elements = new Set<string>();
+  /** The owners that were removed because their lease had ended. */
+  readonly lapsed = new Set<string>();
+  isRenewed = false;
+  /** True if the key was deleted or created, so that any element may have changed. */
+  isReplaced = false;
+  /** How the holds of the other missing owners end. */
+  ending: Ending = "released";
+
+  constructor({ db, key, content, deadlineMs }: Item) {
+    this.db = db;
+    this.key = key;
+    this.holds = content?.holds ?? null;
+    this.deadlineMs = deadlineMs;
+  }
+}
+
+/** With at most this many holders, one owner's change can alter another's mode, so all are compared. */
+const FEW_HOLDERS = 2;
+
+export class CollectionLocks {
+  readonly #host: Host;
+  readonly #notifier: LockNotifier;
+  readonly #pending = new Map<string, Changes>();
+
+  constructor(host: Host, notifier: LockNotifier) {
+    this.#host = host;
+    this.#notifier = notifier;
+  }
+
+  /** Call this after a collection has been created, or has arrived from a group that did not track it. */
+  created(item: Item): void {
+    const changes = this.#changesOf(item);
+    if (changes !== null) changes.isReplaced = true;
+  }
+
+  /** Call this after an element has changed. `isPurge` means that the client removes ended leases. */
+  changed(item: Item, element: string, isPurge: boolean): void {
+    const changes = this.#changesOf(item);
+    if (changes === null) return;
+    changes.elements.add(element);
+    if (isPurge) changes.lapsed.add(layoutOf(item.content as Content)?.ownerOf(element) ?? element);
+  }
+
+  /** Call this after the key's deadline has been set. */
+  extended(item: Item): void {
+    const changes = this.#changesOf(item);
+    if (changes !== null) changes.isRenewed = true;
+  }
+
+  /** Call this before a collection is deleted. Its holders keep their tokens if the operation adds them again. */
+  removing(item: Item, ending: Ending): void {
+    if (ending === "expired") {
+      this.endAll(item, ending, "");
+      return;
+    }
+    const changes = this.#changesOf(item);
+    if (changes === null) return;
+    changes.isReplaced = true;
+    changes.ending = ending;
+    const layout = layoutOf(item.content as Content);
+    for (const hold of item.content?.holds?.values() ?? []) {
+      const isOverdue = hold.deadlineMs !== 0 && this.#host.nowMs > hold.deadlineMs;
+      // An owner that has removed itself has released the lock, however late.
+      const hasEnded = isOverdue
+        ? layout?.claimOf(hold.owner) !== null
+        : hasLapsed(this.#host, item, hold);
+      if (hasEnded) changes.lapsed.add(hold.owner);
+    }
+    // RENAME gives the same value to another key.
+    this.#attach(item, null);
+  }
+
+  /** Ends all holds at once, before the key expires or is broken. An owner that returns gets a new token. */
+  endAll(item: Item, ending: Ending, reason: string): void {
+    this.settleKey(item.db, item.key);
+    const holds = item.content?.holds ?? null;
+    if (holds === null) return;
+    for (const hold of holdsInOrder(holds)) {
+      this.#notifier.notifyOfCollectionHold(ending, item, hold, reason);
+    }
+    this.#attach(item, null);
+  }
+
+  /** Gives tokens to the holders of the locks that were taken before the feature level rose. */
+  adoptAll(): void {
+    const host = this.#host;
+    for (let db = 0; db < STATE_DATABASES; db += 1) {
+      if (!host.hasKeysIn(db)) continue;
+      host.database(db).rows.visitAfter(0, (item) => {
+        if (item.content?.holds === null && !isDue(item, host.nowMs)) this.created(item);
+        return true;
+      });
+    }
+    this.settle();
+  }
+
+  /** Brings the holders of all changed keys up to date. Call this when an operation ends. */
+  settle(): void {
+    if (this.#pending.size === 0) return;
+    for (const changes of this.#pending.values()) this.#settle(changes);
+    this.#pending.clear();
+  }
+
+  /** Like {@link settle}, for one key in the middle of an operation. */
+  settleKey(db: number, key: string): void {
+    if (this.#pending.size === 0) return;
+    const changes = this.#pending.get(`${db} ${key}`);
+    if (changes === undefined) return;
+    this.#pending.delete(`${db} ${key}`);
+    this.#settle(changes);
+  }
+
+  /** Drops the changes of an operation that was rolled back. */
+  forget(): void {
+    this.#pending.clear();
+  }
+
+  /** Returns null for a key that is not a lock and cannot become one. */
+  #changesOf(item: Item): Changes | null {
+    const holds = item.content?.holds;
+    if (holds === undefined) return null;
+    // A lock that moved here from a group at a higher level is still tracked.
+    const mayBecomeLock =
+      item.deadlineMs !== 0 && this.#host.level >= FEATURES.lockView && !isRedlockDatabase(item.db);
+    if (holds === null && !mayBecomeLock) return null;
+    const name = `${item.db} ${item.key}`;
+    let changes = this.#pending.get(name);
+    if (changes === undefined) this.#pending.set(name, (changes = new Changes(item)));
+    return changes;
+  }
+
+  #settle(changes: Changes): void {
+    const item = this.#host.database(changes.db).get(changes.key);
+    const holds = changes.holds ?? new CollectionHolds();
+    const isLarge = Math.min(holds.size, item?.content?.size ?? 0) > FEW_HOLDERS;
+    const renewsAll = changes.elements.size === 0 && holds.size <= COLLECTION_RENEWALS_MAX;
+    const isPartial = isLarge && !changes.isReplaced && !renewsAll;
+    if (holds.size > 0) this.#notifier.changed(changes.db, changes.key);
+    const layout = item === undefined ? null : lockLayoutOf(item, changes);
+    const growth = item?.content?.holds === holds ? 0 : holds.bytes;
+    if (item === undefined || layout === null || !this.#fits(changes.db, growth)) {
+      for (const hold of holdsInOrder(holds)) this.#end(changes, hold);
+      if (item !== undefined) this.#attach(item, null);
+      return;
+    }
+    this.#attach(item, holds);
+    const changed = new Set([...changes.elements].map((element) => layout.ownerOf(element)));
+    const owners = new Set(changed);
+    if (!isPartial || changed.has(null)) {
+      for (const owner of holds.keys()) owners.add(owner);
+      for (const element of layout.elements()) owners.add(layout.ownerOf(element));
+    }
+    this.#host.scanned += owners.size;
+    // Sorted, because the order of a hash's fields and of the holds can differ between replicas.
+    const claims = [...owners]
+      .filter((owner) => owner !== null)
+      .sort()
+      .map((owner) => ({ owner, claim: layout.claimOf(owner, holds.get(owner)) }));
+    for (const { owner, claim } of claims) {
+      const hold = holds.get(owner);
+      if (claim !== null || hold === undefined) continue;
+      this.#end(changes, hold);
+      this.#put(item.db, holds, owner, null);
+    }
+    for (const { owner, claim } of claims) {
+      if (claim === null) continue;
+      // A new TTL renews the owners that the operation wrote, or all owners if it wrote none.
+      const isWritten = changes.isReplaced || changed.has(owner);
+      const isRenewed = changes.isRenewed
+        ? isWritten || renewsAll
+        : isWritten && claim.earlierMs !== null;
+      this.#grant(item, holds, { owner, claim, isRenewed });
+    }
+    if (holds.size === 0) this.#attach(item, null);
+  }
+
+  #fits(db: number, bytes: number): boolean {
+    const { limits } = this.#host;
+    return (limits.checkGrowth(bytes) ?? limits.checkTenant(db, { keys: 0, bytes })) === null;
+  }
+
+  #end(changes: Changes, hold: CollectionHold): void {
+    const ending = changes.lapsed.has(hold.owner) ? "expired" : changes.ending;
+    this.#notifier.notifyOfCollectionHold(ending, changes, hold, "");
+  }
+
+  #grant(
+    item: Item,
+    holds: CollectionHolds,
+    { owner, claim, isRenewed }: { owner: string; claim: Claim; isRenewed: boolean },
+  ): void {
+    const host = this.#host;
+    const { mode, earlierMs } = claim;
+    const before = holds.get(owner);
+    const isKept = before !== undefined && (before.mode === mode || mode === "shared");
+    if (isKept && before.mode === mode && !isRenewed) return;
+    const client = before?.client ?? host.client;
+    if (before === undefined && !this.#fits(item.db, holdBytes({ owner, client }))) return;
+    const hasLease = earlierMs !== null && item.deadlineMs !== 0;
+    const hold: CollectionHold = {
+      owner,
+      mode,
+      tokenEpoch: isKept ? before.tokenEpoch : host.tokenEpoch,
+      tokenCounter: isKept ? before.tokenCounter : host.nextTokenCounter(),
+      sinceMs: isKept ? before.sinceMs : host.nowMs,
+      deadlineMs: hasLease ? Math.max(1, item.deadlineMs - earlierMs) : 0,
+      client,
+    };
+    // An upgrade replaces the shared hold, so that every token has a beginning and an end.
+    if (before !== undefined && !isKept) {
+      this.#notifier.notifyOfCollectionHold("released", item, before, "");
+    }
+    this.#put(item.db, holds, owner, hold);
+    this.#notifier.notifyOfCollectionHold(isKept ? "renewed" : "acquired", item, hold, "");
+  }
+
+  /** The holds must be attached to their key. */
+  #put(db: number, holds: CollectionHolds, owner: string, hold: CollectionHold | null): void {
+    const before = holds.get(owner) ?? null;
+    const database = this.#host.database(db);
+    const put = (one: CollectionHold | null): void => database.addBytes(holds.put(owner, one));
+    put(hold);
+    this.#host.undoRecords?.push({ kind: "other", undo: () => put(before) });
+  }
+
+  #attach(item: Item, holds: CollectionHolds | null): void {
+    const { content } = item;
+    if (content?.holds === undefined || content.holds === holds) return;
+    const before = content.holds;
+    const database = this.#host.database(item.db);
+    const attach = (next: CollectionHolds | null): void => {
+      database.addBytes((next?.bytes ?? 0) - (content.holds?.bytes ?? 0));
+      content.holds = next;
+    };
+    attach(holds);
+    database.touch(item);
+    this.#host.undoRecords?.push({ kind: "other", undo: () => attach(before) });
+  }
+}
+
+/** Returns the layout of a key that is a lock after the operation, or null. */
+function lockLayoutOf({ key, content, deadlineMs }: Item, changes: Changes): Layout | null {
+  const wasLock = (content?.holds ?? null) !== null;
+  if (content === null) return null;
+  const isData =
+    deadlineMs === 0 || content.size > COLLECTION_LOCK_ELEMENTS_MAX || isHelperCollection(key);
+  if (isData && !wasLock) return null;
+  const layout = layoutOf(content);
+  if (layout === null) return null;
+  for (const element of wasLock ? changes.elements : layout.elements()) {
+    if (!layout.accepts(element)) return null;
+  }
+  return layout;
+}

@@ -1,0 +1,78 @@
+/**
+ * Directs the lock commands to the locks that Redlock votes have formed (`keyspace/vote-tally.ts`).
+ *
+ * Every Redlock port shows those locks. So does database 0 of the main port, for a name that it has not locked itself.
+ */
+import { REDLOCK_LOCKS_DATABASE } from "../../../base/limits.ts";
+import type { Reply } from "../../../base/reply.ts";
+import type { Keyspace } from "../../keyspace/keyspace.ts";
+import { isPortLock } from "../../keyspace/vote-tally.ts";
+import { isLock } from "../lock-facts.ts";
+import { listLocks } from "../lock-list.ts";
+import type { LockBreakOperation, LockListOperation } from "../lock-operation.ts";
+import { breakLock } from "../release.ts";
+
+interface LockName {
+  readonly db: number;
+  readonly key: string;
+}
+
+type Page = readonly [cursor: number, locks: readonly Reply[]];
+
+/** Wraps the apply function of an operation that inspects one lock. */
+export function withRedlock<Operation extends LockName>(
+  apply: (keyspace: Keyspace, operation: Operation) => Reply,
+): (keyspace: Keyspace, operation: Operation) => Reply {
+  return (keyspace, operation) =>
+    apply(
+      keyspace,
+      isRedlock(keyspace, operation) ? { ...operation, db: REDLOCK_LOCKS_DATABASE } : operation,
+    );
+}
+
+/** LOCK.BREAK and LOCK.REVOKE. A break also deletes the holder's votes, so that another client can take the lock. */
+export function breakAnyLock(keyspace: Keyspace, operation: LockBreakOperation): Reply {
+  if (!isRedlock(keyspace, operation)) return breakLock(keyspace, operation);
+  const { kind, key } = operation;
+  const owner = keyspace.lookup(REDLOCK_LOCKS_DATABASE, key)?.value;
+  const reply = breakLock(keyspace, { ...operation, db: REDLOCK_LOCKS_DATABASE });
+  const isSpared = operation.token !== undefined && reply === 0;
+  if (kind === "lock-break" && owner !== undefined && !isSpared)
+    keyspace.votes.removeVotes(key, owner);
+  return reply;
+}
+
+/** LOCK.LIST. All databases draw their row ids from one sequence, so one cursor serves both scans. */
+export function listAllLocks(keyspace: Keyspace, operation: LockListOperation): Reply {
+  if (!showsRedlocks(keyspace, operation.db) || !keyspace.hasKeysIn(REDLOCK_LOCKS_DATABASE)) {
+    return listLocks(keyspace, operation);
+  }
+  const pageOf = (db: number, through: number): Page =>
+    listLocks(
+      keyspace,
+      through === 0 ? { ...operation, db } : { ...operation, db, through },
+    ) as Page;
+  const own = listLocks(keyspace, operation) as Page;
+  const [cursor, redlocks] = pageOf(REDLOCK_LOCKS_DATABASE, own[0]);
+  if (cursor === 0 || cursor === own[0]) return [own[0], [...own[1], ...redlocks]];
+  return [cursor, [...pageOf(operation.db, cursor)[1], ...redlocks]];
+}
+
+/** True if the database shows the Redlock locks, which then reflect the writes of a running script. */
+function showsRedlocks({ votes }: Keyspace, db: number): boolean {
+  if (db === 0 ? votes.quorum === 0 : !votes.counts(db)) return false;
+  votes.settle();
+  return true;
+}
+
+/** True if the name refers to a Redlock lock, and not to a lock of the client's own database. */
+function isRedlock(keyspace: Keyspace, { db, key }: LockName): boolean {
+  if (!showsRedlocks(keyspace, db)) return false;
+  const item = keyspace.lookup(db, key);
+  keyspace.collections.settleKey(db, key);
+  if (item !== null && (db === 0 ? isLock(item) : isPortLock(item))) return false;
+  if (keyspace.lookup(REDLOCK_LOCKS_DATABASE, key) !== null) return true;
+  if (item !== null && db === 0) return false;
+  // A free lock may have waiters, options or the record of a break.
+  return keyspace.locks.findAbsent(db, key) === null;
+}

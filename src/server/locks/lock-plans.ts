@@ -1,0 +1,234 @@
+/**
+ * Executes the plans of lock commands and blocking pops for a connection, and ties its lock session to its lifetime.
+ *
+ * A command that may wait blocks its connection, as BLPOP does in Redis: later commands run only after it has replied.
+ */
+import { unreachable } from "../../base/assert.ts";
+import type { Reply } from "../../base/reply.ts";
+import type { LockPlan } from "../../commands/plan.ts";
+import type { LockPort } from "../../commands/server-port.ts";
+import { elementOperation } from "../../machine/locks/pops/elements.ts";
+import { ticketId } from "../../machine/locks/tickets/ticket-id.ts";
+import { aboutTicket } from "../../router/lane.ts";
+import { isWait } from "../../router/lock-replies.ts";
+import type { LockSession } from "../../router/lock-session.ts";
+import { LockWatch } from "../../router/lock-watch.ts";
+import { TicketWait } from "../../router/ticket-wait.ts";
+import type { NodeCore } from "../../core/node-core.ts";
+import type { Connection } from "../connection.ts";
+import * as errors from "../error-replies.ts";
+import type { LockConnection } from "./lock-connection.ts";
+import type { LockLog } from "./lock-log.ts";
+import { LockPushes } from "./lock-pushes.ts";
+
+export class LockPlans {
+  readonly #core: NodeCore;
+  readonly #pushes: LockPushes;
+  readonly #log: LockLog | null;
+
+  constructor(options: {
+    readonly core: NodeCore;
+    /** Receives lock requests and the ends of their waits. @default null */
+    readonly log?: LockLog | null;
+  }) {
+    this.#log = options.log ?? null;
+    this.#core = options.core;
+    this.#pushes = new LockPushes(options.core.events);
+  }
+
+  carryOut(plan: LockPlan, args: readonly string[], connection: LockConnection): void {
+    switch (plan.kind) {
+      case "lock-wait":
+      case "element-wait":
+        this.#ask(plan, args, connection);
+        return;
+      case "lock-watch":
+        if (!this.#core.locks.blocked.acceptsPoll) {
+          connection.reply(errors.TOO_MANY_WATCHERS, args);
+          return;
+        }
+        connection.blockedBy(new LockWatch(this.#core.locks, plan, connection.block(undefined)));
+        return;
+      case "lock-ticket":
+        this.#ticket(plan, args, connection);
+        return;
+      case "lock-session":
+        this.#session(plan.resume, args, connection);
+        return;
+      case "lock-deadlocks":
+        this.#deadlocks(plan, args, connection);
+        return;
+      default:
+        unreachable(plan);
+    }
+  }
+
+  /** Ends the connection's lock session and the requests that belong to it. */
+  endSession(connection: LockConnection): void {
+    const { session } = connection;
+    const { lockSession } = session;
+    session.lockSession = null;
+    if (lockSession === null) return;
+    this.#pushes.left(connection, lockSession);
+    this.#core.locks.sessions.close(lockSession);
+  }
+
+  #ask(
+    plan: Extract<LockPlan, { kind: "lock-wait" | "element-wait" }>,
+    args: readonly string[],
+    connection: LockConnection,
+  ): void {
+    const { operation, finish } = plan;
+    const { locks } = this.#core;
+    const refusal = locks.sessions.refusal();
+    if (refusal !== null) {
+      connection.reply(refusal, args);
+      return;
+    }
+    const { routes } = this.#core;
+    const group =
+      operation.kind === "lock-acquire"
+        ? routes.groupOf(operation.db, operation.key)
+        : routes.groupOfOperation(
+            operation.kind === "element" ? elementOperation(operation, null) : operation,
+          );
+    const session = this.#sessionOf(connection);
+    this.#log?.noteRequest(connection.session, operation);
+    if (!isWait(operation)) {
+      locks.requests.ask(session, { group, operation }, connection.defer(args, finish, true));
+      return;
+    }
+    const sink = connection.block(
+      this.#log?.noteWait(connection.session, operation, finish) ?? finish,
+    );
+    const request = locks.requests.ask(session, { group, operation }, sink);
+    if (request !== null) connection.blockedBy(request);
+  }
+
+  #ticket(
+    plan: Extract<LockPlan, { kind: "lock-ticket" }>,
+    args: readonly string[],
+    connection: LockConnection,
+  ): void {
+    const { group, operation, waitMs, check } = plan;
+    const { locks } = this.#core;
+    const refusal = locks.sessions.refusal();
+    if (waitMs === 0 && check === undefined) {
+      const sink = connection.defer(args, undefined, true);
+      const { ticket } = operation;
+      // An overloaded node still lets the client claim its lock, but without a session, so the claim cannot be
+      // undone.
+      if (refusal !== null)
+        this.#core.router.send(
+          group,
+          operation,
+          "write",
+          aboutTicket(ticketId(group, ticket), sink),
+        );
+      else locks.requests.claim(this.#sessionOf(connection), { group, ticket }, sink);
+      return;
+    }
+    if (refusal !== null || !locks.blocked.acceptsPoll) {
+      connection.reply(refusal ?? errors.TOO_MANY_WATCHERS, args);
+      return;
+    }
+    const session = this.#sessionOf(connection);
+    connection.blockedBy(new TicketWait(locks, session, plan, connection.block(undefined)));
+  }
+
+  #session(resume: string | null, args: readonly string[], connection: LockConnection): void {
+    const { sessions } = this.#core.locks;
+    const refusal = sessions.refusal();
+    if (refusal !== null) {
+      connection.reply(refusal, args);
+      return;
+    }
+    const own = connection.session.lockSession;
+    const isOwn = own !== null && own.id === resume && !own.closed;
+    if (isOwn && own.isResuming) {
+      sessions.attach(own, connection.block(undefined));
+      return;
+    }
+    if (resume === null || isOwn) {
+      const session = this.#sessionOf(connection);
+      session.keep();
+      connection.reply(session.id, args);
+      return;
+    }
+    this.endSession(connection);
+    const sink = connection.block(undefined);
+    this.#adoptSession(connection, sessions.resume(resume, connection.session.address, sink));
+  }
+
+  #deadlocks(
+    plan: Extract<LockPlan, { kind: "lock-deadlocks" }>,
+    args: readonly string[],
+    connection: LockConnection,
+  ): void {
+    const { groups } = this.#core;
+    const sink = connection.defer(args, undefined, true);
+    const edges: Reply[] = groups.map(() => null);
+    const cycles: Reply[] = groups.map(() => null);
+    let missing = 2 * groups.length;
+    const take = (into: Reply[], index: number, reply: Reply): void => {
+      into[index] = reply;
+      missing -= 1;
+      if (missing === 0) sink.resolve(plan.merge(edges, cycles));
+    };
+    for (const [index, { id }] of groups.entries()) {
+      this.#core.group(id).readBehindWrites(plan.edges, {
+        resolve: (reply) => {
+          take(edges, index, reply);
+        },
+      });
+      this.#core.group(id).readBehindWrites(plan.cycles, {
+        resolve: (reply) => {
+          take(cycles, index, reply);
+        },
+      });
+    }
+  }
+
+  #sessionOf(connection: LockConnection): LockSession {
+    const known = connection.session.lockSession;
+    if (known === null || known.closed) {
+      if (known !== null) this.#pushes.left(connection, known);
+      return this.#adoptSession(
+        connection,
+        this.#core.locks.sessions.open(connection.session.address),
+      );
+    }
+    this.#pushes.joined(connection, known);
+    return known;
+  }
+
+  #adoptSession(connection: LockConnection, session: LockSession): LockSession {
+    connection.session.lockSession = session;
+    connection.onGone = () => {
+      this.endSession(connection);
+    };
+    this.#pushes.joined(connection, session);
+    return session;
+  }
+}
+
+/** Implements the lock functions of CLIENT UNBLOCK, RESET and INFO. `connection` looks up a connection by its id. */
+export function lockPort(
+  core: NodeCore,
+  parts: {
+    readonly connection: (id: number) => Connection | undefined;
+    readonly plans: LockPlans;
+  },
+): LockPort {
+  return {
+    unblock: (id, how) => {
+      const connection = parts.connection(id);
+      return connection?.interrupt(how === "error" ? errors.UNBLOCKED : null) ?? false;
+    },
+    endSession: ({ id }) => {
+      const connection = parts.connection(id);
+      if (connection !== undefined) parts.plans.endSession(connection);
+    },
+    statistics: () => ({ ...core.locks.statistics, deadlocks: core.deadlocks.victims }),
+  };
+}

@@ -1,0 +1,184 @@
+/**
+ * Implements `--nx-wait`: decides which commands may wait for a lock, and for how long.
+ *
+ * The command first runs exactly as it would without the option. An uncontended lock therefore costs nothing extra, and
+ * all errors are the command's own. Only if it finds the lock taken is its reply held back for an `NxWait`.
+ */
+import type { Millis } from "../../base/ids.ts";
+import { LOCK_KEYS_MAX, LOCK_OWNER_BYTES_MAX, NX_WAIT_RECOMMENDED_MS } from "../../base/limits.ts";
+import type { Reply } from "../../base/reply.ts";
+import type { ScriptPlan } from "../../commands/plan.ts";
+import type { ServerPort } from "../../commands/server-port.ts";
+import { setSpec } from "../../commands/data/set.ts";
+import type { Settings } from "../../config/settings.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import { matchesPatternList } from "../../machine/keyspace/pattern-list.ts";
+import { BLOCKED_TTL_PART_MAX } from "../../machine/locks/polling/places.ts";
+import { isTenantDatabase } from "../../machine/namespace.ts";
+import type { Operation } from "../../machine/operation.ts";
+import type { RoutedSink } from "../../router/lane.ts";
+import type { LockService } from "../../router/lock-service.ts";
+import type { NxAttempt } from "../../router/nx-wait.ts";
+import { levelOf, nxOperation, NxWait } from "../../router/nx-wait.ts";
+import type { Connection } from "../connection.ts";
+import type { LockLog } from "./lock-log.ts";
+import { AcquireScripts, attemptOfSet } from "./nx-attempts.ts";
+import type { PendingReply } from "../reply-queue.ts";
+
+const WARNING_INTERVAL_MS: Millis = 60_000;
+
+interface NxWaitsParts {
+  readonly locks: LockService;
+  readonly settings: Pick<Settings, "values">;
+  readonly port: Pick<ServerPort, "tenants">;
+  readonly lockLog: LockLog | null;
+  readonly warn: (text: string) => void;
+}
+
+export class NxWaits {
+  readonly #parts: NxWaitsParts;
+  readonly #scripts = new AcquireScripts();
+  /**
+   * The time at which each connection's last attempt failed. If the next one follows at once, threads may be queued for
+   * the connection, one of them with the unlock. A short wait is then skipped.
+   */
+  readonly #failedAtMs = new WeakMap<Connection, Millis>();
+  #warnedAtMs = -Infinity;
+  #longestWaitMs: Millis = NX_WAIT_RECOMMENDED_MS;
+
+  constructor(parts: NxWaitsParts) {
+    this.#parts = parts;
+    this.#warnOfLongWait(parts.settings.values.nxWaitMs);
+  }
+
+  /** Returns the sink for a write that the connection is dispatching. It is `pending` unless the write may wait. */
+  sinkOfWrite(operation: Operation, connection: Connection, pending: PendingReply): RoutedSink {
+    if (operation.kind !== "set" || this.#waitMsOf(connection) <= 0) return pending;
+    return this.#sinkOf(attemptOfSet(operation), connection, pending);
+  }
+
+  /** Like {@link sinkOfWrite}, for a script. `body` is null if this node does not know the script. */
+  sinkOfScript(
+    plan: ScriptPlan,
+    body: string | null,
+    connection: Connection,
+    pending: PendingReply,
+  ): RoutedSink {
+    if (body === null || plan.readOnly || this.#waitMsOf(connection) <= 0) return pending;
+    const attempt = this.#scripts.attemptOf(plan, body, connection.session.db);
+    return this.#sinkOf(attempt, connection, pending);
+  }
+
+  #sinkOf(attempt: NxAttempt | null, connection: Connection, pending: PendingReply): RoutedSink {
+    if (attempt === null) return pending;
+    const { commandsProcessed } = connection.session;
+    const resolve = (reply: Reply): void => {
+      if (reply !== attempt.busy || pending.silent || !this.#mayQueue(attempt, connection)) {
+        pending.resolve(reply);
+        return;
+      }
+      const isLast = connection.session.commandsProcessed === commandsProcessed;
+      this.#queue(attempt, isLast && connection.isQuiet, connection, pending);
+    };
+    return { context: pending, resolve };
+  }
+
+  /** The configured wait. It is 0 or negative if the connection's commands never wait. */
+  #waitMsOf({ session: { db, listener } }: Connection): Millis {
+    // Waiting on several Redlock ports at once could deadlock clients that each hold some of the votes.
+    if (listener === "redlock") return 0;
+    const { settings, port } = this.#parts;
+    const own = isTenantDatabase(db) ? port.tenants.nxWait(db).waitMs : null;
+    return own ?? settings.values.nxWaitMs;
+  }
+
+  #mayQueue(attempt: NxAttempt, connection: Connection): boolean {
+    const { settings, port } = this.#parts;
+    const { db, keys, value } = attempt;
+    const pattern = port.tenants.nxWait(db).keys ?? settings.values.nxWaitKeys;
+    const isCovered = pattern === "" || keys.every((key) => matchesPatternList(pattern, key));
+    const fits = keys.length <= LOCK_KEYS_MAX && value.length <= LOCK_OWNER_BYTES_MAX;
+    return isCovered && fits && maySet(attempt, connection);
+  }
+
+  /** Handles a command that has found its lock taken. `mayBlock` is false if its connection has other work. */
+  #queue(
+    attempt: NxAttempt,
+    mayBlock: boolean,
+    connection: Connection,
+    pending: PendingReply,
+  ): void {
+    const { locks } = this.#parts;
+    const level = levelOf(locks.context, attempt);
+    if (level < FEATURES.nxWait) {
+      this.#warnOfLevel(level);
+      pending.resolve(attempt.busy);
+      return;
+    }
+    const hasPlaces = level >= FEATURES.nxPlaces;
+    const nowMs = locks.context.clock.monotonicMs();
+    const settingMs = this.#waitMsOf(connection);
+    const isLong = settingMs > NX_WAIT_RECOMMENDED_MS;
+    if (isLong) this.#warnOfLongWait(settingMs);
+    const failedAtMs = this.#failedAtMs.get(connection) ?? -Infinity;
+    const isBusy = hasPlaces && !isLong && pending.startedAtMs - failedAtMs < settingMs;
+    const totalMs = Math.min(settingMs, attempt.ttlMs * BLOCKED_TTL_PART_MAX);
+    const waitMs = Math.floor(totalMs - (nowMs - pending.startedAtMs));
+    if (mayBlock && !isBusy && waitMs > 0) {
+      this.#wait(attempt, waitMs, connection, pending);
+      return;
+    }
+    if (hasPlaces) {
+      // The reply does not wait for the place, because that would halve the throughput of a busy connection.
+      const sink = { context: { client: pending.client }, resolve: () => undefined };
+      new NxWait(locks, attempt, sink).start(0, connection.session.address);
+    }
+    this.#failedAtMs.set(connection, nowMs);
+    pending.resolve(attempt.busy);
+  }
+
+  #warnOfLevel(level: number): void {
+    const nowMs = this.#parts.locks.context.clock.monotonicMs();
+    if (nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
+    this.#warnedAtMs = nowMs;
+    this.#parts.warn(
+      `nx-wait has no effect until all nodes are upgraded: it needs feature level ${FEATURES.nxWait}, and the cluster is at level ${level}`,
+    );
+  }
+
+  /** Warns at startup, or at the first use of a longer wait from CONFIG SET or TENANT SET. */
+  #warnOfLongWait(waitMs: Millis): void {
+    if (waitMs <= this.#longestWaitMs) return;
+    this.#longestWaitMs = waitMs;
+    this.#parts.warn(
+      `nx-wait is ${waitMs} ms: waiting commands can fill a client's connection pool, and a client with a shorter command timeout can be granted a lock after it gave up; "nx-wait yes" (${NX_WAIT_RECOMMENDED_MS} ms) is fair too, and avoids both`,
+    );
+  }
+
+  #wait(attempt: NxAttempt, waitMs: Millis, connection: Connection, pending: PendingReply): void {
+    const { locks, lockLog } = this.#parts;
+    const { session } = connection;
+    const logEnd = lockLog?.noteWait(session, nxOperation(attempt, waitMs), undefined);
+    const resolve = (reply: Reply): void => {
+      if (reply === attempt.busy)
+        this.#failedAtMs.set(connection, locks.context.clock.monotonicMs());
+      logEnd?.(reply === attempt.busy ? null : reply);
+      pending.resolve(reply);
+    };
+    const wait = new NxWait(locks, attempt, { context: pending, resolve });
+    connection.blockUntilInput(pending, wait);
+    // The client's next attempt is checked against its new permissions.
+    connection.onAccessChanged = () => {
+      if (session.access !== null) wait.interrupt(null);
+    };
+    wait.start(waitMs, session.address);
+  }
+}
+
+/** A script that finds the lock taken returns before it calls SET, so that call has not been authorised yet. */
+function maySet({ keys, value, ttlMs }: NxAttempt, { session: { access } }: Connection): boolean {
+  if (access === null) return true;
+  return keys.every(
+    (key) => access.denial(setSpec, ["set", key, value, "px", `${ttlMs}`]) === null,
+  );
+}

@@ -1,0 +1,98 @@
+/**
+ * Backpressure for a tenant that sends far more than its RATE.
+ *
+ * A rejected request still has to be read, parsed and answered, so errors alone do not protect other tenants from a
+ * flood. Each node therefore reads a tenant's connections at a limited pace. The pace is well above RATE: a tenant
+ * that is merely over its limit gets prompt QUOTA errors, and only a flood waits in its own socket buffers.
+ */
+import type { Millis } from "../../base/ids.ts";
+import { TENANT_PACE_EXTRA, TENANT_PACE_FACTOR } from "../../base/limits.ts";
+import type { Clock, Scheduler } from "../../base/ports.ts";
+
+/** The burst that a tenant can save up, as time at its pace. */
+const BURST_MS: Millis = 100;
+
+/** How often throttled connections are resumed. */
+const RESUME_INTERVAL_MS: Millis = 10;
+
+/** Connections resumed at once. Each can read a whole chunk from its socket before it is charged. */
+const RESUMED_MAX = 32;
+
+export interface Throttled {
+  /** Stops reading and running commands until {@link unthrottle}. */
+  throttle(): void;
+  /** May run buffered commands before it returns. */
+  unthrottle(): void;
+}
+
+interface Pace {
+  /** Requests that may be read now; negative when the tenant is ahead of its pace. */
+  tokens: number;
+  filledMs: Millis;
+  /** In the order in which they are resumed. */
+  readonly throttled: Set<Throttled>;
+}
+
+export class TenantPacer {
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #scheduler: Pick<Scheduler, "after">;
+  readonly #rateOf: (db: number) => number;
+  readonly #paces = new Map<number, Pace>();
+  #isScheduled = false;
+
+  /** `rateOf` returns the RATE of the tenant with that database, or Infinity. */
+  constructor(
+    clock: Pick<Clock, "monotonicMs">,
+    scheduler: Pick<Scheduler, "after">,
+    rateOf: (db: number) => number,
+  ) {
+    this.#clock = clock;
+    this.#scheduler = scheduler;
+    this.#rateOf = rateOf;
+  }
+
+  /** Counts input of a connection, in requests, and throttles the connection if its tenant is ahead of its pace. */
+  spend(db: number, connection: Throttled, requests: number): void {
+    if (this.#rateOf(db) === Infinity) return;
+    let pace = this.#paces.get(db);
+    if (pace === undefined) {
+      pace = { tokens: Infinity, filledMs: this.#clock.monotonicMs(), throttled: new Set() };
+      this.#paces.set(db, pace);
+    }
+    this.#refill(db, pace);
+    pace.tokens -= requests;
+    if (pace.tokens >= 0) return;
+    pace.throttled.add(connection);
+    connection.throttle();
+    this.#schedule();
+  }
+
+  #refill(db: number, pace: Pace): void {
+    const nowMs = this.#clock.monotonicMs();
+    const perMs = (TENANT_PACE_FACTOR * this.#rateOf(db) + TENANT_PACE_EXTRA) / 1000;
+    const earned = perMs === Infinity ? Infinity : perMs * (nowMs - pace.filledMs);
+    pace.tokens = Math.min(pace.tokens + earned, perMs * BURST_MS);
+    pace.filledMs = nowMs;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#scheduler.after(RESUME_INTERVAL_MS, () => {
+      this.#isScheduled = false;
+      for (const [db, pace] of this.#paces) this.#resume(db, pace);
+    });
+  }
+
+  #resume(db: number, pace: Pace): void {
+    this.#refill(db, pace);
+    let left = Math.min(pace.throttled.size, RESUMED_MAX);
+    for (const connection of pace.throttled) {
+      if (left === 0 || pace.tokens < 0) break;
+      left -= 1;
+      pace.throttled.delete(connection);
+      connection.unthrottle();
+    }
+    if (pace.throttled.size > 0) this.#schedule();
+  }
+}

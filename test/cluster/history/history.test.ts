@@ -1,0 +1,259 @@
+/** The export of history in virtual time: nodes that disagree, sinks that hang, upgrades and splits. */
+import * as assert from "uvu/assert";
+import type { GroupMarks, HistoryEvent } from "../../../src/base/history-sink.ts";
+import { OK } from "../../../src/base/reply.ts";
+import { collectMarks } from "../../../src/cluster/history/marks.ts";
+import { historyProblems, historyWarnings } from "../../../src/commands/paxos/history-health.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
+import type { ClusterOptions } from "../../replica/cluster-world.ts";
+import { ClusterWorld } from "../../replica/cluster-world.ts";
+import { setNx } from "../../replica/world.ts";
+import { suite } from "../../support/suite.ts";
+import { Sinks } from "./history-sinks.ts";
+import { placedWorld, replicasOf, restart, votersAt } from "../placement/placed-world.ts";
+import { SplitWorld } from "../split/split-world.ts";
+
+function lock(world: ClusterWorld, key: string): void {
+  assert.is(
+    world.answered(
+      world.node(1).write(0, { ...setNx(key, "owner"), expireMode: "none", expireMs: 0 }),
+    ),
+    OK,
+  );
+  world.pass(2_000);
+}
+
+function started(options: ClusterOptions): ClusterWorld {
+  const world = new ClusterWorld(options);
+  world.pass(3_000);
+  return world;
+}
+
+suite("cluster/history", (test) => {
+  test("a sink that hangs delays no other, and an idle cluster writes no entries", () => {
+    const sinks = new Sinks(() => ["good", "hung"]);
+    const world = started({ history: sinks.history });
+    lock(world, "k");
+    const { appliedSlot } = world.node(1).group(0).summary;
+    world.pass(10_000);
+
+    assert.equal(sinks.grants("good"), ["k"]);
+    assert.is(world.node(1).group(0).summary.appliedSlot, appliedSlot);
+    assert.equal(
+      world
+        .node(2)
+        .core.history.status()
+        .sinks.map(({ pending }) => pending > 0),
+      [false, true],
+    );
+  });
+
+  test("recording continues under every leader until the last node has lost the option", () => {
+    const sinks = new Sinks(() => ["db"]);
+    const world = started({ history: sinks.history });
+    sinks.namesOf = () => [];
+    for (const id of [1, 2, 3]) {
+      lock(world, `before ${id}`);
+      restart(world.node(id));
+      world.pass(3_000);
+      assert.is(world.node(1).core.history.isOn, id < 3);
+      assert.is(/other history options/.test(world.node(1).core.history.status().problem), id < 3);
+    }
+    lock(world, "unrecorded");
+
+    assert.equal(sinks.grants("db"), ["before 1", "before 2", "before 3"]);
+    assert.is(sinks.stored.filter(({ kind }) => kind === "admin").length, 1);
+    assert.is(world.node(1).core.history.status().bytes, 0);
+  });
+
+  test("a node that replaces a lost one exports the buffered events, each once", () => {
+    const sinks = new Sinks(() => ["hung"]);
+    const world = started({ history: sinks.history });
+    lock(world, "buffered");
+    world.node(3).kill();
+    world.pass(5_000);
+    assert.is(world.answered(world.node(1).admin("PAXOS.REMOVENODE", "3")), OK);
+    // Only the new node can reach the sink.
+    sinks.isHung = false;
+    const added = world.join(4);
+    assert.is(world.answered(world.node(1).admin("PAXOS.ADDNODE", "4", "host:4")), OK);
+    world.until("node 4 votes", () => votersAt(added, 0).includes(4));
+    assert.is(world.answered(world.leader(0).admin("PAXOS.HANDOVER", "0", "4")), OK);
+    world.until("node 4 leads", () => added.leads(0));
+    lock(world, "later");
+
+    assert.equal(sinks.grants("hung"), ["buffered", "later"]);
+  });
+
+  test("an address that the cluster adopts by itself is recorded, and a failed attempt is not", () => {
+    const sinks = new Sinks(() => ["db"]);
+    const world = started({ history: sinks.history });
+    const { core } = world.leader(0);
+    core.onEvent({ kind: "address", node: 2, address: "wrong:1", problem: "it does not answer" });
+    core.onEvent({ kind: "address", node: 2, address: "new:1", problem: "" });
+    world.pass(2_000);
+
+    assert.equal(
+      sinks.stored.map(({ detail }) => detail).filter((detail) => detail.includes("moved")),
+      ["node 2 has moved to new:1"],
+    );
+  });
+
+  test("an address is recorded once, although all followers adopt that of their leader", () => {
+    const sinks = new Sinks(() => ["db"]);
+    const world = started({ history: sinks.history });
+    const leader = world.leader(0);
+    for (const { core } of world.up.filter((node) => node !== leader)) {
+      core.outbound.announcedAddressOf = (id) => (id === leader.id ? "new:1" : null);
+      core.outbound.probe = (_, address, done) => {
+        done(address === "new:1" ? { kind: "reached" } : { kind: "unreachable", reason: "" });
+      };
+    }
+    world.pass(5_000);
+
+    assert.equal(
+      sinks.stored.map(({ detail }) => detail).filter((detail) => detail.includes("moved")),
+      [`node ${leader.id} has moved to new:1`],
+    );
+  });
+
+  test("history waits for a node of an older release, and writes nothing meanwhile", () => {
+    const sinks = new Sinks((node) => (node === 3 ? [] : ["db"]));
+    const world = started({ history: sinks.history, featureLevels: { 3: FEATURES.history - 1 } });
+    lock(world, "k");
+    const { appliedSlot } = world.node(1).group(0).summary;
+    world.pass(5_000);
+
+    assert.is(world.node(1).group(0).summary.appliedSlot, appliedSlot);
+    assert.match(world.node(1).core.history.status().problem, "nothing is recorded until");
+  });
+
+  test("the status reports a sink that never replies, and nodes that disagree about digests", () => {
+    const { history } = new Sinks(() => ["hung"]);
+    const world = started({
+      history: (node, scheduler) => {
+        const options = history(node, scheduler);
+        return options && { ...options, digestsOwners: node !== 2 };
+      },
+    });
+    world.pass(16_000);
+    const statuses = world.up.map(({ core }) => core.status());
+
+    assert.match(historyProblems(statuses).join(), /^history sink hung is failing on .*no reply/);
+    assert.match(historyWarnings(statuses).join(), "owners as text on node 2;");
+  });
+
+  test("a new cluster waits only a while for history, and the unrecorded time becomes a gap", () => {
+    const sinks = new Sinks(() => ["db"]);
+    const featureLevels: Record<number, number> = { 3: FEATURES.history - 1 };
+    const world = started({ history: sinks.history, featureLevels });
+    const { core } = world.node(1);
+    assert.ok(core.history.gate.isClosed);
+    world.until("the gate opens", () => !core.history.gate.isClosed, 11_000);
+    lock(world, "unrecorded");
+    assert.match(historyProblems([core.status()]).join(), "nothing is recorded");
+    world.node(3).kill();
+    world.pass(5_000);
+    assert.is(world.answered(world.node(1).admin("PAXOS.REMOVENODE", "3")), OK);
+    world.until("a gap is stored", () =>
+      sinks.stored.some(({ loss }) => loss?.fromMs !== undefined),
+    );
+    world.pass(1_000);
+
+    assert.match(historyWarnings([core.status()]).join(), "history sink db has a gap");
+  });
+
+  test("[H1] a group that is added while a node is down records history", () => {
+    const world = started({ history: new Sinks(() => ["db"]).history });
+    world.node(3).kill();
+    for (const id of [1, 2]) restart(world.node(id));
+    world.pass(5_000);
+    const { outbound } = world.node(1).core;
+    // A node learns the level of a peer only when they connect.
+    const level = outbound.releaseLevelOf(2);
+    for (const { core } of world.up) core.outbound.releaseLevelOf = (id) => (id === 3 ? 1 : level);
+    world.answered(
+      world
+        .node(1)
+        .write(0, { kind: "map-change", change: { kind: "groups", count: 2, spread: null } }),
+    );
+
+    world.until(
+      "group 1 has the sink",
+      () => world.node(1).core.hosted[1]?.outbox.sinks.length === 1,
+    );
+  });
+
+  test("the leader of a group reports a sink that none of its hosts names", () => {
+    const world = placedWorld({ history: new Sinks((node) => (node === 1 ? ["db"] : [])).history });
+    world.pass(3_000);
+    const problems = world.up.map(({ core }) => core.history.status().problem);
+
+    assert.ok(problems.some((problem) => /^no host of group \d+ names the sink db/.test(problem)));
+  });
+
+  test("a node learns the marks of a group on other nodes, but only while it has a majority", () => {
+    const sinks = new Sinks(() => ["db", "hung"]);
+    const world = placedWorld({ history: sinks.history });
+    const { core } = world.node(1);
+    const marksOfGroup = (): unknown => {
+      const results: GroupMarks[] = [];
+      collectMarks(
+        core,
+        (args, sink) => core.admin.request(args, sink),
+        (marks) => results.push(marks),
+      );
+      world.pass(1_000);
+      assert.is(results.length, 1);
+      return results[0]?.get(1)?.map(({ sequence, untilMs }) => [sequence, untilMs]);
+    };
+    world.pass(3_000);
+    assert.is(core.group(1).hosted, null);
+    assert.equal(marksOfGroup(), [[0, undefined]]);
+
+    assert.is(world.answered(world.node(1).write(1, setNx("lock", "owner", 3_600_000))), OK);
+    world.pass(2_000);
+    const grantMs = sinks.stored.find(({ kind }) => kind === "granted")?.wallMs ?? 0;
+    assert.equal(marksOfGroup(), [
+      [1, undefined],
+      [0, grantMs - 1],
+    ]);
+
+    const leader = world.leader(1);
+    for (const id of replicasOf(world, 1)) if (id !== leader.id) world.node(id).kill();
+    world.pass(core.group(1).summary.leaseMs);
+    assert.equal(marksOfGroup(), []);
+    leader.kill();
+    assert.equal(marksOfGroup(), []);
+  });
+
+  test("after a split, each cluster records under its own id, and the old one stops tracking the tenant", () => {
+    const sinks = new Sinks(() => ["db"]);
+    const rig = new SplitWorld({ history: sinks.history });
+    rig.complete(1);
+    rig.assertServes([1], ["b"]);
+    rig.assertServes([4], ["a"]);
+    rig.world.pass(3_000);
+    const shown = (wanted: (event: HistoryEvent) => boolean): string[] => [
+      ...new Set(
+        sinks.stored
+          .filter(wanted)
+          .map(({ cluster, tenant }) => `${cluster.replace(/@\w+$/, "@id")} ${tenant}`)
+          .sort(),
+      ),
+    ];
+
+    assert.equal(
+      shown(({ key }) => key.startsWith("new ")),
+      ["test-split1@id a", "test@id b"],
+    );
+    assert.equal(
+      shown(({ untracked }) => untracked !== undefined),
+      ["test@id a"],
+    );
+    for (const { core } of rig.world.up) {
+      const { problem, bytes, isOn } = core.history.status();
+      assert.equal({ problem, bytes, isOn }, { problem: "", bytes: 0, isOn: true });
+    }
+  });
+});

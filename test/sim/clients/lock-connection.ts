@@ -1,0 +1,182 @@
+/**
+ * A client's connection to a simulated node, without a socket: the counterpart of `server/connection`
+ * for clients that send one command at a time. What it asks is carried out by the server's own
+ * `LockPlans`; what the client sends is received in the order in which it was sent, and its end last.
+ */
+import type { Reply } from "../../../src/base/reply.ts";
+import type { LockSession } from "../../../src/router/lock-session.ts";
+import type { NodeCore } from "../../../src/core/node-core.ts";
+import type { ClientContext, RoutedSink } from "../../../src/router/lane.ts";
+import { Lane } from "../../../src/router/lane.ts";
+import type { Blocker } from "../../../src/server/connection.ts";
+import type { LockConnection } from "../../../src/server/locks/lock-connection.ts";
+import type { LockPlans } from "../../../src/server/locks/lock-plans.ts";
+import { identityOfConnection } from "../checkers/holder-clients.ts";
+import { dispatch } from "../dispatch.ts";
+import type { LockAsk } from "../lock-history.ts";
+import type { SimProcess } from "../host/process.ts";
+
+/** Who is told. */
+export interface ConnectionUser {
+  answered(reply: Reply): void;
+  /** The process at the other end is gone. */
+  broken(): void;
+}
+
+/** The other end. */
+export interface ConnectionHost {
+  readonly process: SimProcess;
+  readonly core: NodeCore;
+  readonly plans: LockPlans;
+  /** True if writes name their client. */
+  readonly identities: boolean;
+  /** The connection is closed. */
+  forget(connection: SimConnection): void;
+}
+
+export class SimConnection implements LockConnection {
+  readonly id: number;
+  readonly session: LockConnection["session"];
+  onGone: (() => void) | null = null;
+  readonly #host: ConnectionHost;
+  readonly #user: ConnectionUser;
+  readonly #sent: (() => void)[] = [];
+  readonly #context: ClientContext;
+  #blocker: Blocker | null = null;
+  #blocked = false;
+  /** Nothing is told to the client any more. */
+  #closed = false;
+
+  constructor(id: number, host: ConnectionHost, user: ConnectionUser) {
+    this.id = id;
+    this.#host = host;
+    this.#user = user;
+    const client = host.identities ? identityOfConnection(id) : undefined;
+    this.#context = { lane: new Lane(), client };
+    const lockSession: LockSession | null = null;
+    // Odd ones hear of what they lose.
+    const about = { address: `client:${id}`, name: "", blocked: false, db: 0 };
+    this.session = { ...about, protocol: id % 2 === 0 ? 2 : 3, lockSession };
+  }
+
+  get closed(): boolean {
+    return this.#closed;
+  }
+
+  // ── the client's end ────────────────────────────────────────────────────────────────────────
+
+  /** Sends a command; the one before must have been answered. */
+  send(ask: LockAsk): void {
+    this.#send(() => {
+      this.#carryOut(ask);
+    });
+  }
+
+  /** Somebody sends CLIENT UNBLOCK for this connection. */
+  unblock(): void {
+    this.#send(() => {
+      this.#blocker?.interrupt(null);
+    });
+  }
+
+  /** Closes it, in the middle of whatever goes on. */
+  close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#send(() => {
+      this.#forget();
+    });
+  }
+
+  /** The process has died. */
+  lost(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#user.broken();
+  }
+
+  #send(task: () => void): void {
+    const { process } = this.#host;
+    this.#sent.push(task);
+    const receive = (): void => {
+      this.#sent.shift()?.();
+    };
+    if (this.#sent.length === 1 && process.running) process.enter(receive);
+    else process.post(0, receive);
+  }
+
+  // ── the server's end ────────────────────────────────────────────────────────────────────────
+
+  reply(reply: Reply): void {
+    if (!this.#closed) this.#user.answered(reply);
+  }
+
+  defer(
+    _: readonly string[],
+    finish: ((reply: Reply) => Reply) | undefined,
+    __: boolean,
+  ): RoutedSink {
+    return {
+      context: this.#context,
+      resolve: (reply) => {
+        this.reply(finish === undefined ? reply : finish(reply));
+      },
+    };
+  }
+
+  block(finish: ((reply: Reply) => Reply) | undefined): RoutedSink {
+    this.#blocked = true;
+    return {
+      context: this.#context,
+      resolve: (reply) => {
+        this.#blocked = false;
+        this.#blocker = null;
+        this.reply(finish === undefined ? reply : finish(reply));
+      },
+    };
+  }
+
+  blockedBy(blocker: Blocker): void {
+    if (this.#blocked) this.#blocker = blocker;
+  }
+
+  push(): void {
+    // What is told unasked changes nothing for these clients.
+  }
+
+  /** Closes the connection from the server's end. */
+  kill(): void {
+    this.lost();
+    this.#forget();
+  }
+
+  #forget(): void {
+    const blocker = this.#blocker;
+    this.#blocker = null;
+    this.#blocked = false;
+    blocker?.gone();
+    const { onGone } = this;
+    this.onGone = null;
+    if (onGone !== null) onGone();
+    this.#host.forget(this);
+  }
+
+  /** As the dispatcher does. */
+  #carryOut(ask: LockAsk): void {
+    switch (ask.kind) {
+      case "operation":
+      case "group":
+      case "every-group":
+      case "page":
+        dispatch(this.#host.core, ask, this.defer([], undefined, true));
+        break;
+      case "lock-wait":
+      case "element-wait":
+      case "lock-watch":
+      case "lock-ticket":
+      case "lock-session":
+        this.#host.plans.carryOut(ask, [], this);
+        break;
+    }
+  }
+}

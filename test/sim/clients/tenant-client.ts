@@ -1,0 +1,104 @@
+/**
+ * The client of a tenant with a LEASE and a RATE. It takes locks in two steps, as Redisson does, by script or by
+ * transaction, and often asks for too long a lease or spends too many steps. A lock must never be left without a lease.
+ *
+ * Its debts and its part of the script cache also give the comparison of replicas something to compare.
+ */
+import { FIRST_TENANT_DATABASE as db } from "../../../src/base/limits.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import type { Reply } from "../../../src/base/reply.ts";
+import { isError } from "../../../src/base/reply.ts";
+import { mergeOk } from "../../../src/commands/plans.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
+import type { Operation } from "../../../src/machine/operation.ts";
+import { Lane } from "../../../src/router/lane.ts";
+import { Violation } from "../checkers/checker.ts";
+import type { Ask } from "../dispatch.ts";
+import type { FaultyWorld } from "../fault-injector.ts";
+import { TAKE, TAKE_SHA } from "../script-engine.ts";
+
+const NAME = "a rejected script or transaction leaves no lock without a lease";
+
+const TENANT_KEYS = ["team:0", "team:1", "team:2"] as const;
+
+const LEASE_MS = 200;
+const RATE = 2_000;
+const THINK_MS_MOST = 80;
+
+export class TenantClient {
+  readonly #world: FaultyWorld;
+  readonly #random: Prng;
+  #isCreated = false;
+  stopped = false;
+
+  constructor(world: FaultyWorld, random: Prng) {
+    this.#world = world;
+    this.#random = random;
+  }
+
+  start(): void {
+    this.#world.events.in(this.#random.below(THINK_MS_MOST * 1000), () => {
+      if (this.stopped) return;
+      if (this.#isCreated) this.#act();
+      else this.#create();
+      this.start();
+    });
+  }
+
+  /** Idempotent, so it is repeated until every group has confirmed it. */
+  #create(): void {
+    const fields = { database: db, id: 1, groups: this.#world.swarm.groups, lease: LEASE_MS };
+    const texts = Object.entries({ ...fields, rate: RATE }).flatMap((pair) => pair.map(String));
+    const args = ["tenant", "set", "team", "adopt", ...texts];
+    const operation = { kind: "command", db: 0, args, keys: [], write: true } as const;
+    this.#send({ kind: "every-group", operation, merge: mergeOk }, (reply) => {
+      this.#isCreated ||= !isError(reply);
+    });
+  }
+
+  #act(): void {
+    const key = this.#random.pick(TENANT_KEYS);
+    const look: Operation = { kind: "ttl", db, key, unit: "ms", absolute: false };
+    this.#send({ kind: "operation", operation: this.#drawTake(key) }, (taken) => {
+      const text = isError(taken) ? taken.text : "";
+      if (text.includes("LEASE")) this.#world.tally.add("rolled back");
+      if (text.includes("RATE")) this.#world.tally.add("over rate");
+      this.#send({ kind: "operation", operation: look }, (ttl) => {
+        if (ttl === -1) throw new Violation(NAME, `${key} after ${JSON.stringify(taken)}`);
+      });
+    });
+  }
+
+  #drawTake(key: string): Operation {
+    const expireMs = this.#random.between(LEASE_MS / 2, 2 * LEASE_MS);
+    if (this.#random.chance(1, 2)) {
+      const args = [String(expireMs), String(this.#random.below(1_000_000))];
+      return { kind: "eval", db, sha: TAKE_SHA, body: TAKE, keys: [key], args, readOnly: false };
+    }
+    const operations: Operation[] = [
+      // Not a number: the checker of acknowledged writes would take that for the id of an increment.
+      { kind: "command", db, args: ["hset", key, "me", "x"], keys: [key], write: true },
+      { kind: "expire", db, key, expireMode: "after", expireMs, condition: "always" },
+    ];
+    return { kind: "transaction", watched: [], operations };
+  }
+
+  /** Sends through a node that knows the rollback to be in force. No reply may ever come. */
+  #send(ask: Ask, resolve: (reply: Reply) => void): void {
+    const ready = this.#world.nodes.filter(
+      ({ up, retired, core }) =>
+        up &&
+        !retired &&
+        core?.groups.every(({ summary }) => summary.level >= FEATURES.limitRollback) === true,
+    );
+    if (ready.length === 0 || this.stopped) return;
+    const later = (reply: Reply): void => {
+      this.#world.events.in(0, () => {
+        resolve(reply);
+      });
+    };
+    this.#random
+      .pick(ready)
+      .request([{ ask, sink: { context: { lane: new Lane() }, resolve: later } }]);
+  }
+}

@@ -1,0 +1,583 @@
+/**
+ * The disk of one machine, which outlives its processes, and the storage port on it.
+ *
+ * ```
+ * commit ─▶ bytes as the log codec makes them ─▶ in flight ─▶ written ─▶ flushed ─▶ done
+ *                    a crash here: written, or nothing ┘          └ a power cut here: flushed, or nothing
+ * ```
+ * That a commit is whole or not there is assumed; the end-to-end tests of the storage prove it there.
+ * So is that a start writes again what it finds and flushes it, before anything rests on it
+ * (`test/storage/power-loss.test.ts`). What is kept are bytes in the formats of `wire`, so that a bit
+ * that turns over is found by the very checksums that find it in production.
+ */
+import { assert, present } from "../../../src/base/assert.ts";
+import { ByteWriter } from "../../../src/base/bytes.ts";
+import type { Ballot, GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type {
+  AcceptedRecord,
+  Commit,
+  DropMark,
+  Recovery,
+  SnapshotInstall,
+  SnapshotView,
+  StateWrite,
+  Storage,
+  Stored,
+  StoredRow,
+} from "../../../src/base/ports.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import type { FolderStart } from "../../../src/transport/admission.ts";
+import type { VerdictKind } from "../../../src/transport/verdict.ts";
+import { decodePromise, decodeTurn, writePromise, writeTurn } from "../../../src/wire/log-codec.ts";
+import { decodeStateRow } from "../../../src/wire/state-codec.ts";
+import { PageCache } from "./page-cache.ts";
+import type { SimProcess } from "./process.ts";
+import { TurnIndex } from "./turn-index.ts";
+
+/** A start that the disk refuses. `transient`: the next one may succeed. */
+export class DiskFault extends Error {
+  override readonly name = "DiskFault";
+  readonly transient: boolean;
+
+  constructor(message: string, transient: boolean) {
+    super(message);
+    this.transient = transient;
+  }
+}
+
+/** How fast a disk is, in microseconds per commit, and how often one takes far longer. */
+export interface DiskTiming {
+  readonly leastUs: number;
+  readonly mostUs: number;
+  /** One commit in so many takes {@link slowUs}; 0 is never. */
+  readonly slowOdds: number;
+  readonly slowUs: number;
+}
+
+/** Whom the disk tells what has become durable, before the process knows. */
+export interface DiskWitness {
+  durable(commit: Commit): void;
+  checkpointed(group: GroupId, appliedSlot: Slot): void;
+  dropped?(mark: DropMark): void;
+}
+
+interface DurableState {
+  readonly appliedSlot: Slot;
+  readonly meta: Uint8Array;
+  readonly rows: ReadonlyMap<number, Uint8Array>;
+}
+
+/** Something handed over that is not durable yet. */
+interface DiskWrite {
+  /** Brings it into the page cache. */
+  readonly write: () => void;
+  readonly flush: () => void;
+  /** The flush fails; what is in the page cache stays there. */
+  readonly fail: () => void;
+}
+
+/** A write that nobody reads before another one names it. */
+const STAGED: DiskWrite = { write: nothing, flush: nothing, fail: nothing };
+
+function nothing(): void {
+  // For what changes nothing that a process reads.
+}
+
+const scratch = new ByteWriter(64 * 1024);
+
+export class SimDisk {
+  readonly #groups: number;
+  readonly #timing: DiskTiming;
+  readonly #random: Prng;
+  readonly #witness: DiskWitness;
+  readonly #checkMeta: (meta: Uint8Array) => boolean;
+  readonly #turns = new Map<number, Uint8Array>();
+  readonly #promises = new Map<GroupId, Uint8Array>();
+  readonly #states = new Map<GroupId, DurableState>();
+  readonly #dropped = new Map<GroupId, DropMark>();
+  readonly #cuts: Slot[];
+  #index: TurnIndex;
+  /** Of the last commit that the next one follows. */
+  #sequence = 0;
+  #inFlight: DiskWrite[] = [];
+  readonly #logCache = new PageCache();
+  readonly #stateCache = new PageCache();
+  /** Draws of its own, so that no other run changes by them. */
+  readonly #power: Prng;
+  #boot = 0;
+  /** The peer records stored by the handshake. */
+  readonly peers = new Map<NodeId, FolderStart>();
+  /** The simulator's own record of the log ends that {@link peers} must contain. */
+  readonly witnessed = new Map<NodeId, number>();
+  readonly incarnation: string;
+  /** No process starts on a disk that has one. */
+  verdict: VerdictKind | null = null;
+  /** Until this true time every write fails. */
+  fullUntilUs = 0;
+  /** Until this true time every write takes {@link DiskTiming.slowUs} at least. */
+  slowUntilUs = 0;
+  /** So many of the next starts fail to read. */
+  readErrors = 0;
+  /** Bits that were turned over and have not been found. */
+  rotten = 0;
+
+  constructor(options: {
+    /** The most that there will be. */
+    readonly groups: number;
+    readonly timing: DiskTiming;
+    readonly random: Prng;
+    readonly witness: DiskWitness;
+    readonly checkMeta: (meta: Uint8Array) => boolean;
+    readonly incarnation?: string;
+  }) {
+    this.#groups = options.groups;
+    this.#timing = options.timing;
+    this.#random = options.random;
+    this.#power = options.random.split("power");
+    this.#witness = options.witness;
+    this.#checkMeta = options.checkMeta;
+    this.#index = new TurnIndex(options.groups);
+    this.#cuts = Array.from({ length: options.groups }, () => 0);
+    this.incarnation = options.incarnation ?? options.random.next().toString(16).padStart(8, "0");
+  }
+
+  /** How often the folder was opened. */
+  get boot(): number {
+    return this.#boot;
+  }
+
+  get logEnd(): number {
+    return this.#sequence;
+  }
+
+  /** Returns a copy of everything that has been written, as a volume snapshot does. A process may be running. */
+  snapshot(random: Prng): SimDisk {
+    const copy = new SimDisk({
+      ...{ groups: this.#groups, timing: this.#timing, random, witness: this.#witness },
+      ...{ checkMeta: this.#checkMeta, incarnation: this.incarnation },
+    });
+    copyInto(copy.#turns, this.#turns);
+    copyInto(copy.#promises, this.#promises);
+    copyInto(copy.#states, this.#states);
+    copyInto(copy.#dropped, this.#dropped);
+    copyInto(copy.peers, this.peers);
+    copyInto(copy.witnessed, this.witnessed);
+    copy.#cuts.splice(0, Infinity, ...this.#cuts);
+    copy.#sequence = Math.max(this.#sequence, this.#logCache.lastPlace);
+    copy.#boot = this.#boot;
+    return copy;
+  }
+
+  /** The process died: what was in flight is written or not, each write as a whole. */
+  crashed(): { readonly kept: number; readonly lost: number } {
+    const flying = this.#inFlight;
+    this.#inFlight = [];
+    let kept = 0;
+    for (const write of flying) {
+      if (this.#random.chance(1, 2)) continue;
+      write.write();
+      kept += 1;
+    }
+    return { kept, lost: flying.length - kept };
+  }
+
+  /** The machine lost its power, and no process runs. Returns how many writes went with it. */
+  losePower(): number {
+    this.#sequence = Math.max(this.#sequence, this.#logCache.lastPlace);
+    return this.#logCache.losePower(this.#power) + this.#stateCache.losePower(this.#power);
+  }
+
+  /** Turns one bit over in something durable; false when there is nothing. */
+  rot(): boolean {
+    this.#writeAgain();
+    const places: Uint8Array[] = [...this.#turns.values(), ...this.#promises.values()];
+    for (const { meta, rows } of this.#states.values()) places.push(meta, ...rows.values());
+    if (places.length === 0) return false;
+    const bytes = this.#random.pick(places);
+    const at = this.#random.below(bytes.length);
+    bytes[at] = (bytes[at] ?? 0) ^ (1 << this.#random.below(8));
+    this.rotten += 1;
+    return true;
+  }
+
+  /** Opens the folder for a new process. Throws {@link DiskFault} when it is not whole. */
+  open(process: SimProcess, nowUs: () => number): { storage: Storage; recovery: Recovery } {
+    assert(this.#inFlight.length === 0, "the process before is dead");
+    if (this.readErrors > 0) {
+      this.readErrors -= 1;
+      throw new DiskFault("a read failed", true);
+    }
+    this.#sequence = Math.max(this.#sequence, this.#logCache.lastPlace);
+    this.#writeAgain();
+    const recovery = this.#recover();
+    this.#boot += 1;
+    return { recovery, storage: new ProcessStorage(this, process, nowUs) };
+  }
+
+  // ── what a process may do ───────────────────────────────────────────────────────────────────
+
+  /** Microseconds until a write of `bytes` bytes is durable. */
+  latencyUs(nowUs: number, bytes: number): number {
+    const { leastUs, mostUs, slowOdds, slowUs } = this.#timing;
+    let drawn = this.#random.between(leastUs, mostUs) + (bytes >> 6);
+    if (slowOdds > 0 && this.#random.chance(1, slowOdds)) drawn += slowUs;
+    return nowUs < this.slowUntilUs ? drawn + slowUs : drawn;
+  }
+
+  begin(write: DiskWrite): void {
+    this.#inFlight.push(write);
+  }
+
+  /** The write is over, one way or the other. */
+  end(write: DiskWrite): void {
+    this.#inFlight = this.#inFlight.filter((other) => other !== write);
+  }
+
+  logBytes(group: GroupId): number {
+    return this.#index.bytes(group);
+  }
+
+  state(group: GroupId): DurableState | undefined {
+    return this.#states.get(group);
+  }
+
+  /** One commit, behind the last one that succeeded: tried again, it covers what the failed one has left. */
+  commit(commit: Commit): DiskWrite {
+    const write = (): void => {
+      this.#logCache.write({
+        place: this.#sequence + 1,
+        apply: () => this.#append(commit),
+        flushed: () => {
+          this.#witness.durable(commit);
+        },
+      });
+    };
+    return {
+      write,
+      flush: () => {
+        this.#logCache.flush();
+        this.#sequence += 1;
+        if (commit.log.length > 0) this.#index.add(this.#sequence, commit.log);
+        // As in the real log index, records that arrive after their group's drop are not kept.
+        for (const { group, through } of this.#dropped.values()) this.#cut(group, through);
+      },
+      fail: () => {
+        write();
+        this.#logCache.failFlush();
+      },
+    };
+  }
+
+  /** One transaction of the state, which is read once it is whole: of one that fails nothing is. */
+  checkpoint(write: StateWrite): DiskWrite {
+    return this.replace(write, () => {
+      const rows = new Map(this.#states.get(write.group)?.rows);
+      for (const { row, bytes } of write.rows) {
+        if (bytes === null) rows.delete(row);
+        else rows.set(row, bytes.slice());
+      }
+      return rows;
+    });
+  }
+
+  /** The same for a state that takes the place of the one before. */
+  replace(head: StateHead, rows: () => ReadonlyMap<number, Uint8Array>): DiskWrite {
+    const { group, appliedSlot, cutThrough } = head;
+    return {
+      write: () => {
+        this.#stateCache.write({
+          place: group,
+          apply: () => this.#setState(head, rows()),
+          flushed: () => {
+            this.#cut(group, cutThrough);
+            this.#witness.checkpointed(group, appliedSlot);
+          },
+        });
+      },
+      flush: () => {
+        this.#stateCache.flush();
+      },
+      fail: nothing,
+    };
+  }
+
+  /** One transaction that deletes the state of a group and stores its drop mark. */
+  drop(mark: DropMark): DiskWrite {
+    const { group, through } = mark;
+    const apply = (): (() => void) => {
+      const state = this.#states.get(group);
+      const cutBefore = this.#cuts[group] ?? 0;
+      const undoMark = put(this.#dropped, group, mark);
+      this.#states.delete(group);
+      this.#cuts[group] = Math.max(cutBefore, through);
+      return () => {
+        undoMark();
+        if (state !== undefined) this.#states.set(group, state);
+        this.#cuts[group] = cutBefore;
+      };
+    };
+    const flushed = (): void => {
+      this.#cut(group, through);
+      this.#witness.dropped?.(mark);
+    };
+    return {
+      write: () => this.#stateCache.write({ place: group, apply, flushed }),
+      flush: () => this.#stateCache.flush(),
+      fail: nothing,
+    };
+  }
+
+  #cut(group: GroupId, through: Slot): void {
+    for (const turn of this.#index.cut(group, through)) this.#turns.delete(turn);
+  }
+
+  #append({ log, promises }: Commit): () => void {
+    const undo: (() => void)[] = [];
+    if (log.length > 0) {
+      const sequence = this.#sequence + 1;
+      scratch.reset();
+      writeTurn(scratch, sequence, log);
+      undo.push(put(this.#turns, sequence, scratch.take()));
+    }
+    for (const promise of promises) {
+      scratch.reset();
+      writePromise(scratch, promise);
+      undo.push(put(this.#promises, promise.group, scratch.take()));
+    }
+    return () => {
+      for (const take of undo.reverse()) take();
+    };
+  }
+
+  #setState(
+    { group, appliedSlot, meta, cutThrough }: StateHead,
+    rows: ReadonlyMap<number, Uint8Array>,
+  ): () => void {
+    const cutBefore = this.#cuts[group] ?? 0;
+    const takeBack = put(this.#states, group, { appliedSlot, meta: meta.slice(), rows });
+    this.#cuts[group] = Math.max(cutBefore, cutThrough);
+    return () => {
+      takeBack();
+      this.#cuts[group] = cutBefore;
+    };
+  }
+
+  /** As the storage does at each start with what the process before may not have flushed. */
+  #writeAgain(): void {
+    for (const cache of [this.#logCache, this.#stateCache]) {
+      cache.writeAgain();
+      cache.flush();
+    }
+  }
+
+  // ── a start ─────────────────────────────────────────────────────────────────────────────────
+
+  #recover(): Recovery {
+    const index = new TurnIndex(this.#groups);
+    const logs = Array.from({ length: this.#groups }, (): AcceptedRecord[] => []);
+    for (const [sequence, bytes] of this.#turns) {
+      const turn = decodeTurn(bytes.slice());
+      if (typeof turn === "string") throw new DiskFault(`turn ${sequence}: ${turn}`, false);
+      if (turn.sequence !== sequence) throw new DiskFault(`turn ${sequence} is another`, false);
+      index.add(sequence, turn.records);
+      for (const record of turn.records) logs[record.group]?.push(record);
+    }
+    const promises = new Map<GroupId, Ballot>();
+    for (const [group, bytes] of this.#promises) {
+      const promise = decodePromise(bytes);
+      if (typeof promise === "string") throw new DiskFault(`promise: ${promise}`, false);
+      promises.set(group, promise.ballot);
+    }
+    for (const [group, { meta, rows }] of this.#states) {
+      if (!this.#checkMeta(meta)) throw new DiskFault(`the meta of group ${group}`, false);
+      for (const [row, bytes] of rows) {
+        if (decodeStateRow(bytes) === null) {
+          throw new DiskFault(`row ${row} of group ${group}`, false);
+        }
+      }
+    }
+    for (const [group, through] of this.#cuts.entries()) index.cut(group, through);
+    this.#index = index;
+    const logged = logs.findLastIndex((log) => log.length > 0);
+    return {
+      groups:
+        1 +
+        Math.max(0, logged, ...promises.keys(), ...this.#states.keys(), ...this.#dropped.keys()),
+      dropped: (group) => this.#dropped.get(group) ?? null,
+      promise: (group) => promises.get(group) ?? 0,
+      checkpoint: (group) => this.#states.get(group) ?? null,
+      rows: (group, visit) => {
+        const rows = [...(this.#states.get(group)?.rows ?? [])];
+        for (const [row, bytes] of rows.sort(([one], [other]) => one - other)) visit(row, bytes);
+      },
+      log: (group, visit) => {
+        for (const record of logs[group] ?? []) {
+          if (record.slot > (this.#cuts[group] ?? 0)) visit(record);
+        }
+      },
+      damage: (place, reason) => new DiskFault(`${place}: ${reason}`, false),
+    };
+  }
+}
+
+/** What a stored state says besides its rows. */
+interface StateHead {
+  readonly group: GroupId;
+  readonly appliedSlot: Slot;
+  readonly meta: Uint8Array;
+  readonly cutThrough: Slot;
+}
+
+function copyInto<Key, Value>(to: Map<Key, Value>, from: ReadonlyMap<Key, Value>): void {
+  for (const [key, value] of from) to.set(key, value);
+}
+
+/** Sets a value, and returns what brings the one before back, unless another has come since. */
+function put<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): () => void {
+  const before = map.get(key);
+  map.set(key, value);
+  return () => {
+    if (map.get(key) !== value) return;
+    if (before === undefined) map.delete(key);
+    else map.set(key, before);
+  };
+}
+
+/** The storage port of one process. */
+class ProcessStorage implements Storage {
+  readonly #disk: SimDisk;
+  readonly #process: SimProcess;
+  readonly #nowUs: () => number;
+  #committing = false;
+  #checkpointing = false;
+  #failures = 0;
+  readonly #installing = new Set<GroupId>();
+
+  constructor(disk: SimDisk, process: SimProcess, nowUs: () => number) {
+    this.#disk = disk;
+    this.#process = process;
+    this.#nowUs = nowUs;
+  }
+
+  get logEnd(): number {
+    return this.#disk.logEnd;
+  }
+
+  commit(commit: Commit, done: Stored): void {
+    assert(!this.#committing, "one commit is in flight at a time");
+    this.#committing = true;
+    const { log, promises } = commit;
+    let bytes = 0;
+    for (const { value } of log) bytes += value.length;
+    const frozen = { log: [...log], promises: [...promises] };
+    const settle = (failure: Error | null): void => {
+      this.#committing = false;
+      done(failure);
+    };
+    this.#write(bytes, this.#disk.commit(frozen), settle);
+  }
+
+  checkpoint(write: StateWrite, done: Stored): void {
+    assert(!this.#checkpointing, "one checkpoint is in flight at a time");
+    assert(!this.#installing.has(write.group), "no checkpoint during an install");
+    this.#checkpointing = true;
+    let bytes = write.meta.length;
+    for (const row of write.rows) bytes += row.bytes?.length ?? 0;
+    const settle = (failure: Error | null): void => {
+      this.#checkpointing = false;
+      done(failure);
+    };
+    this.#write(4 * bytes, this.#disk.checkpoint(write), settle);
+  }
+
+  logBytes(group: GroupId): number {
+    return this.#disk.logBytes(group);
+  }
+
+  openSnapshot(group: GroupId): SnapshotView | null {
+    this.#process.called();
+    const state = this.#disk.state(group);
+    if (state === undefined) return null;
+    const rows = [...state.rows].sort(([one], [other]) => one - other);
+    let next = 0;
+    return {
+      appliedSlot: state.appliedSlot,
+      meta: state.meta,
+      next: (bytesMax) => {
+        const page: StoredRow[] = [];
+        let bytes = 0;
+        for (; next < rows.length; next += 1) {
+          const [row, value] = present(rows[next], "within bounds");
+          bytes += value.length;
+          if (page.length > 0 && bytes > bytesMax) break;
+          page.push({ row, bytes: value });
+        }
+        return page;
+      },
+      close: () => {
+        next = rows.length;
+      },
+    };
+  }
+
+  install(group: GroupId): SnapshotInstall {
+    assert(!this.#installing.has(group), "one install of a group at a time");
+    this.#installing.add(group);
+    const staged = new Map<number, Uint8Array>();
+    return {
+      rows: (rows, done) => {
+        let bytes = 0;
+        for (const row of rows) {
+          bytes += row.bytes.length;
+          staged.set(row.row, row.bytes.slice());
+        }
+        this.#write(bytes, STAGED, done);
+      },
+      finish: (head, done) => {
+        const settle = (failure: Error | null): void => {
+          if (failure === null) this.#installing.delete(group);
+          done(failure);
+        };
+        this.#write(
+          0,
+          this.#disk.replace({ group, ...head }, () => staged),
+          settle,
+        );
+      },
+      abort: () => {
+        this.#installing.delete(group);
+      },
+    };
+  }
+
+  drop(mark: DropMark, done: Stored): void {
+    assert(!this.#installing.has(mark.group), "no drop during an install");
+    this.#write(0, this.#disk.drop(mark), done);
+  }
+
+  #write(bytes: number, write: DiskWrite, done: Stored): void {
+    this.#process.called();
+    const disk = this.#disk;
+    const latencyUs = disk.latencyUs(this.#nowUs(), bytes);
+    if (this.#nowUs() < disk.fullUntilUs) {
+      // Some disks are full when bytes are written, some only when they are flushed.
+      this.#failures += 1;
+      if (this.#failures % 2 === 1) write.fail();
+      this.#process.post(latencyUs, () => {
+        done(new Error("no space left on device"));
+      });
+      return;
+    }
+    disk.begin(write);
+    // Durable while the process may be stopped; it learns of it when it runs again.
+    this.#process.outside(latencyUs, () => {
+      write.write();
+      write.flush();
+      disk.end(write);
+      this.#process.post(0, () => {
+        done(null);
+        this.#process.called();
+      });
+    });
+  }
+}
