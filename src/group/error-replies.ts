@@ -4,6 +4,35 @@ import { ELEMENT_ANSWER_KEPT_MS, SCRIPT_RERUNS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
 
+export {
+  NO_MEMBER,
+  ASK_ANOTHER,
+  TOO_MANY_ADMIN_REQUESTS,
+  NO_LEADER_FOR_CHANGE,
+  cannotBackUp,
+  BACKUP_SLOTS_MOVING,
+  BACKUP_SNAPSHOT_CLOSED,
+  RAISING_LEVEL,
+  holdNotLengthened,
+  mustNotStop,
+  splitNotReady,
+  releaseUnknown,
+  CHANGE_UNFINISHED,
+  stillDraining,
+  NO_PLACEMENT,
+  notAMember,
+  linkBroke,
+  noAnswerInTime,
+  tooOldForBackup,
+  abandonUnsupported,
+  SPLIT_NEEDS_PLACEMENT,
+  NO_SPLIT,
+  SPLIT_IS_COMMITTED,
+  otherSplit,
+  releaseTooOld,
+  upgradeHeld,
+  unknownZone,
+} from "../admin/errors.ts";
 export { REPLY_TOO_LONG } from "../commands/error-replies.ts";
 
 export const TOO_MANY_IN_FLIGHT = errorReply(
@@ -54,11 +83,6 @@ export const UNDECIDED_IN_TIME = errorReply(
 export const GIVEN_UP = errorReply(
   "UNKNOWN the outcome is not known: the client closed the connection while the command waited for a " +
     "leader, and it is not sent again",
-);
-
-export const NO_MEMBER = errorReply(
-  "CLUSTERDOWN this node is not a member of the cluster: it is waiting for PAXOS.ADDNODE " +
-    "or was removed; use another node",
 );
 
 export const STILL_JOINING = errorReply(
@@ -177,64 +201,7 @@ export function subscribersUnknown(node: NodeId, self: NodeId): ErrorReply {
   );
 }
 
-// --- PAXOS.* ----------------------------------------------------------------------------------------
-
-/** Tells the node that forwarded an administrative command to retry it with the new leader. */
-export const ASK_ANOTHER = errorReply(
-  "CLUSTERDOWN another node leads that group by now; nothing was changed, retry",
-  { type: "leader-changed" },
-);
-export const TOO_MANY_ADMIN_REQUESTS = errorReply(
-  "TRYAGAIN too many PAXOS commands are waiting; retry in a moment",
-);
-export const CHANGE_UNFINISHED = errorReply(
-  "UNKNOWN the change has started but is not in effect yet; check PAXOS.STATUS",
-);
-export const NO_LEADER_FOR_CHANGE = errorReply(
-  "CLUSTERDOWN the group that decides this change has no leader; nothing was changed, retry",
-);
-
-export const NO_PLACEMENT = errorReply(
-  "ERR balancing needs placement; turn it on with PAXOS.REPLICAS 3",
-);
-
-export function stillDraining(node: string): ErrorReply {
-  return errorReply(
-    `UNKNOWN node ${node} is still being drained and will be removed afterwards; keep it running, and repeat the command to wait or see PAXOS.BALANCE`,
-  );
-}
-
-export function notAMember(node: NodeId): ErrorReply {
-  return errorReply(`ERR node ${node} is no member; PAXOS.STATUS names them`, {
-    type: "not-a-member",
-  });
-}
-
-export function linkBroke(node: NodeId): ErrorReply {
-  return errorReply(`ERR the link to node ${node} broke before it replied; retry`);
-}
-
-export function noAnswerInTime(node: NodeId): ErrorReply {
-  return errorReply(`ERR node ${node} did not reply in time`);
-}
-
-export function cannotBackUp(group: number, reason: string): ErrorReply {
-  return errorReply(`TRYAGAIN group ${group} cannot be backed up: ${reason}`);
-}
-
-export function tooOldForBackup(node: NodeId): ErrorReply {
-  return errorReply(
-    `ERR node ${node} leads a group and runs a release before 0.5.0, which cannot take backups; upgrade it first`,
-  );
-}
-
-export const BACKUP_SLOTS_MOVING = errorReply("TRYAGAIN hash slots are in transit between groups");
-
-export const BACKUP_SNAPSHOT_CLOSED = errorReply(
-  "TRYAGAIN the snapshot is closed: its node has restarted, it was not read for five minutes, or too many backups are running",
-);
-
-export const RAISING_LEVEL = errorReply("TRYAGAIN group 0 is raising its feature level");
+// --- Splits, abandoned groups and upgrades ----------------------------------------------------------
 
 export const SPLIT_INTERRUPTED = errorReply(
   "TRYAGAIN the cluster was split while this command was waiting; retry in a moment",
@@ -258,61 +225,6 @@ export const ABANDON_UNDECIDED = errorReply(
 
 export const ABANDONED_GROUP = errorReply("ERR the group of this command was abandoned");
 
-export function holdNotLengthened(group: number): ErrorReply {
-  return errorReply(
-    `TRYAGAIN group ${group} has not accepted the longer hold; repeat the command when it has a leader or has been abandoned`,
-  );
-}
-
-export function abandonUnsupported(level: number): ErrorReply {
-  return errorReply(
-    `ERR PAXOS.ABANDON needs feature level ${level}; upgrade all nodes and confirm the upgrade or, if nodes are lost for good, build a new cluster with paxlock restore`,
-  );
-}
-
-export const SPLIT_NEEDS_PLACEMENT = errorReply(
-  "ERR a split needs placement; turn it on with PAXOS.REPLICAS 3",
-);
-
-export const NO_SPLIT = errorReply("ERR no split is in progress");
-
-export const SPLIT_IS_COMMITTED = errorReply(
-  "ERR the split has passed the point of no return and cannot be cancelled",
-);
-
-export function otherSplit(subject: string): ErrorReply {
-  return errorReply(
-    `ERR another split is in progress, of ${subject}; complete it or cancel it first`,
-  );
-}
-
-/** `paxlock status --before-stop` prints the reason. */
-export function mustNotStop(reason: string): ErrorReply {
-  return errorReply(`TRYAGAIN ${reason}`);
-}
-
-export function splitNotReady(reason: string): ErrorReply {
-  return errorReply(`TRYAGAIN the split must wait: ${reason}`);
-}
-
-export function releaseUnknown(subject: string, node: NodeId): ErrorReply {
-  return errorReply(
-    `TRYAGAIN ${subject} needs the release of node ${node}, which cannot be reached; start that node or remove it first`,
-  );
-}
-
-export function releaseTooOld(subject: string, node: NodeId, level: number): ErrorReply {
-  return errorReply(
-    `ERR ${subject} needs feature level ${level}, which the release of node ${node} does not support; upgrade all nodes first`,
-  );
-}
-
-export function upgradeHeld(subject: string, level: number): ErrorReply {
-  return errorReply(
-    `ERR ${subject} needs feature level ${level}, but the upgrade awaits confirmation; run PAXOS.UPGRADE CONFIRM first`,
-  );
-}
-
 export function levelNotInUse(level: number): ErrorReply {
   return errorReply(
     `TRYAGAIN this command needs feature level ${level}; start and upgrade all nodes, and confirm the upgrade if it is held`,
@@ -324,11 +236,6 @@ export function lockOptionNotInUse(option: string, level: number): ErrorReply {
   return errorReply(
     `ERR syntax error: ${option} needs feature level ${level}; start and upgrade all nodes, and confirm the upgrade if it is held`,
   );
-}
-
-export function unknownZone(known: readonly string[]): ErrorReply {
-  const zones = known.length === 0 ? "no node has --zone" : `the zones are ${known.join(", ")}`;
-  return errorReply(`ERR no known node is in such a zone; ${zones}`);
 }
 
 export const NO_HISTORY_IN_TIME = errorReply(

@@ -112,7 +112,7 @@ suite(
 
     test("who may import some folders only cannot import the others below it", async () => {
       const files: Record<string, string> = {};
-      const below = layers.filter(({ rank }) => rank < 9).map(({ folder }) => folder);
+      const below = layers.filter(({ rank }) => rank < 10).map(({ folder }) => folder);
       for (const folder of below) files[`src/${folder}/a.ts`] = constant;
       files["src/client/a.ts"] = below.map((folder) => `import "../${folder}/a.ts";\n`).join("");
 

@@ -125,17 +125,22 @@ const textComparison =
 
 /** The files that may interpret the text of a reply. */
 const readReplyText = [
+  "src/admin/errors.ts",
   "src/machine/result-encoding.ts",
   "src/wire/reply-codec.ts",
   // An error that passes through a Lua script is only a string, so ACL LOG has no type to go by.
   "src/commands/access/acl-log.ts",
 ];
 
+function isErrorRegistry(path: string): boolean {
+  return path.endsWith("/error-replies.ts") || path === "src/admin/errors.ts";
+}
+
 /** The error texts that stand in several places of `src`. */
 export function repeatedErrorTexts(files: readonly SourceFile[]): string[] {
   const seen = new Set<string>();
   return files
-    .filter(({ path }) => path.endsWith("/error-replies.ts"))
+    .filter(({ path }) => isErrorRegistry(path))
     .flatMap(({ text }) => [...text.matchAll(errorText)].map(([, , found = ""]) => found))
     .filter((found) => seen.size === seen.add(found).size);
 }
@@ -181,8 +186,7 @@ export const sourceRules: readonly SourceRule[] = [
   },
   {
     name: "the texts of errors stand in the error-replies.ts of their layer",
-    applies: (path) =>
-      inSource(path) && !path.endsWith("/error-replies.ts") && !withOwnErrors.includes(path),
+    applies: (path) => inSource(path) && !isErrorRegistry(path) && !withOwnErrors.includes(path),
     check: (file) =>
       lines(
         file,
