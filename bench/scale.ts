@@ -11,9 +11,10 @@ import { join } from "node:path";
 import { hashSlot } from "../src/base/hash-slot.ts";
 import type { RawReply } from "../src/client/link.ts";
 import { readRoutes } from "../src/client/replies.ts";
-import { eventually, move, openGroups, taken, textOf } from "../test/support/moves.ts";
+import { move, openGroups, taken, textOf } from "../test/support/moves.ts";
 import { PaxlockCluster } from "../test/support/paxlock-cluster.ts";
 import type { RespClient } from "../test/support/resp-client.ts";
+import { until } from "../test/support/until.ts";
 import { mainThreadMicros } from "./machine.ts";
 import { table } from "./report.ts";
 import { ratios, summarize, type Summary } from "./statistics.ts";
@@ -154,7 +155,7 @@ async function placeOnTwoTriples(cluster: PaxlockCluster): Promise<Setup["route"
   await openGroups(admin, 3);
   await move(admin, "SLOTS", "0-8191", "TO", 1);
   await move(admin, "SLOTS", "8192-16383", "TO", 2);
-  const routes = await eventually("two groups own all slots", async () => {
+  const routes = await until("two groups own all slots", async () => {
     const found = readRoutes((await taken(admin, "LOCK.ROUTES")) as RawReply).routes;
     const ranges = found.flatMap((route) => route.ranges).join(" ");
     return ranges === "0,8191 8192,16383" ? found : null;
@@ -279,7 +280,7 @@ async function keyShares(setup: Setup): Promise<number[]> {
   await acquire(setup, SHARE_KEYS);
   const hostedKeys = async ({ client }: Node): Promise<number> =>
     Number(/^hosted_keys:(\d+)/m.exec(textOf(await client.call("INFO", "paxlock")))?.[1]);
-  const counts = await eventually("all followers have applied the locks", async () => {
+  const counts = await until("all followers have applied the locks", async () => {
     const found = await Promise.all(setup.nodes.map(hostedKeys));
     const total = found.reduce((sum, count) => sum + count);
     return total >= (setup.copies ?? 3) * SHARE_KEYS.length ? found : null;

@@ -3,11 +3,12 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { readDirectories } from "../../src/cli/backup/read-directories.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { eventually, textOf } from "../support/moves.ts";
+import { textOf } from "../support/moves.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 
 async function soleMember(): Promise<string[]> {
   return ["--node-id", "1", "--peers", `1=127.0.0.1:${await freePort()}`];
@@ -30,8 +31,9 @@ suite(
         await withPaxlock({ args, directory }, async (node) => {
           const client = await node.client();
           for (const rule of ["on", "+@all"]) {
-            await eventually("the user is changed", async () =>
-              textOf(await client.call("ACL", "SETUSER", "admin", rule)) === "OK" ? true : null,
+            await until(
+              "the user is changed",
+              async () => textOf(await client.call("ACL", "SETUSER", "admin", rule)) === "OK",
             );
           }
 
@@ -76,8 +78,9 @@ suite(
             withPaxlock(options(1), async () => written),
             withPaxlock(options(2), async (node) => {
               const client = await node.client();
-              await eventually("the key is written", async () =>
-                textOf(await client.call("SET", "k", cluster)) === "OK" ? true : null,
+              await until(
+                "the key is written",
+                async () => textOf(await client.call("SET", "k", cluster)) === "OK",
               );
             }).finally(finish),
           ]);

@@ -1,6 +1,6 @@
 /** What holds whatever happens, as tests for a process that lives in a laboratory. */
 import * as assert from "uvu/assert";
-import { waitedMs } from "../support/bystander.ts";
+import { waitedMs } from "../support/own-clock.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { EXTEND, UNLOCK, until } from "../clients/support.ts";
@@ -199,10 +199,14 @@ async function failover({ cluster, meter }: Trial, random: Prng): Promise<Pause>
   const window = meter.open();
   await fault.start();
   // The measured time must include the elections, and a write of each group after them.
-  await until(async () => {
-    const leaders = await cluster.leaders();
-    return leaders.every((leader) => leader !== 0 && leader !== victim);
-  }, 15_000);
+  await until(
+    "other nodes lead all groups",
+    async () => {
+      const leaders = await cluster.leaders();
+      return leaders.every((leader) => leader !== 0 && leader !== victim);
+    },
+    15_000,
+  );
   assert.ok(await meter.all(15_000), `a group hangs after the kill of node ${victim}`);
   const { byGroup } = window("close");
   // The way of a request leads from one process to the next, so no two of them are added up.
@@ -239,10 +243,14 @@ suite(
 async function stopLeader({ cluster, load }: Trial, group: number): Promise<void> {
   // No node knows a leader while the group returns to its preferred node.
   let leader = 0;
-  await until(async () => {
-    leader = (await cluster.leaders())[group] ?? 0;
-    return leader !== 0;
-  }, 15_000);
+  await until(
+    "the group has a leader",
+    async () => {
+      leader = (await cluster.leaders())[group] ?? 0;
+      return leader !== 0;
+    },
+    15_000,
+  );
   const stopped = cluster.node(leader);
   const other = cluster.node(cluster.ids.find((id) => id !== leader) ?? 0);
   const [short, long] = [`${load.tag(group)}:short`, `${load.tag(group)}:long`];
@@ -269,10 +277,14 @@ async function stopLeader({ cluster, load }: Trial, group: number): Promise<void
     ]);
     // It is awaited below; a failure before that is the one to be told.
     answers.catch(() => undefined);
-    await until(async () => {
-      const reply = await fresh.call("SET", short, "new", "NX", "PX", 600_000);
-      return reply === "OK";
-    }, 10_000);
+    await until(
+      "the short lease ends",
+      async () => {
+        const reply = await fresh.call("SET", short, "new", "NX", "PX", 600_000);
+        return reply === "OK";
+      },
+      10_000,
+    );
     assert.is(await fresh.call("EVAL", UNLOCK, 1, long, "old"), 1);
     assert.is(await fresh.call("SET", long, "new", "NX", "PX", 600_000), "OK");
     const newToken = BigInt(String(await fresh.call("LOCK.TOKEN", short)));

@@ -121,16 +121,24 @@ export class Cluster {
    * the leader of each group.
    */
   async settled(): Promise<readonly number[]> {
-    await until(async () => {
-      const all = await Promise.all(this.nodes.map((node) => node.status()));
-      return all.every(({ nodes }) => nodes.every(({ connected }) => connected));
-    }, SETTLE_MS_MAX);
+    await until(
+      "all nodes are connected",
+      async () => {
+        const all = await Promise.all(this.nodes.map((node) => node.status()));
+        return all.every(({ nodes }) => nodes.every(({ connected }) => connected));
+      },
+      SETTLE_MS_MAX,
+    );
     await sleep(LEASE_MS);
     let leaders: readonly number[] = [];
-    await until(async () => {
-      leaders = await this.leaders();
-      return leaders.every((leader) => leader !== 0);
-    }, SETTLE_MS_MAX);
+    await until(
+      "every group has a leader",
+      async () => {
+        leaders = await this.leaders();
+        return leaders.every((leader) => leader !== 0);
+      },
+      SETTLE_MS_MAX,
+    );
     return leaders;
   }
 

@@ -64,17 +64,18 @@ suite(
             const socket = createConnection({ host: address(1), port: 7000 });
             let said = "";
             socket.setEncoding("utf8").on("data", (text: string) => (said += text));
-            await until(() => said.includes("0;"));
+            await until("the first message arrives", () => said.includes("0;"));
 
             await lab.cut(HERE, 1, cut);
             socket.write(WORD);
             const before = said.length;
             await sleep(400);
-            if (cut === "messages") await until(() => said.length > before + 20);
+            if (cut === "messages")
+              await until("more messages arrive", () => said.length > before + 20);
             assert.not.match(said, HEARD);
 
             assert.ok((await lab.mend(HERE, 1, cut)) > 0, "nothing was dropped");
-            await until(() => said.includes(HEARD));
+            await until("the link works again", () => said.includes(HEARD));
             socket.destroy();
           });
         }));
@@ -97,7 +98,7 @@ suite(
           const [, steadyBefore] = latest();
 
           writeFileSync(shift, "-7200\n");
-          await until(() => latest()[0] < Date.now() - 7_000_000);
+          await until("the clock has jumped back", () => latest()[0] < Date.now() - 7_000_000);
           const passedMs = performance.now() - startedMs;
           const [, steady] = latest();
 

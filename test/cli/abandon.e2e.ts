@@ -2,13 +2,14 @@
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { groupOfKey } from "../../src/base/hash-slot.ts";
-import { eventually, textOf } from "../support/moves.ts";
+import { textOf } from "../support/moves.ts";
 import { Paxlock, paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { answerOnTerminal, startOnTerminal } from "../support/terminal.ts";
+import { until } from "../support/until.ts";
 
 const IDS = [1, 2, 3, 4, 5, 6];
 
@@ -35,11 +36,11 @@ async function startCluster(scratch: string, nodes: Paxlock[]): Promise<Paxlock>
     `SET ${LOST} owner PX 300000`,
     `SET ${LIVE} kept`,
   ]) {
-    await eventually(line, async () => ((await call(first, line)) === "OK" ? true : null));
+    await until(line, async () => (await call(first, line)) === "OK");
   }
-  await eventually("group 1 has left nodes 1 to 3", async () => {
+  await until("group 1 has left nodes 1 to 3", async () => {
     const infos = await Promise.all(nodes.slice(0, 3).map((node) => call(node, "INFO paxlock")));
-    return infos.every((info) => /hosted_groups:1\b/.test(info)) ? true : null;
+    return infos.every((info) => /hosted_groups:1\b/.test(info));
   });
   return first;
 }
@@ -91,7 +92,7 @@ suite(
           const token = BigInt(await call(first, `LOCK.TOKEN ${LOST}`));
           for (const node of nodes.slice(4)) await node.kill();
 
-          const dryRun = await eventually("the group is lost", async () => {
+          const dryRun = await until("the group is lost", async () => {
             const result = await runPaxlock(abandon("--hold 5m --dry-run"));
             return result.code === 0 ? result : null;
           });
@@ -118,9 +119,7 @@ suite(
           const done = await runPaxlock(abandon("--hold 1s --force-hold --yes"));
           assert.is(done.code, 0, done.stderr);
           assert.match(done.stdout, /Group 1 is abandoned\..*paxlock member remove 5 6\n$/s);
-          await eventually("the hold ends", async () =>
-            (await call(first, `GET ${LOST}`)) === "owner" ? true : null,
-          );
+          await until("the hold ends", async () => (await call(first, `GET ${LOST}`)) === "owner");
           const abandoned = BigInt(await call(first, `LOCK.TOKEN ${LOST}`));
           assert.ok(abandoned > token);
           assert.match(
@@ -144,8 +143,9 @@ suite(
           ]);
           assert.is(restore.code, 0, restore.stderr);
           assert.match(restore.stdout, /all keys of the hash slots that were in groups? 1/);
-          await eventually("the hold ends", async () =>
-            (await call(second, `SET ${LOST} next NX`)) === "OK" ? true : null,
+          await until(
+            "the hold ends",
+            async () => (await call(second, `SET ${LOST} next NX`)) === "OK",
           );
           assert.ok(BigInt(await call(second, `LOCK.TOKEN ${LOST}`)) > abandoned);
           assert.is(await call(second, `GET ${LIVE}`), "kept");

@@ -6,12 +6,13 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { readCopy } from "../../src/cli/backup/read-copy.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { eventually, taken, textOf } from "../support/moves.ts";
+import { taken, textOf } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { PaxlockResult } from "../support/paxlock-process.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 
 /** Runs a shell command in which `"$@"` is `paxlock`. */
 async function shell(script: string, cwd: string): Promise<PaxlockResult> {
@@ -74,9 +75,9 @@ suite(
         const copy = await readCopy([join(cwd, "one")]);
         assert.ok(copy.wallMs >= startMs && copy.wallMs <= Date.now());
         assert.is(copy.tenants.get("orders")?.get("lease"), "60000");
-        await eventually("INFO shows the backup", async () => {
+        await until("INFO shows the backup", async () => {
           const info = textOf(await client.call("INFO", "persistence"));
-          return info.includes(`last_backup_time:${Math.floor(copy.wallMs / 1000)}\r`) || null;
+          return info.includes(`last_backup_time:${Math.floor(copy.wallMs / 1000)}\r`);
         });
 
         // A node that is not needed for the majority writes the entry later, so node 2 must be needed.
@@ -148,7 +149,7 @@ suite(
             const words = ["backup", name, "--port", String(paxlock.port)];
             const child = new ManagedProcess(paxlockCommand(words, {}, cwd));
             const isPartial = (file: string): boolean => file.startsWith(`.${name}.`);
-            await eventually("the temporary file exists", () =>
+            await until("the temporary file exists", () =>
               Promise.resolve(readdirSync(cwd).find(isPartial) ?? null),
             );
             return child;

@@ -18,6 +18,7 @@ import { findProgram } from "../support/programs.ts";
 import { suite, type Test } from "../support/suite.ts";
 import { startOnTerminal } from "../support/terminal.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 
 /**
  * Declares tests that mostly wait: a few of them run at once. With `ONLY` they run one by one, for it is not known
@@ -70,10 +71,6 @@ function startExec({ addresses }: FakeCluster, ...args: readonly string[]): Mana
   return new ManagedProcess(paxlockCommand(execArgs(addresses, ...args)));
 }
 
-async function until(child: ManagedProcess, isSo: () => boolean): Promise<void> {
-  await child.until(() => (isSo() ? true : null));
-}
-
 /** The letter that proc(5) has for what a process does. */
 function stateOf(pid: number): string {
   const file = `/proc/${pid}/status`;
@@ -82,10 +79,7 @@ function stateOf(pid: number): string {
 
 /** The lock "a" is released, also where nobody waits for `paxlock` itself. */
 async function untilFree(cluster: FakeCluster): Promise<void> {
-  for (let looks = 0; cluster.owner("a") !== null; looks += 1) {
-    assert.ok(looks < 1_000, "the lock is released");
-    await sleep(20);
-  }
+  await until("the lock is released", () => cluster.owner("a") === null, 20_000);
 }
 
 /** Writes into `file` all the time and does not mind SIGTERM, and neither does what it started. */
@@ -175,11 +169,11 @@ async function sendAll(
     if (name === "SIGTERM") continue;
     process.kill(paxlock, name);
     if (effects[column] === "suspend") {
-      await until(child, () => pids.every((pid) => stateOf(pid) === "T"));
+      await child.until(() => pids.every((pid) => stateOf(pid) === "T"));
       process.kill(paxlock, "SIGCONT");
       expected.push("SIGCONT");
     } else if (effects[column] !== "shared") expected.push(name);
-    await until(child, () => heard().length >= expected.length);
+    await child.until(() => heard().length >= expected.length);
     assert.equal(heard(), expected);
   }
   process.kill(paxlock, "SIGTERM");
@@ -297,7 +291,7 @@ suite(
           ["SIGTERM", 143],
         ] as const) {
           const child = startExec(cluster, "a", "echo", "ran");
-          await until(child, () => cluster.waiters("a") === 1);
+          await child.until(() => cluster.waiters("a") === 1);
 
           assert.is((await child.end(signal)).code, code);
           assert.is(child.stdout, "");
@@ -309,7 +303,7 @@ suite(
     test("the next renewal detects a break whose notification was missed", async () => {
       await withFakeCluster(1, async (cluster) => {
         const child = startExec(cluster, "--ttl", "6s", "a", "--", "sleep", "60");
-        await until(child, () => cluster.listeners("a") === 1);
+        await child.until(() => cluster.listeners("a") === 1);
         cluster.occupy("a");
 
         assert.is((await child.waitForExit(10_000)).code, 75);
@@ -325,7 +319,7 @@ suite(
             const file = join(directory, signal);
             const command = pipeline(file, Infinity, "timeout 60 sh");
             const child = startExec(cluster, "--kill-after", KILL_AFTER, "a", "--", ...command);
-            await until(child, () => child.stdout === "on\n");
+            await child.until(() => child.stdout === "on\n");
             await child.end(signal, 10_000);
             const written = readFileSync(file, "utf8");
             await sleep(300);
@@ -363,9 +357,9 @@ suite(
           // A renewal would find it out after 20 minutes.
           const times = ["--ttl", "1h", "--kill-after", KILL_AFTER];
           const child = startExec(cluster, ...times, "a", "--", ...pipeline(file));
-          await until(child, () => child.stdout === "on\n" && cluster.listeners("a") === 1);
+          await child.until(() => child.stdout === "on\n" && cluster.listeners("a") === 1);
           cluster.tell("a", { event: "revoked", token: "1", reason: "maintenance" });
-          await until(child, () => child.stderr.includes("was revoked (maintenance)"));
+          await child.until(() => child.stderr.includes("was revoked (maintenance)"));
           await sleep(300);
           assert.is(existsSync(file), false, "it goes on");
           cluster.breakLock("a", "we need it");
@@ -397,7 +391,7 @@ suite(
             writeFileSync(file, "");
             const command = pipeline(file, more);
             const child = startExec(cluster, "--kill-after", killAfter, "a", "--", ...command);
-            await until(child, () => child.stdout === "on\n");
+            await child.until(() => child.stdout === "on\n");
             const exit = await child.end("SIGTERM", 10_000);
 
             assert.is(exit.code, code, child.describe());
@@ -420,7 +414,7 @@ suite(
           const command = ["sh", "-c", `echo $$; exec "$@"`, "sh", ...stubborn(file)];
           const child = startExec(cluster, ...times, "a", "--", ...command);
           // Without the pid, the group would be 0: that of the test itself.
-          await until(child, () => existsSync(file) && child.stdout.endsWith("\n"));
+          await child.until(() => existsSync(file) && child.stdout.endsWith("\n"));
           const group = -Number(child.stdout);
           process.kill(group, "SIGSTOP");
           child.signal("SIGSTOP");
@@ -453,10 +447,10 @@ suite(
             return { key, file, child: new ManagedProcess(paxlock) };
           });
           for (const { key, file, child } of jobs) {
-            await until(child, () => existsSync(file) && cluster.listeners(key) === 1);
+            await child.until(() => existsSync(file) && cluster.listeners(key) === 1);
             if (key === "killed") child.signal("SIGKILL");
             else cluster.breakLock(key, "");
-            await until(child, () => readFileSync(file, "utf8").includes("term\n"));
+            await child.until(() => readFileSync(file, "utf8").includes("term\n"));
           }
           writeFileSync(suspended, "");
 
@@ -529,7 +523,7 @@ suite(
     test("the lease is renewed while the command runs, through another node if one is gone", async () => {
       await withFakeCluster(2, async (cluster) => {
         const child = startExec(cluster, "--ttl", "3s", "a", "sleep", "6");
-        await until(child, () => cluster.owner("a") !== null);
+        await child.until(() => cluster.owner("a") !== null);
         const owner = cluster.owner("a");
         cluster.kill(0);
         await sleep(4_000);
@@ -546,7 +540,7 @@ suite(
           const file = join(directory, "written");
           const times = ["--ttl", "3s", "--kill-after", "500ms"];
           const child = startExec(cluster, ...times, "a", "--", ...stubborn(file));
-          await until(child, () => cluster.owner("a") !== null);
+          await child.until(() => cluster.owner("a") !== null);
           await sleep(300);
           cluster.fate = () => "silent";
           const endsMs = performance.timeOrigin + cluster.endsMs("a");
@@ -575,13 +569,13 @@ suite(
             const args = ["--ttl", "4s", "--kill-after", "20s", key, "--", ...stubborn(file)];
             return { key, file, child: startExec(cluster, ...args) };
           });
-          for (const { child, file } of jobs) await until(child, () => existsSync(file));
+          for (const { child, file } of jobs) await child.until(() => existsSync(file));
           cluster.fate = () => "silent";
           await Promise.all(
             jobs.map(async ({ key, file, child }) => {
               const endsMs = performance.timeOrigin + cluster.endsMs(key);
               if (key !== "killed") {
-                await until(child, () => child.stderr.includes("is being stopped"));
+                await child.until(() => child.stderr.includes("is being stopped"));
                 await sleep(300);
               }
               if (key !== "lost") child.signal("SIGKILL");
@@ -658,7 +652,7 @@ suite(
           );
           const child = startOnTerminal(paxlockCommand(args));
           const areOn = (): boolean => child.stdout === "on\r\n".repeat(files.length);
-          await until(child, () => areOn() && cluster.listeners("a") === 1);
+          await child.until(() => areOn() && cluster.listeners("a") === 1);
           cluster.breakLock("a", "");
           const { code } = await child.waitForExit(10_000);
           const written = files.map((file) => readFileSync(file, "utf8"));
@@ -720,12 +714,12 @@ suite(
             command: "sh",
             args: ["-c", shell, "sh", paxlock.command, ...paxlock.args],
           });
-          await until(terminal, () => existsSync(join(cwd, "on")) && cluster.listeners("a") === 1);
+          await terminal.until(() => existsSync(join(cwd, "on")) && cluster.listeners("a") === 1);
           const pids = readFileSync(join(cwd, "on"), "utf8").trim().split(" ").map(Number);
           const [pid = 0] = pids;
           try {
             cluster.tell("a", { event: "revoked", token: "1", reason: "maintenance" });
-            await until(terminal, () => pids.every((each) => stateOf(each) === "T"));
+            await terminal.until(() => pids.every((each) => stateOf(each) === "T"));
             writeFileSync(join(cwd, "end"), "");
             await untilFree(cluster);
             await terminal.waitForExit(10_000);
@@ -760,7 +754,7 @@ suite(
             const paxlock = paxlockCommand(args, { _: "", ...env }, cwd);
             const [command = "", ...words] = [...before, paxlock.command, ...paxlock.args];
             const terminal = startOnTerminal({ ...paxlock, command, args: words }, streams);
-            await until(terminal, () => existsSync(file));
+            await terminal.until(() => existsSync(file));
             await terminal.end("SIGKILL");
             if (heard === "") {
               // As a shell does whose terminal is closed.
@@ -821,7 +815,7 @@ suite(
             writeFileSync(file, "");
             // Nobody asks for what ends after its parent.
             const container = start(cluster, ...pipeline(file, 10));
-            await until(container, () => container.stdout === "on\n");
+            await container.until(() => container.stdout === "on\n");
             process.kill(firstOf(container), signal);
             // Its output ends with the last process that has it.
             const exit = await container.waitForExit(15_000);
@@ -852,7 +846,7 @@ suite(
             const may = join(directory, "may-end");
             const script = `until [ -e '${may}' ]; do sleep 0.05; done; echo $PAXLOCK_TOKEN`;
             const holder = start("--ttl", "6s", "a", "--", "sh", "-c", script);
-            await until(holder, () => holder.exit === null);
+            await holder.until(() => holder.exit === null);
             await holder.until(async () =>
               (await client.info("a"))?.holders.length === 1 ? 1 : null,
             );

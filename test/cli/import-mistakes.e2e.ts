@@ -5,10 +5,11 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { eventually, textOf } from "../support/moves.ts";
+import { textOf } from "../support/moves.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 import { expectExit, isBlocked, TTL, withBoth, type Setup } from "./import-setup.ts";
 
 /** A module without commands. Like every module, it refuses to be loaded twice. */
@@ -43,7 +44,7 @@ async function confirmAfter(
   let output = "";
   child.stdout.on("data", (chunk: Buffer) => (output += chunk.toString()));
   try {
-    await eventually("the question", () => Promise.resolve(output.includes("[y/N]") || null));
+    await until("the question", () => Promise.resolve(output.includes("[y/N]") || null));
     await meanwhile();
     child.stdin.write("y\n");
     await closed;
@@ -123,7 +124,7 @@ suite(
           await redis.call("SET", "mutex:late", "me", "PX", TTL);
           await (await server.client()).call("CLIENT", "SETNAME", "witness");
           await redis.call("CONFIG", "SET", "timeout", 3);
-          await eventually(
+          await until(
             "the idle timeout",
             async () => !textOf(await redis.call("CLIENT", "LIST")).includes("witness") || null,
           );

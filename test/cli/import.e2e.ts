@@ -7,13 +7,14 @@ import { join } from "node:path";
 import { pipeline } from "node:stream";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { eventually, taken, textOf } from "../support/moves.ts";
+import { taken, textOf } from "../support/moves.ts";
 import { paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { withRedisServer } from "../support/redis-server.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 import { Authority } from "../transport/certificates.ts";
 import { expectExit, isBlocked, TTL, withBoth, type Setup } from "./import-setup.ts";
 
@@ -207,10 +208,8 @@ suite(
         await redis.call("CLIENT", "PAUSE", 60_000, "WRITE");
         const child = new ManagedProcess(paxlockCommand(["import", ...args]));
         const untilBlocked = (client: RespClient): Promise<true> =>
-          eventually("a paused import", async () =>
-            textOf(await client.call("INFO", "clients")).includes("blocked_clients:1")
-              ? true
-              : null,
+          until("a paused import", async () =>
+            textOf(await client.call("INFO", "clients")).includes("blocked_clients:1"),
           );
         await untilBlocked(redis);
         await paxlock.call("CLIENT", "PAUSE", 60_000, "WRITE");
@@ -252,10 +251,7 @@ suite(
           async (second) => {
             const replica = await second.client();
             await redis.call("SET", "lock", "me", "PX", TTL);
-            await eventually(
-              "replication",
-              async () => (await replica.call("GET", "lock")) ?? null,
-            );
+            await until("replication", async () => (await replica.call("GET", "lock")) ?? null);
             expectExit(
               await run(`redis://127.0.0.1:${second.port}`),
               1,

@@ -12,6 +12,7 @@ import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { onTerminal } from "../support/terminal.ts";
+import { until } from "../support/until.ts";
 
 function addressesOf(cluster: PaxlockCluster): string[] {
   return cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
@@ -30,11 +31,11 @@ async function withClient(
 }
 
 async function untilQueued(client: Client, key: string, count: number): Promise<void> {
-  const endMs = performance.now() + 10_000;
-  while ((await client.queue(key)).length < count) {
-    if (performance.now() > endMs) throw new Error(`nobody waits for ${key}`);
-    await sleep(10);
-  }
+  await until(
+    `${count} requests wait for ${key}`,
+    async () => (await client.queue(key)).length >= count,
+    10_000,
+  );
 }
 
 suite(

@@ -2,12 +2,13 @@
 import * as assert from "uvu/assert";
 import type { Layout, MoveProgress } from "../../src/cli/admin/layout.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { eventually, groupOf, keyIn, openGroups, taken } from "../support/moves.ts";
+import { groupOf, keyIn, openGroups, taken } from "../support/moves.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { startOnTerminal } from "../support/terminal.ts";
+import { until } from "../support/until.ts";
 
 /** Two ticks a second, and a packet at most in each: a move of all of {@link fill} takes half a minute. */
 const SLOW = ["--heartbeat-interval", "1s", "--election-timeout", "6s", "--leader-lease", "6s"];
@@ -90,9 +91,9 @@ suite(
         assert.equal(await begun.end("SIGINT"), { code: 130, signal: null });
         assert.match(begun.stdout, /^moving 16,384 slots from group 0 to 1: \d+ %/);
         assert.match(begun.stderr, /^paxlock: move 1 continues: .*--cancel 1 to stop it\n$/);
-        await eventually("status shows the move", async () => {
+        await until("status shows the move", async () => {
           const { stdout } = await runPaxlock(["status", ...port]);
-          return /^~ under way: moving 16,384 slots .* s left/m.test(stdout) ? true : null;
+          return /^~ under way: moving 16,384 slots .* s left/m.test(stdout);
         });
 
         const follower = startOnTerminal(paxlockCommand(["move", "--follow", "1", ...port]));

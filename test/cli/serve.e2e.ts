@@ -20,6 +20,9 @@ import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { startOnTerminal } from "../support/terminal.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { untilWith } from "../support/until.ts";
+
+const until = untilWith({ limitMs: 20_000 });
 
 suite(
   "cli/serve",
@@ -119,7 +122,7 @@ suite(
       await withPaxlock({}, async (paxlock) => {
         await (await paxlock.client()).send("SHUTDOWN\r\n");
 
-        await until(() => paxlock.exit !== null);
+        await until("the node exits", () => paxlock.exit !== null);
 
         assert.equal(paxlock.exit, { code: 0, signal: null });
         assert.is(paxlock.log.at(-1)?.msg, "stopped");
@@ -161,7 +164,10 @@ suite(
         try {
           let stdout = "";
           child.stdout.on("data", (chunk) => (stdout += String(chunk)));
-          await until(() => stdout.includes('"ready"') && stdout.endsWith("\n"));
+          await until(
+            "the node is ready",
+            () => stdout.includes('"ready"') && stdout.endsWith("\n"),
+          );
           const port = Number(/"port":(\d+)/.exec(stdout)?.[1]);
           child.stdout.destroy();
           child.stderr.destroy();
@@ -195,7 +201,7 @@ suite(
 
         await terminal.end("SIGKILL");
 
-        await until(() => !existsSync(`/proc/${pid}`));
+        await until("the process is gone", () => !existsSync(`/proc/${pid}`));
         assert.not.ok(existsSync(join(cwd, "data", OWNER_FILE)));
         assert.is(readFileSync(join(cwd, "complaints"), "utf8"), "");
       });
@@ -364,7 +370,9 @@ async function endedByTwoSignals(signal: "SIGTERM" | "SIGINT"): Promise<Ended> {
       withClientThatDoesNotRead(paxlock.port, async () => {
         const bystander = await startBystander();
         paxlock.signal(signal);
-        await until(() => paxlock.log.some(({ msg }) => msg === "stopping"));
+        await until("the node is stopping", () =>
+          paxlock.log.some(({ msg }) => msg === "stopping"),
+        );
         const startedMs = performance.now();
         const referenceMs = bystander.end(signal).then(() => performance.now() - startedMs);
 
@@ -416,13 +424,5 @@ async function withClientThatDoesNotRead<T>(port: number, body: () => Promise<T>
   } finally {
     client.close();
     watcher.close();
-  }
-}
-
-async function until(condition: () => boolean): Promise<void> {
-  const endMs = performance.now() + 20_000;
-  while (!condition()) {
-    if (performance.now() > endMs) throw new Error("not within 20 s");
-    await sleep(10);
   }
 }

@@ -1,13 +1,14 @@
 /** Tests a split from the command line and with a TLS client. `cluster/split/splitting.e2e.ts` splits a cluster under load. */
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { eventually, taken, textOf } from "../support/moves.ts";
+import { taken, textOf } from "../support/moves.ts";
 import { Paxlock, runPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { answerOnTerminal } from "../support/terminal.ts";
+import { until } from "../support/until.ts";
 import { Authority } from "../transport/certificates.ts";
 
 const IDS = [1, 2, 3, 4, 5, 6];
@@ -42,14 +43,15 @@ suite(
             nodes.push(await Paxlock.start({ args, directory: join(scratch, `${id}`) }, scratch));
           }
           const first = { port: portOf(1) };
-          await eventually("the tenant exists", async () =>
-            (await reply(first, "TENANT SET orders")) === "OK" ? true : null,
+          await until(
+            "the tenant exists",
+            async () => (await reply(first, "TENANT SET orders")) === "OK",
           );
           const admin = await RespClient.connect(first);
           await taken(admin, "ACL", "SETUSER", "app", "on", ">secret", "tenant=orders");
           admin.close();
 
-          const dryRun = await eventually("the split is possible", async () => {
+          const dryRun = await until("the split is possible", async () => {
             const result = await runPaxlock([...SPLIT, "--dry-run", "--force", ...at(1)]);
             return result.code === 0 ? result : null;
           });
@@ -76,7 +78,7 @@ suite(
             [4, "GET key", [1, 2, 3]],
           ] as const) {
             const redirect = (options: Parameters<typeof reply>[0]): Promise<string> =>
-              eventually(`${line} is redirected`, async () => {
+              until(`${line} is redirected`, async () => {
                 return (
                   /WRONGCLUSTER .*connect to ([\d.:,]+)/.exec(await reply(options, line))?.[1] ??
                   null
@@ -92,7 +94,7 @@ suite(
           const warns = async (id: number): Promise<boolean> =>
             (await runPaxlock(["status", ...at(id)])).stdout.includes("has no backup of its own");
           assert.equal([await warns(1), await warns(4)], [false, true]);
-          await eventually("a backup ends the warning", async () => {
+          await until("a backup ends the warning", async () => {
             await runPaxlock(["backup", join(scratch, "new.backup"), ...at(4)]);
             return (await warns(4)) ? null : true;
           });

@@ -6,7 +6,6 @@ import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { eventually } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import {
   Paxlock,
@@ -19,6 +18,7 @@ import { freePort } from "../support/ports.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 
 /**
  * What `paxlock status` prints, once that matches: on a busy machine a group may be without a leader
@@ -106,8 +106,9 @@ suite(
     test("of two --before-stop commands that wait together, one proceeds, with only PAXOS.STATUS permitted", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         const user = ["ACL", "SETUSER", "hook", "on", ">secret", "+paxos.status"];
-        await eventually("the user exists", async () =>
-          (await (await cluster.node(1).client()).call(...user)) === "OK" ? true : null,
+        await until(
+          "the user exists",
+          async () => (await (await cluster.node(1).client()).call(...user)) === "OK",
         );
         await cluster.node(2).kill();
         const hooks = [1, 3].map((id) => {

@@ -1,8 +1,9 @@
 /** URL logins and lists of key patterns, with a real node. */
 import * as assert from "uvu/assert";
-import { eventually, taken, textOf } from "../support/moves.ts";
+import { taken, textOf } from "../support/moves.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 suite(
   "cli/typed-input",
@@ -56,10 +57,8 @@ suite(
 
         assert.is(await waiter.call("SET", "c:1", "you", "NX", "PX", 600_000), null);
         const waiting = waiter.call("SET", "b:1", "you", "NX", "PX", 600_000);
-        await eventually(
-          "a waiter",
-          async () =>
-            JSON.stringify(await holder.call("LOCK.QUEUE", "b:1")).includes("you") || null,
+        await until("a waiter", async () =>
+          JSON.stringify(await holder.call("LOCK.QUEUE", "b:1")).includes("you"),
         );
         await holder.call("DEL", "b:1");
         await waiting;

@@ -27,6 +27,7 @@ import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
+import { untilWith } from "../support/until.ts";
 import { shared, started } from "./shared.ts";
 
 const DATABASES = 16;
@@ -93,13 +94,7 @@ async function rejection(work: Promise<unknown>): Promise<unknown> {
   );
 }
 
-async function until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + 20_000;
-  while (!(await isSo())) {
-    if (performance.now() > endMs) throw new Error(`not in time: ${what}`);
-    await sleep(10);
-  }
-}
+const until = untilWith({ limitMs: 20_000 });
 
 async function untilQueued(client: Client, key: string, count: number): Promise<void> {
   await until(`${count} wait for ${key}`, async () => (await client.queue(key)).length === count);

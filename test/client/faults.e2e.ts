@@ -25,6 +25,7 @@ import {
 import type { Lock } from "../../src/client/lock.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
 import { suite } from "../support/suite.ts";
+import { untilWith } from "../support/until.ts";
 import { withFakeCluster, type Fate, type FakeCluster, type Seen } from "./fake-cluster.ts";
 import { hideStalls } from "./stall-free-time.ts";
 
@@ -87,13 +88,7 @@ async function warningsOf(work: () => Promise<void>): Promise<string[]> {
   return warnings;
 }
 
-async function until(what: string, isSo: () => boolean): Promise<void> {
-  const endMs = performance.now() + 10_000;
-  while (!isSo()) {
-    if (performance.now() > endMs) throw new Error(`not in time: ${what}`);
-    await sleep(5);
-  }
-}
+const until = untilWith({ limitMs: 10_000, everyMs: 5 });
 
 suite("client/lock", (test) => {
   test("a lock has a token that rises, and is free after its release", async () => {

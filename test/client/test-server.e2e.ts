@@ -7,11 +7,11 @@ import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
 import { createClient, type Lock } from "../../src/client/index.ts";
 import type * as Testing from "../../src/testing/index.ts";
-import { eventually } from "../support/moves.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { untilFree } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 
 const load = createRequire(import.meta.url);
 const { startPaxlock } = load("paxlock/testing") as typeof Testing;
@@ -21,12 +21,8 @@ async function failureOf(promise: Promise<unknown>): Promise<string> {
   return promise.then(() => "no error", String);
 }
 
-async function untilTrue(what: string, isTrue: () => boolean): Promise<void> {
-  await eventually(what, async () => Promise.resolve(isTrue() || null));
-}
-
 async function untilLost(lock: Lock): Promise<void> {
-  await untilTrue(`${lock.key} is lost`, () => lock.signal.aborted);
+  await until(`${lock.key} is lost`, () => lock.signal.aborted);
 }
 
 /** Starts a user's test process in its own process group. It runs `script` when its standard input ends. */
@@ -68,7 +64,7 @@ suite(
         for (const options of requests) locks.push(await client.acquire("key", options));
         const terms = requests[0] === permit ? permit : HOUR;
         const waiter = client.acquire("key", { ...terms, waitMs: 60_000 });
-        await eventually("it waits", async () => (await client.queue("key"))[0] ?? null);
+        await until("it waits", async () => (await client.queue("key"))[0] ?? null);
 
         await server.expire("key");
 
@@ -76,7 +72,7 @@ suite(
           assert.is(await client.check("key", lock.token), false);
           await untilLost(lock);
           const expiry = new RegExp(`"expired".*"token":"${lock.token}"`);
-          await untilTrue("the event arrives", () => events.some((text) => expiry.test(text)));
+          await until("the event arrives", () => events.some((text) => expiry.test(text)));
         }
         assert.is(await (await waiter).release(), true);
       }
@@ -91,7 +87,7 @@ suite(
       const redis = new Redis(`${server.url}/2`);
       const lock = await client.acquire("key", HOUR);
       const waiter = redis.set("key", "library", "PX", HOUR.ttlMs, "NX");
-      await eventually("it waits", async () => (await client.queue("key"))[0] ?? null);
+      await until("it waits", async () => (await client.queue("key"))[0] ?? null);
       for (const action of ["expire", "break"] as const) {
         assert.match(await failureOf(server[action]("key")), '"key" is not held in database 0');
       }
@@ -145,7 +141,7 @@ suite(
           await exited;
 
           await untilFree(port, 30_000);
-          await untilTrue("the data is deleted", () => readdirSync(TMPDIR).length === 0);
+          await until("the data is deleted", () => readdirSync(TMPDIR).length === 0);
         });
       });
     }

@@ -35,7 +35,11 @@ export function fencing(
 
 async function listAndBreak(cluster: PaxlockCluster, program: ManagedProcess): Promise<void> {
   const printed = async (pattern: RegExp): Promise<string[]> => {
-    await until(() => pattern.test(program.stdout) || program.exit !== null, PATIENCE_MS);
+    await until(
+      "the program reports progress",
+      () => pattern.test(program.stdout) || program.exit !== null,
+      PATIENCE_MS,
+    );
     assert.match(program.stdout, pattern, program.describe());
     return pattern.exec(program.stdout) ?? [];
   };

@@ -9,11 +9,12 @@ import { Redis } from "ioredis";
 import { Semaphore } from "redis-semaphore";
 import Redlock from "redlock5";
 import * as assert from "uvu/assert";
-import { eventually, taken } from "../support/moves.ts";
+import { taken } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock } from "../support/paxlock-process.ts";
 import { withRedisServer } from "../support/redis-server.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 /**
  * A long lock outlasts the test, so it ends only by its release. A short lock must expire if it was held during the
@@ -138,17 +139,17 @@ suite(
               ),
             ),
           );
-          const until = (side: Side, kind: string): Promise<true> =>
-            eventually(`grants of ${kind} locks by ${side}`, () =>
+          const untilGranted = (side: Side, kind: string): Promise<true> =>
+            until(`grants of ${kind} locks by ${side}`, () =>
               Promise.resolve(
                 [...grants].every(([name, counts]) => !name.endsWith(kind) || counts[side] >= 5) ||
                   null,
               ),
             );
           try {
-            await until("redis", "");
+            await untilGranted("redis", "");
             fleet.isImporting = true;
-            await eventually("long jobs", () => Promise.resolve(fleet.longJobs === 2 || null));
+            await until("long jobs", () => Promise.resolve(fleet.longJobs === 2 || null));
             const address = `127.0.0.1:${cluster.clientPort(2)}`;
             const result = await runPaxlock([
               "import",
@@ -158,9 +159,9 @@ suite(
             ]);
             assert.is(result.code, 0, result.stdout + result.stderr);
             await setUser("on");
-            await until("paxlock", "short");
+            await untilGranted("paxlock", "short");
             fleet.hasMoved = true;
-            await until("paxlock", "long");
+            await untilGranted("paxlock", "long");
           } catch (thrown) {
             throw new Error(`${String(thrown)}: ${JSON.stringify([[...grants], [...jobs]])}`, {
               cause: thrown,

@@ -81,13 +81,15 @@ export function ioredisSuite(
 
           assert.is(await redis.ping(), "PONG");
           // It tells its name without waiting for the answer.
-          await until(async () => /lib-ver=\d/.test(String(await redis.client("INFO"))));
+          await until("the library version is set", async () =>
+            /lib-ver=\d/.test(String(await redis.client("INFO"))),
+          );
           const info = String(await redis.client("INFO"));
           assert.match(info, / lib-name=ioredis /);
           assert.match(info, new RegExp(` lib-ver=${version.replaceAll(".", "\\.")}\\b`));
           assert.match(info, new RegExp(` resp=${protocol}\\b`));
           assert.is(await redis.quit(), "OK");
-          await until(() => redis.status === "end");
+          await until("the connection ends", () => redis.status === "end");
         }));
 
       test("logs in, names itself and chooses a database in its handshake", () =>
@@ -121,7 +123,9 @@ export function ioredisSuite(
             const said: string[] = [];
             const listened = connect({ password: "wrong" });
             listened.on("error", (error: Error) => said.push(error.message));
-            await until(() => said.some((message) => message.startsWith("WRONGPASS ")));
+            await until("the password is rejected", () =>
+              said.some((message) => message.startsWith("WRONGPASS ")),
+            );
           },
           { args: ["--requirepass", "right"] },
         ));
@@ -154,7 +158,10 @@ export function ioredisSuite(
           const leftMs = await other.pttl("lock");
           const isOver = performance.now() - startedMs >= 400;
           assert.ok(leftMs <= 400 && (leftMs > 0 || isOver), `${leftMs} ms left`);
-          await until(async () => (await other.set("lock", "you", "PX", 30_000, "NX")) === "OK");
+          await until(
+            "the lease ends",
+            async () => (await other.set("lock", "you", "PX", 30_000, "NX")) === "OK",
+          );
 
           assert.ok(performance.now() - startedMs >= 400, "the lease was cut short");
           assert.is(await holder.get("lock"), "you");
@@ -322,7 +329,7 @@ export function ioredisSuite(
           assert.is(await redis.tag(1, "key", 1), "key:1:2");
 
           await paxlock.kill();
-          await until(() => redis.status !== "ready");
+          await until("the client disconnects", () => redis.status !== "ready");
           // Given while there is no node; the client sends it once there is one.
           const contended = redis.set("lock", "you", "PX", 60_000, "NX");
           // It is awaited below; a failure before that is the one to be told.

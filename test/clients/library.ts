@@ -144,7 +144,12 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
     );
     for (const id of cluster.ids.slice(nodes - down)) await cluster.node(id).kill();
     // A walk does not ask again, so it begins after the election.
-    if (down > 0) await until(async () => isServedByFirst(cluster, nodes - down), LIMIT_MS);
+    if (down > 0)
+      await until(
+        "the remaining nodes serve",
+        async () => isServedByFirst(cluster, nodes - down),
+        LIMIT_MS,
+      );
     const guarded = `${scratch}/guard`;
     await mkdir(guarded);
     const program = new ManagedProcess(run.command({ cache, ports, scratch: guarded }));
@@ -176,7 +181,9 @@ async function runWhileScaling(run: LibraryRun, cache: string): Promise<number> 
     })().catch((thrown: unknown) => (failure = String(thrown)));
     const load: Load = {
       // The program reports its turns only when it ends.
-      progress: async () => until(() => passed > 0 || failure !== null, LIMIT_MS),
+      progress: async () => {
+        await until("the program makes progress", () => passed > 0 || failure !== null, LIMIT_MS);
+      },
       stop: async () => {
         end.abort();
         await running;

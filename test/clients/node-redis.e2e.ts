@@ -205,7 +205,10 @@ suite(
         const leftMs = await other.pTTL("lock");
         const isOver = performance.now() - startedMs >= 400;
         assert.ok(leftMs <= 400 && (leftMs > 0 || isOver), `${leftMs} ms left`);
-        await until(async () => (await other.set("lock", "you", { condition: "NX" })) === "OK");
+        await until(
+          "the lease ends",
+          async () => (await other.set("lock", "you", { condition: "NX" })) === "OK",
+        );
 
         assert.ok(performance.now() - startedMs >= 400, "the lease was cut short");
         assert.is(await holder.pTTL("lock"), -1);
@@ -326,7 +329,7 @@ suite(
         assert.is(await client.tag("key", 1), "key:1:2");
 
         await paxlock.kill();
-        await until(() => !client.isReady);
+        await until("the client disconnects", () => !client.isReady);
         // Given while there is no node; the client sends it once there is one.
         const contended = client.set("lock", "you", { condition: "NX" });
         // It is awaited below; a failure before that is the one to be told.
@@ -355,9 +358,9 @@ suite(
         assert.is(cache.stats().hitCount, 1);
 
         await other.set("k", "two");
-        await until(async () => (await caching.get("k")) === "two");
+        await until("the cache has the new value", async () => (await caching.get("k")) === "two");
         await other.set("k", "three", { expiration: lease(100) });
-        await until(async () => (await caching.get("k")) === null);
+        await until("the cache drops the key", async () => (await caching.get("k")) === null);
       }));
 
     test("the node's refusals reach the application as ErrorReplies", () =>

@@ -143,7 +143,7 @@ for (const [name, over] of oldWays) {
           assert.is(await newClient("impatient").take(), null);
           const next = newClient("next");
           const grant = next.take({ waitMs: WAIT_MS });
-          await until(async () => (await waiting(redis)) === 1);
+          await until("one request waits", async () => (await waiting(redis)) === 1);
           assert.is(await redis.get(KEY), old.owner);
 
           assert.is(await old.release(), true);
@@ -205,7 +205,7 @@ for (const [name, over] of oldWays) {
       test("a DELAY after a lease that ended keeps the old way out, until a flush", () =>
         session(async ({ takeOld, redis }) => {
           await redis.call("LOCK.ACQUIRE", KEY, "lost", 1, "DELAY", LEASE_MS);
-          await until(async () => (await redis.exists(KEY)) === 0);
+          await until("the lock is free", async () => (await redis.exists(KEY)) === 0);
 
           assert.is(await takeOld(), null);
 
@@ -220,7 +220,7 @@ for (const [name, over] of oldWays) {
           assert.is(await redis.call("LOCK.RELEASE", KEY, old.owner), 1);
           assert.ok((await newClient(old.owner).take()) !== null);
           const grant = newClient("next").take({ waitMs: WAIT_MS });
-          await until(async () => (await waiting(redis)) === 1);
+          await until("one request waits", async () => (await waiting(redis)) === 1);
 
           assert.is(await old.release(), true);
 
@@ -265,7 +265,7 @@ for (const [name, over] of oldWays) {
               assert.is(await client.release(), true);
             };
             turns.push(turn());
-            await until(async () => (await waiting(redis)) === index + 1);
+            await until("the request is queued", async () => (await waiting(redis)) === index + 1);
           }
           let tries = 0;
           const trying = (async () => {
@@ -275,7 +275,7 @@ for (const [name, over] of oldWays) {
               tries += 1;
             }
           })();
-          await until(() => tries > 3);
+          await until("the client has retried", () => tries > 3);
           assert.is(await holder.release(), true);
 
           const old = await trying;

@@ -119,7 +119,7 @@ async function heardFrom(
   subscriber: Subscriber,
   channel: string,
 ): Promise<void> {
-  await until(async () => {
+  await until("the subscriptions are counted", async () => {
     await client.call("PUBLISH", channel, "are you there");
     return subscriber.heard.length > 0;
   });
@@ -158,7 +158,7 @@ suite(
               const waiting = two.call("LOCK.ACQUIRE", key, "you", "60000", "WAIT", "30000");
               // Awaited below, unless something before that fails.
               waiting.catch(() => undefined);
-              await until(() => heard.length === 2);
+              await until("both messages arrive", () => heard.length === 2);
               await one.call("LOCK.RENEW", key, "me\xff", "50000");
               await one.call("LOCK.REVOKE", key, "REASON", 'please "go"');
               assert.is(await one.call("LOCK.RELEASE", key, "me\xff"), 1);
@@ -177,7 +177,9 @@ suite(
                 "acquired brief",
                 "expired brief",
               ];
-              await until(() => heard.length >= expected.length).catch(() => undefined);
+              await until("all messages arrive", () => heard.length >= expected.length).catch(
+                () => undefined,
+              );
               const events = told(heard);
               assert.equal(events.map(brief), expected);
               for (const [channel] of heard) assert.is(channel, `__lock@0__:${key}`);
@@ -216,14 +218,14 @@ suite(
               messages.push(message, message);
               assert.is(await clients[0]?.call("PUBLISH", `news:${name}\0`, message), 0);
             }
-            await until(() => heard.length === messages.length);
+            await until("all messages arrive", () => heard.length === messages.length);
             assert.equal(
               heard.map(([, message]) => message),
               messages,
             );
             heard.length = 0;
             assert.is(await clients[1]?.call("PUBLISH", `news:${name}\0`, "x"), 2);
-            await until(() => heard.length === 2);
+            await until("both messages arrive", () => heard.length === 2);
           },
         );
       }));
@@ -261,7 +263,9 @@ suite(
             if (count === 30) await cluster.node(3).kill();
             if (count === 30) clients.splice(2);
           }
-          await until(() => subscribers.slice(0, 6).every(({ heard }) => heard.length >= 60));
+          await until("all messages arrive", () =>
+            subscribers.slice(0, 6).every(({ heard }) => heard.length >= 60),
+          );
           assert.is(await clients[0]?.call("EVAL", script, "2", key, channel, "x"), 0);
           for (const { heard } of subscribers.slice(0, 6)) {
             assert.equal(
@@ -321,7 +325,7 @@ suite(
             assert.is(await nodeCluster.sPublish(channel, "in cluster mode"), 2);
             const script = "return redis.call(ARGV[1], KEYS[1], ARGV[2])";
             await client?.call("EVAL", script, "1", channel, "SPUBLISH", "from a script");
-            await until(() => heard.length >= 6);
+            await until("all messages arrive", () => heard.length >= 6);
             const messages = ["from a client", "from a script", "in cluster mode"];
             assert.equal(
               heard.map((frame) => frame.join(" ")).sort(),
@@ -349,11 +353,11 @@ suite(
             await unsubscribe("a");
             assert.is(await client.call("PUBLISH", "a", "x"), 0);
             assert.is(await client.call("PUBLISH", "b", "y"), 1);
-            await until(() => heard.length === 1);
+            await until("the message arrives", () => heard.length === 1);
             assert.equal(heard, [["b", "y"]]);
           },
         );
-        await until(async () => {
+        await until("no channel is left", async () => {
           const channels = (await client.call("PUBSUB", "CHANNELS")) as readonly string[];
           return channels.length === 0;
         });
@@ -369,10 +373,14 @@ suite(
           }
           await paxlock.restart();
           const client = await paxlock.client();
-          await until(async () => {
-            const [, count] = (await client.call("PUBSUB", "NUMSUB", "a")) as [string, number];
-            return count === LIBRARIES.length;
-          }, RECONNECT_MS);
+          await until(
+            "all clients have subscribed again",
+            async () => {
+              const [, count] = (await client.call("PUBSUB", "NUMSUB", "a")) as [string, number];
+              return count === LIBRARIES.length;
+            },
+            RECONNECT_MS,
+          );
           for (const subscriber of subscribers) await heardFrom(client, subscriber, "a");
         } finally {
           for (const { close } of subscribers) close();

@@ -49,12 +49,12 @@ async function onTerminal(
   });
   let screen = "";
   child.stdout.setEncoding("latin1").on("data", (text: string) => (screen += text));
-  const closed = new Promise<void>((resolve) => child.once("close", () => resolve()));
+  const closed = new Promise<true>((resolve) => child.once("close", () => resolve()));
   try {
     await body({
       type: (text) => child.stdin.write(text),
       shows: (expected) =>
-        until(() =>
+        until("redis-cli prints the text", () =>
           typeof expected === "string" ? screen.includes(expected) : expected.test(screen),
         ).catch((cause: unknown) => {
           throw new Error(`${String(expected)} is not on the screen:\n${screen}`, { cause });
@@ -201,7 +201,7 @@ suite(
       session(async (run, paxlock) => {
         assert.is(await run(["SHUTDOWN", "NOSAVE"]), "");
 
-        await until(() => paxlock.exit !== null);
+        await until("the node exits", () => paxlock.exit !== null);
         assert.equal(paxlock.exit, { code: 0, signal: null });
       }));
   },

@@ -80,7 +80,7 @@ suite(
         assert.is(await redis.get("mutex:work"), mutex.identifier);
         assert.is(lost, undefined);
         await connect().set("mutex:work", "thief", "PX", 30_000);
-        await until(() => lost !== undefined);
+        await until("the lock is lost", () => lost !== undefined);
 
         assert.instance(lost, LostLockError);
         assert.is(mutex.isAcquired, false);
@@ -136,7 +136,7 @@ suite(
         await mutex.acquire();
 
         await paxlock.kill();
-        await until(() => redis.status !== "ready");
+        await until("the client disconnects", () => redis.status !== "ready");
         await paxlock.restart();
 
         const other = new Mutex(connect(), "work", { acquireTimeout: 100 });

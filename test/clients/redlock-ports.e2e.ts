@@ -60,13 +60,13 @@ suite(
           assert.is(await main.call("LOCK.BREAK", "job"), 1);
           await Promise.all(watches);
           await redlock.acquire(["job"], 60_000);
-          await until(() => events.every(({ length }) => length >= 3));
+          await until("the events arrive", () => events.every(({ length }) => length >= 3));
           for (const kinds of events) assert.equal(kinds, ["acquired", "broken", "acquired"]);
 
           assert.is(await main.set("job", "other", "NX"), "OK");
           const warned = (): number[] =>
             ids.filter((id) => /two holders.*Redlock ports/.test(cluster.node(id).stdout));
-          await until(() => warned().length > 0);
+          await until("the warning is logged", () => warned().length > 0);
           assert.match(
             await http(warned()[0] ?? 0, "/metrics"),
             /^paxlock_redlock_conflicts_total 1$/m,

@@ -189,7 +189,7 @@ for (const [name, Client] of clients) {
           const lock = await redlock.acquire("lock", 60_000);
 
           await paxlock.kill();
-          await until(() => redis.status !== "ready");
+          await until("the client disconnects", () => redis.status !== "ready");
           await paxlock.restart();
 
           assert.instance(await rejection(newRedlock().acquire("lock", 9)), Redlock.LockError);

@@ -168,7 +168,7 @@ for (const [name, Client] of clients) {
 
           const end = newRedlock().using(["lock"], 600, settings, async (signal) => {
             await thief.set("lock", "thief", "PX", 30_000);
-            await until(() => signal.aborted);
+            await until("the signal aborts", () => signal.aborted);
             heard = signal.error;
           });
 
@@ -213,7 +213,7 @@ for (const [name, Client] of clients) {
             async (signal) => {
               const value = await redis.get("lock");
               await paxlock.kill();
-              await until(() => redis.status !== "ready");
+              await until("the client disconnects", () => redis.status !== "ready");
               await paxlock.restart();
 
               await assertLocked(newRedlock().acquire(["lock"], 1_000));

@@ -1,7 +1,7 @@
 /** What the client tests share: scripts that lock clients send, programs run to their end, waiting. */
 import { spawn } from "node:child_process";
-import { setTimeout as sleep } from "node:timers/promises";
 import { findProgram, type Program } from "../support/programs.ts";
+import { untilWith } from "../support/until.ts";
 
 /** Deletes a lock if its owner asks: the script of the Redis documentation. */
 export const UNLOCK = `
@@ -74,14 +74,4 @@ export async function rejection(promise: Promise<unknown>): Promise<Error> {
   }
 }
 
-/** Asks again until the answer is true. */
-export async function until(
-  condition: () => boolean | Promise<boolean>,
-  limitMs = 15_000,
-): Promise<void> {
-  const endMs = performance.now() + limitMs;
-  while (!(await condition())) {
-    if (performance.now() > endMs) throw new Error(`not within ${limitMs} ms`);
-    await sleep(10);
-  }
-}
+export const until = untilWith({ limitMs: 15_000 });

@@ -1,11 +1,11 @@
 /** Clients that wait for elements at three real nodes: order, a leader that dies, waits that are ended. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { eventually } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 const NODES = { args: ["--session-timeout", "8s"] } as const;
 
@@ -44,8 +44,8 @@ async function disconnectAt(
 ): Promise<void> {
   for (const each of waiting) if (each.node === node) each.client.close();
   const observer = await client(cluster, node);
-  await eventually(`no client waits at node ${node}`, async () =>
-    String(await observer.call("INFO", "clients")).includes("blocked_clients:0\r") ? true : null,
+  await until(`no client waits at node ${node}`, async () =>
+    String(await observer.call("INFO", "clients")).includes("blocked_clients:0\r"),
   );
   // This write follows the node's cancellations in the log.
   assert.is(await observer.call("DEL", "nothing"), 0);

@@ -1,12 +1,13 @@
 /** The client of a write reaches the log and the inspection commands, whichever node it connects to. */
 import * as assert from "uvu/assert";
 import { Client } from "../../src/client/client.ts";
-import { eventually, fieldsOf } from "../support/moves.ts";
+import { fieldsOf } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import type { RespValue } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 const ALICE = ["ACL", "SETUSER", "alice", "on", ">secret", "~*", "+@all"];
 const SET_IN_LUA = "return redis.call('set', KEYS[1], 'v' .. 1, 'nx', 'px', 60000)";
@@ -120,7 +121,7 @@ suite(
           }
           return true;
         });
-      await eventually("the commands are still in the log when the node is killed", attempt);
+      await until("the commands are still in the log when the node is killed", attempt);
     });
   },
   { timeoutMs: 120_000 },

@@ -8,7 +8,7 @@ import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-proc
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { eventually } from "../transport/support.ts";
+import { until } from "../transport/support.ts";
 
 const LIMIT_MS = 30_000;
 
@@ -93,7 +93,7 @@ suite(
 
         await cluster.node(3).restart();
         for (const node of [cluster.node(1), cluster.node(2)]) {
-          await eventually(() => node.exit !== null, "the emptied node exits", LIMIT_MS);
+          await until("the emptied node exits", () => node.exit !== null, LIMIT_MS);
           assert.is(node.exit?.code, 78);
           assert.match(node.stderr, "has lost its data: node 3 belongs to an existing cluster");
           assert.ok(existsSync(join(node.directory, "verdict.txt")));

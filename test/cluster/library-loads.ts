@@ -4,8 +4,8 @@ import { fileURLToPath } from "node:url";
 import { Redis } from "ioredis";
 import Redlock, { ExecutionError } from "redlock5";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { eventually } from "../support/moves.ts";
 import { findProgram } from "../support/programs.ts";
+import { until } from "../support/until.ts";
 import { environmentWith, type Load, type Login } from "./scaling.ts";
 
 const RESOURCES = 6;
@@ -44,7 +44,7 @@ export function redlockLoad(name: string, ports: readonly number[], login?: Logi
   return {
     progress: async () => {
       const wanted = turns + RESOURCES;
-      await eventually(`${name} acquires locks`, async () => (turns >= wanted ? true : null));
+      await until(`${name} acquires locks`, async () => turns >= wanted);
     },
     stop: async () => {
       end.abort();

@@ -7,6 +7,7 @@ import { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { measured } from "../support/bystander.ts";
 import { suite } from "../support/suite.ts";
+import { untilWith } from "../support/until.ts";
 
 /** A node that a busy machine holds up for some seconds must not lose its sessions. */
 const NODES = { args: ["--groups", "4", "--session-timeout", "8s"] } as const;
@@ -22,13 +23,7 @@ async function waiters(any: RespClient, key: string): Promise<number> {
   return Array.isArray(queue) ? queue.length : -1;
 }
 
-async function until(what: string, isSo: () => Promise<boolean>, limitMs = 40_000): Promise<void> {
-  const endMs = performance.now() + limitMs;
-  while (!(await isSo())) {
-    if (performance.now() > endMs) throw new Error(`not in time: ${what}`);
-    await sleep(20);
-  }
-}
+const until = untilWith({ limitMs: 40_000, everyMs: 20 });
 
 interface Waiting {
   readonly owner: string;

@@ -13,6 +13,7 @@ import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-clus
 import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { untilWith } from "../support/until.ts";
 
 const CLIENTS = 1_500;
 const LOCKS = 15;
@@ -150,17 +151,7 @@ async function queueOf(client: RespClient, key: string): Promise<string[]> {
   });
 }
 
-/** Waits until `met`; what `describe` says then is the error otherwise. */
-async function until(
-  met: () => boolean | Promise<boolean>,
-  { limitMs, describe }: { limitMs: number; describe: () => string },
-): Promise<void> {
-  const endMs = performance.now() + limitMs;
-  while (!(await met())) {
-    if (performance.now() > endMs) throw new Error(`not within ${limitMs} ms: ${describe()}`);
-    await sleep(20);
-  }
-}
+const until = untilWith({ limitMs: PROGRESS_MS, everyMs: 20 });
 
 suite(
   "cluster/lock storm",
@@ -177,13 +168,10 @@ suite(
         const running = clients.map(async (client) => client.run());
         for (const lock of locks) {
           await until(
+            () => `${lock.key} has ${lock.order.length} waiters`,
             async () => {
               lock.order = await queueOf(gate, lock.key);
               return lock.order.length === WAITERS;
-            },
-            {
-              limitMs: PROGRESS_MS,
-              describe: () => `${lock.key} has ${lock.order.length} waiters`,
             },
           );
         }
@@ -197,11 +185,11 @@ suite(
         };
 
         for (const { key } of locks) assert.is(await gate.call("LOCK.RELEASE", key, "gate"), 1);
-        await until(() => served() > CLIENTS / 10, { limitMs: PROGRESS_MS, describe });
+        await until(describe, () => served() > CLIENTS / 10);
         cluster.node(STOPPED).signal("SIGSTOP");
         await sleep(STOPPED_MS);
         cluster.node(STOPPED).signal("SIGCONT");
-        await until(() => served() > CLIENTS / 4, { limitMs: PROGRESS_MS, describe });
+        await until(describe, () => served() > CLIENTS / 4);
         await cluster.node(KILLED).kill("SIGKILL");
         const servedAtKill = served();
         await sleep(100);
@@ -209,10 +197,11 @@ suite(
         await sleep(STOPPED_MS);
         cluster.node(STOPPED).signal("SIGCONT");
         const survivors = clients.filter(({ node }) => node !== KILLED);
-        await until(() => survivors.every(({ ending }) => ending !== null), {
-          limitMs: ALL_SERVED_MS,
+        await until(
           describe,
-        });
+          () => survivors.every(({ ending }) => ending !== null),
+          ALL_SERVED_MS,
+        );
         await Promise.all(running);
 
         const refused = survivors.filter(({ ending }) => ending !== "served");
@@ -231,10 +220,10 @@ suite(
           );
         }
         // Nothing stays of those who are gone.
-        await until(async () => (await gate.call("DBSIZE")) === 0, {
-          limitMs: PROGRESS_MS,
-          describe: () => "locks of the dead are held",
-        });
+        await until(
+          "the locks of dead clients are free",
+          async () => (await gate.call("DBSIZE")) === 0,
+        );
         for (const { key } of locks) assert.equal(await queueOf(gate, key), []);
         gate.close();
       });

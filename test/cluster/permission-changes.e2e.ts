@@ -1,5 +1,4 @@
 /** When a change of users or tenants takes effect: at the node that replies, and for commands that are blocked. */
-import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -7,6 +6,7 @@ import type { RespClient } from "../support/resp-client.ts";
 import type { RespValue } from "../support/resp3-reader.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 /** Longer than the test may take: no wait ends by itself. */
 const WAIT_MS = 60_000;
@@ -22,7 +22,7 @@ async function logIn(cluster: PaxlockCluster, id: number, name: string): Promise
 }
 
 async function untilInfoHas(client: RespClient, line: string): Promise<void> {
-  while (!textOf(await client.call("INFO")).includes(`${line}\r\n`)) await sleep(5);
+  await until(line, async () => textOf(await client.call("INFO")).includes(`${line}\r\n`));
 }
 
 async function changesHoldAtOnce(cluster: PaxlockCluster, id: number): Promise<void> {

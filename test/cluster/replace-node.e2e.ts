@@ -11,7 +11,8 @@ import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-clus
 import { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
-import { eventually } from "../transport/support.ts";
+import { until } from "../support/until.ts";
+import { until } from "../transport/support.ts";
 
 const LOCKS = 2_000;
 const GROUPS = 8;
@@ -76,16 +77,13 @@ async function admin(
 
 /** Waits until the node `asked` reports that `voter` votes in every group. */
 async function untilVoter(cluster: PaxlockCluster, voter: number, asked: number): Promise<void> {
-  await moves.eventually(
-    `node ${asked} knows that node ${voter} votes in every group`,
-    async () => {
-      const groups = (await cluster.status(asked))?.groups ?? [];
-      const joined = groups.filter(({ members }) =>
-        members.some((member) => member.node === voter && member.voter),
-      );
-      return joined.length === GROUPS || null;
-    },
-  );
+  await until(`node ${asked} knows that node ${voter} votes in every group`, async () => {
+    const groups = (await cluster.status(asked))?.groups ?? [];
+    const joined = groups.filter(({ members }) =>
+      members.some((member) => member.node === voter && member.voter),
+    );
+    return joined.length === GROUPS || null;
+  });
 }
 
 /** What `paxlock status` prints once it ends with a code: a group may be without a lease for a moment. */
@@ -178,7 +176,7 @@ suite(
           await sleep(50);
         }
         assert.match(log(), "add it under a new node id");
-        await eventually(() => cluster.node(2).exit !== null, "node 2 exits", 20_000);
+        await until("node 2 exits", () => cluster.node(2).exit !== null, 20_000);
         assert.is(cluster.node(2).exit?.code, 78);
         assert.match(cluster.node(2).stderr, "node 2 has lost its data");
       });

@@ -22,7 +22,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import * as assert from "uvu/assert";
 import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
-import { waitedMs } from "../support/bystander.ts";
+import { waitedMs } from "../support/own-clock.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";

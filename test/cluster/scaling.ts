@@ -3,7 +3,7 @@
  * operator only adds and removes nodes; the balancer does the rest.
  */
 import * as assert from "uvu/assert";
-import { eventually, fieldsOf, groupsOf, movesOf, taken } from "../support/moves.ts";
+import { fieldsOf, groupsOf, movesOf, taken } from "../support/moves.ts";
 import {
   withPaxlockCluster,
   type ClusterOptions,
@@ -11,6 +11,7 @@ import {
 } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
+import { until } from "../support/until.ts";
 import { Crowd, LONG_MS } from "./moves/moves-crowd.ts";
 
 /** Clients that run during the whole test. */
@@ -57,7 +58,7 @@ export async function hold(
 }
 
 export async function assertHeld(client: RespClient, checks: readonly string[][]): Promise<void> {
-  const replies = await eventually("all locks are checked", async () => {
+  const replies = await until("all locks are checked", async () => {
     const found = await client.pipeline(checks);
     return found.some((reply) => reply instanceof RespError) ? null : found;
   });
@@ -69,8 +70,8 @@ export async function assertHeld(client: RespClient, checks: readonly string[][]
 }
 
 async function untilBalanced(cluster: PaxlockCluster, admin: RespClient): Promise<void> {
-  await eventually("the balancer is done", async () => {
-    return fieldsOf(await taken(admin, "PAXOS.BALANCE"))["state"] === "balanced" ? true : null;
+  await until("the balancer is done", async () => {
+    return fieldsOf(await taken(admin, "PAXOS.BALANCE"))["state"] === "balanced";
   });
   await cluster.until(
     "all groups run on their hosts",
@@ -92,13 +93,9 @@ export async function crash(cluster: PaxlockCluster, group: number): Promise<voi
 export async function grow(cluster: PaxlockCluster, admin: RespClient): Promise<void> {
   await Promise.all(NEW_NODES.map(async (id) => cluster.startJoining(id, FIRST_NODES)));
   for (const id of NEW_NODES) await taken(admin, "PAXOS.ADDNODE", id, cluster.peerAddress(id));
-  await eventually("a move has begun", async () =>
-    (await movesOf(admin)).length > 0 ? true : null,
-  );
+  await until("a move has begun", async () => (await movesOf(admin)).length > 0);
   await crash(cluster, 0);
-  await eventually("group 0 is empty", async () =>
-    (await groupsOf(admin))[0]?.slots === 0 ? true : null,
-  );
+  await until("group 0 is empty", async () => (await groupsOf(admin))[0]?.slots === 0);
   await untilBalanced(cluster, admin);
 }
 
@@ -109,10 +106,10 @@ async function shrink(cluster: PaxlockCluster, admin: RespClient): Promise<void>
       timeoutMs: LONG_MS,
     });
     // A leader's crash may leave the result open, so the command is repeated until the node is gone.
-    const removed = eventually(`node ${id} is removed`, async () => {
+    const removed = until(`node ${id} is removed`, async () => {
       await removing.call("PAXOS.REMOVENODE", id);
       const status = await cluster.status(STABLE_NODE);
-      return status?.nodes.some(({ node }) => node === id) === false ? true : null;
+      return status?.nodes.some(({ node }) => node === id) === false;
     });
     const groups = (await cluster.status(STABLE_NODE))?.groups ?? [];
     const leaving = groups.findLast(({ leader }) => NEW_NODES.includes(leader) && leader !== id);
@@ -164,12 +161,10 @@ export async function untilReleased(
   client: RespClient,
   checks: readonly string[][],
 ): Promise<void> {
-  await eventually("bound locks end with their session", async () =>
+  await until("bound locks end with their session", async () =>
     (await client.pipeline(checks.map(([, key = ""]) => ["EXISTS", key]))).every(
       (reply) => reply === 0,
-    )
-      ? true
-      : null,
+    ),
   );
 }
 

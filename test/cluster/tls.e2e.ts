@@ -98,8 +98,11 @@ suite(
             Promise.all(cluster.ids.map((id) => shownToPeers(cluster.peerAddress(id), first)));
           const client = await cluster.node(1).client();
           // Disks that others keep busy refuse a write now and then.
-          const set = (value: string): Promise<void> =>
-            until(async () => (await client.call("SET", "job", value, "PX", 600_000)) === "OK");
+          const set = (value: string): Promise<true> =>
+            until(
+              "the write succeeds",
+              async () => (await client.call("SET", "job", value, "PX", 600_000)) === "OK",
+            );
           await set("me");
           assert.equal(await shown(), ["first", "first", "first"]);
 
@@ -115,7 +118,7 @@ suite(
           await install(old);
           assert.equal(await shown(), ["second", "second", "second"]);
           const warning = /^--peer-tls-cert \S+ has expired .* stays in use$/;
-          await until(() =>
+          await until("every node logs the warning", () =>
             cluster.ids.every((id) =>
               cluster.node(id).log.some(({ msg }) => warning.test(msg ?? "")),
             ),

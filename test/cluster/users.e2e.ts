@@ -3,7 +3,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
 import { Client } from "../../src/client/client.ts";
-import { eventually } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { RespClient } from "../support/resp-client.ts";
@@ -11,6 +10,7 @@ import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { runProgram } from "../clients/support.ts";
+import { until } from "../support/until.ts";
 
 const NOT_THIS_KEY = /^NOPERM this user has no permissions to access one of the keys/;
 
@@ -103,7 +103,7 @@ suite(
         const beganMs = performance.now();
         const restarted = cluster.node(3).restart();
         const client = await firstClient(cluster.clientPort(3));
-        const reply = await eventually("the node has confirmed its users", async () => {
+        const reply = await until("the node has confirmed its users", async () => {
           const text = JSON.stringify(await client.call("AUTH", "ann", "x"));
           const isCatchingUp = text.includes("has not yet confirmed its users");
           return isCatchingUp && performance.now() - beganMs > USERS_WAIT_MS ? null : text;

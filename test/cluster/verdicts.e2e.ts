@@ -6,7 +6,7 @@ import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
-import { eventually } from "../transport/support.ts";
+import { until } from "../transport/support.ts";
 
 const VERDICT_EXIT_CODE = 78;
 const LIMIT_MS = 60_000;
@@ -138,7 +138,7 @@ suite(
         assert.is(await call(cluster, 1, "PAXOS.UPGRADE", "CONFIRM"), "OK");
         assert.is(await call(cluster, 1, "PAXOS.REMOVENODE", "3"), "OK");
         const node = cluster.node(3);
-        await eventually(() => node.exit !== null, "the removed node exits", LIMIT_MS);
+        await until("the removed node exits", () => node.exit !== null, LIMIT_MS);
         assert.is(node.exit?.code, VERDICT_EXIT_CODE);
         assert.is(await call(cluster, 1, "SET", "lock", "alice", "NX"), "OK");
         await assertFinal(cluster, 3, /node 3 has been removed from its cluster/);

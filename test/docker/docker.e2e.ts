@@ -18,12 +18,12 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { findProgram } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
+import { untilWith } from "../support/until.ts";
 import { Engine } from "./engine.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
@@ -32,6 +32,7 @@ const NODES = ["node1", "node2", "node3"] as const;
 type Service = (typeof NODES)[number] | "haproxy";
 const PASSWORD = "secret";
 const WAIT_LIMIT_MS = 120_000;
+const until = untilWith({ limitMs: WAIT_LIMIT_MS, everyMs: 300 });
 const KEYS = Array.from({ length: 24 }, (_, index) => `lock-${index}`);
 
 /** The containers by service: their names differ between versions of docker-compose. */
@@ -87,19 +88,17 @@ async function status(engine: Engine, service: Service): Promise<ClusterView | n
   return stdout === "" ? null : (JSON.parse(stdout) as ClusterView);
 }
 
-async function until(what: string, probe: () => Promise<string | null>): Promise<void> {
-  const endMs = performance.now() + WAIT_LIMIT_MS;
-  for (;;) {
-    const missing = await probe();
-    if (missing === null) return;
-    if (performance.now() > endMs) throw new Error(`${what}: ${missing}`);
-    await sleep(300);
-  }
+async function untilNoProblem(what: string, probe: () => Promise<string | null>): Promise<void> {
+  let problem: string | null = null;
+  await until(
+    () => `${what}: ${problem}`,
+    async () => (problem = await probe()) === null,
+  );
 }
 
 /** Waits until every node says that all is well. */
 async function untilWell(engine: Engine): Promise<void> {
-  await until("all is well", async () => {
+  await untilNoProblem("all is well", async () => {
     for (const service of NODES) {
       const view = await status(engine, service);
       if (view === null) return `${service} does not answer`;
@@ -195,7 +194,7 @@ async function importStandIns(engine: Engine): Promise<void> {
 async function checkMonitoring(engine: Engine, container: string): Promise<void> {
   const url = "http://127.0.0.1:9090/api/v1/query?query=sum(up)";
   const script = `fetch("${url}").then((r) => r.text()).then(console.log)`;
-  await until("Prometheus sees all nodes", async () => {
+  await untilNoProblem("Prometheus sees all nodes", async () => {
     const { stdout } = await engine.inNetworkOf(container, [process.execPath, "-e", script]);
     return stdout.includes(`,"${NODES.length}"]`) ? null : stdout;
   });
@@ -213,7 +212,7 @@ async function checkImage(engine: Engine): Promise<void> {
 
 async function checkHealth(engine: Engine): Promise<void> {
   for (const service of NODES) {
-    await until(`${service} is healthy`, async () => {
+    await untilNoProblem(`${service} is healthy`, async () => {
       const health = await inspect(engine, container(service), "{{.State.Health.Status}}");
       return health === "healthy" ? null : health;
     });
@@ -242,7 +241,7 @@ async function cutOff(engine: Engine): Promise<void> {
   const asked = present(others[0], "there are two others");
   await engine.docker(["network", "disconnect", "paxlock_default", container(service)]);
 
-  await until("the others lead", async () => {
+  await untilNoProblem("the others lead", async () => {
     const view = await status(engine, asked);
     if (view === null) return `${asked} does not answer`;
     const [down] = view.nodes.filter(({ state }) => state === "down");

@@ -7,12 +7,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parser } from "@prometheus-io/lezer-promql";
 import * as assert from "uvu/assert";
 import { parse } from "yaml";
-import { eventually } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 import { Authority } from "../transport/certificates.ts";
 
 interface Query {
@@ -171,7 +171,7 @@ function clusterSeries(): Promise<Series[]> {
       await cluster.node(3).restart(undefined, ["--leader-lease", "500ms"]);
       const isRejected = async (): Promise<true | null> =>
         (await samples("peer_rejected")).some((one) => one.endsWith(" 1")) || null;
-      await eventually("a peer is rejected", isRejected);
+      await until("a peer is rejected", isRejected);
       assert.equal(await samples("peer_rejected"), ["2 0", "3 lease 1"]);
       assert.equal(await samples("peer_connected"), ["2 1", "3 0"]);
       return scrape();

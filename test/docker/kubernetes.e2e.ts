@@ -9,7 +9,7 @@ import { JOIN_FILE } from "../../src/storage/format.ts";
 import type { ManagedProcess } from "../support/managed-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { eventually } from "../transport/support.ts";
+import { until } from "../transport/support.ts";
 import type { Labels } from "./manifest.ts";
 import { backupPod, podVariables } from "./manifest.ts";
 import { Pods } from "./pods.ts";
@@ -105,7 +105,7 @@ async function scaleUpAndDown(pods: Pods): Promise<void> {
 
 async function untilVerdict(pods: Pods, ordinal: number): Promise<void> {
   const pod = pods.pod(ordinal);
-  await eventually(() => pod.exit !== null, `pod ${ordinal} exits`, 60_000);
+  await until(`pod ${ordinal} exits`, () => pod.exit !== null, 60_000);
   assert.is(pod.exit?.code, 78);
   assert.match(pod.stderr, /has been removed from its cluster.*so that it joins under a new id/);
 }

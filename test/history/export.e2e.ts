@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import type { Mongo } from "../support/mongo.ts";
 import { withMongo } from "../support/mongo.ts";
-import { beginMove, eventually, followMove, openGroups, taken } from "../support/moves.ts";
+import { beginMove, followMove, openGroups, taken } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { Paxlock } from "../support/paxlock-process.ts";
@@ -20,6 +20,7 @@ import type { RespValue } from "../support/resp3-reader.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 
 const OPERATIONS = Number(process.env["HISTORY_OPERATIONS"] ?? 2_000);
 const OPERATIONS_PER_ROUND = 20_000;
@@ -83,7 +84,7 @@ suite(
           const tenant = await node.client();
           await tenant.call("AUTH", "ann", "hunter2");
           await tenant.call("LOCK.ACQUIRE", "cart", "b", LEASE_MS);
-          const info = await eventually("the failure is reported", async () => {
+          const info = await until("the failure is reported", async () => {
             const text = await infoOf(client);
             return text.includes("status=failing") ? text : null;
           });
@@ -177,7 +178,7 @@ class Load {
     owner: string,
     words: readonly (string | number)[],
   ): Promise<RespValue> {
-    const [reply = null] = await eventually(words.join(" "), async () => {
+    const [reply = null] = await until(words.join(" "), async () => {
       try {
         const port = this.#cluster.clientPort(1 + ((link.attempts += 1) % 3));
         link.client ??= await RespClient.connect({ port });
@@ -289,15 +290,15 @@ suite(
             const allShow = async (what: string, pattern: RegExp): Promise<void> => {
               for (const id of cluster.ids) {
                 const client = await cluster.node(id).client();
-                await eventually(what, async () => pattern.test(await infoOf(client)) || null);
+                await until(what, async () => pattern.test(await infoOf(client)));
                 client.close();
               }
             };
             const drained = /history_enabled:1\r\nhistory_buffer_bytes:0\r/;
             await allShow("history is on", /history_enabled:1[^]*exported=/);
-            await eventually("the first event is stored", async () => {
+            await until("the first event is stored", async () => {
               const rows = await postgres.query("SELECT FROM paxlock.lock_events").catch(() => []);
-              return rows.length > 0 || null;
+              return rows.length > 0;
             });
             const load = new Load(cluster);
             for (let round = 0; load.limit < OPERATIONS; round += 1) {

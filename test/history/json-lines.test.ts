@@ -6,9 +6,9 @@ import { promisify } from "node:util";
 import * as assert from "uvu/assert";
 import { JsonLinesSink } from "../../src/history/json-lines.ts";
 import { FileOutput } from "../../src/history/line-output.ts";
-import { eventually } from "../support/moves.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 import { ALICE, append, batchOf, START_MS } from "./events.ts";
 
 const linesOf = (path: string): string[] => readFileSync(path, "utf8").trimEnd().split("\n");
@@ -42,7 +42,7 @@ suite("history/json-lines", (test) => {
       const lines = `short\n${"x".repeat(9_000)}\n`.repeat(50);
       assert.match(String(await output.append(lines).catch(String)), "no process is reading");
       const reader = promisify(execFile)("cat", [path]);
-      await eventually("the pipe has a reader", async () =>
+      await until("the pipe has a reader", async () =>
         output.append(lines).then(
           () => true,
           () => null,

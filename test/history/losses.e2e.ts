@@ -5,7 +5,6 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { ownerDigest } from "../../src/history/owner-digest.ts";
 import { readAnswer } from "../../src/history/typed-query.ts";
-import { eventually } from "../support/moves.ts";
 import type { PaxlockOptions, PaxlockResult } from "../support/paxlock-process.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -13,6 +12,7 @@ import { withPostgres } from "../support/postgres.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 import { releasedBuild, unavailable } from "../upgrade/released-build.ts";
 
 /** Version 0.5.1. */
@@ -20,9 +20,8 @@ const OLD_RELEASE = "b19e4db9e9e18ef66e4b336f331b5c3e8c8683f4";
 const DRAINED = /status=ok,pending=0,/;
 
 async function untilInfo(client: RespClient, pattern: RegExp): Promise<void> {
-  await eventually(
-    String(pattern),
-    async () => pattern.test(String(await client.call("INFO", "history"))) || null,
+  await until(String(pattern), async () =>
+    pattern.test(String(await client.call("INFO", "history"))),
   );
 }
 
@@ -81,7 +80,7 @@ suite(
             (await status(node.port)).stdout,
             /warning: history sink \S+ has a gap: .*\(4 counted/,
           );
-          await eventually(
+          await until(
             "the loss is logged",
             async () => node.log.find((line) => line["lostEvents"] === 4) ?? null,
           );
@@ -98,16 +97,13 @@ suite(
         });
         await withPaxlock(options("1"), async (node) => {
           const client = await node.client();
-          const granted = eventually(
-            "the lock is granted",
-            async () =>
-              Array.isArray(await client.call("LOCK.ACQUIRE", "first", "a", 600_000)) || null,
+          const granted = until("the lock is granted", async () =>
+            Array.isArray(await client.call("LOCK.ACQUIRE", "first", "a", 600_000)),
           );
           await withPaxlock(options("2"), async () => {
             await granted;
-            await eventually(
-              "the grant is stored",
-              async () => readFileSync(path, "utf8").includes('"key":"first"') || null,
+            await until("the grant is stored", async () =>
+              readFileSync(path, "utf8").includes('"key":"first"'),
             );
           });
         });
@@ -134,7 +130,7 @@ suite(
             await admin.call("TENANT", "SET", "shop", "RATE", 200);
             // The node's own rate limit charges for the size of a request. Only the group charges for its events.
             const admitted = (...command: (string | number)[]): Promise<string> =>
-              eventually("the node admits the command", async () => {
+              until("the node admits the command", async () => {
                 const reply = JSON.stringify(await tenant.call(...command));
                 return reply.includes("sends more than") ? null : reply;
               });

@@ -11,11 +11,11 @@ import { PostgresConnection } from "../../src/history/postgres/connection.ts";
 import { DAY_MS } from "../../src/history/postgres/partitions.ts";
 import { PostgresSink } from "../../src/history/postgres/sink.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { eventually } from "../support/moves.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { withPostgres, type Postgres } from "../support/postgres.ts";
 import { findProgram } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 import { append } from "./events.ts";
 
 const MANUAL = readFileSync(new URL("../../docs/reference/postgresql.md", import.meta.url), "utf8");
@@ -50,10 +50,6 @@ async function storeOnDay(url: string, day: number): Promise<void> {
 async function check(...args: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await runPaxlock(["history", "check", ...args]);
   return `${stdout}${stderr}exit ${code}`;
-}
-
-async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
-  await eventually(what, async () => (await isSo()) || null);
 }
 
 const CASES: Readonly<Record<string, (world: World) => Promise<void>>> = {

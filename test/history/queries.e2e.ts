@@ -3,12 +3,12 @@ import * as assert from "uvu/assert";
 import type { HistoryAnswer } from "../../src/base/history-query.ts";
 import { PostgresSink } from "../../src/history/postgres/sink.ts";
 import { readAnswer } from "../../src/history/typed-query.ts";
-import { eventually } from "../support/moves.ts";
 import { runPaxlock, withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { withPostgres } from "../support/postgres.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 import { append, AWKWARD_TEXTS, BOB, START_MS, type EventFields } from "./events.ts";
 
 /** Events lie in the future, so that they are after the start of the history. */
@@ -121,12 +121,12 @@ async function checkRecordedLocks(client: RespClient): Promise<void> {
   await client.call("LOCK.ACQUIRE", "job:rw", "b", 600_000, "SHARED");
   await client.call("LOCK.ACQUIRE", "job:rw", waiter, 600_000, "WAIT", 600_000, "ASYNC");
   const now = Date.now() + 1;
-  const state = await eventually("the events are stored", async () => {
+  const state = await until("the events are stored", async () => {
     const { events } = await ask(client, "KEY", "job:long");
     const answer = await ask(client, "KEY", "job:rw", "AT", now);
     return events.length > 0 && answer.waiters.length > 0 ? answer : null;
   });
-  await eventually("idle groups cause no warning", async () => {
+  await until("idle groups cause no warning", async () => {
     const answer = await ask(client, "KEY", "job:rw", "AT", Date.now());
     return codesOf(answer).includes("not-exported") ? null : answer;
   });
@@ -214,7 +214,7 @@ suite(
             const clerk = await node.client();
             await clerk.call("AUTH", "clerk", "pw");
             await clerk.call("SET", "job", owner, "NX", "PX", 600_000);
-            const { events, holds } = await eventually("the grant is stored", async () => {
+            const { events, holds } = await until("the grant is stored", async () => {
               const reply = await clerk.call("LOCK.HISTORY", "KEY", "job", "HOLDS");
               const answer = typeof reply === "string" ? readAnswer(reply) : null;
               return answer?.events.some((event) => event.owner === owner) === true ? answer : null;

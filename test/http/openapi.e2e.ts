@@ -5,11 +5,11 @@ import { present } from "../../src/base/assert.ts";
 import type { HistoryAnswer } from "../../src/base/history-query.ts";
 import { PostgresSink } from "../../src/history/postgres/sink.ts";
 import { append, BOB, START_MS } from "../history/events.ts";
-import { eventually } from "../support/moves.ts";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { withPostgres } from "../support/postgres.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 interface Described {
   readonly headers?: Readonly<Record<string, unknown>>;
@@ -177,9 +177,8 @@ suite(
         await ask(400, "get /v1/history", "", { query: "?kinds=broke" });
 
         const trends = "get /v1/trends/{tenant}";
-        await eventually(
-          "a point is recorded",
-          async () => JSON.stringify(await ask(200, trends, "orders")).includes("timeMs") || null,
+        await until("a point is recorded", async () =>
+          JSON.stringify(await ask(200, trends, "orders")).includes("timeMs"),
         );
         await ask(200, "get /v1/trends");
         await ask(404, trends, "nobody");

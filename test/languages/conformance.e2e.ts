@@ -8,12 +8,13 @@ import * as assert from "uvu/assert";
 import { createClient, type Client } from "../../src/client/index.ts";
 import { compile } from "../support/bundle.ts";
 import type { SpawnOptions } from "../support/managed-process.ts";
-import { eventually, taken } from "../support/moves.ts";
+import { taken } from "../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 import { Driver, type Job } from "./driver.ts";
 import { output, PROJECTS, TOOLCHAINS } from "./projects.ts";
 import { withRelay } from "./relay.ts";
@@ -81,9 +82,9 @@ async function inEachLanguage(play: (scene: Scene) => Promise<void>): Promise<vo
 }
 
 async function untilQueued(observer: Client, key: string, count: number): Promise<void> {
-  await eventually(
+  await until(
     `${key} has ${count} waiters`,
-    async () => (await observer.queue(key, { count: 1_000 })).length === count || null,
+    async () => (await observer.queue(key, { count: 1_000 })).length === count,
   );
 }
 
@@ -256,7 +257,7 @@ suite(
           relay.withholds = /LOCK\.ACQUIRE/i;
           const job = driver.client(LEASE_MS.faults, [relay.url])(key);
           assert.is(await job.until("ended"), "unavailable", key);
-          await eventually(`${key} withdraws`, async () =>
+          await until(`${key} withdraws`, async () =>
             Promise.resolve(relay.forwarded.includes("WITHDRAW") || null),
           );
           const reply = await (await node.client()).call(...(relay.withheld.at(-1) ?? []));
@@ -294,7 +295,7 @@ suite(
             // The TypeScript client uses one login for all of its addresses.
             for (const driver of drivers.filter(({ language }) => language !== "typescript")) {
               driver.client(LEASE_MS.long, [other, url]);
-              await eventually(`${driver.language} rejects ${other}`, async () =>
+              await until(`${driver.language} rejects ${other}`, async () =>
                 Promise.resolve(/same user and database|ignores \?db=/.exec(driver.stderr)),
               );
             }

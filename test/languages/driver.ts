@@ -11,8 +11,8 @@
  */
 import { spawn, type ChildProcessWithoutNullStreams } from "node:child_process";
 import { once } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
 import type { SpawnOptions } from "../support/managed-process.ts";
+import { until } from "../support/until.ts";
 
 const EVENT_LIMIT_MS = 30_000;
 
@@ -77,13 +77,17 @@ export class Job {
   }
 
   async until(event: Event, index = 0): Promise<string> {
-    for (const endMs = performance.now() + EVENT_LIMIT_MS; ; await sleep(5)) {
-      const detail = this.seen(event)[index];
-      if (detail !== undefined) return detail;
-      if (performance.now() > endMs || this.seen("ended").length > 0) {
-        throw new Error(`${this.name} did not report "${event}"`);
-      }
-    }
+    return until(
+      `${this.name} reports "${event}"`,
+      () => {
+        const detail = this.seen(event)[index] ?? null;
+        if (detail === null && this.seen("ended").length > 0) {
+          throw new Error(`${this.name} did not report "${event}"`);
+        }
+        return detail;
+      },
+      EVENT_LIMIT_MS,
+    );
   }
 
   async token(): Promise<bigint> {

@@ -16,6 +16,7 @@ import { SlowLog } from "../../src/server/slow-log.ts";
 import { Counters } from "../../src/server/statistics.ts";
 import { encodeCommand } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
+import { untilWith } from "../support/until.ts";
 
 /** With this clock, input never waits so long for its turn that it is discarded. */
 const STOPPED_CLOCK = { ...systemClock, monotonicMs: () => 0 };
@@ -119,13 +120,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   }
 }
 
-async function until(what: string, ready: () => boolean): Promise<void> {
-  for (let round = 0; round < 400; round += 1) {
-    if (ready()) return;
-    await sleep(5);
-  }
-  assert.unreachable(`no ${what}`);
-}
+const until = untilWith({ limitMs: 2_000, everyMs: 5 });
 
 function commands(...names: readonly string[]): string {
   return names.map((name) => encodeCommand([name])).join("");

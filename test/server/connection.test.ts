@@ -17,6 +17,7 @@ import { SlowLog } from "../../src/server/slow-log.ts";
 import { Counters } from "../../src/server/statistics.ts";
 import { encodeCommand } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
+import { untilWith } from "../support/until.ts";
 
 const MB = 1024 * 1024;
 
@@ -123,13 +124,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   }
 }
 
-async function until(what: string, ready: () => boolean): Promise<void> {
-  for (let round = 0; round < 400; round += 1) {
-    if (ready()) return;
-    await sleep(10);
-  }
-  assert.unreachable(`no ${what}`);
-}
+const until = untilWith({ limitMs: 4_000 });
 
 suite(
   "server/connection",

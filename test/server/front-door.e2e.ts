@@ -9,6 +9,7 @@ import { encodeCommand, RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { regularly, undisturbed } from "../support/undisturbed.ts";
+import { until } from "../support/until.ts";
 
 const DELETE_IF_EQUAL =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
@@ -22,13 +23,15 @@ const IDLE_MS = 1_000;
 
 /** Waits until no other client is connected. */
 async function untilAlone(watcher: RespClient): Promise<void> {
-  const endMs = performance.now() + 20_000;
-  for (;;) {
-    const list = String(await watcher.call("CLIENT", "LIST")).trim();
-    if (!list.includes("\n")) return;
-    if (performance.now() > endMs) throw new Error(`others are still there:\n${list}`);
-    await sleep(20);
-  }
+  let list = "";
+  await until(
+    () => `the other clients are gone:\n${list}`,
+    async () => {
+      list = String(await watcher.call("CLIENT", "LIST")).trim();
+      return !list.includes("\n");
+    },
+    20_000,
+  );
 }
 
 suite(

@@ -11,6 +11,7 @@ import type { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { regularly, undisturbed } from "../support/undisturbed.ts";
+import { until } from "../support/until.ts";
 
 const MB = 1024 * 1024;
 /** What `--timeout 1` allows. */
@@ -42,11 +43,11 @@ async function clientCount(watcher: RespClient): Promise<number> {
 }
 
 async function untilAlone(watcher: RespClient): Promise<void> {
-  const endsAt = Date.now() + LIMIT_MS;
-  while ((await clientCount(watcher)) > 1) {
-    if (Date.now() > endsAt) assert.unreachable(`still there after ${LIMIT_MS} ms`);
-    await sleep(50);
-  }
+  await until(
+    "the other clients are gone",
+    async () => (await clientCount(watcher)) <= 1,
+    LIMIT_MS,
+  );
 }
 
 suite(

@@ -2,29 +2,20 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { sha1Hex } from "../../src/base/sha1.ts";
+import { untilQueued } from "../support/lock-queue.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { encodeCommand } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 const MINUTE = "60000";
 /** For what must come to be, on a busy machine, too. */
 const LIMIT_MS = 15_000;
 
-async function waiting(any: RespClient, key: string, count: number): Promise<void> {
-  for (const endMs = performance.now() + LIMIT_MS; performance.now() < endMs; await sleep(10)) {
-    const queue = await any.call("LOCK.QUEUE", key);
-    if (Array.isArray(queue) && queue.length === count) return;
-  }
-  assert.unreachable(`not ${count} wait for ${key}`);
-}
-
 async function untilFree(any: RespClient, key: string): Promise<void> {
-  for (const endMs = performance.now() + LIMIT_MS; performance.now() < endMs; await sleep(10)) {
-    if ((await any.call("EXISTS", key)) === 0) return;
-  }
-  assert.unreachable(`${key} is held`);
+  await until(`${key} is free`, async () => (await any.call("EXISTS", key)) === 0, LIMIT_MS);
 }
 
 function text(reply: unknown): string {
@@ -44,7 +35,7 @@ suite(
           encodeCommand(["LOCK.ACQUIRE", "k", "b", MINUTE, "WAIT", MINUTE]) +
             encodeCommand(["SET", "after", "1"]),
         );
-        await waiting(holder, "k", 1);
+        await untilQueued(holder, "k", 1);
 
         assert.match(text(await holder.call("CLIENT", "LIST", "ID", id)), / flags=b /);
         const info = text(await holder.call("INFO"));
@@ -56,10 +47,10 @@ suite(
         assert.is(await blocked.reply(), "OK");
         assert.is(await holder.call("CLIENT", "UNBLOCK", id), 0);
         await blocked.send(encodeCommand(["LOCK.ACQUIRE", "k", "b", MINUTE, "WAIT", MINUTE]));
-        await waiting(holder, "k", 1);
+        await untilQueued(holder, "k", 1);
         assert.is(await holder.call("CLIENT", "UNBLOCK", id, "ERROR"), 1);
         assert.is(text(await blocked.reply()), "UNBLOCKED client unblocked via CLIENT UNBLOCK");
-        await waiting(holder, "k", 0);
+        await untilQueued(holder, "k", 0);
       });
     });
 
@@ -71,13 +62,13 @@ suite(
           const blocked = await paxlock.client();
           const id = text(await blocked.call("CLIENT", "ID"));
           await blocked.send(encodeCommand(["LOCK.ACQUIRE", "k", end, MINUTE, "WAIT", MINUTE]));
-          await waiting(holder, "k", 1);
+          await untilQueued(holder, "k", 1);
 
           if (end === "kill") assert.is(await holder.call("CLIENT", "KILL", "ID", id), 1);
           else if (end === "close") blocked.close();
           else blocked.endWriting();
 
-          await waiting(holder, "k", 0);
+          await untilQueued(holder, "k", 0);
         }
         const bound = await paxlock.client();
         await bound.call("LOCK.ACQUIRE", "bound", "b", "0", "BIND");

@@ -1,7 +1,7 @@
 /** `--nx-wait` on real nodes. Waits last for many seconds here, so a command that must not wait would time out. */
-import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { clientScripts } from "../script/client-scripts.ts";
+import { untilQueued } from "../support/lock-queue.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { encodeCommand, RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
@@ -13,14 +13,6 @@ const script = (name: string): string =>
 
 function setNx(key: string, value: string, ttlMs = TTL_MS): (string | number)[] {
   return ["SET", key, value, "NX", "PX", ttlMs];
-}
-
-async function untilQueued(client: RespClient, key: string, count: number): Promise<void> {
-  const deadlineMs = performance.now() + 10_000;
-  while (((await client.call("LOCK.QUEUE", key)) as unknown[]).length !== count) {
-    assert.ok(performance.now() < deadlineMs, `${count} requests wait for ${key}`);
-    await sleep(2);
-  }
 }
 
 interface Place {

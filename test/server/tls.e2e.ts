@@ -194,7 +194,7 @@ suite(
           await writeFile(files.cert, "nothing");
           assert.is(await shownName(port, first.ca), "second");
           const told = () => paxlock.log.filter(({ msg }) => msg?.includes("stays in use"));
-          await until(() => told().length >= 3);
+          await until("three messages are logged", () => told().length >= 3);
           const warnings = told();
           assert.match(warnings[0]?.msg ?? "", /tls-cert-file .* has expired/);
           assert.match(warnings[1]?.msg ?? "", /tls-key-file .* does not match --tls-cert-file/);

@@ -17,6 +17,7 @@ import { Prng } from "../../src/base/prng.ts";
 import type { FolderStorage, PeerStart } from "../../src/storage/folder-storage.ts";
 import { segmentName, segmentNumber } from "../../src/storage/log-segment.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 import {
   accepted,
   checkpoint,
@@ -56,10 +57,11 @@ async function fill(
 
 /** Waits until the log has no segment below `first`. */
 async function untilDeleted(directory: string, first: number): Promise<void> {
-  for (let waitedMs = 0; (segments(directory)[0] ?? 0) < first; waitedMs += 5) {
-    assert.ok(waitedMs < 5_000, `segments ${segments(directory).join(" ")}`);
-    await sleep(5);
-  }
+  await until(
+    () => `segments ${segments(directory).join(" ")} start at ${first}`,
+    () => (segments(directory)[0] ?? 0) >= first,
+    5_000,
+  );
 }
 
 /** The end of what was written in a segment. */

@@ -6,8 +6,8 @@
  * they were ready to run; and how long a bystander, a process that does nothing but look at the clock
  * every few milliseconds, could not do even that. Neither grows on a machine that is at rest.
  */
-import { readFileSync } from "node:fs";
 import { ManagedProcess } from "./managed-process.ts";
+import { waitedMs } from "./own-clock.ts";
 
 export interface Measured<T> {
   readonly result: T;
@@ -77,26 +77,4 @@ function lastLine({ stdout }: ManagedProcess): number[] {
   const complete = stdout.slice(0, stdout.lastIndexOf("\n"));
   const line = complete.slice(complete.lastIndexOf("\n") + 1);
   return line === "" ? [] : line.split(" ").map(Number);
-}
-
-/** A clock that stands still while a process, this one unless named, waits for a processor. */
-export function ownClockMs(pid = process.pid): number {
-  return performance.now() - waitedMs([pid]);
-}
-
-/**
- * How long main threads were ready to run and waited for a processor, in ms since each began; 0 where
- * nobody says, and for a process that has ended.
- */
-export function waitedMs(pids: readonly number[]): number {
-  let sum = 0;
-  for (const pid of pids) {
-    try {
-      const [, nanoseconds] = readFileSync(`/proc/${pid}/schedstat`, "latin1").split(" ");
-      sum += Number(nanoseconds) / 1e6;
-    } catch {
-      // No Linux, or a kernel that does not count.
-    }
-  }
-  return sum;
 }

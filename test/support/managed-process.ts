@@ -6,6 +6,7 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { until } from "./until.ts";
 
 export interface Exit {
   readonly code: number | null;
@@ -118,13 +119,21 @@ export class ManagedProcess {
   }
 
   /** Calls `probe` until it gives something, for as long as the process runs, within `limitMs`. */
-  async until<T>(probe: () => T | null | Promise<T | null>, limitMs = WAIT_LIMIT_MS): Promise<T> {
-    for (const end = performance.now() + limitMs; ; await sleep(10)) {
-      const found = await probe();
-      if (found !== null) return found;
-      if (this.#exit !== null) throw new Error(`ended early\n${this.describe()}`);
-      if (performance.now() > end) throw new Error(`not within ${limitMs} ms\n${this.describe()}`);
-    }
+  async until<T>(
+    probe: () => T | Promise<T>,
+    limitMs = WAIT_LIMIT_MS,
+  ): Promise<Exclude<T, false | null>> {
+    return until(
+      () => this.describe(),
+      async () => {
+        const found = await probe();
+        if ((found === null || found === false) && this.#exit !== null) {
+          throw new Error(`ended early\n${this.describe()}`);
+        }
+        return found;
+      },
+      limitMs,
+    );
   }
 
   /** Command, state and output, for messages of failure. */

@@ -1,8 +1,8 @@
 /** An operator's steps with groups and moves, each followed to its end: for tests and for the benchmark. */
-import { setTimeout as sleep } from "node:timers/promises";
 import { hashSlot } from "../../src/base/hash-slot.ts";
 import type { RespClient } from "./resp-client.ts";
 import { RespError, type RespValue } from "./resp3-reader.ts";
+import { until } from "./until.ts";
 
 export type Words = readonly (string | number)[];
 
@@ -25,9 +25,6 @@ export interface ShownGroup {
   readonly "tenant-slots": Words;
 }
 
-const LIMIT_MS = 60_000;
-const LOOK_MS = 10;
-
 /** A reply as text, that of an error included. */
 export function textOf(reply: RespValue | undefined): string {
   return reply instanceof RespError ? reply.message : String(reply);
@@ -43,19 +40,9 @@ export function fieldsOf(reply: RespValue): Readonly<Record<string, RespValue>> 
   return fields;
 }
 
-/** Asks until `look` finds something. */
-export async function eventually<T>(what: string, look: () => Promise<T | null>): Promise<T> {
-  for (const endMs = performance.now() + LIMIT_MS; performance.now() < endMs;) {
-    const found = await look();
-    if (found !== null) return found;
-    await sleep(LOOK_MS);
-  }
-  throw new Error(`not within ${LIMIT_MS} ms: ${what}`);
-}
-
 /** Sends a command again while it is refused for a reason that passes; any other error is thrown. */
 export async function taken(client: RespClient, ...words: Words): Promise<RespValue> {
-  const [reply = null] = await eventually(words.join(" "), async () => {
+  const [reply = null] = await until(words.join(" "), async () => {
     const answer = await client.call(...words);
     if (!(answer instanceof RespError)) return [answer];
     if (/^(TRYAGAIN|CLUSTERDOWN) /.test(answer.message)) return null;
@@ -78,18 +65,18 @@ export async function movesOf(client: RespClient): Promise<readonly ShownMove[]>
 
 /** Waits until the node of `client` sees so many hash slots in each group. */
 export async function untilSlots(client: RespClient, ...slots: readonly number[]): Promise<void> {
-  await eventually(`the groups have ${slots.join(", ")} slots`, async () => {
+  await until(`the groups have ${slots.join(", ")} slots`, async () => {
     const found = (await groupsOf(client)).map((group) => group.slots);
-    return found.join() === slots.join() ? true : null;
+    return found.join() === slots.join();
   });
 }
 
 /** Opens groups, and waits until the node of `client` has them. */
 export async function openGroups(client: RespClient, count: number): Promise<void> {
   await taken(client, "PAXOS.GROUPS", count);
-  await eventually(`${count} groups serve`, async () => {
+  await until(`${count} groups serve`, async () => {
     const groups = (await groupsOf(client)).slice(0, count);
-    return groups.every(({ state }) => state === "serving") ? true : null;
+    return groups.every(({ state }) => state === "serving");
   });
 }
 
@@ -106,7 +93,7 @@ export async function followMove(
   // The time is bounded for each step: a million locks take theirs.
   for (let arrived = -1; ;) {
     const before = arrived;
-    const next = await eventually(`move ${id} goes on`, async () => {
+    const next = await until(`move ${id} goes on`, async () => {
       const found = (await movesOf(client)).find((one) => one.id === id);
       return found !== undefined && (found.state !== "moving" || found.arrived > before)
         ? found

@@ -1,16 +1,15 @@
 /** Several `paxlock serve` processes that form a cluster on loopback, on free ports. */
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { viewCluster, type ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { readStatus, type NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
 import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import type { FlakyNetwork } from "./flaky-proxy.ts";
-import { eventually } from "./moves.ts";
 import { Paxlock } from "./paxlock-process.ts";
 import { freePort } from "./ports.ts";
 import { RespClient } from "./resp-client.ts";
 import { RespError } from "./resp3-reader.ts";
 import { withTemporaryDirectory } from "./temporary-directory.ts";
+import { untilWith } from "./until.ts";
 
 export interface ClusterOptions {
   /** @default 3 */
@@ -33,8 +32,8 @@ export interface ClusterOptions {
 
 type Door = "redlock" | "sentinel" | "cluster" | "http";
 
-/** Long enough for a start and an election on a machine that does other things. */
-const WAIT_LIMIT_MS = 60_000;
+/** A probe connects to every node, so it runs less often than usual. */
+const until = untilWith({ everyMs: 50 });
 
 /** Runs `body` with a cluster in which every group has a leader, and ends all of it. */
 export async function withPaxlockCluster<T>(
@@ -154,25 +153,25 @@ export class PaxlockCluster {
     });
     // The view asks each node directly, so it can be well before a node that has just started has all of its links.
     for (const { node } of nodes) {
-      await eventually(`node ${node} is connected to all members`, async () => {
+      await until(`node ${node} is connected to all members`, async () => {
         const status = await this.status(node);
-        return status?.nodes.every(({ connected }) => connected) === true ? true : null;
+        return status?.nodes.every(({ connected }) => connected) === true;
       });
     }
   }
 
   /** Waits until `missing` finds nothing; otherwise what it said last is the error. */
   async until(what: string, missing: (view: ClusterView) => string | null): Promise<ClusterView> {
-    const endMs = performance.now() + WAIT_LIMIT_MS;
-    for (;;) {
-      const view = await this.view();
-      const said = view === null ? "no node answers" : missing(view);
-      if (view !== null && said === null) return view;
-      if (performance.now() > endMs) {
-        throw new Error(`${what}: ${said ?? ""}\n${JSON.stringify(view, null, 1)}`);
-      }
-      await sleep(50);
-    }
+    let view: ClusterView | null = null;
+    let problem: string | null = null;
+    return until(
+      () => `${what}: ${problem}\n${JSON.stringify(view, null, 1)}`,
+      async () => {
+        view = await this.view();
+        problem = view === null ? "no node answers" : missing(view);
+        return problem === null && view;
+      },
+    );
   }
 
   /** Ends whatever is left, by force. */
@@ -185,14 +184,11 @@ export class PaxlockCluster {
   async #untilRedlockOpens(id: number): Promise<void> {
     const { tls } = this.#options;
     const client = await RespClient.connect({ port: this.doorPort(id, "redlock"), tls });
-    const endMs = performance.now() + WAIT_LIMIT_MS;
     try {
-      for (;;) {
+      await until(`the Redlock port of node ${id} opens`, async () => {
         const reply = await client.call("PING");
-        if (!(reply instanceof RespError && reply.message.startsWith("TRYAGAIN"))) return;
-        if (performance.now() > endMs) throw new Error(`node ${id}: ${reply.message}`);
-        await sleep(50);
-      }
+        return !(reply instanceof RespError && reply.message.startsWith("TRYAGAIN"));
+      });
     } finally {
       client.close();
     }

@@ -1,5 +1,6 @@
 /** TCP ports for servers under test. */
 import { createServer } from "node:net";
+import { until } from "./until.ts";
 
 /** Ports that this process was given, and on which nobody may listen yet. */
 const given = new Set<number>();
@@ -50,11 +51,7 @@ export async function freePortRange(count: number, distance: number): Promise<nu
 
 /** Waits until nobody listens on a loopback port. */
 export async function untilFree(port: number, limitMs: number): Promise<void> {
-  const endMs = performance.now() + limitMs;
-  while (!(await isFree(port))) {
-    if (performance.now() > endMs) throw new Error(`port ${port} is still taken`);
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
+  await until(`port ${port} is free`, async () => isFree(port), limitMs);
 }
 
 function isFree(port: number): Promise<boolean> {

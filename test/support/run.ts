@@ -45,7 +45,7 @@ import { join, relative, resolve, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { SIMULATOR_NODE } from "../sim/simulator-node.ts";
 import { bundleAll, bundled } from "./bundle.ts";
-import { ownClockMs } from "./bystander.ts";
+import { ownClockMs } from "./own-clock.ts";
 import { Progress } from "./progress.ts";
 import { ResultsReader, Tally, type TestRecord } from "./results.ts";
 

@@ -7,7 +7,7 @@
  */
 import { inspect } from "node:util";
 import { suite as uvuSuite } from "uvu";
-import { ownClockMs } from "./bystander.ts";
+import { ownClockMs } from "./own-clock.ts";
 import { missingPrograms, type Program } from "./programs.ts";
 import { record } from "./results.ts";
 

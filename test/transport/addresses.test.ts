@@ -5,7 +5,7 @@ import type { FolderStart } from "../../src/transport/admission.ts";
 import { isDialable } from "../../src/transport/route.ts";
 import { suite } from "../support/suite.ts";
 import type { NodeOptions } from "./support.ts";
-import { allLinked, eventually, FAST, linkAll, pause, TestNode, withNodes } from "./support.ts";
+import { allLinked, FAST, linkAll, pause, TestNode, withNodes, until } from "./support.ts";
 
 const announces = true;
 
@@ -57,7 +57,7 @@ suite("transport/addresses", (test) => {
         one.start(recorded);
         two.start(recorded);
 
-        await eventually(() => allLinked([one, two]), "linked");
+        await until("linked", () => allLinked([one, two]));
         assert.is(one.transport.announcedAddressOf(2), two.address.address);
       },
     );
@@ -68,7 +68,7 @@ suite("transport/addresses", (test) => {
     await withPair(first, {}, async (one, two) => {
       const recorded = [await vacated(1), await vacated(2)];
       for (const node of [one, two]) node.start(recorded);
-      await eventually(() => allLinked([one, two]), "linked");
+      await until("linked", () => allLinked([one, two]));
 
       one.transport.setPeers([one.address, two.address]);
       await pause(30);
@@ -86,7 +86,7 @@ suite("transport/addresses", (test) => {
         two.start([two.address]);
         one.start([two.address]);
 
-        await eventually(() => allLinked([one, two]), "linked");
+        await until("linked", () => allLinked([one, two]));
       },
     );
   });
@@ -101,8 +101,8 @@ suite("transport/addresses", (test) => {
       await withPair(first, foreign, async (one, stranger) => {
         stranger.start([]);
         one.start([await vacated(2)]);
-        await eventually(() => one.logged(/\(from --peers\)/).length > 0, "a refusal");
-        await eventually(() => stranger.lines.length > 0, "the other side has seen it");
+        await until("a refusal", () => one.logged(/\(from --peers\)/).length > 0);
+        await until("the other side has seen it", () => stranger.lines.length > 0);
 
         const fatal = [...one.answers, ...stranger.answers].filter((verdict) =>
           /incarnation|accepted/.test(verdict),
@@ -136,7 +136,7 @@ suite("transport/addresses", (test) => {
           three.address,
         ]);
 
-        await eventually(() => copy.answers.some((text) => text.endsWith("duplicate")), "proof");
+        await until("proof", () => copy.answers.some((text) => text.endsWith("duplicate")));
         assert.equal([copy.events, three.events, one.events], [[], [], ["connected 2"]]);
       });
     });
@@ -219,7 +219,7 @@ suite("transport/addresses", (test) => {
       async (one, two) => {
         one.start([]);
         two.start([one.address]);
-        await eventually(() => two.answers.includes("1 incarnation"), "the refusal");
+        await until("the refusal", () => two.answers.includes("1 incarnation"));
         await two.close();
 
         assert.match(
@@ -238,16 +238,16 @@ suite("transport/addresses", (test) => {
       async (one, two) => {
         two.start([]);
         one.start([two.address]);
-        await eventually(() => one.transport.problemOf(2)?.rejected === true, "rejected");
+        await until("rejected", () => one.transport.problemOf(2)?.rejected === true);
         assert.is(one.transport.problemOf(2)?.code, "groups");
 
         await two.close();
 
         // If the process is paused, the rejection expires before the next dial has failed.
-        await eventually(() => {
+        await until("down, because connections are refused", () => {
           const problem = one.transport.problemOf(2);
           return problem?.rejected === false && problem.reason.includes("connection refused");
-        }, "down, because connections are refused");
+        });
       },
     );
   });
@@ -258,7 +258,7 @@ suite("transport/addresses", (test) => {
       assert.ok(one && two);
       await linkAll([one, two]);
       one.transport.setPeers([]);
-      await eventually(() => one.logged(/^rejected node 2 .* removed/).length > 0, "the refusal");
+      await until("the refusal", () => one.logged(/^rejected node 2 .* removed/).length > 0);
 
       one.transport.setPeers([two.address]);
 

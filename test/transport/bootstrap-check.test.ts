@@ -7,7 +7,7 @@ import type { FolderStart } from "../../src/transport/admission.ts";
 import type { PeerAnswer } from "../../src/transport/verdict.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./support.ts";
-import { allLinked, eventually, withNodes } from "./support.ts";
+import { allLinked, withNodes, until } from "./support.ts";
 
 const WAIT_MS = 3_000;
 const ACCEPTED: PeerAnswer = { kind: "accepted" };
@@ -62,8 +62,8 @@ class Checked {
 const knowing = (id: NodeId): Map<NodeId, FolderStart> =>
   new Map([[id, { incarnation: "lost", boot: 1, session: "" }]]);
 
-const hears = (node: TestNode, answer: string): Promise<void> =>
-  eventually(() => node.answers.includes(answer), `node ${node.id} hears ${answer}`);
+const hears = (node: TestNode, answer: string): Promise<true> =>
+  until(`node ${node.id} hears ${answer}`, () => node.answers.includes(answer));
 
 suite("transport/bootstrap-check", (test) => {
   test("the only initial member waits the whole time for later members to dial it", () => {
@@ -150,11 +150,11 @@ suite("transport/bootstrap-check", (test) => {
       await Promise.all([hears(one, "2 accepted"), hears(two, "1 accepted")]);
       one.transport.allowLinks();
       one.answers.length = 0;
-      await eventually(() => one.answers.length >= 3, "node 1 calls again");
+      await until("node 1 calls again", () => one.answers.length >= 3);
       assert.equal([one.events, two.events, known[0].size, known[1].size], [[], [], 0, 0]);
 
       two.transport.allowLinks();
-      await eventually(() => allLinked(nodes), "they link");
+      await until("they link", () => allLinked(nodes));
     });
   });
 
@@ -193,7 +193,7 @@ suite("transport/bootstrap-check", (test) => {
       const [one] = nodes as [TestNode];
       for (const node of nodes) node.start(nodes.map(({ address }) => address));
       await Promise.all([hears(one, "2 unknown"), hears(one, "3 groups")]);
-      await eventually(() => one.logged(/^node 2 from .* refuses/).length > 0, "node 2 calls");
+      await until("node 2 calls", () => one.logged(/^node 2 from .* refuses/).length > 0);
       assert.not.ok(one.answers.includes("2 groups"));
     });
   });

@@ -4,17 +4,17 @@ import type { PeerAddress } from "../../src/base/ports.ts";
 import { FlakyNetwork } from "../support/flaky-proxy.ts";
 import { suite } from "../support/suite.ts";
 import type { NodeOptions, TestNode } from "./support.ts";
-import { allLinked, eventually, pause, withNodes } from "./support.ts";
+import { allLinked, pause, withNodes, until } from "./support.ts";
 
 suite("transport/network", (test) => {
   test("a cut both ways is noticed by both, and healed", async () => {
     await withNetwork([{}, {}], async ([one, two], network) => {
       network.part(1, 2);
-      await eventually(() => one.events.length === 2 && two.events.length === 2, "noticed");
+      await until("noticed", () => one.events.length === 2 && two.events.length === 2);
       await pause(200);
       assert.not.ok(one.transport.isConnected(2) || two.transport.isConnected(1));
       network.healAll();
-      await eventually(() => allLinked([one, two]), "linked again");
+      await until("linked again", () => allLinked([one, two]));
 
       assert.equal(one.events, ["connected 2", "disconnected 2", "connected 2"]);
       assert.equal(two.events, ["connected 1", "disconnected 1", "connected 1"]);
@@ -32,17 +32,17 @@ suite("transport/network", (test) => {
     test(`a cut of the way from ${from} to ${to} alone ends the link on both sides`, async () => {
       await withNetwork([{}, {}], async ([one, two], network) => {
         network.cut(from, to);
-        await eventually(() => one.events.length >= 2 && two.events.length >= 2, "noticed");
+        await until("noticed", () => one.events.length >= 2 && two.events.length >= 2);
         assert.not.ok(allLinked([one, two]));
         network.healAll();
-        await eventually(() => allLinked([one, two]), "linked again");
+        await until("linked again", () => allLinked([one, two]));
         one.say(2, "through");
         two.say(1, "through");
-        await eventually(
+        await until(
+          "heard",
           () =>
             one.events.at(-1) === "received 2 through" &&
             two.events.at(-1) === "received 1 through",
-          "heard",
         );
       });
     });
@@ -51,10 +51,10 @@ suite("transport/network", (test) => {
   test("while one pair is cut the others go on", async () => {
     await withNetwork([{}, {}, {}], async ([one, two, three], network) => {
       network.part(1, 2);
-      await eventually(() => !one.transport.isConnected(2), "noticed");
+      await until("noticed", () => !one.transport.isConnected(2));
       one.say(3, "a");
       three.say(2, "b");
-      await eventually(() => three.bodies.length === 1 && two.bodies.length === 1, "heard");
+      await until("heard", () => three.bodies.length === 1 && two.bodies.length === 1);
 
       assert.equal(three.events.slice().sort(), ["connected 1", "connected 2", "received 1 a"]);
     });
@@ -66,7 +66,7 @@ suite("transport/network", (test) => {
         one.say(2, "x");
         await pause(10);
       }
-      await eventually(() => two.bodies.length >= 60, "the last one arrived");
+      await until("the last one arrived", () => two.bodies.length >= 60);
 
       assert.equal(one.events, ["connected 2"]);
       assert.is(two.bodies.length, 60);
@@ -90,7 +90,7 @@ suite("transport/network", (test) => {
         one.say(2, String(number));
         await pause(3);
       }
-      await eventually(() => two.bodies.length === 5, "arrived");
+      await until("arrived", () => two.bodies.length === 5);
 
       assert.ok(performance.now() - sentMs >= 60);
       assert.equal(
@@ -115,7 +115,7 @@ suite("transport/network", (test) => {
         assert.ok((one.transport.links()[0]?.queuedBytes ?? 0) <= 2_000_000);
       }
       network.healAll();
-      await eventually(() => two.bodies.length === taken, `all ${taken} that were taken`);
+      await until(`all ${taken} that were taken`, () => two.bodies.length === taken);
 
       assert.equal(one.events, ["connected 2"]);
     });
@@ -124,8 +124,8 @@ suite("transport/network", (test) => {
   test("a reset ends the link on both sides, and it is made anew", async () => {
     await withNetwork([{}, {}], async ([one, two], network) => {
       network.reset(1, 2);
-      await eventually(() => one.events.length === 3 && two.events.length === 3, "made anew");
-      await eventually(() => network.connections(1, 2) === 1, "one connection is left");
+      await until("made anew", () => one.events.length === 3 && two.events.length === 3);
+      await until("one connection is left", () => network.connections(1, 2) === 1);
 
       assert.match(one.logged(/^lost/)[0] ?? "", /: it reset the connection$/);
       assert.equal(two.events, ["connected 1", "disconnected 1", "connected 1"]);
@@ -150,7 +150,7 @@ function withNetwork(
         peers.push({ id: node.id, address: `127.0.0.1:${port}` });
       }
       for (const node of nodes) node.start(peers);
-      await eventually(() => allLinked(nodes), "linked");
+      await until("linked", () => allLinked(nodes));
       await body(nodes as Three, network);
     } finally {
       await network.close();

@@ -5,7 +5,7 @@ import * as assert from "uvu/assert";
 import { crc32c } from "../../src/base/crc32c.ts";
 import { frameHeader } from "../../src/transport/frame.ts";
 import { suite } from "../support/suite.ts";
-import { allLinked, bytesOf, eventually, linkAll, pause, TestNode, withNodes } from "./support.ts";
+import { allLinked, bytesOf, linkAll, pause, TestNode, withNodes, until } from "./support.ts";
 
 suite("transport/peer-transport", (test) => {
   test("bodies arrive whole, once, in order, and at the node they were sent to", async () => {
@@ -19,7 +19,7 @@ suite("transport/peer-transport", (test) => {
         two.say(3, `b${number}`);
         three.say(1, `c${number}`);
       }
-      await eventually(() => nodes.every(({ bodies }) => bodies.length === 100), "all arrived");
+      await until("all arrived", () => nodes.every(({ bodies }) => bodies.length === 100));
 
       const sent = (from: number, letter: string) => [
         `connected ${from}`,
@@ -40,7 +40,7 @@ suite("transport/peer-transport", (test) => {
 
       assert.ok(one.transport.send(2, large));
       one.say(2, "after");
-      await eventually(() => two.bodies.length === 2, "both arrived");
+      await until("both arrived", () => two.bodies.length === 2);
 
       assert.is(two.bodies[0]?.length, large.length);
       assert.is(crc32c(two.bodies[0] ?? bytesOf("")), crc32c(large));
@@ -55,7 +55,7 @@ suite("transport/peer-transport", (test) => {
       two.start(peers);
       await pause(50);
       one.start(peers);
-      await eventually(() => allLinked(nodes), "linked");
+      await until("linked", () => allLinked(nodes));
       await pause(100);
 
       assert.equal(one.events, ["connected 2"]);
@@ -70,7 +70,7 @@ suite("transport/peer-transport", (test) => {
       await pause(100);
       assert.equal(one.lines, []);
       two.start([one.address]);
-      await eventually(() => allLinked(nodes), "linked");
+      await until("linked", () => allLinked(nodes));
 
       assert.match(one.lines[0] ?? "", /^connected with node 2/);
     });
@@ -82,7 +82,7 @@ suite("transport/peer-transport", (test) => {
       one.start([two.address]);
       await pause(50);
       await two.close();
-      await eventually(() => one.logged(/^cannot reach node 2/).length > 0, "closed");
+      await until("closed", () => one.logged(/^cannot reach node 2/).length > 0);
 
       assert.match(
         one.lines[0] ?? "",
@@ -117,9 +117,9 @@ suite("transport/peer-transport", (test) => {
       assert.is(one.transport.links()[0]?.dropped, 100 - taken);
       assert.is(one.logged(/^the queue of 1000000 bytes to node 2 is full/).length, 1);
 
-      await eventually(() => two.bodies.length === taken, "what was taken arrived");
+      await until("what was taken arrived", () => two.bodies.length === taken);
       assert.ok(one.transport.send(2, body));
-      await eventually(() => two.bodies.length === taken + 1, "it goes on");
+      await until("it goes on", () => two.bodies.length === taken + 1);
     });
   });
 
@@ -136,7 +136,7 @@ suite("transport/peer-transport", (test) => {
         "the last one is in the queue",
       );
       assert.not.ok(one.transport.send(2, new Uint8Array(1)));
-      await eventually(() => two.bodies.length === taken, "they arrived");
+      await until("they arrived", () => two.bodies.length === taken);
     });
   });
 
@@ -147,16 +147,16 @@ suite("transport/peer-transport", (test) => {
       const { port } = two.listener.endpoint;
 
       await two.close();
-      await eventually(() => !one.transport.isConnected(2), "noticed");
+      await until("noticed", () => !one.transport.isConnected(2));
       // It has called again by now, or is about to.
       const { problem = "" } = one.transport.links()[0] ?? {};
       assert.match(problem, /^(it closed the connection$|connection refused; )/);
       const again = await TestNode.create(2, { port, identity: { boot: 2 } });
       again.start([one.address, again.address]);
       try {
-        await eventually(() => allLinked([one, again]), "linked again");
+        await until("linked again", () => allLinked([one, again]));
         again.say(1, "back");
-        await eventually(() => one.events.includes("received 2 back"), "heard");
+        await until("heard", () => one.events.includes("received 2 back"));
       } finally {
         await again.close();
       }
@@ -181,14 +181,14 @@ suite("transport/peer-transport", (test) => {
       const [one, two] = nodes as [TestNode, TestNode];
       const { port } = one.listener.endpoint;
       await one.close();
-      await eventually(() => !two.transport.isConnected(1), "noticed");
+      await until("noticed", () => !two.transport.isConnected(1));
       await pause(50);
 
       const again = await TestNode.create(1, { port, identity: { boot: 2 } });
       const beganMs = performance.now();
       again.start([two.address]);
       try {
-        await eventually(() => allLinked([again, two]), "linked again");
+        await until("linked again", () => allLinked([again, two]));
         assert.ok(performance.now() - beganMs < 1_000);
       } finally {
         await again.close();
@@ -203,14 +203,14 @@ suite("transport/peer-transport", (test) => {
       const [one, two] = nodes as [TestNode, TestNode];
       const { port } = two.listener.endpoint;
       await two.close();
-      await eventually(() => !one.transport.isConnected(2), "noticed");
+      await until("noticed", () => !one.transport.isConnected(2));
       // The first retry fails; the next would be a minute later.
-      await eventually(() => one.logged(/^cannot reach node 2/).length === 1, "a failed retry");
+      await until("a failed retry", () => one.logged(/^cannot reach node 2/).length === 1);
 
       const again = await TestNode.create(2, { port, identity: { boot: 2 } });
       again.start([one.address]);
       try {
-        await eventually(() => allLinked([one, again]), "linked again", 1_500);
+        await until("linked again", () => allLinked([one, again]), 1_500);
       } finally {
         await again.close();
       }
@@ -235,16 +235,16 @@ suite("transport/peer-transport", (test) => {
       try {
         one.start([{ id: 2, address: `127.0.0.1:${port}` }]);
         two.start([one.address]);
-        await eventually(() => allLinked(nodes), "linked");
+        await until("linked", () => allLinked(nodes));
         one.transport.setPeers([two.address]);
-        await eventually(() => one.events.length === 3, "linked anew");
-        await eventually(() => two.events.length === 3, "linked anew, there too");
+        await until("linked anew", () => one.events.length === 3);
+        await until("linked anew, there too", () => two.events.length === 3);
         // The old connection still speaks: its bytes must reach nobody.
         const old = held.at(-1);
         old?.write(frameHeader(bytesOf("late")));
         old?.write("late");
         one.say(2, "new");
-        await eventually(() => two.bodies.length === 1, "heard");
+        await until("heard", () => two.bodies.length === 1);
         await pause(30);
       } finally {
         for (const socket of held) socket.destroy();
@@ -264,10 +264,10 @@ suite("transport/peer-transport", (test) => {
       one.transport.setPeers([one.address, two.address]);
       assert.equal(one.with(3), ["connected 3"], "never from within setPeers");
       assert.is(one.transport.isConnected(3), false);
-      await eventually(() => one.with(3).length === 2, "reported");
-      await eventually(
-        () => three.logged(/^node 1 at \S+ refuses this node: node 3 has been removed/).length > 0,
+      await until("reported", () => one.with(3).length === 2);
+      await until(
         "told",
+        () => three.logged(/^node 1 at \S+ refuses this node: node 3 has been removed/).length > 0,
       );
 
       assert.equal(one.with(3), ["connected 3", "disconnected 3"]);
@@ -286,9 +286,9 @@ suite("transport/peer-transport", (test) => {
       const [one, two] = nodes as [TestNode, TestNode];
 
       one.transport.setPeers([]);
-      await eventually(() => one.events.length === 2 && two.transport.isRemoved, "gone");
+      await until("gone", () => one.events.length === 2 && two.transport.isRemoved);
       one.transport.setPeers([two.address]);
-      await eventually(() => allLinked(nodes), "linked again");
+      await until("linked again", () => allLinked(nodes));
 
       assert.not.ok(two.transport.isRemoved);
       assert.equal(one.events, ["connected 2", "disconnected 2", "connected 2"]);
@@ -305,7 +305,7 @@ suite("transport/peer-transport", (test) => {
 
       one.say(2, "first");
       one.say(2, "second");
-      await eventually(() => two.events.length === 3, "removed");
+      await until("removed", () => two.events.length === 3);
       await pause(20);
 
       assert.equal(two.events, ["connected 1", "received 1 first", "disconnected 1"]);
@@ -321,11 +321,11 @@ suite("transport/peer-transport", (test) => {
         two.start([two.address]);
         one.start([two.address]);
         nine.start([two.address]);
-        await eventually(() => allLinked([one, two]) && allLinked([two, nine]), "linked");
+        await until("linked", () => allLinked([one, two]) && allLinked([two, nine]));
 
         two.say(9, "welcome");
         nine.say(2, "thanks");
-        await eventually(() => two.with(9).length === 2 && nine.with(2).length === 2, "heard");
+        await until("heard", () => two.with(9).length === 2 && nine.with(2).length === 2);
         assert.is(
           two.logged(/^connected with node 9 from \S+ \(release 1.2.3, joining\)$/).length,
           1,
@@ -357,7 +357,7 @@ suite("transport/peer-transport", (test) => {
       const closing = one.close();
       assert.is(one.close(), closing);
       await closing;
-      await eventually(() => two.events.includes("disconnected 1"), "noticed");
+      await until("noticed", () => two.events.includes("disconnected 1"));
 
       assert.equal(two.events, ["connected 1", "received 1 last words", "disconnected 1"]);
       assert.equal(one.events, ["connected 2"]);
@@ -384,8 +384,8 @@ suite("transport/peer-transport", (test) => {
         { id: 3, address: "no-such-host.invalid:1" },
       ]);
       two.start([one.address]);
-      await eventually(() => allLinked(nodes), "linked");
-      await eventually(() => one.logged(/^cannot reach node 3/).length === 1, "said");
+      await until("linked", () => allLinked(nodes));
+      await until("said", () => one.logged(/^cannot reach node 3/).length === 1);
 
       assert.match(
         one.logged(/^cannot reach node 3/)[0] ?? "",
@@ -412,7 +412,7 @@ suite("transport/peer-transport", (test) => {
       one.start([{ id: 2, address: "127.0.0.1:1" }]);
       await pause(80);
       assert.equal(one.lines, []);
-      await eventually(() => one.lines.length === 1, "worth a line");
+      await until("worth a line", () => one.lines.length === 1);
     });
   });
 });

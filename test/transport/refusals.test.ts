@@ -8,7 +8,7 @@ import { released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 import type { FolderStart } from "../../src/transport/admission.ts";
 import type { NodeOptions } from "./support.ts";
-import { allLinked, eventually, linkAll, pause, TestNode, textOf, withNodes } from "./support.ts";
+import { allLinked, linkAll, pause, TestNode, textOf, withNodes, until } from "./support.ts";
 
 /** An identity that fits the nodes of these tests. */
 const GUEST: Identity = {
@@ -72,10 +72,9 @@ suite("transport/refusals", (test) => {
         "the address of node 2 leads to node 3; correct it in --peers, or --node-id there";
       // Node 3 calls as well, and is refused for a reason of its own, before or after.
       const refused = `node 2 at ${three.address.address} refuses this node: ${reason}`;
-      await eventually(() => one.lines.includes(refused), "node 1 is told");
-      await eventually(
-        () => three.lines.includes(`rejected node 1 from 127.0.0.1: ${reason}`),
-        "node 3 says so",
+      await until("node 1 is told", () => one.lines.includes(refused));
+      await until("node 3 says so", () =>
+        three.lines.includes(`rejected node 1 from 127.0.0.1: ${reason}`),
       );
       assert.not.ok(one.transport.isConnected(2));
       assert.equal(one.events, []);
@@ -86,7 +85,7 @@ suite("transport/refusals", (test) => {
     await withNodes([{ id: 1 }], async (nodes) => {
       const [one] = nodes as [TestNode];
       one.start([{ id: 2, address: one.address.address }]);
-      await eventually(() => one.lines.length > 0, "said");
+      await until("said", () => one.lines.length > 0);
 
       const reason = "the address of node 2 leads back to node 1 itself; correct it in --peers";
       assert.ok(one.lines.includes(`rejected node 1 from 127.0.0.1: ${reason}`), one.lines.join());
@@ -98,7 +97,7 @@ suite("transport/refusals", (test) => {
       const [one, two, three] = nodes as [TestNode, TestNode, TestNode];
       await linkAll([one, two]);
       three.start([one.address]);
-      await eventually(() => three.lines.length > 0, "said");
+      await until("said", () => three.lines.length > 0);
 
       const reason =
         "node 1 has no node 3 in its cluster; start new nodes with an empty data directory and --join yes, and add them with PAXOS.ADDNODE";
@@ -114,7 +113,7 @@ suite("transport/refusals", (test) => {
       const twin = await TestNode.create(2, { identity: { incarnation: "another" } });
       twin.start([one.address]);
       try {
-        await eventually(() => twin.lines.length > 0, "told");
+        await until("told", () => twin.lines.length > 0);
         await pause(50);
       } finally {
         await twin.close();
@@ -135,7 +134,7 @@ suite("transport/refusals", (test) => {
       const old = await TestNode.create(2, { port, identity: { boot: 4 } });
       old.start([one.address]);
       try {
-        await eventually(() => old.lines.length > 0, "told");
+        await until("told", () => old.lines.length > 0);
       } finally {
         await old.close();
       }
@@ -168,7 +167,7 @@ suite("transport/refusals", (test) => {
           const [one, two] = nodes as [TestNode, TestNode];
           one.start([two.address]);
           two.start([one.address]);
-          await eventually(() => one.lines.length > 0 && two.lines.length > 0, "told");
+          await until("told", () => one.lines.length > 0 && two.lines.length > 0);
           await pause(50);
 
           assert.match(
@@ -206,9 +205,9 @@ suite("transport/refusals", (test) => {
       await linkAll(nodes);
       const [one, two] = nodes as [TestNode, TestNode];
       one.transport.setPeers([]);
-      await eventually(() => !two.transport.isConnected(1), "cut off");
+      await until("cut off", () => !two.transport.isConnected(1));
       one.transport.setPeers([two.address]);
-      await eventually(() => allLinked(nodes), "linked again");
+      await until("linked again", () => allLinked(nodes));
 
       assert.equal(written, [1]);
     });
@@ -221,7 +220,7 @@ suite("transport/refusals", (test) => {
       const copy = await TestNode.create(2);
       copy.start([one.address]);
       try {
-        await eventually(() => copy.lines.length > 0, "told");
+        await until("told", () => copy.lines.length > 0);
       } finally {
         await copy.close();
       }
@@ -239,7 +238,7 @@ suite("transport/refusals", (test) => {
       const [one, two] = nodes as [TestNode, TestNode];
       one.start([two.address]);
       two.start([one.address]);
-      await eventually(() => one.lines.length > 0 && two.lines.length > 0, "said");
+      await until("said", () => one.lines.length > 0 && two.lines.length > 0);
       await pause(150);
 
       assert.match(
@@ -290,7 +289,7 @@ suite("transport/refusals", (test) => {
         const [one, two] = nodes as [TestNode, TestNode];
         one.start([two.address]);
         two.start([one.address]);
-        await eventually(() => one.lines.length > 0 && two.lines.length > 0, "told");
+        await until("told", () => one.lines.length > 0 && two.lines.length > 0);
 
         const reason =
           "node 2 runs release 1.1.0, which supports feature levels up to 2, but the cluster uses level 3; upgrade it to the release of node 1, 1.2.3";
@@ -306,7 +305,7 @@ suite("transport/refusals", (test) => {
       assert.is(one.transport.featureLevelOf(2), undefined);
       await linkAll(nodes);
       await two.close();
-      await eventually(() => !one.transport.isConnected(2), "gone");
+      await until("gone", () => !one.transport.isConnected(2));
 
       assert.is(one.transport.featureLevelOf(2), 4);
     });
@@ -390,7 +389,7 @@ suite("transport/refusals", (test) => {
         next += 1;
       }, 20);
       const beganMs = performance.now();
-      await eventually(() => closed, "closed");
+      await until("closed", () => closed);
       clearInterval(timer);
 
       const tookMs = performance.now() - beganMs;
@@ -413,13 +412,13 @@ suite("transport/refusals", (test) => {
       );
       let closed = 0;
       for (const socket of idle) socket.on("close", () => (closed += 1));
-      await eventually(() => closed >= 16, "some are closed");
+      await until("some are closed", () => closed >= 16);
       assert.ok(closed < 80);
       assert.is(two.logged(/^more than 64 connections are in the handshake/).length, 1);
 
       one.start([two.address]);
       two.transport.setPeers([one.address]);
-      await eventually(() => allLinked(nodes), "linked");
+      await until("linked", () => allLinked(nodes));
       for (const socket of idle) socket.destroy();
     });
   });
@@ -452,9 +451,9 @@ suite("transport/refusals", (test) => {
       });
       one.start([{ id: 2, address: `127.0.0.1:${(proxy.address() as { port: number }).port}` }]);
       two.start([one.address]);
-      await eventually(() => allLinked(nodes), "linked");
+      await until("linked", () => allLinked(nodes));
       spoil();
-      await eventually(() => one.events.length === 3, "linked anew");
+      await until("linked anew", () => one.events.length === 3);
       proxy.close();
 
       assert.equal(one.events, ["connected 2", "disconnected 2", "connected 2"]);
@@ -485,7 +484,7 @@ function refused(
         const [one, two] = nodes as [TestNode, TestNode];
         one.start([two.address]);
         two.start([one.address]);
-        await eventually(() => one.lines.length >= 1 && two.lines.length >= 1, "said");
+        await until("said", () => one.lines.length >= 1 && two.lines.length >= 1);
         await pause(150);
 
         // Node 1 refuses the call of node 2, and hears why its own call is refused.
@@ -552,7 +551,7 @@ async function lineAbout(behave: (socket: Socket) => void): Promise<string> {
     await withNodes([{ id: 1 }], async (nodes) => {
       const [one] = nodes as [TestNode];
       one.start([{ id: 2, address: `127.0.0.1:${(server.address() as { port: number }).port}` }]);
-      await eventually(() => one.lines.length > 0, "said");
+      await until("said", () => one.lines.length > 0);
       line = one.lines[0] ?? "";
     });
     return line;

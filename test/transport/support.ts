@@ -9,7 +9,7 @@ import type { FolderStart } from "../../src/transport/admission.ts";
 import { PeerTransport } from "../../src/transport/peer-transport.ts";
 import type { TransportTiming } from "../../src/transport/timing.ts";
 import type { TlsIdentity } from "../../src/transport/tls.ts";
-import { ownClockMs } from "../support/bystander.ts";
+import { untilWith } from "../support/until.ts";
 
 /**
  * Short times, and every problem is logged at once. Silence is one that a pause of the machine does not
@@ -170,7 +170,7 @@ export async function withNodes(
 export async function linkAll(nodes: readonly TestNode[]): Promise<void> {
   const peers = nodes.map((node) => node.address);
   for (const node of nodes) node.start(peers);
-  await eventually(() => allLinked(nodes), `all linked: ${formatPeers(peers)}`);
+  await until(`all linked: ${formatPeers(peers)}`, () => allLinked(nodes));
 }
 
 export function allLinked(nodes: readonly TestNode[]): boolean {
@@ -179,18 +179,7 @@ export function allLinked(nodes: readonly TestNode[]): boolean {
   );
 }
 
-/** Waits until `condition` holds. */
-export async function eventually(
-  condition: () => boolean,
-  what: string,
-  limitMs = 4_000,
-): Promise<void> {
-  const endMs = ownClockMs() + limitMs;
-  while (!condition()) {
-    if (ownClockMs() > endMs) throw new Error(`it never came to this: ${what}`);
-    await pause(2);
-  }
-}
+export const until = untilWith({ limitMs: 4_000, everyMs: 2 });
 
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => {

@@ -13,7 +13,7 @@ import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { Authority } from "./certificates.ts";
 import type { TestNode } from "./support.ts";
-import { eventually, withNodes } from "./support.ts";
+import { withNodes, until } from "./support.ts";
 
 const V12 = { maxVersion: "TLSv1.2" } as const;
 const V13 = { minVersion: "TLSv1.3" } as const;
@@ -131,7 +131,7 @@ suite(
           one.start([two.address]);
           two.start([one.address]);
           const explains = (node: TestNode): boolean => node.logged(/tls-protocols/).length > 0;
-          await eventually(() => nodes.every(explains), "both nodes name the option");
+          await until("both nodes name the option", () => nodes.every(explains));
           assert.equal([...one.events, ...two.events], []);
         });
       });

@@ -8,7 +8,7 @@ import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { Authority } from "./certificates.ts";
 import type { TestNode } from "./support.ts";
-import { allLinked, eventually, linkAll, pause, withNodes } from "./support.ts";
+import { allLinked, linkAll, pause, withNodes, until } from "./support.ts";
 
 suite(
   "transport/tls",
@@ -26,7 +26,7 @@ suite(
             const [one, two] = nodes as [TestNode, TestNode];
             one.say(2, "over TLS");
             assert.ok(two.transport.send(1, new Uint8Array(3_000_000).fill(5)));
-            await eventually(() => two.bodies.length === 1 && one.bodies.length === 1, "arrived");
+            await until("arrived", () => two.bodies.length === 1 && one.bodies.length === 1);
 
             assert.equal(two.events, ["connected 1", "received 1 over TLS"]);
             assert.is(one.bodies[0]?.length, 3_000_000);
@@ -47,7 +47,7 @@ suite(
           await gone.close();
           for (const node of [one, two]) node.start([one.address, { ...gone.address, id: 2 }]);
 
-          await eventually(() => one.transport.problemOf(2)?.code === "tls", "rejected");
+          await until("rejected", () => one.transport.problemOf(2)?.code === "tls");
           assert.match(one.transport.problemOf(2)?.reason ?? "", "is not valid for 127.0.0.1");
         });
       });
@@ -66,7 +66,7 @@ suite(
             const [one, two] = nodes as [TestNode, TestNode];
             two.transport.setPeers([]);
             two.transport.setPeers([one.address]);
-            await eventually(() => two.events.length === 3 && allLinked(nodes), "linked again");
+            await until("linked again", () => two.events.length === 3 && allLinked(nodes));
           },
         );
       });
@@ -191,11 +191,11 @@ suite(
             const [one, two] = nodes as [TestNode, TestNode];
             one.start([two.address]);
             two.start([one.address]);
-            await eventually(() => one.lines.length > 0, "refused");
+            await until("refused", () => one.lines.length > 0);
             await copyFile(good.cert, files.cert);
             await copyFile(good.key, files.key);
             await utimes(files.cert, 1, 1);
-            await eventually(() => allLinked(nodes), "linked");
+            await until("linked", () => allLinked(nodes));
           },
         );
       });
@@ -305,7 +305,7 @@ function withTwoNodes(
           }
         };
         // After a timeout, the last call of `judge` reports what is missing.
-        await eventually(isLogged, "logged").catch(() => undefined);
+        await until("logged", isLogged).catch(() => undefined);
         // Further attempts must neither link the nodes nor flood the log.
         await pause(250);
 

@@ -8,7 +8,7 @@ import type { Identity } from "../../src/transport/handshake.ts";
 import { isCredible, verdictOf } from "../../src/transport/verdict.ts";
 import { suite } from "../support/suite.ts";
 import type { NodeOptions, TestNode } from "./support.ts";
-import { allLinked, eventually, linkAll, withNodes } from "./support.ts";
+import { allLinked, linkAll, withNodes, until } from "./support.ts";
 
 const knowing = (id: NodeId, start: Partial<FolderStart>): Map<NodeId, FolderStart> =>
   new Map([[id, { incarnation: `folder ${id}`, boot: 1, session: "earlier", ...start }]]);
@@ -18,8 +18,8 @@ const listing = (id: NodeId, directory: string, isRemoved = false): Roster => ({
   replaces: [],
 });
 
-const hears = (node: TestNode, answer: string): Promise<void> =>
-  eventually(() => node.answers.includes(answer), `node ${node.id} hears ${answer}`);
+const hears = (node: TestNode, answer: string): Promise<true> =>
+  until(`node ${node.id} hears ${answer}`, () => node.answers.includes(answer));
 
 /** Node 1 has the given identity, and dials node 2. */
 function withPair(
@@ -39,8 +39,8 @@ function withPair(
   });
 }
 
-const linked = (one: TestNode, two: TestNode): Promise<void> =>
-  eventually(() => allLinked([one, two]), "the nodes link");
+const linked = (one: TestNode, two: TestNode): Promise<true> =>
+  until("the nodes link", () => allLinked([one, two]));
 
 suite("transport/verdict", (test) => {
   test("only final refusals are verdicts", () => {
@@ -86,10 +86,7 @@ suite("transport/verdict", (test) => {
         await linked(one, two);
         for (const logEnd of [7, 8]) two.transport.sawLogEnd(1, logEnd);
         if (occasion !== "tick") await (occasion === "shutdown" ? two : one).close();
-        await eventually(
-          () => acquaintances.get(1)?.logEnd === 8,
-          `it is stored at the ${occasion}`,
-        );
+        await until(`it is stored at the ${occasion}`, () => acquaintances.get(1)?.logEnd === 8);
       });
     }
   });
@@ -140,7 +137,7 @@ suite("transport/verdict", (test) => {
         one.transport.setRoster(listing(1, "folder 1"));
         one.start([]);
         four.start([one.address]);
-        await eventually(() => one.logged(/refuses this node/).length > 0, "node 1 is refused");
+        await until("node 1 is refused", () => one.logged(/refuses this node/).length > 0);
         assert.is(one.answers.includes("4 incarnation"), isServing);
       });
     }
@@ -198,9 +195,8 @@ suite("transport/verdict", (test) => {
     }));
     await withNodes(options, async (nodes) => {
       for (const node of nodes) node.start(nodes.map(({ address }) => address));
-      await eventually(
-        () => nodes.every((node) => node.logged(/refuses this node/).length > 0),
-        "both are refused",
+      await until("both are refused", () =>
+        nodes.every((node) => node.logged(/refuses this node/).length > 0),
       );
       for (const node of nodes) assert.equal(node.answers, []);
     });
@@ -219,7 +215,7 @@ suite("transport/verdict", (test) => {
       two.transport.setPeers(peers);
       one.start(peers);
       await hears(one, "3 older-state");
-      await eventually(() => two.logged(/node 1 .* has not replied/).length > 0, "node 2 gives up");
+      await until("node 2 gives up", () => two.logged(/node 1 .* has not replied/).length > 0);
       assert.equal(one.events, []);
     });
   });

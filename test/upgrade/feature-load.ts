@@ -1,9 +1,10 @@
 /** A load that uses the features of levels 2 to 5, and the queries that show what it has left. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Words } from "../support/moves.ts";
-import { beginMove, eventually, followMove, openGroups, taken, textOf } from "../support/moves.ts";
+import { beginMove, followMove, openGroups, taken, textOf } from "../support/moves.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
+import { until } from "../support/until.ts";
 
 /** Longer than any test. Leases do not run while all nodes are down. */
 const LEASE_MS = 3_600_000;
@@ -64,10 +65,9 @@ export class FeatureLoad {
   async #usersAndTenants(client: RespClient, name: string): Promise<void> {
     const [user, tenant] = [`${name}-user`, `${name}-team`];
     // The level of a new cluster rises shortly after its start.
-    await eventually("there can be tenants", async () =>
-      (await client.call("TENANT", "SET", tenant, "LOCKS", 50, "WAITERS", 9)) === "OK"
-        ? true
-        : null,
+    await until(
+      "there can be tenants",
+      async () => (await client.call("TENANT", "SET", tenant, "LOCKS", 50, "WAITERS", 9)) === "OK",
     );
     await taken(
       client,
@@ -93,8 +93,9 @@ export class FeatureLoad {
     await taken(client, "TENANT", "SET", `${name}-gone`);
     await taken(client, "TENANT", "DEL", `${name}-gone`);
     const own = await this.connect();
-    await eventually("the user can log in", async () =>
-      (await own.call("AUTH", user, PASSWORD)) === "OK" ? true : null,
+    await until(
+      "the user can log in",
+      async () => (await own.call("AUTH", user, PASSWORD)) === "OK",
     );
     await taken(own, "LOCK.ACQUIRE", `${name}:lock`, "tenant", LEASE_MS);
     const script =
@@ -203,8 +204,8 @@ export class FeatureLoad {
     const id = Number(await client.call("CLIENT", "ID"));
     // The connection ends with the node, or with `close`.
     client.call(...words).catch(() => null);
-    await eventually(`${words.join(" ")} blocks`, async () =>
-      textOf(await observer.call("CLIENT", "LIST", "ID", id)).includes("flags=b") ? true : null,
+    await until(`${words.join(" ")} blocks`, async () =>
+      textOf(await observer.call("CLIENT", "LIST", "ID", id)).includes("flags=b"),
     );
     return id;
   }
@@ -217,7 +218,7 @@ export async function answers(ports: Ports, queries: readonly Query[]): Promise<
     const client = await RespClient.connect({ port: ports[port] });
     try {
       if (user !== undefined) await taken(client, "AUTH", user, PASSWORD);
-      const reply = await eventually(words.join(" "), async () => {
+      const reply = await until(words.join(" "), async () => {
         const answer = await client.call(...words);
         const text =
           answer instanceof RespError ? (answer.message.split(" ")[0] ?? "") : textOf(answer);

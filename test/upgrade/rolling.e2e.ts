@@ -4,11 +4,12 @@ import * as assert from "uvu/assert";
 import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
-import { beginMove, eventually, followMove, taken, textOf } from "../support/moves.ts";
+import { beginMove, followMove, taken, textOf } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 import type { Ports } from "./feature-load.ts";
 import { answers, FeatureLoad } from "./feature-load.ts";
 import type { ReleasedCommit } from "./released-build.ts";
@@ -72,13 +73,13 @@ async function passLockAround(cluster: PaxlockCluster, tokenBefore: bigint): Pro
 async function handOver(cluster: PaxlockCluster, leaders: readonly number[]): Promise<void> {
   const client = await cluster.node(1).client();
   for (const [group, id] of leaders.entries()) {
-    await eventually(`node ${id} takes over group ${group}`, async () => {
+    await until(`node ${id} takes over group ${group}`, async () => {
       const reply = textOf(await client.call("PAXOS.HANDOVER", group, id));
       assert.match(
         reply,
         /^(OK$|TRYAGAIN |CLUSTERDOWN |ERR node \d cannot take over group \d now)/,
       );
-      return reply === "OK" || null;
+      return reply === "OK";
     });
   }
 }

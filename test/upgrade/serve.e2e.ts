@@ -5,7 +5,6 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import * as assert from "uvu/assert";
@@ -18,12 +17,13 @@ import {
   encodePeer,
 } from "../../src/storage/format.ts";
 import { readLmdb } from "../../src/storage/lmdb-reader.ts";
+import { textOf } from "../support/moves.ts";
 import { Paxlock, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import type { RespClient } from "../support/resp-client.ts";
-import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 import { answers } from "./feature-load.ts";
 import { recordings } from "./recordings.ts";
 
@@ -113,15 +113,17 @@ function becomeNode(directory: string, nodeId: number, initialMembers: string): 
 }
 
 /** Asks until an answer will do, while a leader is elected or a level rises. */
-async function until(client: RespClient, ask: readonly string[], wanted: RegExp): Promise<void> {
-  const endMs = performance.now() + 30_000;
-  for (;;) {
-    const reply = await client.call(...ask);
-    const text = reply instanceof RespError ? reply.message : String(reply);
-    if (wanted.test(text)) return;
-    if (performance.now() > endMs) throw new Error(`${ask.join(" ")}: ${text}`);
-    await sleep(50);
-  }
+async function untilReply(
+  client: RespClient,
+  ask: readonly string[],
+  wanted: RegExp,
+): Promise<void> {
+  let text = "";
+  await until(
+    () => `${ask.join(" ")}: ${text}`,
+    async () => wanted.test((text = textOf(await client.call(...ask)))),
+    30_000,
+  );
 }
 
 function tokenIn(reply: string): bigint {
@@ -206,12 +208,12 @@ suite(
         try {
           await Promise.all([start(1), start(2)]);
           const client = await present(nodes[0], "two nodes run").client();
-          await until(client, DRAW, /Unknown Redis command/);
+          await untilReply(client, DRAW, /Unknown Redis command/);
           assert.equal(await foundHolders(client), expectedHolders("member-killed"));
 
           await start(3);
 
-          await until(client, DRAW, /^null$/);
+          await untilReply(client, DRAW, /^null$/);
           assert.equal(await foundHolders(client), expectedHolders("member-killed"));
         } finally {
           for (const node of nodes) await node.destroy();

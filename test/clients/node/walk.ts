@@ -84,7 +84,7 @@ function refusal(thrown: unknown): null {
 
 async function waitFor(acquire: Acquire, leaseMs: number): Promise<Lock | null> {
   let lock: Lock | null = null;
-  await until(async () => (lock = await acquire(leaseMs)) !== null);
+  await until("the lock is granted", async () => (lock = await acquire(leaseMs)) !== null);
   return lock;
 }
 

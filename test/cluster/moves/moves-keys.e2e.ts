@@ -4,19 +4,13 @@ import Redlock4 from "redlock4";
 import Redlock5 from "redlock5";
 import * as assert from "uvu/assert";
 import { fillLocks, lockKey } from "../../../bench/fill.ts";
-import {
-  beginMove,
-  eventually,
-  followMove,
-  groupOf,
-  groupsOf,
-  keyIn,
-} from "../../support/moves.ts";
+import { beginMove, followMove, groupOf, groupsOf, keyIn } from "../../support/moves.ts";
 import { move, openGroups, taken, textOf } from "../../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../../support/paxlock-cluster.ts";
 import type { RespClient } from "../../support/resp-client.ts";
 import type { RespValue } from "../../support/resp3-reader.ts";
 import { suite } from "../../support/suite.ts";
+import { until } from "../../support/until.ts";
 
 const LEASE_MS = 300_000;
 const HELD = 12_000;
@@ -78,9 +72,7 @@ async function transactions(client: RespClient, other: RespClient): Promise<void
 async function waits(client: RespClient, other: RespClient): Promise<void> {
   const [to, from] = apart("blmove");
   const popped = client.call("BLMOVE", from, to, "LEFT", "RIGHT", 0);
-  await eventually("the lists are together", async () =>
-    (await groupOf(other, from)) === 1 ? true : null,
-  );
+  await until("the lists are together", async () => (await groupOf(other, from)) === 1);
   await other.call("RPUSH", from, "job");
   assert.is(await popped, "job");
   assert.equal(await other.call("LRANGE", to, 0, -1), ["job"]);
@@ -88,8 +80,8 @@ async function waits(client: RespClient, other: RespClient): Promise<void> {
   const keys = apart("all");
   await other.call("LOCK.ACQUIRE", keys[2], "other", LEASE_MS);
   const all = client.call("LOCK.ACQUIREALL", 3, ...keys, "me", LEASE_MS, "WAIT", LEASE_MS);
-  await eventually("it waits", async () =>
-    String(await other.call("LOCK.QUEUE", keys[2])).includes("me") ? true : null,
+  await until("it waits", async () =>
+    String(await other.call("LOCK.QUEUE", keys[2])).includes("me"),
   );
   // One of its slots takes the others along.
   await move(other, "KEY", keys[0], "TO", 5);

@@ -4,12 +4,13 @@ import { Redis } from "ioredis";
 import Redlock, { ResourceLockedError } from "redlock5";
 import * as assert from "uvu/assert";
 import { fillLocks } from "../../../bench/fill.ts";
-import { beginMove, eventually, followMove, keyIn, move } from "../../support/moves.ts";
+import { beginMove, followMove, keyIn, move } from "../../support/moves.ts";
 import { openGroups, taken, textOf, untilSlots } from "../../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../../support/paxlock-cluster.ts";
 import { encodeCommand } from "../../support/resp-client.ts";
 import { RespError } from "../../support/resp3-reader.ts";
 import { suite } from "../../support/suite.ts";
+import { until } from "../../support/until.ts";
 import { Crowd, LONG_MS, type Lock } from "./moves-crowd.ts";
 
 const HALF = ["SLOTS", "8192-16383"] as const;
@@ -164,8 +165,9 @@ suite(
         }
         assert.is(await admin.call("DBSIZE"), HELD + bound.length);
         session.close();
-        await eventually("bound locks end with their session", async () =>
-          (await admin.call("EXISTS", ...bound)) === 0 ? true : null,
+        await until(
+          "bound locks end with their session",
+          async () => (await admin.call("EXISTS", ...bound)) === 0,
         );
       });
     });
@@ -187,7 +189,7 @@ suite(
           [1, 1],
           [0, 0],
         ] as const) {
-          const victim = await eventually("node 1 or 2 leads", async () => {
+          const victim = await until("node 1 or 2 leads", async () => {
             const leader = (await cluster.view())?.groups.at(group)?.leader;
             if (leader === 3) await admin.call("PAXOS.HANDOVER", group, 1);
             return leader === 1 || leader === 2 ? cluster.node(leader) : null;

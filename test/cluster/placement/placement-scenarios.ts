@@ -1,9 +1,10 @@
 /** One short use of each feature. The replies must not depend on whether the node hosts the group of the keys. */
 import { createHash } from "node:crypto";
-import { eventually, fieldsOf, taken, textOf, type Words } from "../../support/moves.ts";
+import { fieldsOf, taken, textOf, type Words } from "../../support/moves.ts";
 import type { RespClient } from "../../support/resp-client.ts";
 import { encodeCommand } from "../../support/resp-client.ts";
 import type { RespValue } from "../../support/resp3-reader.ts";
+import { until } from "../../support/until.ts";
 
 export interface Stage {
   /** Connects to the node under test. */
@@ -43,7 +44,7 @@ function shaOf(body: string): string {
 }
 
 async function untilQueued(client: RespClient, key: string): Promise<void> {
-  await eventually(`a request waits for ${key}`, async () =>
+  await until(`a request waits for ${key}`, async () =>
     item(await client.call("LOCK.QUEUE", key), 0) === null ? null : true,
   );
 }
@@ -216,8 +217,9 @@ export const SCENARIOS: readonly Scenario[] = [
     play: async ({ here, host, key, farKey, run }) => {
       const [one, two, three] = [`return 1 -- ${run}`, `return 2 -- ${run}`, `return 3 -- ${run}`];
       for (const body of [one, two, three]) await host.call("EVAL", body, 1, key("k"));
-      await eventually("the last script is applied", async () =>
-        (await here.call("EVALSHA_RO", shaOf(one), 1, key("k"))) === 1 ? true : null,
+      await until(
+        "the last script is applied",
+        async () => (await here.call("EVALSHA_RO", shaOf(one), 1, key("k"))) === 1,
       );
       await host.call("SCRIPT", "LOAD", "return 0");
       const replies = await here.pipeline([
@@ -230,10 +232,8 @@ export const SCENARIOS: readonly Scenario[] = [
       ]);
       await host.call("SCRIPT", "FLUSH");
       // A node looks scripts up in its own replicas, which may lag.
-      await eventually("the flush is applied", async () =>
-        /number_of_cached_scripts:0\b/.test((await here.call("INFO", "memory")) as string)
-          ? true
-          : null,
+      await until("the flush is applied", async () =>
+        /number_of_cached_scripts:0\b/.test((await here.call("INFO", "memory")) as string),
       );
       const flushed = await here.call("EVALSHA", shaOf(three), 1, key("k"));
       return [replies[0], replies[1], replies[5], grantOf(flushed)];
@@ -275,8 +275,8 @@ export const SCENARIOS: readonly Scenario[] = [
         ["AUTH", run, "secret"],
         ...["a", "b", "c"].map((name) => ["LOCK.ACQUIRE", key(name), "a", LONG_MS]),
       ]);
-      await eventually("the usage shows two locks", async () =>
-        String(await here.call("INFO", "keyspace")).includes("keys=2,") ? true : null,
+      await until("the usage shows two locks", async () =>
+        String(await here.call("INFO", "keyspace")).includes("keys=2,"),
       );
       return replies.slice(1).map(grantOf);
     },

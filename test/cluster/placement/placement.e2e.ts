@@ -2,7 +2,6 @@
 import * as assert from "uvu/assert";
 import { statusText } from "../../../src/cli/admin/status-text.ts";
 import {
-  eventually,
   fieldsOf,
   keyIn,
   move,
@@ -15,6 +14,7 @@ import { withPaxlockCluster, type PaxlockCluster } from "../../support/paxlock-c
 import { RespClient } from "../../support/resp-client.ts";
 import type { RespValue } from "../../support/resp3-reader.ts";
 import { suite } from "../../support/suite.ts";
+import { until } from "../../support/until.ts";
 import { SCENARIOS } from "./placement-scenarios.ts";
 
 /** Group 1 has the lower half of the slots, and group 2 the upper half. */
@@ -112,7 +112,7 @@ async function checkReports({ cluster, admin, hosts, others }: Layout): Promise<
     [other, 2, 1],
   ] as const) {
     const client = await cluster.node(node).client();
-    await eventually(`INFO of node ${node} counts hosted keys and all keys`, async () => {
+    await until(`INFO of node ${node} counts hosted keys and all keys`, async () => {
       const info = String(await client.call("INFO"));
       return info.includes(`hosted_groups:2\r\nhosted_keys:${keys}\r\n`) &&
         info.includes("db0:keys=3,")
@@ -168,9 +168,9 @@ async function checkReadiness({ cluster, hosts, others }: Layout): Promise<void>
     Array.isArray(await sentinel.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "locks")),
   ];
   const untilLeaderless = async (group: number): Promise<unknown> =>
-    eventually(`group ${group} has no leader`, async () => {
+    until(`group ${group} has no leader`, async () => {
       const metrics = await (await http(cluster, node, "GET", "/metrics")).text();
-      return metrics.includes(`paxlock_group_leaderless{group="${group}"} 1`) ? true : null;
+      return metrics.includes(`paxlock_group_leaderless{group="${group}"} 1`);
     });
   const ready = [200, "OK", "master", "ok", true];
   assert.equal(await health(), ready);

@@ -6,11 +6,12 @@ import { mkdir } from "node:fs/promises";
 import * as assert from "uvu/assert";
 import { Client } from "../../../src/client/client.ts";
 import { ManagedProcess } from "../../support/managed-process.ts";
-import { eventually, taken } from "../../support/moves.ts";
+import { taken } from "../../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../../support/paxlock-cluster.ts";
 import { paxlockCommand, runPaxlock } from "../../support/paxlock-process.ts";
 import type { RespClient } from "../../support/resp-client.ts";
 import { RespError } from "../../support/resp3-reader.ts";
+import { until } from "../../support/until.ts";
 import { Crowd, LONG_MS } from "../moves/moves-crowd.ts";
 import type { Load, Login } from "../scaling.ts";
 import {
@@ -96,8 +97,9 @@ async function withMisdirectedClients(
     const lock = await holder.acquire("misdirected", { ttlMs: 2 * LONG_MS });
     const waiting = waiter.acquire("misdirected", { ttlMs: LONG_MS, waitMs: Infinity });
     waiting.catch(() => undefined);
-    await eventually("the request is queued", async () =>
-      (await holder.queue("misdirected")).length === 1 ? true : null,
+    await until(
+      "the request is queued",
+      async () => (await holder.queue("misdirected")).length === 1,
     );
 
     await body();
@@ -147,9 +149,9 @@ async function split(cluster: PaxlockCluster, stray: RespClient): Promise<void> 
   await first.until(() => (listed.test(first.stdout) ? true : null), 120_000);
   assert.is((await first.end("SIGINT")).code, 130);
   // The status omits the split while group 0 has no leader.
-  await eventually("the status shows the split", async () => {
+  await until("the status shows the split", async () => {
     const { stdout } = await runPaxlock(["status", ...at(2)]);
-    return stdout.includes("~ under way: split of nodes 4-6 with tenant orders: ") ? true : null;
+    return stdout.includes("~ under way: split of nodes 4-6 with tenant orders: ");
   });
 
   await cluster.node(5).kill();
@@ -166,7 +168,7 @@ async function assertApart(cluster: PaxlockCluster): Promise<void> {
     ["paxlock", FIRST_NODES],
     ["paxlock-split1", NEW_NODES],
   ] as const) {
-    await eventually(`cluster ${name} is well`, async () => {
+    await until(`cluster ${name} is well`, async () => {
       const view = await cluster.view(nodes);
       const isWell = view?.cluster === name && view.problems.length === 0;
       return isWell && view.nodes.map(({ node }) => node).join() === nodes.join() ? true : null;

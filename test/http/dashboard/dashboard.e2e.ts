@@ -3,11 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Locator, Page } from "playwright-core";
 import * as assert from "uvu/assert";
 import type { ClusterPoint } from "../../../src/http/trend-points.ts";
-import { eventually, taken } from "../../support/moves.ts";
+import { taken } from "../../support/moves.ts";
 import { withPaxlock } from "../../support/paxlock-process.ts";
 import { freePort } from "../../support/ports.ts";
 import { RespClient } from "../../support/resp-client.ts";
 import { suite } from "../../support/suite.ts";
+import { until } from "../../support/until.ts";
 import { INCIDENT_KEY, playIncident } from "./incident.ts";
 import { loaded, SCREENS, withStage, type Stage } from "./stage.ts";
 
@@ -477,11 +478,9 @@ suite(
         await app.pipeline(
           Array.from({ length: 230 }, (_, id) => ["SET", `fill:${id}`, "me", "NX", "PX", 1]),
         );
-        await eventually("the events are stored", async () => {
+        await until("the events are stored", async () => {
           const response = await fetch(`${stage.origin}/v1/history?tenant=cache&count=1000`);
-          return (
-            (await response.text()).match(/"kind":"(expired|broken)"/g)?.length === 231 || null
-          );
+          return (await response.text()).match(/"kind":"(expired|broken)"/g)?.length === 231;
         });
         await stage.page("", async (page) => {
           const [actions, losses] = [
@@ -516,7 +515,7 @@ suite(
         });
         await other.call("SET", "_busy", "holder", ...LEASE);
         const afterMs = Date.now();
-        const busy = await eventually("node 1 has recorded the requests of node 3", async () => {
+        const busy = await until("node 1 has recorded the requests of node 3", async () => {
           await other.call("LOCK.ACQUIRE", "_busy", "waiter", 1_000, "WAIT", 300);
           await other.pipeline(Array.from({ length: 100 }, () => ["NO-SUCH-COMMAND"]));
           const response = await fetch(`${stage.origin}/v1/trends?afterMs=${afterMs}`);
@@ -692,10 +691,7 @@ suite(
             await stage.postgres.start();
             const history = async (): Promise<string> =>
               (await fetch(`${stage.origin}/v1/history?count=1`)).text();
-            await eventually(
-              "the gap is stored",
-              async () => (await history()).includes('"gap"') || null,
-            );
+            await until("the gap is stored", async () => (await history()).includes('"gap"'));
             await page.goto(stage.origin);
             await problems.getByText("The history has a gap").waitFor();
 

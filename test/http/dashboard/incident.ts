@@ -1,7 +1,7 @@
 /** An incident on one lock: a release, an expiry, a timeout, a revocation and a break. It ends with a holder and a queue. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HistoryAnswer } from "../../../src/base/history-query.ts";
-import { eventually } from "../../support/moves.ts";
+import { until } from "../../support/until.ts";
 import type { Stage } from "./stage.ts";
 
 export const INCIDENT_KEY = "invoice:4711";
@@ -57,9 +57,9 @@ export async function playIncident(stage: Stage, stepMs: number): Promise<void> 
   await queue(3);
   await after(3);
   // A timeline is built from several queries, which see different events while the export is running.
-  await eventually("the incident is stored", async () => {
+  await until("the incident is stored", async () => {
     const response = await fetch(`${stage.origin}/v1/history?key=${key}&at=now`);
     const { waiters = [] } = (await response.json()) as Partial<HistoryAnswer>;
-    return waiters.map(({ owner }) => owner).join() === "worker-4,worker-3" || null;
+    return waiters.map(({ owner }) => owner).join() === "worker-4,worker-3";
   });
 }
