@@ -161,7 +161,7 @@ export class MachineQueue {
         origins: NO_ORIGINS,
       };
       const startedMs = performance.now();
-      const replies = this.#machine.apply(entry, this.#machine.appliedSlot + 1);
+      const replies = this.#machine.apply(entry, this.#machine.appliedIndex + 1);
       took += performance.now() - startedMs;
       if (replies.some((reply) => reply === 0 || reply === null)) {
         throw new Error(`an operation did nothing: ${some[0]?.kind ?? ""}`);

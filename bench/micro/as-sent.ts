@@ -62,7 +62,7 @@ function casesOf(name: string, make: Make): Case[] {
     if (entry === null) throw new Error("the entry was not read");
     return entry;
   };
-  for (const bytes of entriesOf("NX")) machine.apply(read(bytes), machine.appliedSlot + 1);
+  for (const bytes of entriesOf("NX")) machine.apply(read(bytes), machine.appliedIndex + 1);
   const renewals = entriesOf("XX");
   const entries = renewals.map(read);
   const size = `${((renewals[0]?.length ?? 0) / BATCH).toFixed(0)} bytes`;
@@ -75,7 +75,7 @@ function casesOf(name: string, make: Make): Case[] {
       operations: BATCH,
       run: () => {
         const entry = entries[next()];
-        if (entry !== undefined) machine.apply(entry, machine.appliedSlot + 1);
+        if (entry !== undefined) machine.apply(entry, machine.appliedIndex + 1);
       },
     },
   ];

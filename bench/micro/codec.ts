@@ -84,7 +84,7 @@ function turnCases(): Case[] {
     origins: NO_ORIGINS,
   });
   const records = Array.from({ length: GROUPS }, (_, group) => {
-    return { group, slot: 123_456, ballot: 257, value };
+    return { group, index: 123_456, ballot: 257, value };
   });
   const writer = new ByteWriter();
   writeTurn(writer, 123_456, records);

@@ -59,7 +59,7 @@ function apply(machine: Machine, operations: readonly Operation[] | undefined): 
     proposal: null,
     origins: NO_ORIGINS,
   };
-  machine.apply(entry, machine.appliedSlot + 1);
+  machine.apply(entry, machine.appliedIndex + 1);
 }
 
 /** What one call of each case does, and how many operations that is. */

@@ -17,7 +17,7 @@ import { measureCases, type Case } from "../measure.ts";
 
 const GROUPS = 8;
 const BALLOT = 258 * 256 + 2;
-const SLOT = 1_234_567;
+const INDEX = 1_234_567;
 
 const acquire: Operation = {
   kind: "set",
@@ -37,13 +37,19 @@ function entryOf(count: number): Uint8Array {
     wallMs: 1_790_000_000_000,
     operations: Array.from({ length: count }, () => acquire),
     level: FEATURE_LEVEL,
-    proposal: { node: 2, boot: 12, number: SLOT, after: 0 },
+    proposal: { node: 2, boot: 12, number: INDEX, after: 0 },
     origins: NO_ORIGINS,
   });
 }
 
 function accept(group: number, value: Uint8Array): PeerMessage {
-  const message = { kind: "accept", ballot: BALLOT, slot: SLOT, value, chosen: SLOT - 1 } as const;
+  const message = {
+    kind: "accept",
+    ballot: BALLOT,
+    index: INDEX,
+    value,
+    chosen: INDEX - 1,
+  } as const;
   return { kind: "paxos", group, message };
 }
 
@@ -55,18 +61,18 @@ const messages: Readonly<Record<string, (group: number) => PeerMessage>> = {
   "accept of one SET": (group) => accept(group, single),
   "accept of 50 SET": (group) => accept(group, batch),
   accepted: (group) => {
-    return { kind: "paxos", group, message: { kind: "accepted", ballot: BALLOT, slot: SLOT } };
+    return { kind: "paxos", group, message: { kind: "accepted", ballot: BALLOT, index: INDEX } };
   },
   heartbeat: (group) => {
-    const message = { kind: "heartbeat", ballot: BALLOT, round: 9_000, chosen: SLOT } as const;
+    const message = { kind: "heartbeat", ballot: BALLOT, round: 9_000, chosen: INDEX } as const;
     return { kind: "paxos", group, message: { ...message, sentMs: 86_400_000.25 } };
   },
   "forward of a SET": (group) => {
-    const place = { group, boot: 12, sequence: SLOT, attempt: 1, floor: SLOT - 40 };
+    const place = { group, boot: 12, sequence: INDEX, attempt: 1, floor: INDEX - 40 };
     return { kind: "forward", ...place, read: false, deadlineMs: 5_000, operation: acquire };
   },
   "forwarded OK": (group) => {
-    const place = { group, boot: 12, sequence: SLOT, attempt: 1 };
+    const place = { group, boot: 12, sequence: INDEX, attempt: 1 };
     return { kind: "forwarded", ...place, outcome: "reply", reply: OK, leader: 0 };
   },
 };

@@ -30,7 +30,7 @@ function newMachine(group: number): Machine {
 
 function apply(machine: Machine, operations: readonly Operation[]): Reply {
   const stamps = { nowMs: 0, wallMs: 0, level: FEATURE_LEVEL, proposal: null, origins: NO_ORIGINS };
-  const [reply = null] = machine.apply({ ...stamps, operations }, machine.appliedSlot + 1);
+  const [reply = null] = machine.apply({ ...stamps, operations }, machine.appliedIndex + 1);
   return reply;
 }
 

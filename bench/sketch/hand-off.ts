@@ -26,8 +26,8 @@ interface Request {
 
 type Message =
   | { readonly kind: "asked"; readonly request: Request }
-  | { readonly kind: "append"; readonly slot: number; readonly request: Request }
-  | { readonly kind: "synced"; readonly slot: number }
+  | { readonly kind: "append"; readonly index: number; readonly request: Request }
+  | { readonly kind: "synced"; readonly index: number }
   | { readonly kind: "answer"; readonly client: number; readonly reply: string };
 
 const [port = "", file = "", peerPort = "", role = ""] = process.argv.slice(2);
@@ -87,10 +87,10 @@ function listen(from: Socket, onMessage: (message: Message) => void): void {
 class Leader {
   /** From 1 on. */
   readonly #links: Socket[] = [];
-  /** By slot: who has it on disk. */
+  /** By log index: who has it on disk. */
   readonly #open = new Map<number, { readonly request: Request; synced: number }>();
   readonly #queues = new Map<string, Request[]>();
-  #slot = 0;
+  #index = 0;
   #token = 0;
 
   joined(link: Socket): void {
@@ -98,26 +98,26 @@ class Leader {
     const node = this.#links.length;
     listen(link, (message) => {
       if (message.kind === "asked") this.ask({ ...message.request, node });
-      if (message.kind === "synced") this.#synced(message.slot);
+      if (message.kind === "synced") this.#synced(message.index);
     });
   }
 
   ask(request: Request): void {
-    this.#slot += 1;
-    const slot = this.#slot;
-    this.#open.set(slot, { request, synced: 0 });
-    for (const link of this.#links) send(link, { kind: "append", slot, request });
+    this.#index += 1;
+    const index = this.#index;
+    this.#open.set(index, { request, synced: 0 });
+    for (const link of this.#links) send(link, { kind: "append", index, request });
     log.append(request, () => {
-      this.#synced(slot);
+      this.#synced(index);
     });
   }
 
-  #synced(slot: number): void {
-    const found = this.#open.get(slot);
+  #synced(index: number): void {
+    const found = this.#open.get(index);
     if (found === undefined) return;
     found.synced += 1;
     if (found.synced < MAJORITY) return;
-    this.#open.delete(slot);
+    this.#open.delete(index);
     this.#apply(found.request);
   }
 
@@ -185,9 +185,9 @@ if (role === "leads") {
   listen(leader, (message) => {
     if (message.kind === "answer") answer(message.client, message.reply);
     if (message.kind !== "append") return;
-    const { slot, request } = message;
+    const { index, request } = message;
     log.append(request, () => {
-      send(leader, { kind: "synced", slot });
+      send(leader, { kind: "synced", index });
     });
   });
   leader.once("connect", () => {

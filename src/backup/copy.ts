@@ -2,7 +2,7 @@
  * A *copy* is the state of a cluster as recovery reads it, from a backup file or from the data directories of
  * surviving nodes. It never contains the latest grants, and its groups were copied at slightly different times.
  */
-import type { GroupId, Millis, Slot, WallMillis } from "../base/ids.ts";
+import type { GroupId, Millis, LogIndex, WallMillis } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
 import type { RowWrite } from "../base/ports.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
@@ -16,7 +16,7 @@ import type { Member } from "../paxos/members.ts";
 /** The checkpoint of one group, from which a copy is built. */
 export interface GroupSnapshot {
   readonly id: GroupId;
-  readonly appliedSlot: Slot;
+  readonly appliedIndex: LogIndex;
   /** The snapshot has every write that was acknowledged before this time. 0 if no such time is known. */
   readonly wallMs: WallMillis;
   /** See `wire/state-codec.ts`. */
@@ -27,7 +27,7 @@ export interface GroupSnapshot {
 
 export interface CopiedGroup {
   readonly id: GroupId;
-  readonly appliedSlot: Slot;
+  readonly appliedIndex: LogIndex;
   /** See {@link GroupSnapshot.wallMs}. */
   readonly wallMs: WallMillis;
   readonly level: number;

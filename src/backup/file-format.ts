@@ -5,7 +5,7 @@
  * file    = "PAXLOCKB"  version:u32  check:u32  header  (group | rows) …  trailer
  * frame   = kind:u8  size:u32  check:u32  payload  check:u32
  * header  = frame 1:  clusterId:text  foundingGroups:varint  level:varint  createdBy:text  address:text
- * group   = frame 2:  id:varint  appliedSlot:varint  wallMs:number  meta
+ * group   = frame 2:  id:varint  appliedIndex:varint  wallMs:number  meta
  * rows    = frame 3:  id:varint  block
  * trailer = frame 4:  the number of earlier frames:varint
  * ```
@@ -68,10 +68,10 @@ export class BackupEncoder {
     return file.written();
   }
 
-  group({ id, appliedSlot, wallMs, meta }: BackupGroup): Uint8Array {
+  group({ id, appliedIndex, wallMs, meta }: BackupGroup): Uint8Array {
     return this.#frame(FRAME.group, (writer) => {
       writer.varint(id);
-      writer.varint(appliedSlot);
+      writer.varint(appliedIndex);
       writer.number(wallMs);
       writer.bytes(meta);
     });
@@ -129,8 +129,8 @@ export function decodeHeader(payload: Uint8Array): BackupHeader | null {
 export function decodeGroup(payload: Uint8Array): BackupGroup | null {
   const reader = new ByteReader(payload);
   const id = reader.varint();
-  const appliedSlot = reader.varint();
+  const appliedIndex = reader.varint();
   const wallMs = reader.number();
   const meta = reader.bytes(reader.remaining);
-  return reader.failed() || id >= GROUPS_MAX ? null : { id, appliedSlot, wallMs, meta };
+  return reader.failed() || id >= GROUPS_MAX ? null : { id, appliedIndex, wallMs, meta };
 }

@@ -28,7 +28,7 @@ export class GroupContents {
 
   /** Throws {@link CopyError}. */
   constructor(snapshot: GroupSnapshot, foundingGroups: number) {
-    const { id, appliedSlot, wallMs } = snapshot;
+    const { id, appliedIndex, wallMs } = snapshot;
     this.#snapshot = snapshot;
     const decoded = decodeGroupMeta(snapshot.meta);
     if (decoded === null) throw this.#damaged("its metadata cannot be read");
@@ -50,8 +50,8 @@ export class GroupContents {
       foundingOwnership(id, foundingGroups);
     this.slots = slots;
     const { level, tokenEpoch, tokenCounter, nextRow } = meta;
-    const lockVersion = appliedSlot + facts.versionBase;
-    this.head = { id, appliedSlot, wallMs, level, tokenEpoch, tokenCounter, nextRow, lockVersion };
+    const lockVersion = appliedIndex + facts.versionBase;
+    this.head = { id, appliedIndex, wallMs, level, tokenEpoch, tokenCounter, nextRow, lockVersion };
   }
 
   /** Yields the rows that a slot move would carry. Throws {@link CopyError}. */

@@ -64,9 +64,9 @@ export class StepFailed extends Error {}
 
 /** Identifies a copy, so that a cluster never receives parts of two. A cancelled id is never used again. */
 function restoreIdOf({ clusterId, groups }: ClusterCopy, reports: Reports): string {
-  const positions = groups.map(({ id, appliedSlot, tokenCounter }) => [
+  const positions = groups.map(({ id, appliedIndex, tokenCounter }) => [
     id,
-    appliedSlot,
+    appliedIndex,
     tokenCounter,
   ]);
   const first = `${clusterId}@${sha1Hex(positions.join(" ")).slice(0, 12)}`;

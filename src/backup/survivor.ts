@@ -6,8 +6,8 @@
  */
 import { BugError } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
-import type { GroupId, Slot, WallMillis } from "../base/ids.ts";
-import { WINDOW_SLOTS } from "../base/limits.ts";
+import type { GroupId, LogIndex, WallMillis } from "../base/ids.ts";
+import { WINDOW_ENTRIES } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery, RowWrite } from "../base/ports.ts";
 import type { Entry } from "../machine/entry.ts";
 import type { Machine } from "../machine/machine.ts";
@@ -25,10 +25,10 @@ import type { GroupSnapshot } from "./copy.ts";
 import { CopyError } from "./copy.ts";
 import { checkLevel } from "./group-contents.ts";
 
-type Checkpoint = Pick<GroupSnapshot, "appliedSlot" | "meta" | "rows">;
+type Checkpoint = Pick<GroupSnapshot, "appliedIndex" | "meta" | "rows">;
 
 /** The accepted records of one group by log index. */
-type Log = ReadonlyMap<Slot, AcceptedRecord>;
+type Log = ReadonlyMap<LogIndex, AcceptedRecord>;
 
 /**
  * Returns a snapshot of each group that the node hosted. `obsolete` may list records that checkpoints have replaced,
@@ -43,26 +43,26 @@ export function survivorSnapshots(
   const startTimes: WallMillis[] = [];
   let membersMax = 0;
   for (let id = 0; id < recovery.groups; id += 1) {
-    const log = new Map<Slot, AcceptedRecord>();
-    for (const record of obsolete) if (record.group === id) log.set(record.slot, record);
-    recovery.log(id, (record) => log.set(record.slot, record));
+    const log = new Map<LogIndex, AcceptedRecord>();
+    for (const record of obsolete) if (record.group === id) log.set(record.index, record);
+    recovery.log(id, (record) => log.set(record.index, record));
     const stored = readCheckpoint(recovery, id);
     const hasBegun = recovery.dropped(id) === null && (log.has(1) || recovery.promise(id) > 0);
     if (stored === null && !hasBegun) continue;
-    const storedSlot = stored?.appliedSlot ?? 0;
-    let last = storedSlot;
+    const storedIndex = stored?.appliedIndex ?? 0;
+    let last = storedIndex;
     while (log.has(last + 1)) last += 1;
     const state =
-      stored !== null && last === storedSlot
+      stored !== null && last === storedIndex
         ? stored
         : replay(() => newMachine(id), { id, stored, log, last });
     const members = decodeGroupMeta(state.meta)?.members.length ?? 0;
-    const committed = members === 1 ? last : committedThrough(log, storedSlot, state.appliedSlot);
-    const entry = datingEntry(log, committed, state.appliedSlot);
+    const committed = members === 1 ? last : committedThrough(log, storedIndex, state.appliedIndex);
+    const entry = datingEntry(log, committed, state.appliedIndex);
     snapshots.push({ id, ...state, wallMs: entry?.wallMs ?? 0 });
     membersMax = Math.max(membersMax, members);
     // Group time falls behind at each failover, by as long as the group has been idle, so the oldest entry is used.
-    const oldest = datingEntry(log, 0, state.appliedSlot);
+    const oldest = datingEntry(log, 0, state.appliedIndex);
     if (oldest !== null) startTimes.push(oldest.wallMs - oldest.nowMs);
   }
   // A single node misses no entry, so its idle groups are as recent as its busiest one.
@@ -79,7 +79,7 @@ export function survivorSnapshots(
  * the newer one has every write of an older replica.
  */
 export function newerSnapshot(a: GroupSnapshot, b: GroupSnapshot): GroupSnapshot {
-  const isSecondNewer = (b.appliedSlot - a.appliedSlot || b.wallMs - a.wallMs) > 0;
+  const isSecondNewer = (b.appliedIndex - a.appliedIndex || b.wallMs - a.wallMs) > 0;
   const [newer, older] = isSecondNewer ? [b, a] : [a, b];
   return newer.wallMs === 0 ? { ...newer, wallMs: older.wallMs } : newer;
 }
@@ -94,26 +94,26 @@ function readCheckpoint(recovery: Recovery, id: GroupId): Checkpoint | null {
     scratch.bytes(bytes);
     rows.endRow();
   });
-  return { appliedSlot: checkpoint.appliedSlot, meta: Uint8Array.from(checkpoint.meta), rows };
+  return { appliedIndex: checkpoint.appliedIndex, meta: Uint8Array.from(checkpoint.meta), rows };
 }
 
 /** A leader proposes an entry only after its own entry one window earlier has been committed. */
-function committedThrough(log: Log, storedSlot: Slot, last: Slot): Slot {
-  for (let slot = last - WINDOW_SLOTS; slot > storedSlot; slot -= 1) {
-    if (log.get(slot)?.ballot === log.get(slot + WINDOW_SLOTS)?.ballot) return slot;
+function committedThrough(log: Log, storedIndex: LogIndex, last: LogIndex): LogIndex {
+  for (let index = last - WINDOW_ENTRIES; index > storedIndex; index -= 1) {
+    if (log.get(index)?.ballot === log.get(index + WINDOW_ENTRIES)?.ballot) return index;
   }
-  return storedSlot;
+  return storedIndex;
 }
 
 /**
  * Returns the last committed entry, whose wall time dates the snapshot. A later entry proves nothing, because a deposed
  * leader may have stamped it long after its successor took over. If the log has no committed entry, the oldest is used.
  */
-function datingEntry(log: Log, committed: Slot, last: Slot): Entry | null {
-  const slots = [...log.keys()].sort((a, b) => a - b);
-  const earlier = slots.filter((slot) => slot <= committed).reverse();
-  for (const slot of [...earlier, ...slots.filter((one) => one > committed && one <= last)]) {
-    const entry = decodeEntry(log.get(slot)?.value ?? new Uint8Array());
+function datingEntry(log: Log, committed: LogIndex, last: LogIndex): Entry | null {
+  const indexes = [...log.keys()].sort((a, b) => a - b);
+  const earlier = indexes.filter((index) => index <= committed).reverse();
+  for (const index of [...earlier, ...indexes.filter((one) => one > committed && one <= last)]) {
+    const entry = decodeEntry(log.get(index)?.value ?? new Uint8Array());
     if (entry !== null && entry.wallMs > 0) return entry;
   }
   return null;
@@ -124,25 +124,25 @@ interface Replay {
   readonly stored: Checkpoint | null;
   readonly log: Log;
   /** The last log index to apply. The log has no gap before it. */
-  readonly last: Slot;
+  readonly last: LogIndex;
 }
 
 function replay(newMachine: () => Machine, job: Replay): Checkpoint {
   const { id, stored, log, last } = job;
   const machine = newMachine();
   let members = stored === null ? [] : restore(machine, id, stored);
-  for (let slot = machine.appliedSlot + 1; slot <= last; slot += 1) {
-    const value = log.get(slot)?.value ?? new Uint8Array();
+  for (let index = machine.appliedIndex + 1; index <= last; index += 1) {
+    const value = log.get(index)?.value ?? new Uint8Array();
     checkLevel(featureLevelOf(value));
     const changed = isMembersValue(value) ? decodeMembers(value) : null;
     const entry = value.length === 0 || changed !== null ? machine.gapEntry() : decodeEntry(value);
-    if (entry === null) throw new CopyError(`log index ${slot} of group ${id} cannot be read`);
+    if (entry === null) throw new CopyError(`log index ${index} of group ${id} cannot be read`);
     try {
-      machine.apply(entry, slot);
+      machine.apply(entry, index);
     } catch (thrown) {
       if (!(thrown instanceof BugError)) throw thrown;
       // Entries of different leaders may contradict each other if one of them was never committed.
-      return replay(newMachine, { ...job, last: slot - 1 });
+      return replay(newMachine, { ...job, last: index - 1 });
     }
     if (changed === null) continue;
     const before = members.length > 0 ? members : changed.filter(({ voter }) => voter);
@@ -152,7 +152,7 @@ function replay(newMachine: () => Machine, job: Replay): Checkpoint {
   const { meta, changed, removed } = machine.checkpoints.take(Infinity);
   const rows = merged(stored?.rows ?? [], encodeRows(changed, removed));
   return {
-    appliedSlot: machine.appliedSlot,
+    appliedIndex: machine.appliedIndex,
     meta: encodeGroupMeta({ machine: meta, members }),
     rows: RowBlocks.of(rows, new ByteWriter()),
   };
@@ -176,7 +176,7 @@ function restore(machine: Machine, id: GroupId, stored: Checkpoint): readonly Me
       throw damaged(`row ${row} cannot be loaded`);
     }
   }
-  const fault = machine.checkpoints.finishRestore(stored.appliedSlot);
+  const fault = machine.checkpoints.finishRestore(stored.appliedIndex);
   if (fault !== null) throw damaged(fault);
   return meta.members;
 }

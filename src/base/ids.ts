@@ -7,7 +7,7 @@ export type NodeId = number;
 export type GroupId = number;
 
 /** A position in a group's log, from 1. */
-export type Slot = number;
+export type LogIndex = number;
 
 /** One of 16384 key buckets: CRC16 of the key or of its `{tag}`. */
 export type HashSlot = number;

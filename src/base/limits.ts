@@ -22,7 +22,7 @@ export const ENTRY_OPERATIONS_MAX = 4096;
  * With 50 clients and a 40 ms round trip, the median latency is 78 ms with one entry, 46 ms with four and 41 ms with
  * eight. Sixteen are no better.
  */
-export const WINDOW_SLOTS = 8;
+export const WINDOW_ENTRIES = 8;
 
 /**
  * How often a leader sends entries to the followers that it does not need for a majority. They lag by this interval,
@@ -37,7 +37,7 @@ export const RELAY_INTERVAL_MS = 4;
 export const GATHERED_OPERATIONS = 64;
 
 /** Batches wait for more operations only if the best commit time is within this limit, which caps the added latency. */
-export const GATHERING_SLOT_MS_MAX = 1.5;
+export const GATHERING_ENTRY_MS_MAX = 1.5;
 
 /** From this many groups on, followers apply small entries in batches: see `replica/commit-lag.ts`. */
 export const COMMIT_LAG_GROUPS_MIN = 32;
@@ -58,7 +58,7 @@ export const UNHURRIED_LOG_BYTES_MAX = 256 * 1024;
  * Log entries in flight in a single-node group. The disk handles one commit at a time, so a second batch fills while
  * the first is written. More entries would only make the batches smaller.
  */
-export const LONE_WINDOW_SLOTS = 2;
+export const LONE_WINDOW_ENTRIES = 2;
 
 /**
  * HTTP connections. At the limit, the node closes the longest-idle connection of the client group with the most
@@ -247,7 +247,7 @@ export const FORWARDED_NODE_OPERATIONS_MAX = 131_072;
 export const CATCH_UP_BYTES_MAX = 32 * 1024 * 1024;
 
 /** Applied entries that a group keeps for lagging peers: about a minute of a busy group. */
-export const CATCH_UP_SLOTS_MAX = 8_192;
+export const CATCH_UP_ENTRIES_MAX = 8_192;
 
 /**
  * Size of the records waiting for the disk at which a node stops accepting entries from its leaders. A stalled disk

@@ -6,7 +6,7 @@
  * virtual time and injected faults. Ports use callbacks instead of promises, so that the simulator controls
  * the order of completions.
  */
-import type { Ballot, GroupId, Millis, NodeId, Slot, WallMillis } from "./ids.ts";
+import type { Ballot, GroupId, Millis, NodeId, LogIndex, WallMillis } from "./ids.ts";
 import type { Lineage } from "./lineage.ts";
 import type { Roster } from "./roster.ts";
 
@@ -48,7 +48,7 @@ export interface Scheduler {
  */
 export interface AcceptedRecord {
   readonly group: GroupId;
-  readonly slot: Slot;
+  readonly index: LogIndex;
   readonly ballot: Ballot;
   /** The entry's bytes, opaque here. They also go to peers, so nobody may ever change them. */
   readonly value: Uint8Array;
@@ -69,23 +69,23 @@ export interface RowWrite {
 
 /**
  * Changes of a group's applied state since the checkpoint before, taken between two applies.
- * The rows and the applied slot become durable together or not at all.
+ * The rows and the applied log index become durable together or not at all.
  */
 export interface StateWrite {
   readonly group: GroupId;
-  /** The state includes every entry up to and including this slot. */
-  readonly appliedSlot: Slot;
+  /** The state includes every entry up to and including this log index. */
+  readonly appliedIndex: LogIndex;
   /** As `wire/state-codec.ts` makes it, checksum at the end. */
   readonly meta: Uint8Array;
   /** May be walked through again, as a write that failed is tried again. */
   readonly rows: Iterable<RowWrite>;
-  /** Log records of this group with `slot` at or below this may be dropped; at most `appliedSlot`. */
-  readonly cutThrough: Slot;
+  /** Log records of this group with `index` at or below this may be dropped; at most `appliedIndex`. */
+  readonly cutThrough: LogIndex;
 }
 
 /** One disk commit: everything all groups of the node want durable in this turn. Atomic. */
 export interface Commit {
-  /** Newly accepted values, in the order accepted; a slot may come again under a higher ballot. */
+  /** Newly accepted values, in the order accepted; a log index may come again under a higher ballot. */
   readonly log: readonly AcceptedRecord[];
   /** New promises; the newest per group replaces the one before. */
   readonly promises: readonly PromiseRecord[];
@@ -97,7 +97,7 @@ export interface DropMark {
   /** The highest ballot that the replica had promised. */
   readonly promised: Ballot;
   /** The replica had accepted nothing after this log index. A new replica must start from a snapshot that includes it. */
-  readonly through: Slot;
+  readonly through: LogIndex;
 }
 
 /** Told how a write ended: null when it is durable, else why nothing of it may be relied on. */
@@ -156,7 +156,7 @@ export interface StoredRow {
 
 /** One checkpoint of a group, as it stays while newer ones are made. */
 export interface SnapshotView {
-  readonly appliedSlot: Slot;
+  readonly appliedIndex: LogIndex;
   readonly meta: Uint8Array;
   /**
    * The next rows, by ascending id: at least one, and more while they fit into `bytesMax`; none at
@@ -175,11 +175,15 @@ export interface SnapshotInstall {
   /** Adds rows, by ascending id over all calls. One call of the install is in flight at a time. */
   rows(rows: readonly StoredRow[], done: Stored): void;
   /**
-   * Swaps the new state in. Log records of the group at or below `appliedSlot` mean nothing from then
+   * Swaps the new state in. Log records of the group at or below `appliedIndex` mean nothing from then
    * on. May be tried again when it has failed.
    */
   finish(
-    head: { readonly appliedSlot: Slot; readonly meta: Uint8Array; readonly cutThrough: Slot },
+    head: {
+      readonly appliedIndex: LogIndex;
+      readonly meta: Uint8Array;
+      readonly cutThrough: LogIndex;
+    },
     done: Stored,
   ): void;
   /** Gives it up; what was written is cleared away. Not after a durable {@link finish}. */
@@ -194,8 +198,8 @@ export interface Recovery {
   promise(group: GroupId): Ballot;
   /** The mark of the last replica of the group that this node deleted, or null. */
   dropped(group: GroupId): DropMark | null;
-  /** The newest checkpoint of a group, or null: `(appliedSlot, meta)`. */
-  checkpoint(group: GroupId): { readonly appliedSlot: Slot; readonly meta: Uint8Array } | null;
+  /** The newest checkpoint of a group, or null: `(appliedIndex, meta)`. */
+  checkpoint(group: GroupId): { readonly appliedIndex: LogIndex; readonly meta: Uint8Array } | null;
   /**
    * Calls `visit` with each state row of the group, in order of row id, its checksum verified. The
    * bytes are valid during the call only.
@@ -203,7 +207,7 @@ export interface Recovery {
   rows(group: GroupId, visit: (row: number, bytes: Uint8Array) => void): void;
   /**
    * Calls `visit` with each log record of the group above its last cut, in the order written. A
-   * slot may come several times; the last one is the one with the highest ballot.
+   * log index may come several times; the last one is the one with the highest ballot.
    */
   log(group: GroupId, visit: (record: AcceptedRecord) => void): void;
   /** The error that ends a start whose reader found that `place` of what it was given is not whole. */

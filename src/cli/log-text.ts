@@ -2,7 +2,7 @@
 import { unreachable } from "../base/assert.ts";
 import type { ClientIdentity } from "../base/client-identity.ts";
 import { describeClient } from "../base/client-identity.ts";
-import type { GroupId, Slot } from "../base/ids.ts";
+import type { GroupId, LogIndex } from "../base/ids.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { OperationOrigin, Proposal } from "../machine/entry.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
@@ -25,13 +25,14 @@ export interface GroupHead {
   /** The newest checkpoint, or null. */
   readonly checkpoint: CheckpointLine | null;
   /** Present if this node has deleted a replica of the group: the last log index of that replica. */
-  readonly droppedThrough?: Slot;
+  readonly droppedThrough?: LogIndex;
 }
 
 /** The metadata of a checkpoint. */
 export interface CheckpointLine {
   /** The last log index that the checkpoint includes. */
-  readonly slot: Slot;
+  /** The name is part of the released JSON output. */
+  readonly slot: LogIndex;
   /** The group time of the last included entry. */
   readonly nowMs: number;
   readonly rows: number;
@@ -45,7 +46,8 @@ export interface CheckpointLine {
 export interface RecordLine {
   readonly kind: "record";
   readonly group: GroupId;
-  readonly slot: Slot;
+  /** The name is part of the released JSON output. */
+  readonly slot: LogIndex;
   readonly ballot: string;
   readonly bytes: number;
   readonly value: RecordValue;
@@ -78,7 +80,7 @@ export type DumpLine = GroupHead | RecordLine;
 export interface DumpRange {
   /** Null: all groups. */
   readonly group: GroupId | null;
-  readonly from: Slot;
+  readonly from: LogIndex;
 }
 
 /** Calls `visit` for each selected line, group by group, with records in write order. */
@@ -98,7 +100,7 @@ export function dump(
       ...(mark === null ? {} : { droppedThrough: mark.through }),
     });
     recovery.log(group, (record) => {
-      if (record.slot >= from) visit(recordLine(record));
+      if (record.index >= from) visit(recordLine(record));
     });
   }
 }
@@ -110,7 +112,7 @@ function checkpointLine(recovery: Recovery, group: GroupId): CheckpointLine | nu
   if (meta === null) throw recovery.damage(`the checkpoint of group ${group}`, "it is malformed");
   const { machine, members } = meta;
   return {
-    slot: checkpoint.appliedSlot,
+    slot: checkpoint.appliedIndex,
     nowMs: machine.nowMs,
     rows: machine.storedRows,
     grants: machine.tokenCounter,
@@ -118,11 +120,11 @@ function checkpointLine(recovery: Recovery, group: GroupId): CheckpointLine | nu
   };
 }
 
-function recordLine({ group, slot, ballot, value }: AcceptedRecord): RecordLine {
+function recordLine({ group, index, ballot, value }: AcceptedRecord): RecordLine {
   return {
     kind: "record",
     group,
-    slot,
+    slot: index,
     ballot: describeBallot(ballot),
     bytes: value.length,
     value: valueOf(value),

@@ -86,7 +86,7 @@ export class MemoryShares {
     for (const group of this.#context.groups) {
       if (!this.#isOn(node, group)) continue;
       const { hosted, summary } = group;
-      if (hosted === null && summary.appliedSlot === 0) usage.isIncomplete = true;
+      if (hosted === null && summary.appliedIndex === 0) usage.isIncomplete = true;
       usage.bytes += summary.stateBytes;
       if (summary.slots.size > 0) usage.growing += 1;
     }

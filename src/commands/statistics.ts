@@ -21,8 +21,8 @@ export interface ServerStatistics {
 
 export interface GroupStatistics {
   readonly group: GroupId;
-  readonly appliedSlot: number;
-  readonly chosenSlot: number;
+  readonly appliedIndex: number;
+  readonly chosenIndex: number;
   /** Formatted as `round.node`, or `-` if there is no ballot yet. */
   readonly ballot: string;
   /** 0 if no leader is known. */

@@ -6,7 +6,7 @@
  * The inbox drops all messages of an abandoned group, so its replica casts no more votes even before it has stopped.
  */
 import { BugError } from "../base/assert.ts";
-import type { GroupId, Slot } from "../base/ids.ts";
+import type { GroupId, LogIndex } from "../base/ids.ts";
 import type { DropMark } from "../base/ports.ts";
 import type { SurvivingReplica } from "../cluster/abandon/survivors.ts";
 import type { AbandonedGroup } from "../machine/cluster-map.ts";
@@ -76,8 +76,8 @@ export class AbandonedReplicas {
     const running = this.#replica.find(group);
     const machine = (running ?? this.#stopped.get(group))?.machine;
     if (machine === undefined) return null;
-    const { inspect, appliedSlot } = machine;
-    const lastIndex = appliedSlot + (running === undefined ? 0 : acceptedTail(running).length);
+    const { inspect, appliedIndex } = machine;
+    const lastIndex = appliedIndex + (running === undefined ? 0 : acceptedTail(running).length);
     return { isStopped: running === undefined, lastIndex, state: inspect };
   }
 
@@ -87,7 +87,7 @@ export class AbandonedReplicas {
    */
   #stop(group: GroupReplica): void {
     const { id, paxos, machine } = group;
-    const mark = { group: id, promised: paxos.promised, through: paxos.nextSlot - 1 };
+    const mark = { group: id, promised: paxos.promised, through: paxos.nextIndex - 1 };
     group.close();
     this.#hooks.detach(id);
     this.#replica.stopGroup(group);
@@ -97,15 +97,15 @@ export class AbandonedReplicas {
 }
 
 interface Accepted {
-  readonly slot: Slot;
+  readonly index: LogIndex;
   readonly value: Uint8Array;
 }
 
 function applyAll(machine: Machine, tail: readonly Accepted[]): void {
   try {
-    for (const { slot, value } of tail) {
+    for (const { index, value } of tail) {
       const entry = value.length === 0 || isMembersValue(value) ? null : decodeEntry(value);
-      if (entry !== null) machine.apply(entry, slot);
+      if (entry !== null) machine.apply(entry, index);
     }
   } catch (thrown) {
     // Entries of different leaders may contradict each other if one of them was never committed. The rest is not used.
@@ -116,9 +116,9 @@ function applyAll(machine: Machine, tail: readonly Accepted[]): void {
 /** Returns the entries that follow the applied state, up to the first gap in the log. */
 function acceptedTail({ paxos, machine }: GroupReplica): Accepted[] {
   const tail = [];
-  for (let slot = machine.appliedSlot + 1; ; slot += 1) {
-    const value = paxos.acceptedAt(slot);
+  for (let index = machine.appliedIndex + 1; ; index += 1) {
+    const value = paxos.acceptedAt(index);
     if (value === undefined) return tail;
-    tail.push({ slot, value });
+    tail.push({ index, value });
   }
 }

@@ -4,7 +4,7 @@
  * A replica makes Paxos promises, which must be found again after a restart. It is therefore created only when the map
  * that lists its members is in a checkpoint on this node's disk.
  */
-import type { GroupId, Slot } from "../base/ids.ts";
+import type { GroupId, LogIndex } from "../base/ids.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import { foundedGroups, foundersOf } from "../machine/cluster-map.ts";
 import { partOfNode } from "../machine/split/sides.ts";
@@ -25,7 +25,7 @@ export class GroupFounder {
   readonly #replica: Replica;
   readonly #create: CreateGroup;
   /** A map with new groups, and the log index of group 0 that must be checkpointed before they are created. */
-  #pending: { readonly map: ClusterMap; readonly slot: Slot } | null = null;
+  #pending: { readonly map: ClusterMap; readonly index: LogIndex } | null = null;
 
   constructor(context: Context, replica: Replica, create: CreateGroup) {
     this.#context = context;
@@ -44,8 +44,8 @@ export class GroupFounder {
     // After the point of no return, the map that a leaving node has may list new groups of the other cluster.
     if (foundedGroups(map) <= groupCount || partOfNode(map, self) !== undefined) return;
     const { summary, checkpoints } = this.#replica.group(0);
-    const pending = (this.#pending ??= { map, slot: summary.appliedSlot });
-    if (checkpoints.durableSlot < pending.slot) {
+    const pending = (this.#pending ??= { map, index: summary.appliedIndex });
+    if (checkpoints.durableIndex < pending.index) {
       this.#replica.wantCheckpoint(0);
       return;
     }

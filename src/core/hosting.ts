@@ -32,7 +32,7 @@ export interface HostingHooks {
   /** Sends the group's requests to other nodes from now on. */
   detach(group: GroupId): void;
   /** Returns the members that the group's leader last announced, as of a committed log index. */
-  announced(group: GroupId): { readonly members: readonly Member[]; readonly appliedSlot: number };
+  announced(group: GroupId): { readonly members: readonly Member[]; readonly appliedIndex: number };
 }
 
 export class Hosting {
@@ -79,10 +79,10 @@ export class Hosting {
       (message.kind === "probe" && hostsOf(routes.map, group).includes(self));
     if (!isCalled) return;
     const oldest = Math.max(1, mark.through);
-    const slot = Math.max(oldest, message.kind === "heartbeat" ? message.chosen : 0);
-    this.#replica.fetchSnapshot(from, slot, {
+    const index = Math.max(oldest, message.kind === "heartbeat" ? message.chosen : 0);
+    this.#replica.fetchSnapshot(from, index, {
       id: group,
-      machine: { appliedSlot: oldest - 1, featureLevel: catalog.releaseLevel },
+      machine: { appliedIndex: oldest - 1, featureLevel: catalog.releaseLevel },
       requiredMember: self,
       pauseApplying: () => undefined,
       resumeApplying: () => undefined,
@@ -100,14 +100,14 @@ export class Hosting {
    * The announcement also reaches a node that was down while it was replaced, and whose log still lists it.
    */
   #isRemoved({ id, machine, paxos }: GroupReplica): boolean {
-    const { members, appliedSlot } = this.#hooks.announced(id);
+    const { members, appliedIndex } = this.#hooks.announced(id);
     if (members.length === 0 || this.#isAmong(members)) return false;
-    return appliedSlot >= machine.appliedSlot && !paxos.changesMembersAfter(appliedSlot);
+    return appliedIndex >= machine.appliedIndex && !paxos.changesMembersAfter(appliedIndex);
   }
 
   /** True for the empty replicas that a new node creates before it learns that the cluster uses placement. */
   #isUnused({ paxos }: GroupReplica): boolean {
-    return paxos.nextSlot === 1 && !this.#isAmong(paxos.members);
+    return paxos.nextIndex === 1 && !this.#isAmong(paxos.members);
   }
 
   #isAmong(members: readonly Member[]): boolean {
@@ -117,7 +117,7 @@ export class Hosting {
   /** A crash before the mark is durable restores the whole replica, which is then dropped again. */
   #drop(group: GroupReplica): void {
     const { id, paxos } = group;
-    const mark = { group: id, promised: paxos.promised, through: paxos.nextSlot - 1 };
+    const mark = { group: id, promised: paxos.promised, through: paxos.nextIndex - 1 };
     group.close();
     this.#hooks.detach(id);
     this.#replica.removeGroup(mark, () => {

@@ -307,7 +307,7 @@ export class NodeCore implements NodeContext {
     if (group === undefined) return;
     group.close("abandoned");
     this.locks.requests.groupAbandoned(id);
-    this.events.deliverRemoteGap(id, group.summary.appliedSlot, null);
+    this.events.deliverRemoteGap(id, group.summary.appliedIndex, null);
   }
 
   #separate(parts: readonly ForeignPart[], lineage: Lineage, hasSwitched: boolean): void {
@@ -605,7 +605,7 @@ export class NodeCore implements NodeContext {
   #hostingHooks(): HostingHooks {
     return {
       attach: (seed) =>
-        this.remote.whenDelivered(seed.id, seed.snapshot?.machine.appliedSlot ?? 0, () => {
+        this.remote.whenDelivered(seed.id, seed.snapshot?.machine.appliedIndex ?? 0, () => {
           if (this.isStopping) return;
           const created = this.options.newGroup(seed);
           const replica = this.replica.addGroup(created, this.group(seed.id).forwards);

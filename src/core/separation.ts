@@ -6,7 +6,7 @@
  * cluster id, map and members. The snapshot comes from the seed in the old group 0, or from a node that has switched.
  * The two logs are far apart, and a node never gives a message of one log to its acceptor of the other.
  */
-import type { GroupId, NodeId, Slot } from "../base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import type { Lineage } from "../base/lineage.ts";
 import { clusterIdOf } from "../cluster/status/status.ts";
 import type { ClusterMap, ForeignPart } from "../machine/cluster-map.ts";
@@ -76,7 +76,7 @@ export class Separation {
     this.#replica.fetchSnapshot(self, index, group);
     this.#replica.received(self, {
       ...{ kind: "snapshot-chunk", group: 0, transfer: 0, index: 0, last: true },
-      appliedSlot: index,
+      appliedIndex: index,
       meta: encodeGroupMeta({ machine: meta, members }),
       rows: changed.map((row) => ({ row: row.row, bytes: encodeStateRow(row) })),
     });
@@ -98,7 +98,7 @@ export class Separation {
     const index = indexOf(message);
     if (index === null) return false;
     const group = this.#replica.group(0);
-    const distance = index - group.machine.appliedSlot;
+    const distance = index - group.machine.appliedIndex;
     if (Math.abs(distance) < SPLIT_INDEX_GAP / 2) return false;
     if (distance > 0) this.#replica.fetchSnapshot(from, committedAt(message), group);
     return true;
@@ -106,12 +106,12 @@ export class Separation {
 }
 
 /** Returns the log index of a message that changes an acceptor, or null. */
-function indexOf(message: PaxosMessage): Slot | null {
+function indexOf(message: PaxosMessage): LogIndex | null {
   if (message.kind === "prepare") return message.from;
   return message.kind === "accept" || message.kind === "heartbeat" ? message.chosen : null;
 }
 
 /** Returns a log index that the sender of such a message knows to be committed. */
-function committedAt(message: PaxosMessage): Slot {
+function committedAt(message: PaxosMessage): LogIndex {
   return (indexOf(message) ?? 0) - Number(message.kind === "prepare");
 }

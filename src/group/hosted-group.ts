@@ -1,6 +1,6 @@
 /** The part of a group's interface that needs a replica on this node: mainly the duties of a leader. */
 import type { OutboxView } from "../base/history-sink.ts";
-import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { SnapshotView } from "../base/ports.ts";
 import type { Role } from "../paxos/effects.ts";
 import type { MemberChange } from "../paxos/members.ts";
@@ -24,7 +24,7 @@ export interface HostedGroup {
   /** True if the latest membership change is in a checkpoint on this node's disk. */
   readonly membersAreDurable: boolean;
   /** Every membership change up to this log index is in a checkpoint on this node's disk. */
-  readonly membersDurableThrough: Slot;
+  readonly membersDurableThrough: LogIndex;
   /**
    * True if a majority of the voters has checkpointed the latest membership change. Until then, voters that restart or
    * lag may use an earlier membership, and need the vote of a demoted node [G1].
@@ -54,8 +54,8 @@ export interface HostedGroup {
   outgoingPacket(): string;
   /** Writes a checkpoint soon, unless the last one has every applied entry. */
   requestCheckpoint(): void;
-  /** Returns null unless a durable checkpoint includes log index `slot`. See `Storage.openSnapshot`. */
-  openSnapshot(slot: Slot): SnapshotView | null;
+  /** Returns null unless a durable checkpoint includes log index `index`. See `Storage.openSnapshot`. */
+  openSnapshot(index: LogIndex): SnapshotView | null;
   /** Adds up to `limit` rows to the index by hash slot that moves need. Returns the number of rows added. */
   indexSlots(limit: number): number;
 }
@@ -64,7 +64,7 @@ export interface HostedGroup {
 export interface LogProgress {
   readonly role: Role;
   /** The log index of the next proposal. */
-  readonly nextSlot: Slot;
+  readonly nextIndex: LogIndex;
   /** The number of entries that this node knows to be committed, but does not have. */
   readonly missingEntries: number;
   /** One lease period after a majority last confirmed this node as leader, in monotonic time. */
@@ -72,5 +72,5 @@ export interface LogProgress {
   /** True while this leader transfers leadership or changes the membership. It cannot start either until then. */
   readonly isReconfiguring: boolean;
   /** Returns the commit index of a member. Only the leader knows it for other nodes. */
-  chosenAt(node: NodeId): Slot;
+  chosenAt(node: NodeId): LogIndex;
 }

@@ -5,7 +5,7 @@
  * A report is an admin command with name/value pairs, and its reply is ignored. A node skips names that it does not
  * know. An older release rejects the whole command, which is harmless.
  */
-import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { Member } from "../paxos/members.ts";
 import { Membership } from "../paxos/membership.ts";
 import type { AdminMessage } from "../wire/peer-messages.ts";
@@ -35,11 +35,11 @@ export interface NodeReport {
   /** The number of splits that the node has carried out. */
   readonly splits: number;
   /** `HostedGroup.membersDurableThrough` for each replica of the node. Null from releases before 0.4.0. */
-  readonly durableMembers: ReadonlyMap<GroupId, Slot> | null;
+  readonly durableMembers: ReadonlyMap<GroupId, LogIndex> | null;
 }
 
 /** Parses `group:index,group:index`. */
-function parseIndexes(text: string | undefined): ReadonlyMap<GroupId, Slot> | null {
+function parseIndexes(text: string | undefined): ReadonlyMap<GroupId, LogIndex> | null {
   const pairs = text?.split(",").map((pair) => pair.split(":").map(Number));
   return pairs === undefined
     ? null
@@ -127,7 +127,7 @@ export class PeerReports {
   }
 
   /** Checks whether a node has checkpointed a group's membership changes up to `index`. An older release is assumed to have. */
-  hasDurableMembers(node: NodeId, group: GroupId, index: Slot): boolean {
+  hasDurableMembers(node: NodeId, group: GroupId, index: LogIndex): boolean {
     const indexes = this.#reports.get(node)?.durableMembers;
     return indexes === null || (indexes?.get(group) ?? -1) >= index;
   }

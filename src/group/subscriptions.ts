@@ -4,7 +4,7 @@
  * A listener is called once per log entry, with its matching events in log order. It receives each event once, even
  * if it has several matching subscriptions.
  */
-import type { GroupId, Slot } from "../base/ids.ts";
+import type { GroupId, LogIndex } from "../base/ids.ts";
 import type { EventDemand, EventKind, EventOf, GroupEvent } from "../machine/events.ts";
 import { addDemand, demandFor } from "../machine/events.ts";
 import { ticketId } from "../machine/locks/tickets/ticket-id.ts";
@@ -100,7 +100,7 @@ export class Subscriptions {
   /** Called with each new subscription and each new name of one. */
   onWanted: ((filter: EventFilter) => void) | null = null;
   /** For each group with a new replica, the last log index whose events have already come from another node. */
-  readonly #deliveredThrough = new Map<GroupId, Slot>();
+  readonly #deliveredThrough = new Map<GroupId, LogIndex>();
   readonly #stages: Readonly<Record<Stage, StageTable>> = {
     invalidate: new StageTable(),
     publish: new StageTable(),
@@ -160,7 +160,7 @@ export class Subscriptions {
   }
 
   /** Keeps a new replica from repeating the events up to `index`, which have already come from another node. */
-  skipThrough(group: GroupId, index: Slot): void {
+  skipThrough(group: GroupId, index: LogIndex): void {
     this.#deliveredThrough.set(group, index);
   }
 
@@ -179,12 +179,12 @@ export class Subscriptions {
   }
 
   /** Reports to all stages that the events of a group up to log index `index` are missing. */
-  deliverGap(group: GroupId, index: Slot): void {
+  deliverGap(group: GroupId, index: LogIndex): void {
     for (const stage of STAGES) this.deliver(stage, [{ kind: "gap", group, index, position: 0 }]);
   }
 
   /** Reports a gap in the feed from another node to the subscribers of the `missed` kinds, or with null to all. */
-  deliverRemoteGap(group: GroupId, index: Slot, missed: readonly EventKind[] | null): void {
+  deliverRemoteGap(group: GroupId, index: LogIndex, missed: readonly EventKind[] | null): void {
     const gap = [{ kind: "gap", group, index, position: 0 }] as const;
     const audience: Audience = ({ hostedOnly, kinds }) =>
       hostedOnly !== true && (missed?.some((kind) => kinds.includes(kind)) ?? true);

@@ -2,7 +2,7 @@
  * The state of a group in a form that is small enough for a heartbeat. It is a hint and may be stale: only the
  * group's log decides. The values change in place, so copy any that you want to compare later.
  */
-import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { Ballot, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
 import type { Member } from "../paxos/members.ts";
@@ -23,8 +23,8 @@ export interface GroupSummary {
   readonly refusesWrites: boolean;
   /** The feature level at which the group applies entries. */
   readonly level: number;
-  readonly chosenSlot: Slot;
-  readonly appliedSlot: Slot;
+  readonly chosenIndex: LogIndex;
+  readonly appliedIndex: LogIndex;
   /** The group time of the last applied entry. */
   readonly nowMs: Millis;
   /** The version that LOCK.WATCH reports for the applied state. */

@@ -158,7 +158,7 @@ const ROWS: readonly Row[] = [
   {
     name: "paxlock_group_applied_entries_total",
     help: "Log entries of the group that this node has applied; absent if the node does not host the group",
-    read: groups(({ isHosted, appliedSlot }) => (isHosted ? appliedSlot : null)),
+    read: groups(({ isHosted, appliedIndex }) => (isHosted ? appliedIndex : null)),
   },
   {
     name: "paxlock_group_log_bytes",

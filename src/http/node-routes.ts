@@ -63,7 +63,7 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
         node: server.nodeId,
         commands: commandsProcessed,
         errors: errorReplies,
-        entries: groups.reduce((sum, { appliedSlot }) => sum + appliedSlot, 0),
+        entries: groups.reduce((sum, { appliedIndex }) => sum + appliedIndex, 0),
         keys: totalKeys(groups),
         waiters: server.locks.statistics().waiters,
         connections: [...server.sessions()].length,

@@ -1,6 +1,6 @@
 /** Turns the changes of a machine's state into checkpoints, and restores a new machine from the stored rows. */
 import { assert } from "../base/assert.ts";
-import type { Slot } from "../base/ids.ts";
+import type { LogIndex } from "../base/ids.ts";
 import { CHECKPOINT_LEFTOVERS_MAX } from "../base/limits.ts";
 import { FEATURES } from "./feature-level.ts";
 import { LockRestore } from "./locks/lock-restore.ts";
@@ -69,7 +69,7 @@ export class Checkpoints {
   restoreMeta(meta: MachineMeta): void {
     const state = this.#state;
     const { keyspace, scripts, tenantWork, rows } = state;
-    assert(state.appliedSlot === 0 && this.#restore === null, "only a new machine is restored");
+    assert(state.appliedIndex === 0 && this.#restore === null, "only a new machine is restored");
     state.nowMs = meta.nowMs;
     state.lastProposal = meta.lastProposal;
     rows.next = meta.nextRow;
@@ -119,16 +119,16 @@ export class Checkpoints {
   }
 
   /**
-   * Finishes the restore of the checkpoint that was taken at log index `appliedSlot`. Returns null if the rows match
+   * Finishes the restore of the checkpoint that was taken at log index `appliedIndex`. Returns null if the rows match
    * the checkpoint's metadata, and otherwise a description of the damage.
    */
-  finishRestore(appliedSlot: Slot): string | null {
+  finishRestore(appliedIndex: LogIndex): string | null {
     assert(this.#restore !== null, "the meta record comes first");
     const { meta, locks } = this.#restore;
     const { keyspace, rows } = this.#state;
     this.#restore = null;
-    this.#state.appliedSlot = appliedSlot;
-    keyspace.events.index = appliedSlot;
+    this.#state.appliedIndex = appliedIndex;
+    keyspace.events.index = appliedIndex;
     keyspace.ownership.restored();
     keyspace.history.restored();
     keyspace.recovery.restored();

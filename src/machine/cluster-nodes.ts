@@ -8,7 +8,7 @@
  * windows and fence Redlock votes. With placement, nodes write through groups that they do not host. Each leader then
  * logs the node list, and from the first such entry on, that list replaces the membership for both purposes.
  */
-import type { NodeId, Slot } from "../base/ids.ts";
+import type { NodeId, LogIndex } from "../base/ids.ts";
 import type { Documents } from "./documents.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { fenceVotes } from "./keyspace/redlock-votes.ts";
@@ -16,7 +16,7 @@ import type { ReplyWindows } from "./reply-window.ts";
 
 export interface ClusterNodes {
   /** The log index of group 0 at which the cluster had these nodes. */
-  readonly asOf: Slot;
+  readonly asOf: LogIndex;
   /** In ascending order. Empty until the group has logged a list. */
   readonly nodes: readonly NodeId[];
 }

@@ -1,5 +1,5 @@
 /** Collects and numbers the events of the entry that is being applied. `locks/lock-notifier.ts` adds lock events. */
-import type { GroupId, NodeId, Slot } from "../base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../base/limits.ts";
 import type { EventDemand, GroupEvent, LockEventKind, NotificationClass } from "./events.ts";
 import { demandFor, NO_OPERATION, NOTIFICATION_KINDS } from "./events.ts";
@@ -19,7 +19,7 @@ export class EventRecorder {
   /** The events of the current entry. Each entry gets a new list, so a consumer may keep an old one. */
   list: GroupEvent[] = [];
   /** The log index of the current entry. */
-  index: Slot = 0;
+  index: LogIndex = 0;
   /** The position of the most recent event within the current log entry. */
   position = 0;
   /** The origin of the running operation. */
@@ -39,7 +39,7 @@ export class EventRecorder {
     return this.#operation;
   }
 
-  beginEntry(index: Slot): void {
+  beginEntry(index: LogIndex): void {
     if (this.list.length > 0) this.list = [];
     this.index = index;
     this.position = 0;

@@ -10,7 +10,7 @@
  * its own and repeats that of the preceding event, so adding or dropping a hint renumbers nothing.
  */
 import type { ClientIdentity } from "../base/client-identity.ts";
-import type { GroupId, Millis, NodeId, Slot, WallMillis } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { LockMode } from "./locks/lock-operation.ts";
 
@@ -18,7 +18,7 @@ import type { LockMode } from "./locks/lock-operation.ts";
 interface Numbered {
   readonly group: GroupId;
   /** The log index of the entry. */
-  readonly index: Slot;
+  readonly index: LogIndex;
   /** Increases within the entry, starting at 1. Positions are not consecutive. */
   readonly position: number;
 }

@@ -1,5 +1,5 @@
 /** The parts that make up the replicated state of one group. Only `machine.ts` and its components use them. */
-import type { GroupId, Millis, Slot } from "../base/ids.ts";
+import type { GroupId, Millis, LogIndex } from "../base/ids.ts";
 import { DATABASE_KEYS_MAX } from "../base/limits.ts";
 import { Digest } from "./digest.ts";
 import type { ProposalName } from "./entry.ts";
@@ -39,7 +39,7 @@ export class MachineState {
   readonly replyWindows: ReplyWindows;
   /** The group time of the last executed entry. */
   nowMs: Millis = 0;
-  appliedSlot: Slot = 0;
+  appliedIndex: LogIndex = 0;
   /** The proposal ID of the last executed entry that had one. */
   lastProposal: ProposalName | null = null;
 

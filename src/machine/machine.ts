@@ -13,7 +13,7 @@
  *    that it touches, so only `DBSIZE` and `RANDOMKEY` can observe a backlog of expiries.
  */
 import { assert } from "../base/assert.ts";
-import type { Millis, NodeId, Slot, WallMillis } from "../base/ids.ts";
+import type { Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
 import { EXPIRED_PER_ENTRY_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { Checkpoints } from "./checkpoints.ts";
@@ -81,8 +81,8 @@ export class Machine {
     return this.#state.nowMs;
   }
 
-  get appliedSlot(): Slot {
-    return this.#state.appliedSlot;
+  get appliedIndex(): LogIndex {
+    return this.#state.appliedIndex;
   }
 
   /** The feature level in force: the highest that any executed entry has carried. */
@@ -117,16 +117,16 @@ export class Machine {
   }
 
   /**
-   * Applies the entry at log index `slot`. Returns one reply per operation, or none if the entry is skipped (see
+   * Applies the entry at log index `index`. Returns one reply per operation, or none if the entry is skipped (see
    * {@link isVoid}). Log indexes must increase but may have gaps. `reads` must be sorted by position, and empty
    * for a skipped entry.
    */
-  apply(entry: Entry, slot: Slot, reads: readonly PlacedRead[] = NO_READS): Reply[] {
+  apply(entry: Entry, index: LogIndex, reads: readonly PlacedRead[] = NO_READS): Reply[] {
     assert(!this.checkpoints.isRestoring, "a restore must be finished first");
-    assert(slot > this.#state.appliedSlot, "slots are applied in order, each once");
+    assert(index > this.#state.appliedIndex, "entries are applied in order, each once");
     const { events } = this.#keyspace;
-    events.beginEntry(slot);
-    this.#state.appliedSlot = slot;
+    events.beginEntry(index);
+    this.#state.appliedIndex = index;
     if (this.isVoid(entry)) {
       assert(reads.length === 0, "a void entry has no reads");
       return [];

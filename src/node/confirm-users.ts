@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../base/assert.ts";
-import type { Slot } from "../base/ids.ts";
+import type { LogIndex } from "../base/ids.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { Group } from "../group/group.ts";
 import { READ_VERSION, readLatestVersion, versionOf } from "../router/lock-version.ts";
@@ -24,8 +24,8 @@ export async function confirmUsers(core: NodeCore, changesUsers: boolean): Promi
     return !core.isStopping;
   };
   if (core.alone) {
-    const last = present(group.hosted, "every node hosts group 0").progress.nextSlot - 1;
-    return until(() => group.summary.appliedSlot >= last);
+    const last = present(group.hosted, "every node hosts group 0").progress.nextIndex - 1;
+    return until(() => group.summary.appliedIndex >= last);
   }
   // A request without a leader would only wait for its timeout, and delay a shutdown.
   while (await until(() => hearsLeader(group))) {
@@ -41,7 +41,7 @@ export function hearsLeader({ summary }: Group): boolean {
 }
 
 /** A group whose disks are full rejects the write of `readLatestVersion`, but still serves reads. */
-async function latestVersion(group: Group): Promise<Slot | null> {
+async function latestVersion(group: Group): Promise<LogIndex | null> {
   return new Promise((resolve) => {
     readLatestVersion(group, (version) => {
       if (version !== null) resolve(version);

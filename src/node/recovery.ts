@@ -1,8 +1,8 @@
 /** Restores each group from its last checkpoint and its log at startup. */
 import { assert } from "../base/assert.ts";
 import { latin1 } from "../base/bytes.ts";
-import type { GroupId, NodeId, Slot } from "../base/ids.ts";
-import { WINDOW_SLOTS } from "../base/limits.ts";
+import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
+import { WINDOW_ENTRIES } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { Prng } from "../base/prng.ts";
 import { decodeMap, foundedGroups, foundersOf } from "../machine/cluster-map.ts";
@@ -90,9 +90,9 @@ export function recoverGroups(
     // Rely only on the stored "dropped" marker, because the checkpointed cluster map may predate the drop [G1].
     if (mark !== null && options.recovery.checkpoint(id) === null) return { id, mark };
     const group = recoverGroup({ ...options, id, initialMembers });
-    const { nextSlot, promised, members } = group.paxos;
+    const { nextIndex, promised, members } = group.paxos;
     const isUsed =
-      nextSlot > 1 || promised > 0 || members.some((member) => member.id === options.self);
+      nextIndex > 1 || promised > 0 || members.some((member) => member.id === options.self);
     return isUsed || map.placement === undefined ? group : neverHosted(id);
   });
 }
@@ -106,7 +106,7 @@ export function newGroup(
     machine: newMachine(options.machine, id),
     promised: 0,
   };
-  const stored = { promised, accepted: [], appliedSlot: machine.appliedSlot };
+  const stored = { promised, accepted: [], appliedIndex: machine.appliedIndex };
   return { id, paxos: newPaxos({ ...options, id }, members, stored), machine };
 }
 
@@ -116,7 +116,7 @@ function newPaxos(
   stored: ConstructorParameters<typeof PaxosGroup>[1],
 ): PaxosGroup {
   const own = { self, members, random: random.split(`group ${id}`) };
-  return new PaxosGroup({ window: WINDOW_SLOTS, thrifty: true, ...paxos, ...own }, stored);
+  return new PaxosGroup({ window: WINDOW_ENTRIES, thrifty: true, ...paxos, ...own }, stored);
 }
 
 /** Restores a group from its checkpoint, and loads its log without applying it. Throws if stored data is missing. */
@@ -124,7 +124,7 @@ export function recoverGroup(options: RecoveryOptions): Recovered {
   const { id, recovery } = options;
   const machine = newMachine(options.machine, id);
   const checkpoint = recovery.checkpoint(id);
-  const appliedSlot = checkpoint === null ? 0 : checkpoint.appliedSlot;
+  const appliedIndex = checkpoint === null ? 0 : checkpoint.appliedIndex;
   let members = options.initialMembers;
   if (checkpoint !== null) {
     const meta = decodeGroupMeta(checkpoint.meta);
@@ -140,24 +140,24 @@ export function recoverGroup(options: RecoveryOptions): Recovered {
         throw recovery.damage(`row ${row} of group ${id}`, "it does not belong there");
       }
     });
-    const fault = machine.checkpoints.finishRestore(appliedSlot);
+    const fault = machine.checkpoints.finishRestore(appliedIndex);
     if (fault !== null) throw recovery.damage(`the state of group ${id}`, fault);
   }
-  // A slot that was accepted again under a higher ballot comes again, later.
-  const accepted = new Map<Slot, AcceptedRecord>();
+  // A log entry that was accepted again under a higher ballot comes again, later.
+  const accepted = new Map<LogIndex, AcceptedRecord>();
   recovery.log(id, (record) => {
-    if (record.slot <= appliedSlot) return;
+    if (record.index <= appliedIndex) return;
     checkLevel(featureLevelOf(record.value), machine);
-    accepted.set(record.slot, record);
+    accepted.set(record.index, record);
   });
   const changesMembers = [...accepted.values()].some(({ value }) => isMembersValue(value));
   if (isAlone(options.self, members) && !changesMembers) {
-    checkGapless(options, appliedSlot, accepted);
+    checkGapless(options, appliedIndex, accepted);
   }
   const changesUsers =
     id === 0 &&
     [...accepted.values()].some(({ value }) => CHANGES_USERS.test(latin1(value, 0, value.length)));
-  const stored = { promised: recovery.promise(id), accepted: [...accepted.values()], appliedSlot };
+  const stored = { promised: recovery.promise(id), accepted: [...accepted.values()], appliedIndex };
   // An earlier replica of the group may have promised more than it had written to the log [G1].
   stored.promised = Math.max(stored.promised, recovery.dropped(id)?.promised ?? 0);
   const paxos = newPaxos(options, members, stored);
@@ -172,17 +172,17 @@ function checkLevel(level: number, { featureLevel }: Machine): void {
 }
 
 /**
- * A member that is alone accepts one slot after the other, so a slot that is not there was lost. With
- * others, a slot that this node missed was accepted by a majority of them.
+ * A member that is alone accepts one log entry after the other, so a log entry that is not there was lost. With
+ * others, a log entry that this node missed was accepted by a majority of them.
  */
 function checkGapless(
   { id, recovery }: RecoveryOptions,
-  appliedSlot: Slot,
-  accepted: ReadonlyMap<Slot, AcceptedRecord>,
+  appliedIndex: LogIndex,
+  accepted: ReadonlyMap<LogIndex, AcceptedRecord>,
 ): void {
-  for (let slot = appliedSlot + 1; slot <= appliedSlot + accepted.size; slot += 1) {
-    if (accepted.has(slot)) continue;
-    throw recovery.damage(`the log of group ${id}`, `log index ${slot} is missing`);
+  for (let index = appliedIndex + 1; index <= appliedIndex + accepted.size; index += 1) {
+    if (accepted.has(index)) continue;
+    throw recovery.damage(`the log of group ${id}`, `log index ${index} is missing`);
   }
 }
 

@@ -5,7 +5,7 @@
  * its value. The lease granted to the leader is kept only in memory, so a restarted acceptor waits for one
  * lease period before it votes.
  */
-import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { Ballot, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { LeaseBond } from "./lease.ts";
 import type { Log } from "./log.ts";
 import type {
@@ -66,23 +66,23 @@ export class Acceptor {
 
   /** Accepts the value or replies with a nack. Returns true if the value is accepted, even if it is a duplicate. */
   accept(from: NodeId, message: AcceptMessage): boolean {
-    const { ballot, slot, value } = message;
+    const { ballot, index, value } = message;
     if (ballot < this.#promised) {
       this.#nack(from, ballot, "ballot");
       return false;
     }
-    if (slot <= this.#log.cut) {
+    if (index <= this.#log.cut) {
       // The chosen value is in a checkpoint, and prepares for truncated entries are rejected. This acceptor can
       // therefore never report another value for this log index, so it needs no record.
       this.#promise(ballot);
-    } else if (this.#log.get(slot)?.ballot !== ballot) {
+    } else if (this.#log.get(index)?.ballot !== ballot) {
       // A duplicate message in the same ballot has the same value [P1], and needs no new record.
       this.#promise(ballot);
-      this.#log.accept(slot, ballot, value);
+      this.#log.accept(index, ballot, value);
     }
     // The leader needs no votes for an entry that is already chosen.
-    if (slot <= message.chosen) return true;
-    this.#outbox.send(from, { kind: "accepted", ballot, slot }, this.#outbox.barrier);
+    if (index <= message.chosen) return true;
+    this.#outbox.send(from, { kind: "accepted", ballot, index }, this.#outbox.barrier);
     return true;
   }
 
@@ -136,16 +136,16 @@ export class Acceptor {
     const { pageEntries, pageBytes } = this.#settings;
     const entries: AcceptedEntry[] = [];
     let bytes = 0;
-    let next: Slot = 0;
-    for (let slot = message.from; slot <= this.#log.last; slot += 1) {
-      const entry = this.#log.get(slot);
+    let next: LogIndex = 0;
+    for (let index = message.from; index <= this.#log.last; index += 1) {
+      const entry = this.#log.get(index);
       if (entry === undefined) continue;
       if (entries.length === pageEntries || (entries.length > 0 && bytes >= pageBytes)) {
-        next = slot;
+        next = index;
         break;
       }
       const { value } = entry;
-      entries.push({ slot, ballot: entry.ballot, value });
+      entries.push({ index, ballot: entry.ballot, value });
       bytes += value.length;
     }
     return { kind: "promise", ballot: message.ballot, from: message.from, entries, next };

@@ -5,7 +5,7 @@
  * again. A restarted cluster therefore does not rewrite its log.
  */
 import { present } from "../base/assert.ts";
-import type { Ballot, NodeId, Slot } from "../base/ids.ts";
+import type { Ballot, NodeId, LogIndex } from "../base/ids.ts";
 import { isMembersValue } from "./members.ts";
 import type { Membership, VoterSet } from "./membership.ts";
 import type { PromiseMessage } from "./messages.ts";
@@ -21,19 +21,19 @@ export interface Finding {
 export class Candidacy {
   readonly ballot: Ballot;
   /** The first log index that phase 1 covers. This node has committed all earlier entries. */
-  readonly from: Slot;
+  readonly from: LogIndex;
   /** The ballot whose lease was released for this candidacy, or 0. */
   readonly released: Ballot;
   readonly #membership: Membership;
   /** The log index of each voter's next page, by voter index. 0 means that all pages have arrived. */
-  readonly #next: Slot[];
-  readonly #findings = new Map<Slot, Finding>();
+  readonly #next: LogIndex[];
+  readonly #findings = new Map<LogIndex, Finding>();
   #promised: VoterSet = 0;
-  #last: Slot;
+  #last: LogIndex;
 
   constructor(
     membership: Membership,
-    options: { readonly ballot: Ballot; readonly from: Slot; readonly released: Ballot },
+    options: { readonly ballot: Ballot; readonly from: LogIndex; readonly released: Ballot },
   ) {
     this.ballot = options.ballot;
     this.from = options.from;
@@ -44,7 +44,7 @@ export class Candidacy {
   }
 
   /** The highest log index that any voter reported, or `from - 1`. */
-  get last(): Slot {
+  get last(): LogIndex {
     return this.#last;
   }
 
@@ -59,7 +59,7 @@ export class Candidacy {
   }
 
   /** Returns the log index at which the voter's next page starts, or 0 if all its pages have arrived. */
-  nextPage(voter: NodeId): Slot {
+  nextPage(voter: NodeId): LogIndex {
     return present(this.#next[this.#membership.indexOf(voter)], "each voter has a next page");
   }
 
@@ -68,15 +68,15 @@ export class Candidacy {
     const index = this.#membership.indexOf(voter);
     if (this.#next[index] !== page.from) return false;
     const bit = 1 << index;
-    for (const { slot, ballot, value } of page.entries) {
-      const known = this.#findings.get(slot);
+    for (const { index, ballot, value } of page.entries) {
+      const known = this.#findings.get(index);
       if (known === undefined || ballot > known.ballot) {
-        this.#findings.set(slot, { ballot, value, reporters: bit });
+        this.#findings.set(index, { ballot, value, reporters: bit });
       } else if (ballot === known.ballot) {
         const reporters = known.reporters | bit;
-        this.#findings.set(slot, { ballot, value: known.value, reporters });
+        this.#findings.set(index, { ballot, value: known.value, reporters });
       }
-      if (slot > this.#last) this.#last = slot;
+      if (index > this.#last) this.#last = index;
     }
     this.#next[index] = page.next;
     if (page.next === 0) this.#promised |= bit;
@@ -86,16 +86,16 @@ export class Candidacy {
   /**
    * Returns the log index of the first reported membership change, or 0. This ballot may not propose beyond it [P11].
    */
-  firstMembers(): Slot {
-    let first: Slot = 0;
-    for (const [slot, { value }] of this.#findings) {
-      if (isMembersValue(value) && (first === 0 || slot < first)) first = slot;
+  firstMembers(): LogIndex {
+    let first: LogIndex = 0;
+    for (const [index, { value }] of this.#findings) {
+      if (isMembersValue(value) && (first === 0 || index < first)) first = index;
     }
     return first;
   }
 
   /** Returns the value that must be proposed at a log index, or undefined if no voter reported one. */
-  finding(slot: Slot): Finding | undefined {
-    return this.#findings.get(slot);
+  finding(index: LogIndex): Finding | undefined {
+    return this.#findings.get(index);
   }
 }

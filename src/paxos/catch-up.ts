@@ -2,7 +2,7 @@
  * Fetches missing log entries from a peer, one page at a time. Requests a snapshot if the peer has truncated
  * those entries.
  */
-import type { NodeId, Slot } from "../base/ids.ts";
+import type { NodeId, LogIndex } from "../base/ids.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { Log } from "./log.ts";
 import { decodeMembers, isMembersValue } from "./members.ts";
@@ -17,16 +17,16 @@ export class CatchUp {
   readonly #acceptor: Acceptor;
   readonly #outbox: Outbox;
   /** The commit index that a peer last reported, and that peer. */
-  #known: Slot = 0;
+  #known: LogIndex = 0;
   #source: NodeId | null = null;
   #tick = 0;
   /** The tick and commit index at the last progress or request. */
   #stuckSinceTick = 0;
-  #stuckAt: Slot = 0;
+  #stuckAt: LogIndex = 0;
   #asked = false;
   /** The last tick in which the commit index advanced, and its value then. */
   #progressTick = -Infinity;
-  #progressAt: Slot = 0;
+  #progressAt: LogIndex = 0;
 
   constructor(
     settings: GroupSettings,
@@ -60,7 +60,7 @@ export class CatchUp {
    * Records a peer's commit index. Entries are fetched from the peer that reported last, because the peer with the
    * highest index may have failed.
    */
-  heard(source: NodeId, chosen: Slot): void {
+  heard(source: NodeId, chosen: LogIndex): void {
     if (chosen <= this.#log.chosen) return;
     this.#known = chosen;
     this.#source = source;
@@ -74,7 +74,7 @@ export class CatchUp {
   }
 
   /** Like {@link heard}, but requests the missing entries immediately. */
-  askNow(source: NodeId, chosen: Slot): void {
+  askNow(source: NodeId, chosen: LogIndex): void {
     this.heard(source, chosen);
     if (this.behind) this.#ask();
   }
@@ -105,12 +105,12 @@ export class CatchUp {
     const { cut, chosen } = this.#log;
     const entries: AcceptedEntry[] = [];
     let bytes = 0;
-    for (let slot = message.from; slot <= chosen; slot += 1) {
-      const entry = this.#log.get(slot);
+    for (let index = message.from; index <= chosen; index += 1) {
+      const entry = this.#log.get(index);
       if (entry === undefined || entries.length === pageEntries) break;
       if (entries.length > 0 && bytes >= pageBytes) break;
       const { value } = entry;
-      entries.push({ slot, ballot: entry.ballot, value });
+      entries.push({ index, ballot: entry.ballot, value });
       bytes += value.length;
     }
     this.#outbox.send(from, { kind: "learned", from: message.from, entries, chosen, cut }, 0);
@@ -149,8 +149,8 @@ export class CatchUp {
  * Returns the log index of the first membership change if it removes a node. The entry lists only the remaining
  * members, so a node that does not know the initial members cannot apply it.
  */
-function leadingRemoval(entries: readonly AcceptedEntry[]): Slot | null {
+function leadingRemoval(entries: readonly AcceptedEntry[]): LogIndex | null {
   const change = entries.find(({ value }) => isMembersValue(value));
   if (change === undefined) return null;
-  return decodeMembers(change.value)?.every(({ voter }) => voter) === true ? change.slot : null;
+  return decodeMembers(change.value)?.every(({ voter }) => voter) === true ? change.index : null;
 }

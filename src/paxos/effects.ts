@@ -4,7 +4,7 @@
  * Each `send` effect names the disk write (the *mark*) that must be durable first, so the caller needs no
  * knowledge of Paxos to order writes and messages correctly.
  */
-import type { Ballot, NodeId, Slot } from "../base/ids.ts";
+import type { Ballot, NodeId, LogIndex } from "../base/ids.ts";
 import type { Member } from "./membership.ts";
 import type { PaxosMessage } from "./messages.ts";
 import type { PaxosRecord } from "./records.ts";
@@ -27,7 +27,7 @@ export interface SendEffect {
 /** Apply a chosen entry. Each entry is committed once, in log order. An empty value is a no-op. */
 export interface CommitEffect {
   readonly kind: "commit";
-  readonly slot: Slot;
+  readonly index: LogIndex;
   readonly value: Uint8Array;
   /** For a membership change, the members for all later entries; `value` is then a no-op. Otherwise null. */
   readonly members: readonly Member[] | null;
@@ -45,13 +45,13 @@ export interface RoleEffect {
 }
 
 /**
- * Node `from` has truncated entries that this node lacks. Fetch a snapshot that covers log index `slot`, then call
+ * Node `from` has truncated entries that this node lacks. Fetch a snapshot that covers log index `index`, then call
  * `installed`. The effect is repeated until then, and can be ignored while a fetch is in progress.
  */
 export interface NeedSnapshotEffect {
   readonly kind: "needSnapshot";
   readonly from: NodeId;
-  readonly slot: Slot;
+  readonly index: LogIndex;
 }
 
 export type Role = "leader" | "candidate" | "follower";

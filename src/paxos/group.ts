@@ -17,7 +17,7 @@
  * simulator's checkers.
  */
 import { assert, unreachable } from "../base/assert.ts";
-import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { Ballot, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
 import { Acceptor } from "./acceptor.ts";
 import { ballotAbove, describeBallot, nodeOf } from "./ballot.ts";
@@ -93,8 +93,8 @@ export class PaxosGroup {
     this.#membership = new Membership(options.members);
     this.#random = this.#settings.random.split("election");
     this.#outbox = new Outbox(options.self);
-    this.#log = new Log(recovered, this.#outbox, (slot, members) => {
-      this.#adopt(slot, members);
+    this.#log = new Log(recovered, this.#outbox, (index, members) => {
+      this.#adopt(index, members);
     });
     this.#bond = new LeaseBond(this.#settings.leaseMs, this.#settings.stickyMs);
     // Accepting a value also promises its ballot, without a separate promise record.
@@ -164,31 +164,31 @@ export class PaxosGroup {
   }
 
   /** The commit index: all entries up to this one are chosen and have been emitted as `commit` effects. */
-  get chosenSlot(): Slot {
+  get chosenIndex(): LogIndex {
     return this.#log.chosen;
   }
 
   /** The last log index that the replica reported as applied. */
-  get appliedSlot(): Slot {
+  get appliedIndex(): LogIndex {
     return this.#log.applied;
   }
 
   /** The last log index that was removed by truncation. */
-  get cutSlot(): Slot {
+  get cutIndex(): LogIndex {
     return this.#log.cut;
   }
 
   /** The log index of the next proposal. On a follower, the index after the last accepted entry. */
-  get nextSlot(): Slot {
-    return this.#state.kind === "leader" ? this.#state.leadership.nextSlot : this.#log.last + 1;
+  get nextIndex(): LogIndex {
+    return this.#state.kind === "leader" ? this.#state.leadership.nextIndex : this.#log.last + 1;
   }
 
   /** The log index that a new leader must apply before it serves reads; 0 on other nodes. */
-  get recoveredSlot(): Slot {
-    return this.#state.kind === "leader" ? this.#state.leadership.recoveredSlot : 0;
+  get recoveredIndex(): LogIndex {
+    return this.#state.kind === "leader" ? this.#state.leadership.recoveredIndex : 0;
   }
 
-  /** The members for the log indexes after {@link chosenSlot}, in ascending order of id. */
+  /** The members for the log indexes after {@link chosenIndex}, in ascending order of id. */
   get members(): readonly Member[] {
     return this.#membership.members;
   }
@@ -216,7 +216,7 @@ export class PaxosGroup {
    * the last lease period. Without a lease, another node may have become the leader since then.
    */
   isConfirmed(nowMs: Millis, awakeSinceMs: Millis): boolean {
-    if (this.#state.kind !== "leader" || this.#log.applied < this.recoveredSlot) return false;
+    if (this.#state.kind !== "leader" || this.#log.applied < this.recoveredIndex) return false;
     return this.#state.leadership.lease.isValid(nowMs, awakeSinceMs);
   }
 
@@ -225,25 +225,25 @@ export class PaxosGroup {
    * the lease may expire during the read. {@link hasLease} describes the arguments.
    */
   canRead(nowMs: Millis, awakeSinceMs: Millis): boolean {
-    return this.hasLease(nowMs, awakeSinceMs) && this.#log.applied >= this.recoveredSlot;
+    return this.hasLease(nowMs, awakeSinceMs) && this.#log.applied >= this.recoveredIndex;
   }
 
   /**
    * The latest heartbeat round that a majority has acknowledged; 0 unless this node is the leader. A read that
    * arrived before round `r` was sent is linearizable once `r` is confirmed in the same ballot, provided that
-   * `recoveredSlot` and all entries chosen before `r` was sent have been applied.
+   * `recoveredIndex` and all entries chosen before `r` was sent have been applied.
    */
   get confirmedRound(): number {
     return this.#state.kind === "leader" ? this.#state.leadership.lease.confirmedRound : 0;
   }
 
-  /** True if the log has a membership change after `slot`, whether chosen or not. */
-  changesMembersAfter(slot: Slot): boolean {
-    return this.#log.hasMembersAfter(slot);
+  /** True if the log has a membership change after `index`, whether chosen or not. */
+  changesMembersAfter(index: LogIndex): boolean {
+    return this.#log.hasMembersAfter(index);
   }
 
   /** The commit index that `member` last reported to the leader; 0 if this node is not the leader. */
-  chosenAt(member: NodeId): Slot {
+  chosenAt(member: NodeId): LogIndex {
     if (member === this.#settings.self) return this.#log.chosen;
     return this.#state.kind === "leader" ? this.#state.leadership.chosenAt(member) : 0;
   }
@@ -290,8 +290,8 @@ export class PaxosGroup {
     const { self } = this.#settings;
     const leader = this.#leader === null ? "nobody" : `n${this.#leader}`;
     const of = `${this.#state.kind} ${describeBallot(this.#ballot)} of ${leader}`;
-    const slots = `chosen ${this.chosenSlot} applied ${this.appliedSlot} next ${this.nextSlot}`;
-    return `n${self} ${of} ${slots} promised ${describeBallot(this.promised)}`;
+    const indexes = `chosen ${this.chosenIndex} applied ${this.appliedIndex} next ${this.nextIndex}`;
+    return `n${self} ${of} ${indexes} promised ${describeBallot(this.promised)}`;
   }
 
   // ── Inputs ─────────────────────────────────────────────────────────────────────────────────────
@@ -357,8 +357,8 @@ export class PaxosGroup {
   }
 
   /** Returns the value that this node has accepted at a log index, whether or not it is chosen. */
-  acceptedAt(slot: Slot): Uint8Array | undefined {
-    return this.#log.get(slot)?.value;
+  acceptedAt(index: LogIndex): Uint8Array | undefined {
+    return this.#log.get(index)?.value;
   }
 
   /** True if this node is the leader and the proposal window has room. Check this before calling {@link propose}. */
@@ -371,7 +371,7 @@ export class PaxosGroup {
    * the value is chosen, a `commit` effect returns the same object. If this node loses leadership first, the
    * value may be committed as a copy, or not at all.
    */
-  propose(value: Uint8Array): Slot {
+  propose(value: Uint8Array): LogIndex {
     assert(this.#state.kind === "leader", "only a leader proposes");
     assert(value.length > 0, "an empty value is a no-op, which only recovery proposes");
     return this.#state.leadership.propose(value);
@@ -391,34 +391,34 @@ export class PaxosGroup {
     this.#takeOwn();
   }
 
-  /** Reports that the replica has applied all entries up to `slot`. */
-  applied(slot: Slot): void {
-    this.#log.apply(slot);
+  /** Reports that the replica has applied all entries up to `index`. */
+  applied(index: LogIndex): void {
+    this.#log.apply(index);
     this.#finishHandover();
   }
 
   /**
-   * Truncates the log up to `slot`, which a durable checkpoint must cover. Peers that lack those entries will
+   * Truncates the log up to `index`, which a durable checkpoint must cover. Peers that lack those entries will
    * need a snapshot.
    */
-  compact(slot: Slot): void {
-    this.#log.cutThrough(slot);
+  compact(index: LogIndex): void {
+    this.#log.cutThrough(index);
   }
 
   /**
-   * Reports that a snapshot up to `slot`, with the given members, is durable and applied. A leader or candidate
-   * that needed the snapshot becomes a follower. The caller must ignore pending `commit` effects up to `slot`.
+   * Reports that a snapshot up to `index`, with the given members, is durable and applied. A leader or candidate
+   * that needed the snapshot becomes a follower. The caller must ignore pending `commit` effects up to `index`.
    */
-  installed(slot: Slot, members: readonly Member[]): void {
-    if (slot <= this.#log.chosen) {
+  installed(index: LogIndex, members: readonly Member[]): void {
+    if (index <= this.#log.chosen) {
       // The log has already caught up, including all membership changes up to the snapshot [P12].
-      this.#log.cover(slot);
+      this.#log.cover(index);
       return;
     }
     if (this.#state.kind === "follower") this.#state.probe = null;
     else this.#follow(this.#ballot, null);
     this.#membership = new Membership(members);
-    this.#log.install(slot);
+    this.#log.install(index);
     this.#log.advanceCommitIndex();
   }
 
@@ -619,10 +619,10 @@ export class PaxosGroup {
   #onAccepted(from: NodeId, message: AcceptedMessage): void {
     if (message.ballot !== this.#ballot || !this.#membership.has(from)) return;
     if (this.#state.kind === "leader") {
-      this.#state.leadership.accepted(from, message.slot);
+      this.#state.leadership.accepted(from, message.index);
     } else if (this.#state.kind === "candidate" && this.#state.restoring !== null) {
       this.#state.progressTick = this.#tick;
-      this.#state.restoring.accepted(from, message.slot);
+      this.#state.restoring.accepted(from, message.index);
       this.#resume(this.#state);
     }
   }
@@ -725,10 +725,10 @@ export class PaxosGroup {
     };
     const { ballot } = candidacy;
     assert(this.#acceptor.promised === ballot, "[P1] a leader's acceptor has its ballot");
-    const membersSlot = candidacy.firstMembers();
-    const through = membersSlot === 0 ? candidacy.last : membersSlot;
+    const membersIndex = candidacy.firstMembers();
+    const through = membersIndex === 0 ? candidacy.last : membersIndex;
     const leadership = new Leadership(parts, ballot, { through, tick: this.#tick });
-    if (membersSlot !== 0 && this.#state.kind === "candidate") {
+    if (membersIndex !== 0 && this.#state.kind === "candidate") {
       this.#state.restoring = leadership;
       leadership.recover(candidacy);
       this.#resume(this.#state);
@@ -743,13 +743,13 @@ export class PaxosGroup {
   /** Restarts phase 1 once a recovered membership change has taken effect [P11]. */
   #resume(state: Campaigning): void {
     const { candidacy, restoring } = state;
-    if (restoring === null || this.#log.chosen < restoring.recoveredSlot) return;
+    if (restoring === null || this.#log.chosen < restoring.recoveredIndex) return;
     if (this.#membership.has(this.#settings.self)) this.#campaign(candidacy.released);
     else this.#follow(this.#ballot, null);
   }
 
-  /** Switches to the membership that was chosen at `slot`, which applies to all later entries. */
-  #adopt(slot: Slot, members: readonly Member[]): void {
+  /** Switches to the membership that was chosen at `index`, which applies to all later entries. */
+  #adopt(index: LogIndex, members: readonly Member[]): void {
     this.#membership = new Membership(members);
     switch (this.#state.kind) {
       case "follower":
@@ -758,14 +758,14 @@ export class PaxosGroup {
         break;
       case "candidate":
         assert(
-          this.#state.restoring?.recoveredSlot === slot,
+          this.#state.restoring?.recoveredIndex === index,
           "[P11] a candidacy has one membership",
         );
         break;
       case "leader": {
         const { leadership } = this.#state;
         assert(
-          leadership.changeSlot === slot,
+          leadership.changeIndex === index,
           "[P11] a leader has proposed its memberships itself",
         );
         leadership.adopt(this.#membership, this.#nowMs);

@@ -10,7 +10,7 @@
  * the leader sends a proposal to all followers (a *race*) to find out which are currently fastest.
  */
 import { assert } from "../base/assert.ts";
-import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { Ballot, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { Candidacy } from "./candidacy.ts";
 import { leaderLeaseMs, LeaseRounds } from "./lease.ts";
@@ -35,7 +35,7 @@ export interface LeadershipParts {
 interface Change {
   readonly members: readonly Member[];
   /** The log index of the change, or 0 until it is proposed. */
-  slot: Slot;
+  index: LogIndex;
 }
 
 /** A leadership transfer in progress. The handover message is sent once all pending proposals are applied. */
@@ -49,12 +49,12 @@ interface Handover {
  * because spared followers are still catching up during the earlier ones.
  */
 const RACE_TICKS = 4;
-const RACE_SLOTS = 3;
+const RACE_ENTRIES = 3;
 
 export class Leadership {
   readonly ballot: Ballot;
   /** The last log index recovered from earlier ballots. The state may be stale until this entry is applied [P9]. */
-  readonly recoveredSlot: Slot;
+  readonly recoveredIndex: LogIndex;
   readonly #settings: GroupSettings;
   #membership: Membership;
   readonly #acceptor: Acceptor;
@@ -62,17 +62,17 @@ export class Leadership {
   readonly #outbox: Outbox;
   readonly #lease: LeaseRounds;
   /** The commit index that each member last reported. */
-  readonly #chosenAt = new Map<NodeId, Slot>();
+  readonly #chosenAt = new Map<NodeId, LogIndex>();
   /** The spared members, each with the last log index that was sent to it. */
-  readonly #spared = new Map<NodeId, Slot>();
+  readonly #spared = new Map<NodeId, LogIndex>();
   /**
    * The last log index proposed before the previous {@link relay}, and the last one that was relayed to all members.
    */
-  #seenSlot: Slot = 0;
-  #relayedSlot: Slot = 0;
+  #seenIndex: LogIndex = 0;
+  #relayedIndex: LogIndex = 0;
   /** No member is spared until the entry at this log index is chosen. */
-  #raceSlot: Slot = 0;
-  #nextSlot: Slot;
+  #raceIndex: LogIndex = 0;
+  #nextIndex: LogIndex;
   #tick: number;
   #round = 0;
   /** When the last round was sent to all members. */
@@ -90,15 +90,15 @@ export class Leadership {
    * `through` is the last log index to recover: the highest one reported in phase 1, or that of the first membership
    * change, beyond which this ballot may not propose [P11].
    */
-  constructor(parts: LeadershipParts, ballot: Ballot, at: { through: Slot; tick: number }) {
+  constructor(parts: LeadershipParts, ballot: Ballot, at: { through: LogIndex; tick: number }) {
     this.#settings = parts.settings;
     this.#membership = parts.membership;
     this.#acceptor = parts.acceptor;
     this.#log = parts.log;
     this.#outbox = parts.outbox;
     this.ballot = ballot;
-    this.recoveredSlot = at.through;
-    this.#nextSlot = this.recoveredSlot + 1;
+    this.recoveredIndex = at.through;
+    this.#nextIndex = this.recoveredIndex + 1;
     this.#tick = at.tick;
     this.#roundTick = at.tick;
     const { leaseMs, clockDriftPpm, self } = this.#settings;
@@ -110,8 +110,8 @@ export class Leadership {
   }
 
   /** The log index of the next proposal. */
-  get nextSlot(): Slot {
-    return this.#nextSlot;
+  get nextIndex(): LogIndex {
+    return this.#nextIndex;
   }
 
   /** The target of the current leadership transfer, or null. */
@@ -124,7 +124,7 @@ export class Leadership {
   }
 
   /** Returns the commit index that `member` reported in its last heartbeat acknowledgement. */
-  chosenAt(member: NodeId): Slot {
+  chosenAt(member: NodeId): LogIndex {
     return this.#chosenAt.get(member) ?? 0;
   }
 
@@ -134,8 +134,8 @@ export class Leadership {
   }
 
   /** The log index of the pending membership change that this leader started, or 0. */
-  get changeSlot(): Slot {
-    return this.#change === null ? 0 : this.#change.slot;
+  get changeIndex(): LogIndex {
+    return this.#change === null ? 0 : this.#change.index;
   }
 
   /** True if `member` receives proposals in delayed batches. */
@@ -145,14 +145,14 @@ export class Leadership {
 
   /** True if there are proposals that {@link relay} has not sent yet. */
   get mustRelay(): boolean {
-    return this.#isThrifty && this.#relayedSlot < this.#nextSlot - 1;
+    return this.#isThrifty && this.#relayedIndex < this.#nextIndex - 1;
   }
 
   /** Sends the spared members all chosen entries, and all entries that have been pending since the previous call. */
   relay(): void {
-    this.#relayedSlot = Math.max(this.#log.chosen, this.#seenSlot);
-    this.#seenSlot = this.#nextSlot - 1;
-    for (const member of this.#spared.keys()) this.#sendThrough(member, this.#relayedSlot);
+    this.#relayedIndex = Math.max(this.#log.chosen, this.#seenIndex);
+    this.#seenIndex = this.#nextIndex - 1;
+    for (const member of this.#spared.keys()) this.#sendThrough(member, this.#relayedIndex);
   }
 
   /** Sends the spared members their outstanding entries, and stops sparing them. */
@@ -169,13 +169,13 @@ export class Leadership {
   /** Proposes the values found in phase 1 again, and fills gaps with no-ops [P5]. */
   recover(candidacy: Candidacy): void {
     assert(candidacy.ballot === this.ballot, "[P5] a ballot recovers what its own phase 1 found");
-    for (let slot = candidacy.from; slot <= this.recoveredSlot; slot += 1) {
-      if (this.#log.get(slot)?.chosen === true) continue;
-      const finding = candidacy.finding(slot);
+    for (let index = candidacy.from; index <= this.recoveredIndex; index += 1) {
+      if (this.#log.get(index)?.chosen === true) continue;
+      const finding = candidacy.finding(index);
       if (finding !== undefined && this.#membership.isQuorum(finding.reporters)) {
-        this.#acceptor.learn({ slot, ballot: finding.ballot, value: finding.value });
+        this.#acceptor.learn({ index, ballot: finding.ballot, value: finding.value });
       } else {
-        this.#offer(slot, finding === undefined ? NO_OP : finding.value);
+        this.#offer(index, finding === undefined ? NO_OP : finding.value);
       }
     }
     this.#log.advanceCommitIndex();
@@ -183,7 +183,7 @@ export class Leadership {
 
   /** True when the window has room and neither a handover nor a change of membership is under way. */
   canPropose(): boolean {
-    const open = this.#nextSlot - 1 - this.#log.chosen;
+    const open = this.#nextIndex - 1 - this.#log.chosen;
     if (this.#handover !== null || this.#change !== null) return false;
     return open < this.#settings.window;
   }
@@ -191,11 +191,11 @@ export class Leadership {
   /** True if a thrifty leader has pending proposals, none of which is overdue. */
   get expectsDecision(): boolean {
     const { chosen } = this.#log;
-    return this.#isThrifty && chosen < this.#nextSlot - 1 && chosen >= this.#relayedSlot;
+    return this.#isThrifty && chosen < this.#nextIndex - 1 && chosen >= this.#relayedIndex;
   }
 
   /** Proposes `value` at the next log index, and returns that index. */
-  propose(value: Uint8Array): Slot {
+  propose(value: Uint8Array): LogIndex {
     assert(this.canPropose(), "the window has room for a proposal");
     assert(!isMembersValue(value), "[P10] only a change of membership proposes a membership");
     return this.#proposeNext(value);
@@ -205,7 +205,7 @@ export class Leadership {
   change(members: readonly Member[]): void {
     assert(this.#change === null, "[P10] there is one change of membership at a time");
     assert(this.#handover === null, "a leader that hands over changes no membership");
-    this.#change = { members, slot: 0 };
+    this.#change = { members, index: 0 };
     this.spareNobody();
     this.#proposeChange();
   }
@@ -215,7 +215,7 @@ export class Leadership {
    * from now on counts only replies from the new voters.
    */
   adopt(membership: Membership, nowMs: Millis): void {
-    assert(this.#log.chosen === this.#nextSlot - 1, "[P10] nothing is open beyond a membership");
+    assert(this.#log.chosen === this.#nextIndex - 1, "[P10] nothing is open beyond a membership");
     assert(membership.has(this.#settings.self), "[P10] a leader does not remove itself");
     const before = this.#membership;
     this.#change = null;
@@ -232,14 +232,14 @@ export class Leadership {
   }
 
   /** Counts a vote in this ballot. Late and duplicate votes are ignored [P4]. */
-  accepted(voter: NodeId, slot: Slot): void {
-    const entry = this.#log.get(slot);
+  accepted(voter: NodeId, index: LogIndex): void {
+    const entry = this.#log.get(index);
     if (entry === undefined || entry.chosen || entry.ballot !== this.ballot) return;
     entry.votes |= this.#membership.only(voter);
     if (!this.#membership.isQuorum(entry.votes)) return;
     entry.chosen = true;
-    if (slot >= this.#raceSlot) this.#spareAllBut(entry.votes);
-    if (slot === this.#log.chosen + 1) this.#log.advanceCommitIndex();
+    if (index >= this.#raceIndex) this.#spareAllBut(entry.votes);
+    if (index === this.#log.chosen + 1) this.#log.advanceCommitIndex();
     this.#proposeChange();
   }
 
@@ -300,7 +300,7 @@ export class Leadership {
     if (isDue || this.#narrowRound > this.#lease.confirmedRound) this.sendHeartbeat(nowMs);
     if (tick % RACE_TICKS === 0 && this.#spared.size > 0) {
       this.spareNobody();
-      this.#raceSlot = this.#nextSlot + RACE_SLOTS - 1;
+      this.#raceIndex = this.#nextIndex + RACE_ENTRIES - 1;
     }
     this.#repeat();
     this.#giveUpSlowHandover();
@@ -329,7 +329,7 @@ export class Leadership {
 
   /** True if a leadership transfer has begun and all proposals are applied, so the next leader may start. */
   get readyToHandOver(): boolean {
-    return this.#handover !== null && this.#log.applied === this.#nextSlot - 1;
+    return this.#handover !== null && this.#log.applied === this.#nextIndex - 1;
   }
 
   #nextHeartbeat(nowMs: Millis): HeartbeatMessage {
@@ -352,31 +352,31 @@ export class Leadership {
   }
 
   #proposeChange(): void {
-    if (this.#change === null || this.#change.slot !== 0) return;
-    if (this.#log.chosen !== this.#nextSlot - 1) return;
-    this.#change.slot = this.#nextSlot;
+    if (this.#change === null || this.#change.index !== 0) return;
+    if (this.#log.chosen !== this.#nextIndex - 1) return;
+    this.#change.index = this.#nextIndex;
     this.#proposeNext(encodeMembers(this.#change.members));
   }
 
-  #proposeNext(value: Uint8Array): Slot {
-    const slot = this.#nextSlot;
-    this.#nextSlot += 1;
-    this.#offer(slot, value);
-    return slot;
+  #proposeNext(value: Uint8Array): LogIndex {
+    const index = this.#nextIndex;
+    this.#nextIndex += 1;
+    this.#offer(index, value);
+    return index;
   }
 
-  #offer(slot: Slot, value: Uint8Array): void {
+  #offer(index: LogIndex, value: Uint8Array): void {
     const { ballot } = this;
     const { self } = this.#settings;
     const chosen = this.#log.chosen;
-    const message: AcceptMessage = { kind: "accept", ballot, slot, value, chosen };
+    const message: AcceptMessage = { kind: "accept", ballot, index, value, chosen };
     // Accept locally first, so that the disk write does not wait for the messages to be built.
     const taken = this.#acceptor.accept(self, message);
     assert(taken, "[P1] a leader's acceptor takes part in its ballot");
     for (const { id } of this.#membership.members) {
       if (id !== self && !this.#spared.has(id)) this.#outbox.send(id, message, 0);
     }
-    const entry = this.#log.get(slot);
+    const entry = this.#log.get(index);
     if (entry !== undefined) entry.sentTick = this.#tick;
   }
 
@@ -391,33 +391,33 @@ export class Leadership {
     for (const { id, voter } of this.#membership.members) {
       if (id === self) continue;
       if (voter && (votes & this.#membership.only(id)) !== 0) this.#spareNoMore(id);
-      else if (!this.#spared.has(id)) this.#spared.set(id, this.#nextSlot - 1);
+      else if (!this.#spared.has(id)) this.#spared.set(id, this.#nextIndex - 1);
     }
   }
 
   #spareNoMore(member: NodeId): void {
-    this.#sendThrough(member, this.#nextSlot - 1);
+    this.#sendThrough(member, this.#nextIndex - 1);
     this.#spared.delete(member);
   }
 
   /** Sends a spared member its entries up to `through`. The member recovers truncated entries through catch-up. */
-  #sendThrough(member: NodeId, through: Slot): void {
+  #sendThrough(member: NodeId, through: LogIndex): void {
     const sent = this.#spared.get(member);
     if (sent === undefined || sent >= through) return;
     this.#spared.set(member, through);
     const { ballot } = this;
     const chosen = this.#log.chosen;
-    for (let slot = sent + 1; slot <= through; slot += 1) {
-      const value = this.#log.get(slot)?.value;
+    for (let index = sent + 1; index <= through; index += 1) {
+      const value = this.#log.get(index)?.value;
       if (value === undefined) continue;
-      this.#outbox.send(member, { kind: "accept", ballot, slot, value, chosen }, 0);
+      this.#outbox.send(member, { kind: "accept", ballot, index, value, chosen }, 0);
     }
   }
 
   #repeat(): void {
     const due = this.#tick - this.#settings.retransmitTicks;
-    for (let slot = this.#log.chosen + 1; slot < this.#nextSlot; slot += 1) {
-      const entry = this.#log.get(slot);
+    for (let index = this.#log.chosen + 1; index < this.#nextIndex; index += 1) {
+      const entry = this.#log.get(index);
       if (entry === undefined || entry.chosen || entry.sentTick > due) continue;
       this.#resend(entry);
     }
@@ -425,9 +425,9 @@ export class Leadership {
 
   #resend(entry: LogEntry): void {
     const { ballot } = this;
-    const { slot, value } = entry;
+    const { index, value } = entry;
     const chosen = this.#log.chosen;
-    const message: AcceptMessage = { kind: "accept", ballot, slot, value, chosen };
+    const message: AcceptMessage = { kind: "accept", ballot, index, value, chosen };
     entry.sentTick = this.#tick;
     // Learners are skipped: no commit waits for them, and they request missing entries themselves.
     for (const voter of this.#membership.voters) {

@@ -9,7 +9,7 @@
  */
 import { assert, present } from "../base/assert.ts";
 import { ByteQueue } from "../base/byte-queue.ts";
-import type { Ballot, Slot } from "../base/ids.ts";
+import type { Ballot, LogIndex } from "../base/ids.ts";
 import { decodeMembers, isMembersValue } from "./members.ts";
 import type { Member, VoterSet } from "./membership.ts";
 import type { Outbox } from "./outbox.ts";
@@ -21,7 +21,7 @@ const UNARCHIVED_ENTRIES = 8;
 
 /** The accepted ballot and value at one log index. The ballot never decreases [P2]. */
 export class LogEntry {
-  readonly slot: Slot;
+  readonly index: LogIndex;
   ballot: Ballot;
   chosen = false;
   /** The voters that have accepted the entry. Used only by the leader of `ballot`. */
@@ -33,8 +33,8 @@ export class LogEntry {
   #position = 0;
   #length = 0;
 
-  constructor(slot: Slot, ballot: Ballot, value: Uint8Array) {
-    this.slot = slot;
+  constructor(index: LogIndex, ballot: Ballot, value: Uint8Array) {
+    this.index = index;
     this.ballot = ballot;
     this.#value = value;
   }
@@ -62,51 +62,51 @@ export class LogEntry {
 }
 
 /** Called when a membership change is committed, before any later entry is committed. */
-export type MembersCommitted = (slot: Slot, members: readonly Member[]) => void;
+export type MembersCommitted = (index: LogIndex, members: readonly Member[]) => void;
 
 export class Log {
-  readonly #entries = new Map<Slot, LogEntry>();
+  readonly #entries = new Map<LogIndex, LogEntry>();
   readonly #outbox: Outbox;
   readonly #onMembers: MembersCommitted;
   /** The values of the entries after `cut` up to `#archived`, which are kept for lagging peers. */
   readonly #archive = new ByteQueue();
-  #archived: Slot;
-  #cut: Slot;
-  #applied: Slot;
-  #chosen: Slot;
-  #last: Slot;
+  #archived: LogIndex;
+  #cut: LogIndex;
+  #applied: LogIndex;
+  #chosen: LogIndex;
+  #last: LogIndex;
 
   constructor(recovered: Recovered, outbox: Outbox, onMembers: MembersCommitted) {
     this.#outbox = outbox;
     this.#onMembers = onMembers;
-    this.#archived = recovered.appliedSlot;
-    this.#cut = recovered.appliedSlot;
-    this.#applied = recovered.appliedSlot;
-    this.#chosen = recovered.appliedSlot;
-    this.#last = recovered.appliedSlot;
-    for (const { slot, ballot, value } of recovered.accepted) {
+    this.#archived = recovered.appliedIndex;
+    this.#cut = recovered.appliedIndex;
+    this.#applied = recovered.appliedIndex;
+    this.#chosen = recovered.appliedIndex;
+    this.#last = recovered.appliedIndex;
+    for (const { index, ballot, value } of recovered.accepted) {
       // An accepted value that the checkpoint covers may differ from the chosen one, so it is ignored.
-      if (slot > this.#cut) this.#put(slot, ballot, value);
+      if (index > this.#cut) this.#put(index, ballot, value);
     }
   }
 
   /** The last log index that was removed by truncation. */
-  get cut(): Slot {
+  get cut(): LogIndex {
     return this.#cut;
   }
 
   /** The last log index that the replica has applied. */
-  get applied(): Slot {
+  get applied(): LogIndex {
     return this.#applied;
   }
 
   /** The commit index: all entries up to this one are chosen and have been emitted as commits. */
-  get chosen(): Slot {
+  get chosen(): LogIndex {
     return this.#chosen;
   }
 
   /** The highest log index with an accepted value, or `cut`. */
-  get last(): Slot {
+  get last(): LogIndex {
     return this.#last;
   }
 
@@ -114,27 +114,27 @@ export class Log {
   openMembers(): readonly (readonly Member[])[] {
     const open: (readonly Member[])[] = [];
     for (const entry of this.#entries.values()) {
-      if (entry.slot <= this.#chosen || !isMembersValue(entry.value)) continue;
+      if (entry.index <= this.#chosen || !isMembersValue(entry.value)) continue;
       open.push(present(decodeMembers(entry.value), "[P10] an accepted membership is well formed"));
     }
     return open;
   }
 
-  hasMembersAfter(slot: Slot): boolean {
+  hasMembersAfter(index: LogIndex): boolean {
     return [...this.#entries.values()].some(
-      (entry) => entry.slot > slot && isMembersValue(entry.value),
+      (entry) => entry.index > index && isMembersValue(entry.value),
     );
   }
 
-  get(slot: Slot): LogEntry | undefined {
-    return this.#entries.get(slot);
+  get(index: LogIndex): LogEntry | undefined {
+    return this.#entries.get(index);
   }
 
   /** Accepts a value and queues its record, which must be durable before the vote is sent [P3]. */
-  accept(slot: Slot, ballot: Ballot, value: Uint8Array): LogEntry {
-    assert(slot > this.#cut, "only slots above the cut are accepted");
-    const entry = this.#put(slot, ballot, value);
-    this.#outbox.record({ kind: "accepted", slot, ballot, value });
+  accept(index: LogIndex, ballot: Ballot, value: Uint8Array): LogEntry {
+    assert(index > this.#cut, "only entries above the cut are accepted");
+    const entry = this.#put(index, ballot, value);
+    this.#outbox.record({ kind: "accepted", index, ballot, value });
     return entry;
   }
 
@@ -143,14 +143,14 @@ export class Log {
    * The entry's ballot is never lowered, because this node may already have reported it.
    */
   learn(learned: AcceptedEntry): void {
-    const { slot, ballot, value } = learned;
-    const known = this.#entries.get(slot);
-    if (slot <= this.#cut || known?.chosen === true) return;
+    const { index, ballot, value } = learned;
+    const known = this.#entries.get(index);
+    if (index <= this.#cut || known?.chosen === true) return;
     if (known === undefined || known.ballot < ballot) {
-      this.accept(slot, ballot, value).chosen = true;
+      this.accept(index, ballot, value).chosen = true;
     } else {
       // A value accepted in the chosen value's ballot, or a higher one, must be the chosen value.
-      assert(sameBytes(known.value, value), "[P2] a slot has one chosen value");
+      assert(sameBytes(known.value, value), "[P2] a log index has one chosen value");
       known.chosen = true;
     }
   }
@@ -159,9 +159,9 @@ export class Log {
    * Adopts the commit index of the leader of `ballot`. Stops at the first entry that is missing or was accepted in
    * another ballot, because its value may differ from the chosen one.
    */
-  chooseThrough(through: Slot, ballot: Ballot): void {
-    for (let slot = this.#chosen + 1; slot <= through; slot += 1) {
-      const entry = this.#entries.get(slot);
+  chooseThrough(through: LogIndex, ballot: Ballot): void {
+    for (let index = this.#chosen + 1; index <= through; index += 1) {
+      const entry = this.#entries.get(index);
       if (entry === undefined || (!entry.chosen && entry.ballot !== ballot)) break;
       entry.chosen = true;
     }
@@ -178,42 +178,42 @@ export class Log {
     }
   }
 
-  /** Records that the replica has applied all entries up to `slot`. */
-  apply(slot: Slot): void {
-    assert(slot >= this.#applied, "[P6] slots are applied in order");
-    assert(slot <= this.#chosen, "[P6] only chosen slots are applied");
-    this.#applied = slot;
-    while (this.#archived < slot - UNARCHIVED_ENTRIES) {
+  /** Records that the replica has applied all entries up to `index`. */
+  apply(index: LogIndex): void {
+    assert(index >= this.#applied, "[P6] entries are applied in order");
+    assert(index <= this.#chosen, "[P6] only chosen entries are applied");
+    this.#applied = index;
+    while (this.#archived < index - UNARCHIVED_ENTRIES) {
       this.#archived += 1;
       this.#appliedEntry(this.#archived).moveTo(this.#archive);
     }
   }
 
-  /** Truncates the log up to `slot`, which a checkpoint must cover. */
-  cutThrough(slot: Slot): void {
-    assert(slot <= this.#applied, "[P7] only applied slots are cut");
-    for (let gone = this.#cut + 1; gone <= slot; gone += 1) this.#entries.delete(gone);
-    if (slot > this.#cut) this.#cut = slot;
+  /** Truncates the log up to `index`, which a checkpoint must cover. */
+  cutThrough(index: LogIndex): void {
+    assert(index <= this.#applied, "[P7] only applied entries are cut");
+    for (let gone = this.#cut + 1; gone <= index; gone += 1) this.#entries.delete(gone);
+    if (index > this.#cut) this.#cut = index;
     this.#trimArchive();
   }
 
   /** Marks committed entries as applied and truncates them, because a snapshot has covered them. */
-  cover(slot: Slot): void {
-    assert(slot <= this.#chosen, "what a snapshot covers here is chosen");
-    if (slot > this.#applied) this.#applied = slot;
-    this.cutThrough(slot);
+  cover(index: LogIndex): void {
+    assert(index <= this.#chosen, "what a snapshot covers here is chosen");
+    if (index > this.#applied) this.#applied = index;
+    this.cutThrough(index);
   }
 
   /** Moves the log forward to a snapshot that is ahead of the commit index. */
-  install(slot: Slot): void {
-    assert(slot > this.#chosen, "[P12] a snapshot that replaces is ahead of the log");
+  install(index: LogIndex): void {
+    assert(index > this.#chosen, "[P12] a snapshot that replaces is ahead of the log");
     for (const known of [...this.#entries.keys()]) {
-      if (known <= slot) this.#entries.delete(known);
+      if (known <= index) this.#entries.delete(known);
     }
-    this.#cut = slot;
-    this.#applied = slot;
-    this.#chosen = slot;
-    if (slot > this.#last) this.#last = slot;
+    this.#cut = index;
+    this.#applied = index;
+    this.#chosen = index;
+    if (index > this.#last) this.#last = index;
     this.#trimArchive();
   }
 
@@ -224,31 +224,31 @@ export class Log {
     archive.discardBefore(oldest?.archivePosition ?? archive.end);
   }
 
-  #appliedEntry(slot: Slot): LogEntry {
-    return present(this.#entries.get(slot), "[P7] applied entries are kept until they are cut");
+  #appliedEntry(index: LogIndex): LogEntry {
+    return present(this.#entries.get(index), "[P7] applied entries are kept until they are cut");
   }
 
   #commit(entry: LogEntry): void {
-    const { slot, value } = entry;
+    const { index, value } = entry;
     if (!isMembersValue(value)) {
-      this.#outbox.commit(slot, value, null);
+      this.#outbox.commit(index, value, null);
       return;
     }
     const members = present(decodeMembers(value), "[P10] a chosen membership is well formed");
-    this.#outbox.commit(slot, NO_OP, members);
-    this.#onMembers(slot, members);
+    this.#outbox.commit(index, NO_OP, members);
+    this.#onMembers(index, members);
   }
 
-  #put(slot: Slot, ballot: Ballot, value: Uint8Array): LogEntry {
-    const known = this.#entries.get(slot);
-    if (slot > this.#last) this.#last = slot;
+  #put(index: LogIndex, ballot: Ballot, value: Uint8Array): LogEntry {
+    const known = this.#entries.get(index);
+    if (index > this.#last) this.#last = index;
     if (known === undefined) {
-      const entry = new LogEntry(slot, ballot, value);
-      this.#entries.set(slot, entry);
+      const entry = new LogEntry(index, ballot, value);
+      this.#entries.set(index, entry);
       return entry;
     }
-    assert(ballot >= known.ballot, "[P2] an acceptor's ballot of a slot only rises");
-    assert(!known.chosen || sameBytes(known.value, value), "[P2] a slot has one chosen value");
+    assert(ballot >= known.ballot, "[P2] an acceptor's ballot of a log index only rises");
+    assert(!known.chosen || sameBytes(known.value, value), "[P2] a log index has one chosen value");
     known.ballot = ballot;
     known.value = value;
     known.votes = 0;

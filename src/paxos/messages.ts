@@ -15,7 +15,7 @@
  * An acceptor may reject a probe, prepare, accept or heartbeat with a nack. `*disk*` marks a record that must
  * be durable before the reply is sent.
  */
-import type { Ballot, Millis, Slot } from "../base/ids.ts";
+import type { Ballot, Millis, LogIndex } from "../base/ids.ts";
 import type { AcceptedEntry } from "./records.ts";
 
 /** A pre-vote: asks whether the acceptor would promise `ballot`. It changes no state, so it cannot depose a leader. */
@@ -32,14 +32,14 @@ export interface ProbeAckMessage {
   /** The highest ballot that the sender has promised. */
   readonly promised: Ballot;
   /** The sender's commit index. */
-  readonly chosen: Slot;
+  readonly chosen: LogIndex;
 }
 
 /** Phase 1a, for all log indexes starting at `from`. Sent again with a higher `from` to request the next page. */
 export interface PrepareMessage {
   readonly kind: "prepare";
   readonly ballot: Ballot;
-  readonly from: Slot;
+  readonly from: LogIndex;
   /**
    * The ballot whose leader transferred the leadership to this candidate, or 0. Acceptors may ignore a lease of that
    * ballot or a lower one.
@@ -51,27 +51,27 @@ export interface PrepareMessage {
 export interface PromiseMessage {
   readonly kind: "promise";
   readonly ballot: Ballot;
-  readonly from: Slot;
+  readonly from: LogIndex;
   readonly entries: readonly AcceptedEntry[];
   /** The log index at which the next page starts, or 0 on the last page. */
-  readonly next: Slot;
+  readonly next: LogIndex;
 }
 
 /** Phase 2a. */
 export interface AcceptMessage {
   readonly kind: "accept";
   readonly ballot: Ballot;
-  readonly slot: Slot;
+  readonly index: LogIndex;
   readonly value: Uint8Array;
   /** The leader's commit index. */
-  readonly chosen: Slot;
+  readonly chosen: LogIndex;
 }
 
 /** Phase 2b. */
 export interface AcceptedMessage {
   readonly kind: "accepted";
   readonly ballot: Ballot;
-  readonly slot: Slot;
+  readonly index: LogIndex;
 }
 
 /** Asks the acceptor to confirm the leader and possibly to grant a lease. It also carries the commit index. */
@@ -82,7 +82,7 @@ export interface HeartbeatMessage {
   readonly round: number;
   /** The send time on the leader's monotonic clock. Only the leader interprets it. */
   readonly sentMs: Millis;
-  readonly chosen: Slot;
+  readonly chosen: LogIndex;
   /** Set if the leader takes no leases. It is the same in all heartbeats of a ballot. */
   readonly noLease?: true;
 }
@@ -94,7 +94,7 @@ export interface HeartbeatAckMessage {
   readonly round: number;
   readonly sentMs: Millis;
   /** The sender's commit index, from which the leader calculates its lag. */
-  readonly chosen: Slot;
+  readonly chosen: LogIndex;
 }
 
 /**
@@ -111,24 +111,24 @@ export interface NackMessage {
   /** The highest ballot that the sender has promised or is bound to. */
   readonly promised: Ballot;
   /** The last log index that the sender has truncated. */
-  readonly cut: Slot;
+  readonly cut: LogIndex;
 }
 
 /** Requests the chosen entries starting at `from`. */
 export interface LearnMessage {
   readonly kind: "learn";
-  readonly from: Slot;
+  readonly from: LogIndex;
 }
 
 /** One page of chosen entries, starting at the requested log index. */
 export interface LearnedMessage {
   readonly kind: "learned";
-  readonly from: Slot;
+  readonly from: LogIndex;
   readonly entries: readonly AcceptedEntry[];
   /** The sender's commit index. */
-  readonly chosen: Slot;
+  readonly chosen: LogIndex;
   /** The last log index that the sender has truncated. If it is at least `from`, the receiver needs a snapshot. */
-  readonly cut: Slot;
+  readonly cut: LogIndex;
 }
 
 /** Reports that the leader of `ballot` has stepped down, and asks the receiver to start an election immediately. */

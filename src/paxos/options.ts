@@ -13,7 +13,7 @@ import type { Member } from "./membership.ts";
 export interface GroupOptions {
   readonly self: NodeId;
   /**
-   * The members at `Recovered.appliedSlot`: those in the checkpoint, or the cluster's initial members. If this node is
+   * The members at `Recovered.appliedIndex`: those in the checkpoint, or the cluster's initial members. If this node is
    * not among them, it replies to requests and learns entries, but starts no election.
    */
   readonly members: readonly Member[];
@@ -90,7 +90,7 @@ export function settle(options: GroupOptions): GroupSettings {
     pageBytes: options.pageBytes ?? 1024 * 1024,
     random: options.random ?? new Prng(options.self),
   };
-  assert(settings.window >= 1, "the window holds at least one slot");
+  assert(settings.window >= 1, "the window holds at least one entry");
   assert(settings.heartbeatTicks >= 1, "heartbeats are at least a tick apart");
   assert(settings.electionTicksMin > settings.heartbeatTicks, "elections wait for heartbeats");
   assert(settings.electionTicksMax >= settings.electionTicksMin, "election ticks are a range");

@@ -6,7 +6,7 @@
  * called [P3]. A single-node group therefore runs the same code as a five-node group.
  */
 import { assert, present } from "../base/assert.ts";
-import type { NodeId, Slot } from "../base/ids.ts";
+import type { NodeId, LogIndex } from "../base/ids.ts";
 import type { Effect, RoleEffect } from "./effects.ts";
 import type { Member } from "./membership.ts";
 import type { PaxosMessage } from "./messages.ts";
@@ -68,16 +68,16 @@ export class Outbox {
     }
   }
 
-  commit(slot: Slot, value: Uint8Array, members: readonly Member[] | null): void {
-    this.#effects.push({ kind: "commit", slot, value, members });
+  commit(index: LogIndex, value: Uint8Array, members: readonly Member[] | null): void {
+    this.#effects.push({ kind: "commit", index, value, members });
   }
 
   role(effect: RoleEffect): void {
     this.#effects.push(effect);
   }
 
-  needSnapshot(from: NodeId, slot: Slot): void {
-    this.#effects.push({ kind: "needSnapshot", from, slot });
+  needSnapshot(from: NodeId, index: LogIndex): void {
+    this.#effects.push({ kind: "needSnapshot", from, index });
   }
 
   /** Notes that everything up to `mark` is durable. */

@@ -1,5 +1,5 @@
 /** The records that an acceptor must write to disk before it replies. Their values are opaque bytes. */
-import type { Ballot, Slot } from "../base/ids.ts";
+import type { Ballot, LogIndex } from "../base/ids.ts";
 
 /** A promise to reject all lower ballots. It replaces all earlier promise records. */
 export interface PromiseRecord {
@@ -13,7 +13,7 @@ export interface PromiseRecord {
  */
 export interface AcceptedRecord {
   readonly kind: "accepted";
-  readonly slot: Slot;
+  readonly index: LogIndex;
   readonly ballot: Ballot;
   /** Length 0 is a no-op. */
   readonly value: Uint8Array;
@@ -23,7 +23,7 @@ export type PaxosRecord = PromiseRecord | AcceptedRecord;
 
 /** The highest ballot that an acceptor has accepted at one log index, with its value. */
 export interface AcceptedEntry {
-  readonly slot: Slot;
+  readonly index: LogIndex;
   readonly ballot: Ballot;
   readonly value: Uint8Array;
 }
@@ -34,7 +34,7 @@ export interface Recovered {
   /** In write order. If a log index has several entries, the last one applies. */
   readonly accepted: readonly AcceptedEntry[];
   /** The last log index that the checkpoint covers. Entries up to it are ignored. */
-  readonly appliedSlot: Slot;
+  readonly appliedIndex: LogIndex;
 }
 
 /** The value that a new leader proposes to fill a gap in the log. */

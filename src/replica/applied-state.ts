@@ -1,5 +1,5 @@
 /** Read-only views of a replica for code outside `replica/`. They copy nothing: each getter reads the current state. */
-import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { Ballot, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
 import { EMPTY_ROSTER } from "../base/roster.ts";
 import type { Catalog } from "../group/catalog.ts";
@@ -54,12 +54,12 @@ export class LocalSummary implements GroupSummary {
     return this.#group.machine.level;
   }
 
-  get chosenSlot(): Slot {
-    return this.#group.paxos.chosenSlot;
+  get chosenIndex(): LogIndex {
+    return this.#group.paxos.chosenIndex;
   }
 
-  get appliedSlot(): Slot {
-    return this.#group.machine.appliedSlot;
+  get appliedIndex(): LogIndex {
+    return this.#group.machine.appliedIndex;
   }
 
   get nowMs(): Millis {

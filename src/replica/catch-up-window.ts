@@ -4,16 +4,16 @@
  * A follower that lacks only kept entries catches up from the log. One that is further behind needs a snapshot of the
  * whole group.
  */
-import type { Slot } from "../base/ids.ts";
+import type { LogIndex } from "../base/ids.ts";
 import type { Weight } from "../group/in-flight-limit.ts";
 
 export class CatchUpWindow {
   /** The size of each applied entry after the truncation point. */
   #bytes: number[] = [];
   #total = 0;
-  #cut: Slot;
+  #cut: LogIndex;
 
-  constructor(cut: Slot) {
+  constructor(cut: LogIndex) {
     this.#cut = cut;
   }
 
@@ -24,7 +24,7 @@ export class CatchUpWindow {
   }
 
   /** Advances the truncation point until the kept entries fit into `max`, and returns its log index. */
-  advance(max: Weight): Slot {
+  advance(max: Weight): LogIndex {
     let gone = 0;
     while (this.#bytes.length - gone > max.operations || this.#total > max.bytes) {
       this.#total -= this.#bytes[gone] ?? 0;
@@ -36,7 +36,7 @@ export class CatchUpWindow {
   }
 
   /** Empties the window after a snapshot at log index `cut` was installed. */
-  restart(cut: Slot): void {
+  restart(cut: LogIndex): void {
     this.#bytes = [];
     this.#total = 0;
     this.#cut = cut;

@@ -19,15 +19,15 @@ export function withCommitLag(
   { paxos, proposals }: GroupReplica,
   demand: Readonly<EventDemand>,
 ): AcceptMessage {
-  const { ballot, slot, value } = message;
-  const chosen = paxos.chosenSlot;
+  const { ballot, index, value } = message;
+  const chosen = paxos.chosenIndex;
   const lag = message.chosen - chosen;
   if (lag <= 0 || lag >= COMMIT_LAG_ENTRIES_MAX || value.length > COMMIT_LAG_ENTRY_BYTES_MAX) {
     return message;
   }
   // A relayed entry is already committed, and needs no vote. A former leader's clients wait for its own proposals.
-  if (slot <= message.chosen || proposals.inFlight > 0 || hasObservers(demand)) return message;
-  return { kind: "accept", ballot, slot, value, chosen };
+  if (index <= message.chosen || proposals.inFlight > 0 || hasObservers(demand)) return message;
+  return { kind: "accept", ballot, index, value, chosen };
 }
 
 /** True if a client of this node may be waiting for events that the leader does not treat as urgent. */

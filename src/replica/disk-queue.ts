@@ -118,8 +118,8 @@ export class DiskQueue {
     for (const record of effect.records) {
       gathering.bytes += RECORD_BYTES;
       if (record.kind === "accepted") {
-        const { slot, ballot, value } = record;
-        gathering.log.push({ group: group.id, slot, ballot, value });
+        const { index, ballot, value } = record;
+        gathering.log.push({ group: group.id, index, ballot, value });
         gathering.bytes += value.length;
       } else {
         gathering.promises.push({ group: group.id, ballot: record.ballot });

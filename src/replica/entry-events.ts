@@ -1,5 +1,5 @@
 /** Delivers the events of a group's applied entries to the node's subscribers, and finds the followers that need them. */
-import type { NodeId, Slot } from "../base/ids.ts";
+import type { NodeId, LogIndex } from "../base/ids.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { KeyWitness } from "../group/key-witness.ts";
 import type { ForwardPort } from "../group/ports.ts";
@@ -27,7 +27,7 @@ export class EntryEvents {
   readonly #forwards: ForwardPort;
   readonly #beforePublish: () => void;
   /** The last log index that was on disk at startup. Entries up to here may have been announced before the restart. */
-  readonly #replayedThrough: Slot;
+  readonly #replayedThrough: LogIndex;
 
   constructor(
     group: GroupState,
@@ -39,7 +39,7 @@ export class EntryEvents {
     this.#context = context;
     this.#forwards = forwards;
     this.#beforePublish = beforePublish;
-    this.#replayedThrough = group.paxos.nextSlot - 1;
+    this.#replayedThrough = group.paxos.nextIndex - 1;
   }
 
   /** As in Redis, invalidations and messages precede the replies. `batch` is null unless this node proposed the entry. */
@@ -73,8 +73,8 @@ export class EntryEvents {
   }
 
   #events(): readonly GroupEvent[] {
-    const { events, appliedSlot } = this.#group.machine;
-    if (appliedSlot > this.#replayedThrough) return events;
+    const { events, appliedIndex } = this.#group.machine;
+    if (appliedIndex > this.#replayedThrough) return events;
     return events.filter(({ kind }) => !ANNOUNCEMENT_KINDS.includes(kind));
   }
 

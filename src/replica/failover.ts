@@ -84,9 +84,9 @@ export class Failover {
   #losePendingReads(): void {
     const { proposals, reads } = this.#queues;
     const batch = new Batch(this.#context.tick);
-    for (const { operation, sink, sinceTick, nextSlot } of reads.takeAll()) {
+    for (const { operation, sink, sinceTick, nextIndex } of reads.takeAll()) {
       if (isOriginSink(sink)) sink.refused(errors.NOT_LEADING);
-      else if (nextSlot <= proposals.lastSlot && sink.isOvertaken?.() === true)
+      else if (nextIndex <= proposals.lastIndex && sink.isOvertaken?.() === true)
         sink.resolve(errors.READ_LOST);
       else {
         batch.addRead(operation, sink);

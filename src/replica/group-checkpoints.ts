@@ -1,7 +1,7 @@
 /** Tracks how far a group's state has moved past its last checkpoint, and encodes the next checkpoint. */
-import type { Millis, Slot } from "../base/ids.ts";
+import type { Millis, LogIndex } from "../base/ids.ts";
 import {
-  CATCH_UP_SLOTS_MAX,
+  CATCH_UP_ENTRIES_MAX,
   CHECKPOINT_EARLY_MS,
   CHECKPOINT_LOG_BYTES,
   CHECKPOINT_REMOVED_PER_ROW,
@@ -15,13 +15,13 @@ import type { ReplicaOptions } from "./options.ts";
 
 export class GroupCheckpoints {
   /** The log index of the last checkpoint that is known to be on disk. */
-  durableSlot: Slot;
+  durableIndex: LogIndex;
   readonly #group: GroupState;
   readonly #logBytesMax: number;
-  readonly #keptSlots: number;
+  readonly #keptEntries: number;
   readonly #window: CatchUpWindow;
   /** The log index of the last checkpoint, which may still be on its way to the disk. */
-  #takenSlot: Slot;
+  #takenIndex: LogIndex;
   /** The group time of that checkpoint. */
   #takenMs: Millis;
   #logBytes = 0;
@@ -31,16 +31,16 @@ export class GroupCheckpoints {
   constructor(group: GroupState, options: ReplicaOptions) {
     this.#group = group;
     this.#logBytesMax = options.checkpointBytes ?? CHECKPOINT_LOG_BYTES;
-    this.#keptSlots = options.keptSlots ?? CATCH_UP_SLOTS_MAX;
-    this.durableSlot = group.machine.appliedSlot;
-    this.#takenSlot = this.durableSlot;
+    this.#keptEntries = options.keptEntries ?? CATCH_UP_ENTRIES_MAX;
+    this.durableIndex = group.machine.appliedIndex;
+    this.#takenIndex = this.durableIndex;
     this.#takenMs = group.machine.nowMs;
-    this.#window = new CatchUpWindow(this.durableSlot);
+    this.#window = new CatchUpWindow(this.durableIndex);
   }
 
   /** True if entries were applied since the last checkpoint. */
   get isBehind(): boolean {
-    return this.#group.machine.appliedSlot > this.#takenSlot;
+    return this.#group.machine.appliedIndex > this.#takenIndex;
   }
 
   /** The size of those entries. */
@@ -70,15 +70,15 @@ export class GroupCheckpoints {
     const checkpoint = machine.checkpoints.take();
     const rows = encodeRows(checkpoint.changed, checkpoint.removed, this.#firstNewRow);
     this.#firstNewRow = checkpoint.meta.nextRow;
-    this.#takenSlot = machine.appliedSlot;
+    this.#takenIndex = machine.appliedIndex;
     this.#takenMs = machine.nowMs;
     this.#logBytes = 0;
     const keep = alone
       ? { operations: 0, bytes: 0 }
-      : { operations: this.#keptSlots, bytes: keepBytes };
+      : { operations: this.#keptEntries, bytes: keepBytes };
     return {
       group: id,
-      appliedSlot: this.#takenSlot,
+      appliedIndex: this.#takenIndex,
       meta: encodeGroupMeta({ machine: checkpoint.meta, members }),
       rows,
       cutThrough: this.#window.advance(keep),
@@ -86,17 +86,17 @@ export class GroupCheckpoints {
   }
 
   /** Records that a checkpoint is durable, and drops the truncated entries from memory. */
-  written({ appliedSlot, cutThrough }: StateWrite): void {
+  written({ appliedIndex, cutThrough }: StateWrite): void {
     const { paxos } = this.#group;
     // A snapshot that was installed in the meantime may be further ahead.
-    this.durableSlot = Math.max(this.durableSlot, appliedSlot);
-    if (cutThrough > paxos.cutSlot) paxos.compact(cutThrough);
+    this.durableIndex = Math.max(this.durableIndex, appliedIndex);
+    if (cutThrough > paxos.cutIndex) paxos.compact(cutThrough);
   }
 
-  snapshotInstalled(slot: Slot): void {
-    this.#takenSlot = slot;
-    this.durableSlot = slot;
+  snapshotInstalled(index: LogIndex): void {
+    this.#takenIndex = index;
+    this.durableIndex = index;
     this.#logBytes = 0;
-    this.#window.restart(slot);
+    this.#window.restart(index);
   }
 }

@@ -9,7 +9,7 @@
  */
 import { assert, present } from "../base/assert.ts";
 import type { OutboxView } from "../base/history-sink.ts";
-import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { SnapshotView } from "../base/ports.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -46,7 +46,7 @@ import { Proposer } from "./proposer.ts";
 
 /** A committed log entry. */
 export interface Decided {
-  readonly slot: Slot;
+  readonly index: LogIndex;
   readonly value: Uint8Array;
   /** The members from the next log index on, or null if this entry does not change them. */
   readonly members: readonly Member[] | null;
@@ -98,11 +98,11 @@ export class GroupReplica implements ReplicaPort, GroupState {
    * A new leader must apply the log up to this index before it proposes entries, so that it knows the current
    * group time.
    */
-  #recoveredThrough: Slot = 0;
+  #recoveredThrough: LogIndex = 0;
   /** The log index of the last installed snapshot. */
-  #installedSlot: Slot = 0;
+  #installedIndex: LogIndex = 0;
   /** The log index of the last membership change, or of the checkpoint or snapshot that contains it. */
-  #membersSlot: Slot;
+  #membersIndex: LogIndex;
   /** The last tick in which this node heard from a leader, or was a leader that a majority had confirmed. */
   #ledTick: number;
   /** The forwarded operations that the last entry executed. Empty if that entry was skipped. */
@@ -120,7 +120,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.#host = host;
     this.#ledTick = context.tick;
     this.#members = paxos.members;
-    this.#membersSlot = machine.appliedSlot;
+    this.#membersIndex = machine.appliedIndex;
     this.#alone = this.#isAlone();
     this.time = new GroupTime(context.clock);
     this.meter = new LoadMeter(context, (operation) => !host.hooks.isSplittable(operation));
@@ -155,11 +155,11 @@ export class GroupReplica implements ReplicaPort, GroupState {
   }
 
   get membersAreDurable(): boolean {
-    return this.#membersSlot <= this.checkpoints.durableSlot;
+    return this.#membersIndex <= this.checkpoints.durableIndex;
   }
 
-  get membersDurableThrough(): Slot {
-    return this.membersAreDurable ? this.#machine.appliedSlot : this.checkpoints.durableSlot;
+  get membersDurableThrough(): LogIndex {
+    return this.membersAreDurable ? this.#machine.appliedIndex : this.checkpoints.durableIndex;
   }
 
   get membersAreSettled(): boolean {
@@ -168,7 +168,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     const durable = voters.filter(({ id }) =>
       id === self
         ? this.membersAreDurable
-        : reports.hasDurableMembers(id, this.id, this.#membersSlot),
+        : reports.hasDurableMembers(id, this.id, this.#membersIndex),
     );
     return 2 * durable.length > voters.length;
   }
@@ -293,14 +293,14 @@ export class GroupReplica implements ReplicaPort, GroupState {
   }
 
   requestCheckpoint(): void {
-    const { durableSlot } = this.checkpoints;
-    if (durableSlot === 0 || durableSlot < this.#machine.appliedSlot) {
+    const { durableIndex } = this.checkpoints;
+    if (durableIndex === 0 || durableIndex < this.#machine.appliedIndex) {
       this.#host.wantCheckpoint(this.id);
     }
   }
 
-  openSnapshot(slot: Slot): SnapshotView | null {
-    if (this.checkpoints.durableSlot < slot) return null;
+  openSnapshot(index: LogIndex): SnapshotView | null {
+    if (this.checkpoints.durableIndex < index) return null;
     return this.#host.options.storage.openSnapshot(this.id);
   }
 
@@ -340,24 +340,24 @@ export class GroupReplica implements ReplicaPort, GroupState {
       this.#deferred.push(decided);
       return;
     }
-    const { slot, value, members } = decided;
+    const { index, value, members } = decided;
     // Paxos may have reported the entry before a snapshot that includes it was installed.
-    if (slot <= this.#installedSlot) return;
-    const flight = this.proposals.decided(slot);
-    if (flight === undefined) this.#run(this.#decode(value), slot);
+    if (index <= this.#installedIndex) return;
+    const flight = this.proposals.decided(index);
+    if (flight === undefined) this.#run(this.#decode(value), index);
     else this.#applyFlight(flight, decided);
     this.#events.afterReplies();
-    this.paxos.applied(slot);
+    this.paxos.applied(index);
     this.checkpoints.entryApplied(value.length);
     if (members !== null) {
-      this.#membersSlot = slot;
+      this.#membersIndex = index;
       this.#machine.changeMembers(
         this.#membersBefore(members).map(({ id }) => id),
         members.map(({ id }) => id),
       );
       this.#setMembers(members);
     }
-    this.#startTimeIfRecovered(slot);
+    this.#startTimeIfRecovered(index);
     if (this.proposals.hasLost || this.forwards.held) this.#failover.retryLost();
     this.#host.hooks.entryApplied(this.id, this.#machine.events, this.#lastOrigins);
     this.#events.afterEntry();
@@ -369,9 +369,9 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.#leader = leader ?? 0;
     this.time.stop();
     if (this.#isLeader) {
-      this.#recoveredThrough = this.paxos.nextSlot - 1;
+      this.#recoveredThrough = this.paxos.nextIndex - 1;
       this.#failover.becomeLeader();
-      this.#startTimeIfRecovered(this.#machine.appliedSlot);
+      this.#startTimeIfRecovered(this.#machine.appliedIndex);
     } else this.#failover.becomeFollower(wasLeader);
     if (this.#leader !== 0) this.#host.hooks.leaderElected(this.id, this.#leader);
   }
@@ -404,60 +404,60 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   /** Replaces the state with a newer snapshot, which must be durable. */
   install(machine: Machine, members: readonly Member[]): void {
-    const slot = machine.appliedSlot;
-    assert(slot > this.#machine.appliedSlot, "a snapshot is ahead of the state it replaces");
+    const index = machine.appliedIndex;
+    assert(index > this.#machine.appliedIndex, "a snapshot is ahead of the state it replaces");
     this.#machine = machine;
     machine.buildEventsFor(this.#context.events.demand);
-    this.#installedSlot = slot;
-    this.#membersSlot = slot;
-    this.checkpoints.snapshotInstalled(slot);
+    this.#installedIndex = index;
+    this.#membersIndex = index;
+    this.checkpoints.snapshotInstalled(index);
     this.#setMembers(members);
-    const skipped = this.proposals.takeThrough(slot);
-    this.paxos.installed(slot, members);
+    const skipped = this.proposals.takeThrough(index);
+    this.paxos.installed(index, members);
     this.#host.hooks.snapshotInstalled(this.id);
     // The snapshot shows the outcome of lock requests. The outcome of other skipped requests stays unknown.
-    this.#context.events.deliverGap(this.id, slot);
+    this.#context.events.deliverGap(this.id, index);
     for (const batch of skipped) batch.forget(errors.UNDECIDED_IN_TIME);
     this.resumeApplying();
-    this.#startTimeIfRecovered(slot);
+    this.#startTimeIfRecovered(index);
     this.#failover.retryLost();
   }
 
   // ── internals ─────────────────────────────────────────────────────────────────────────────────
 
-  #applyFlight(flight: InFlight, { slot, value }: Decided): void {
+  #applyFlight(flight: InFlight, { index, value }: Decided): void {
     const { batch, entry, bytes } = flight;
     if (bytes === value || sameBytes(bytes, value)) {
       if (!this.#machine.isVoid(entry)) {
-        if (this.#context.traces) reportStep(batch.sinks, "chosen", { group: this.id, slot });
-        this.#reply(batch, this.#run(entry, slot, batch), slot);
+        if (this.#context.traces) reportStep(batch.sinks, "chosen", { group: this.id, index });
+        this.#reply(batch, this.#run(entry, index, batch), index);
         return;
       }
     }
-    this.#run(this.#decode(value), slot);
+    this.#run(this.#decode(value), index);
     this.proposals.lose(flight);
   }
 
-  #run(entry: Entry, slot: Slot, batch: Batch | null = null): readonly Reply[] {
-    const replies = this.#machine.apply(entry, slot, batch?.reads);
+  #run(entry: Entry, index: LogIndex, batch: Batch | null = null): readonly Reply[] {
+    const replies = this.#machine.apply(entry, index, batch?.reads);
     this.#lastOrigins = replies.length > 0 ? entry.origins : NO_ORIGINS;
     this.#events.beforeReplies(entry, batch, replies.length);
     return replies;
   }
 
-  #reply(batch: Batch, replies: readonly Reply[], slot: Slot): void {
-    this.reads.confirmThrough(slot);
+  #reply(batch: Batch, replies: readonly Reply[], index: LogIndex): void {
+    this.reads.confirmThrough(index);
     if (!batch.claimReplies()) return;
     const { operations, sinks, origins, abandoned } = batch;
     this.meter.countAll(operations);
     let nextOrigin = 0;
-    for (let index = 0; index < sinks.length; index += 1) {
-      const sink = present(sinks[index], "each operation has a sink");
-      const reply = replies[index];
+    for (let position = 0; position < sinks.length; position += 1) {
+      const sink = present(sinks[position], "each operation has a sink");
+      const reply = replies[position];
       assert(reply !== undefined, "each operation has a reply");
       const origin = origins[nextOrigin];
-      const forwarded = origin?.index === index;
-      const operation = operations[index];
+      const forwarded = origin?.index === position;
+      const operation = operations[position];
       if (!this.#alone && operation !== undefined) {
         const node = forwarded ? origin.node : this.#context.self;
         this.#host.hooks.writeApplied(operation, node, reply);
@@ -470,7 +470,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
       else if (abandoned) continue;
       sink.resolve(reply);
     }
-    if (batch.readSinks.length > 0) this.reads.replyTo(batch, slot);
+    if (batch.readSinks.length > 0) this.reads.replyTo(batch, index);
   }
 
   #decode(value: Uint8Array): Entry {
@@ -479,8 +479,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return present(entry, entry === null ? `a chosen value is no entry: ${entryFault(value)}` : "");
   }
 
-  #startTimeIfRecovered(appliedSlot: Slot): void {
-    if (this.#isLeader && !this.leads && appliedSlot >= this.#recoveredThrough)
+  #startTimeIfRecovered(appliedIndex: LogIndex): void {
+    if (this.#isLeader && !this.leads && appliedIndex >= this.#recoveredThrough)
       this.time.start(this.#machine.nowMs);
   }
 

@@ -6,7 +6,7 @@
  * 3. Otherwise the state is read now, and the result is returned once a majority confirms the leadership.
  */
 import { present } from "../base/assert.ts";
-import type { Slot } from "../base/ids.ts";
+import type { LogIndex } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
@@ -64,7 +64,7 @@ export class LeaderReads {
       sink.resolve(reply);
     } else {
       const sinceTick = this.#context.tick;
-      this.pending.add({ operation, sink, sinceTick, reply, nextSlot: paxos.nextSlot });
+      this.pending.add({ operation, sink, sinceTick, reply, nextIndex: paxos.nextIndex });
     }
   }
 
@@ -87,30 +87,30 @@ export class LeaderReads {
     }
   }
 
-  /** Replies to the pending reads that arrived before this node proposed its entry at `slot`, which is now committed. */
-  confirmThrough(slot: Slot): void {
-    if (this.#group.leads) this.#resolve(this.pending.takeBefore(slot));
+  /** Replies to the pending reads that arrived before this node proposed its entry at `index`, which is now committed. */
+  confirmThrough(index: LogIndex): void {
+    if (this.#group.leads) this.#resolve(this.pending.takeBefore(index));
   }
 
   /**
-   * Replies to the reads of a batch that was just applied at `slot`. A read that joined before the batch was proposed
+   * Replies to the reads of a batch that was just applied at `index`. A read that joined before the batch was proposed
    * is ordered by the log, like a write. A read that joined later needs proof that no other leader had committed
    * further entries by then.
    *
    * All reads fail if this node has lost the leadership since, even if it leads again. It cannot get that proof, and an
    * earlier read of the same pipeline may have been repeated on a newer state.
    */
-  replyTo({ reads, readSinks, proposedReads, abandoned, sinceTick }: Batch, slot: Slot): void {
+  replyTo({ reads, readSinks, proposedReads, abandoned, sinceTick }: Batch, index: LogIndex): void {
     const hasLease = this.hasLease();
     const orderedReads = this.#group.leads ? proposedReads : 0;
-    for (let index = 0; index < readSinks.length; index += 1) {
-      const { operation, reply } = present(reads[index], "each sink has a read");
-      const sink = present(readSinks[index], "each read has a sink");
+    for (let position = 0; position < readSinks.length; position += 1) {
+      const { operation, reply } = present(reads[position], "each sink has a read");
+      const sink = present(readSinks[position], "each read has a sink");
       const isForwarded = isOriginSink(sink);
       if (abandoned && !isForwarded) continue;
-      if (index < orderedReads || hasLease) sink.resolve(this.#refreshed(operation, reply));
+      if (position < orderedReads || hasLease) sink.resolve(this.#refreshed(operation, reply));
       else if (this.#group.leads)
-        this.pending.add({ operation, sink, sinceTick, reply, nextSlot: slot + 1 });
+        this.pending.add({ operation, sink, sinceTick, reply, nextIndex: index + 1 });
       else if (isForwarded) sink.refused(errors.NOT_LEADING);
       else sink.resolve(errors.READ_LOST);
     }

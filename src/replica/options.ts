@@ -41,8 +41,8 @@ export interface ReplicaOptions {
   readonly transport: Transport | null;
   /** A group is checkpointed after this many bytes of log entries. @default CHECKPOINT_LOG_BYTES */
   readonly checkpointBytes?: number;
-  /** The number of entries that the log keeps before a checkpoint, for slow followers. @default CATCH_UP_SLOTS_MAX */
-  readonly keptSlots?: number;
+  /** The number of entries that the log keeps before a checkpoint, for slow followers. @default CATCH_UP_ENTRIES_MAX */
+  readonly keptEntries?: number;
   /** Creates an empty state machine into which a snapshot is loaded. */
   readonly newMachine: (group: GroupId) => Machine;
   /** Called after a batch of replies, so that the server can write to each connection once. */

@@ -13,12 +13,12 @@
  * overtake an earlier request.
  */
 import { present } from "../base/assert.ts";
-import type { Millis, Slot, WallMillis } from "../base/ids.ts";
+import type { Millis, LogIndex, WallMillis } from "../base/ids.ts";
 import {
   ENTRY_BYTES_MAX,
   ENTRY_OPERATIONS_MAX,
   GATHERED_OPERATIONS,
-  GATHERING_SLOT_MS_MAX,
+  GATHERING_ENTRY_MS_MAX,
 } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Entry, Proposal } from "../machine/entry.ts";
@@ -39,7 +39,7 @@ import { reportStep } from "../group/request-trace.ts";
 
 /** A proposed batch. `entry` is kept so that the leader need not decode its own bytes. */
 export interface InFlight {
-  readonly slot: Slot;
+  readonly index: LogIndex;
   /** The monotonic time of the proposal. */
   readonly sinceMs: Millis;
   readonly batch: Batch;
@@ -77,7 +77,7 @@ export class Proposals {
    * are always decided before it proposes again.
    */
   #openNumber = 0;
-  #lastSlot: Slot = 0;
+  #lastIndex: LogIndex = 0;
   /** The number of batches in flight that may change the script cache. */
   #scriptChangesInFlight = 0;
   /** The lowest recent commit latency. It reflects the network and the disks, without waits for a CPU. */
@@ -102,7 +102,7 @@ export class Proposals {
   get shouldGather(): boolean {
     const operations = this.#waiting[0]?.operations.length ?? 0;
     if (this.#waiting.length > 1 || operations >= GATHERED_OPERATIONS) return false;
-    return this.#fastestMs <= GATHERING_SLOT_MS_MAX;
+    return this.#fastestMs <= GATHERING_ENTRY_MS_MAX;
   }
 
   /** The number of proposed entries that are not decided yet. */
@@ -111,8 +111,8 @@ export class Proposals {
   }
 
   /** The log index of this node's latest proposal, or 0. */
-  get lastSlot(): Slot {
-    return this.#lastSlot;
+  get lastIndex(): LogIndex {
+    return this.#lastIndex;
   }
 
   get hasLost(): boolean {
@@ -203,15 +203,15 @@ export class Proposals {
       ...(redlockQuorum === 0 ? {} : { redlockQuorum }),
     };
     const bytes = encodeEntry(entry);
-    const slot = paxos.propose(bytes);
-    this.#lastSlot = slot;
-    this.#inFlight.push({ slot, sinceMs: this.#context.clock.monotonicMs(), batch, entry, bytes });
-    if (this.#context.traces) reportStep(batch.sinks, "proposed", { slot });
+    const index = paxos.propose(bytes);
+    this.#lastIndex = index;
+    this.#inFlight.push({ index, sinceMs: this.#context.clock.monotonicMs(), batch, entry, bytes });
+    if (this.#context.traces) reportStep(batch.sinks, "proposed", { index });
   }
 
   /** Removes and returns the batch that this node proposed for a committed log index, if there is one. */
-  decided(slot: Slot): InFlight | undefined {
-    const flight = this.#inFlight.find((open) => open.slot === slot);
+  decided(index: LogIndex): InFlight | undefined {
+    const flight = this.#inFlight.find((open) => open.index === index);
     if (flight === undefined) return undefined;
     const tookMs = this.#context.clock.monotonicMs() - flight.sinceMs;
     this.#fastestMs = Math.min(tookMs, this.#fastestMs + LATENCY_DECAY_MS);
@@ -232,9 +232,9 @@ export class Proposals {
     }
   }
 
-  /** Removes and returns the batches up to `slot`, whose outcome is unknown because a snapshot has replaced them. */
-  takeThrough(slot: Slot): readonly Batch[] {
-    const taken = this.#inFlight.filter((open) => open.slot <= slot);
+  /** Removes and returns the batches up to `index`, whose outcome is unknown because a snapshot has replaced them. */
+  takeThrough(index: LogIndex): readonly Batch[] {
+    const taken = this.#inFlight.filter((open) => open.index <= index);
     for (const flight of taken) this.#removeInFlight(flight);
     return taken.map(({ batch }) => batch);
   }

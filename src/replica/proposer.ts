@@ -1,6 +1,6 @@
 /** Decides when the leader of a group proposes an entry, and stamps it with the time, feature level and memory limit. */
 import type { Millis, NodeId } from "../base/ids.ts";
-import { LONE_WINDOW_SLOTS } from "../base/limits.ts";
+import { LONE_WINDOW_ENTRIES } from "../base/limits.ts";
 import type { PeerContext } from "../group/context.ts";
 import { disksBlockingQuorum } from "../group/peer-reports.ts";
 import { FEATURES } from "../machine/feature-level.ts";
@@ -32,7 +32,7 @@ export class Proposer {
   get isReady(): boolean {
     const { leads, alone, paxos } = this.#group;
     if (!this.#proposals.hasWaiting || !leads || !paxos.canPropose()) return false;
-    if (alone) return this.#proposals.inFlight < LONE_WINDOW_SLOTS;
+    if (alone) return this.#proposals.inFlight < LONE_WINDOW_ENTRIES;
     return !paxos.expectsDecision || !this.#proposals.shouldGather;
   }
 

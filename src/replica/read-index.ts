@@ -3,7 +3,7 @@
  * [P9]. The majority shows that by acknowledging a heartbeat round or an entry that was sent after the read arrived.
  * The reads of one turn share a round.
  */
-import type { Slot } from "../base/ids.ts";
+import type { LogIndex } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
@@ -16,13 +16,13 @@ export interface PendingRead {
   /** The result is computed on arrival, before later writes are applied. The majority only confirms it. */
   readonly reply: Reply;
   /** The log index of the first entry that is proposed after the read arrived. */
-  readonly nextSlot: Slot;
+  readonly nextIndex: LogIndex;
 }
 
 interface Round {
   readonly number: number;
   /** The commit index when the round started. The log must be applied up to here before the replies are sent. */
-  readonly slot: Slot;
+  readonly index: LogIndex;
   reads: readonly PendingRead[];
 }
 
@@ -46,24 +46,24 @@ export class ReadIndexQueue {
   /** Starts a heartbeat round for the reads that have none yet. */
   begin(paxos: PaxosGroup, nowMs: number): void {
     if (this.#gathering.length === 0) return;
-    const slot = Math.max(paxos.chosenSlot, paxos.recoveredSlot);
-    this.#rounds.push({ number: paxos.confirm(nowMs), slot, reads: this.#gathering });
+    const index = Math.max(paxos.chosenIndex, paxos.recoveredIndex);
+    this.#rounds.push({ number: paxos.confirm(nowMs), index, reads: this.#gathering });
     this.#gathering = [];
   }
 
   /** Removes and returns the reads of the oldest round if it is confirmed, and otherwise returns null. */
-  takeRound({ confirmedRound, appliedSlot }: PaxosGroup): readonly PendingRead[] | null {
+  takeRound({ confirmedRound, appliedIndex }: PaxosGroup): readonly PendingRead[] | null {
     const [round] = this.#rounds;
-    if (round === undefined || round.number > confirmedRound || round.slot > appliedSlot)
+    if (round === undefined || round.number > confirmedRound || round.index > appliedIndex)
       return null;
     this.#rounds.shift();
     this.#size -= round.reads.length;
     return round.reads;
   }
 
-  /** Removes and returns the reads that are confirmed because this leader's entry at `slot` has been committed. */
-  takeBefore(slot: Slot): readonly PendingRead[] {
-    return this.#size === 0 ? NONE : this.#take(({ nextSlot }) => nextSlot <= slot);
+  /** Removes and returns the reads that are confirmed because this leader's entry at `index` has been committed. */
+  takeBefore(index: LogIndex): readonly PendingRead[] {
+    return this.#size === 0 ? NONE : this.#take(({ nextIndex }) => nextIndex <= index);
   }
 
   /** Removes and returns all reads, after this node has lost the leadership. */

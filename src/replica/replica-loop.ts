@@ -133,8 +133,8 @@ export class ReplicaLoop {
           this.#parts.disk.add(group, effect);
           break;
         case "commit": {
-          const { slot, value, members } = effect;
-          this.#chosen.push({ group, slot, value, members });
+          const { index, value, members } = effect;
+          this.#chosen.push({ group, index, value, members });
           break;
         }
         case "role": {
@@ -151,7 +151,7 @@ export class ReplicaLoop {
           break;
         case "needSnapshot":
           if (!this.#context.isStopping)
-            this.#parts.receiver.needed(group, effect.from, effect.slot);
+            this.#parts.receiver.needed(group, effect.from, effect.index);
           break;
         default:
           unreachable(effect);

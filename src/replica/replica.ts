@@ -10,7 +10,7 @@
  * drops the messages that would need a disk write.
  */
 import { assert, present, unreachable } from "../base/assert.ts";
-import type { GroupId, NodeId, Slot } from "../base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import type { DropMark, PeerAddress, StateWrite } from "../base/ports.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { Catalog } from "../group/catalog.ts";
@@ -171,10 +171,10 @@ export class Replica implements GroupHost {
     this.#updatePeers();
   }
 
-  /** Requests a snapshot that includes log index `slot`, for a group that is not hosted here or starts a new log. */
-  fetchSnapshot(from: NodeId, slot: Slot, target: SnapshotTarget): void {
+  /** Requests a snapshot that includes log index `index`, for a group that is not hosted here or starts a new log. */
+  fetchSnapshot(from: NodeId, index: LogIndex, target: SnapshotTarget): void {
     if (!this.context.isStopping && !this.disk.isUnhealthy)
-      this.#receiver.needed(target, from, slot);
+      this.#receiver.needed(target, from, index);
   }
 
   startGroup(id: GroupId): void {
@@ -325,7 +325,7 @@ export class Replica implements GroupHost {
   #snapshotRequested(group: GroupReplica, from: NodeId, request: SnapshotRequestMessage): void {
     if (this.#earlyRequests.get(group)?.[0] === from) this.#earlyRequests.delete(group);
     if (this.context.isStopping) return;
-    if (group.leads && request.slot > group.paxos.chosenSlot) {
+    if (group.leads && request.index > group.paxos.chosenIndex) {
       this.#earlyRequests.set(group, [from, request]);
       if (!this.disk.isUnhealthy) group.openEntry();
       this.#loop.list(group);
@@ -352,7 +352,7 @@ export class Replica implements GroupHost {
     if (this.#groups.every(({ alone }) => alone)) return this.#groups.every(({ idle }) => idle);
     // A follower cannot see the requests of other nodes, so it counts as idle only if it has applied nothing.
     let applied = 0;
-    for (const { machine } of this.#groups) applied += machine.appliedSlot;
+    for (const { machine } of this.#groups) applied += machine.appliedIndex;
     const isIdle = applied === this.#appliedBefore;
     this.#appliedBefore = applied;
     return isIdle;

@@ -7,7 +7,7 @@
  *
  * The old state remains valid until the swap is durable. No entries are applied during the swap.
  */
-import type { GroupId, NodeId, Slot } from "../base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import { SNAPSHOTS_RECEIVED_MAX } from "../base/limits.ts";
 import type { SnapshotInstall } from "../base/ports.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -24,8 +24,8 @@ import type { ReplicaOptions } from "./options.ts";
 /** The destination of a snapshot: an existing replica, or one that will be created from the snapshot. */
 export interface SnapshotTarget {
   readonly id: GroupId;
-  /** The snapshot must be ahead of `appliedSlot`. */
-  readonly machine: Pick<Machine, "appliedSlot" | "featureLevel">;
+  /** The snapshot must be ahead of `appliedIndex`. */
+  readonly machine: Pick<Machine, "appliedIndex" | "featureLevel">;
   /** If set, the snapshot must list this node as a member [G2]. */
   readonly requiredMember?: NodeId;
   pauseApplying(): void;
@@ -34,7 +34,7 @@ export interface SnapshotTarget {
 }
 
 /** The header from the first chunk, and the machine into which the rows are loaded. */
-interface Snapshot extends Pick<SnapshotChunkMessage, "transfer" | "appliedSlot" | "meta"> {
+interface Snapshot extends Pick<SnapshotChunkMessage, "transfer" | "appliedIndex" | "meta"> {
   readonly members: readonly Member[];
   readonly machine: Machine;
 }
@@ -76,8 +76,8 @@ export class SnapshotReceiver {
     return this.#downloads.has(group) || this.#aborting.has(group);
   }
 
-  /** Requests a snapshot that includes log index `slot` from node `from`. */
-  needed(group: SnapshotTarget, from: NodeId, slot: Slot): void {
+  /** Requests a snapshot that includes log index `index` from node `from`. */
+  needed(group: SnapshotTarget, from: NodeId, index: LogIndex): void {
     if (this.isBusy(group.id)) return;
     if (this.#downloads.size >= SNAPSHOTS_RECEIVED_MAX) return;
     const download: Download = {
@@ -91,8 +91,8 @@ export class SnapshotReceiver {
       writing: null,
     };
     this.#downloads.set(group.id, download);
-    this.#context.outbound.add(from, { kind: "snapshot-request", group: group.id, slot });
-    this.#report(download, "begun", `from log index ${group.machine.appliedSlot}`);
+    this.#context.outbound.add(from, { kind: "snapshot-request", group: group.id, index });
+    this.#report(download, "begun", `from log index ${group.machine.appliedIndex}`);
   }
 
   received(from: NodeId, chunk: SnapshotChunkMessage): void {
@@ -104,7 +104,8 @@ export class SnapshotReceiver {
       this.#abort(download, snapshot);
       return;
     }
-    if (chunk.transfer !== snapshot.transfer || chunk.appliedSlot !== snapshot.appliedSlot) return;
+    if (chunk.transfer !== snapshot.transfer || chunk.appliedIndex !== snapshot.appliedIndex)
+      return;
     download.snapshot = snapshot;
     download.progressTick = this.#context.tick;
     download.chunks.push(chunk);
@@ -142,15 +143,15 @@ export class SnapshotReceiver {
 
   /** Validates the first chunk. Returns the snapshot, or the reason why it cannot be used. */
   #begin(group: SnapshotTarget, chunk: SnapshotChunkMessage): Snapshot | string {
-    const { transfer, appliedSlot, meta } = chunk;
+    const { transfer, appliedIndex, meta } = chunk;
     const head = decodeGroupMeta(meta);
     if (head === null || head.members.length === 0) return "its header is incomplete";
     const { level } = head.machine;
     const { featureLevel } = group.machine;
     if (level > featureLevel) return levelRefusal("the state", level, featureLevel);
-    if (appliedSlot <= group.machine.appliedSlot) return NOT_NEEDED;
+    if (appliedIndex <= group.machine.appliedIndex) return NOT_NEEDED;
     // The log that a split has started is only for the members of the new cluster [X3].
-    const isNewLog = appliedSlot - group.machine.appliedSlot >= SPLIT_INDEX_GAP / 2;
+    const isNewLog = appliedIndex - group.machine.appliedIndex >= SPLIT_INDEX_GAP / 2;
     const { requiredMember = isNewLog ? this.#context.self : undefined } = group;
     if (requiredMember !== undefined && !head.members.some(({ id }) => id === requiredMember)) {
       return "it does not list this node as a member";
@@ -158,7 +159,7 @@ export class SnapshotReceiver {
     const machine = this.#options.newMachine(group.id);
     machine.checkpoints.restoreMeta(head.machine);
     this.#checkpoints.block(group.id);
-    return { transfer, appliedSlot, meta, members: head.members, machine };
+    return { transfer, appliedIndex, meta, members: head.members, machine };
   }
 
   #write(download: Download): void {
@@ -209,21 +210,21 @@ export class SnapshotReceiver {
   #finish(download: Download): void {
     const { group, snapshot, install } = download;
     if (snapshot === null || install === null) return;
-    const { machine, appliedSlot, meta } = snapshot;
-    const isBehind = group.machine.appliedSlot < appliedSlot;
-    const fault = machine.checkpoints.finishRestore(appliedSlot) ?? (isBehind ? null : NOT_NEEDED);
+    const { machine, appliedIndex, meta } = snapshot;
+    const isBehind = group.machine.appliedIndex < appliedIndex;
+    const fault = machine.checkpoints.finishRestore(appliedIndex) ?? (isBehind ? null : NOT_NEEDED);
     if (fault !== null) {
       this.#abort(download, fault);
       return;
     }
     download.writing = "swap";
     group.pauseApplying();
-    install.finish({ appliedSlot, meta, cutThrough: appliedSlot }, (failure) => {
+    install.finish({ appliedIndex, meta, cutThrough: appliedIndex }, (failure) => {
       this.#downloads.delete(group.id);
       if (failure === null) {
         this.#checkpoints.unblock(group.id);
         group.install(machine, snapshot.members);
-        this.#report(download, "installed", `log index ${appliedSlot}`);
+        this.#report(download, "installed", `log index ${appliedIndex}`);
       } else {
         this.#cleanUp(download);
         group.resumeApplying();

@@ -2,7 +2,7 @@
  * Sends a snapshot of a group to a node that is too far behind to catch up from the log. The chunks come from a stable
  * view of the latest durable checkpoint, and only a few are unacknowledged at a time.
  */
-import type { GroupId, NodeId, Slot } from "../base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import {
   SNAPSHOT_CHUNK_BYTES,
   SNAPSHOT_CHUNKS_IN_FLIGHT,
@@ -16,7 +16,7 @@ interface Transfer {
   readonly group: GroupId;
   readonly to: NodeId;
   /** The snapshot must include at least this log index. */
-  readonly slot: Slot;
+  readonly index: LogIndex;
   /** Null while the transfer waits for a recent enough checkpoint. `number` is 0 until then. */
   view: SnapshotView | null;
   number: number;
@@ -44,13 +44,13 @@ export class SnapshotSender {
   }
 
   /** Starts a transfer. A repeated request restarts it. */
-  requested(from: NodeId, { group, slot }: SnapshotRequestMessage): void {
+  requested(from: NodeId, { group, index }: SnapshotRequestMessage): void {
     this.#drop((transfer) => transfer.to === from && transfer.group === group);
     if (this.#transfers.length >= SNAPSHOTS_SENT_MAX) return;
     const transfer: Transfer = {
       group,
       to: from,
-      slot,
+      index,
       view: null,
       number: 0,
       nextIndex: 0,
@@ -128,7 +128,7 @@ export class SnapshotSender {
 
   #begin(transfer: Transfer): SnapshotView | null {
     const view = this.#storage.openSnapshot(transfer.group);
-    if (view === null || view.appliedSlot < transfer.slot) {
+    if (view === null || view.appliedIndex < transfer.index) {
       view?.close();
       return null;
     }
@@ -156,7 +156,7 @@ export class SnapshotSender {
         group,
         transfer: number,
         index,
-        appliedSlot: view.appliedSlot,
+        appliedIndex: view.appliedIndex,
         meta: index === 0 ? view.meta : NO_META,
         rows,
         last: transfer.done,

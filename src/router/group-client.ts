@@ -61,7 +61,7 @@ export class GroupClient implements Group {
   get delivered(): DeliveredState {
     const { feed } = this.remote;
     const local = this.hosted?.summary;
-    return local !== undefined && local.appliedSlot >= (feed.cursor ?? 0) ? local : feed.delivered;
+    return local !== undefined && local.appliedIndex >= (feed.cursor ?? 0) ? local : feed.delivered;
   }
 
   /** Switches to a new replica, or with null to the other nodes. Requests in the forward queue stay there. */
@@ -79,11 +79,11 @@ export class GroupClient implements Group {
     this.hosted = replica;
     if (replica === null) return;
     const cursor = remote.feed.cursor ?? 0;
-    const { appliedSlot } = replica.summary;
+    const { appliedIndex } = replica.summary;
     events.skipThrough(this.id, cursor);
     // The feed has covered only the locks that were watched, while LOCK.WATCH relies on a replica to cover all.
-    const missed = appliedSlot > cursor ? null : (["lock-changed"] as const);
-    events.deliverRemoteGap(this.id, Math.max(cursor, appliedSlot), missed);
+    const missed = appliedIndex > cursor ? null : (["lock-changed"] as const);
+    events.deliverRemoteGap(this.id, Math.max(cursor, appliedIndex), missed);
   }
 
   /**

@@ -152,8 +152,8 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
         }
         return {
           group: id,
-          appliedSlot: summary.appliedSlot,
-          chosenSlot: summary.chosenSlot,
+          appliedIndex: summary.appliedIndex,
+          chosenIndex: summary.chosenIndex,
           ballot: summary.ballot === 0 ? "-" : describeBallot(summary.ballot),
           leader: summary.leaderless ? 0 : summary.leader,
           leaderless: summary.leaderless,

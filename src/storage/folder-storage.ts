@@ -39,7 +39,7 @@ import {
   type PeerStart,
   type Side,
 } from "./format.ts";
-import type { LogIndex } from "./log-index.ts";
+import type { RetainedRecords } from "./retained-records.ts";
 import { LogWriter } from "./log-writer.ts";
 import { scan, type FolderRecovery, type Scan } from "./recovery.ts";
 import { SegmentFiles } from "./segment-files.ts";
@@ -148,7 +148,7 @@ function nothing(): void {
 export class FolderStorage implements Storage {
   readonly #folder: OpenFolder;
   readonly #recovery: FolderRecovery;
-  readonly #index: LogIndex;
+  readonly #retained: RetainedRecords;
   readonly #files: SegmentFiles;
   readonly #log: LogWriter;
   readonly #state: StateWriteQueue;
@@ -170,7 +170,7 @@ export class FolderStorage implements Storage {
     };
     this.#folder = folder;
     this.#recovery = read.recovery;
-    this.#index = read.index;
+    this.#retained = read.retained;
     this.#files = files;
     this.#log = new LogWriter(read, {
       thread: threads.log,
@@ -203,17 +203,17 @@ export class FolderStorage implements Storage {
   }
 
   checkpoint(write: StateWrite, done: Stored): void {
-    const { group, appliedSlot, cutThrough, meta, rows } = write;
+    const { group, appliedIndex, cutThrough, meta, rows } = write;
     assert(!this.#checkpointing, "one checkpoint is in flight at a time");
     assert(!this.#installing.has(group), "a group that gets a new state makes no checkpoint");
-    assert(cutThrough <= appliedSlot, "a cut is at most applied");
+    assert(cutThrough <= appliedIndex, "a cut is at most applied");
     assert(this.#closing === null, "the storage is open");
     this.#checkpointing = true;
     this.#state.run(
       (writer) => {
         const side = this.#sides[group] ?? 0;
         listLogHead(writer, this.#log.head);
-        listCheckpoint(writer, { group, appliedSlot, cutThrough, side }, meta);
+        listCheckpoint(writer, { group, appliedIndex, cutThrough, side }, meta);
         listRows(writer, { group, side }, rows);
       },
       (failure) => {
@@ -225,7 +225,7 @@ export class FolderStorage implements Storage {
   }
 
   logBytes(group: GroupId): number {
-    return this.#index.bytes(group);
+    return this.#retained.bytes(group);
   }
 
   openSnapshot(group: GroupId): SnapshotView | null {
@@ -266,17 +266,17 @@ export class FolderStorage implements Storage {
     };
     return {
       rows: (rows, done) => run((writer) => listRows(writer, place, rows), done),
-      finish: ({ appliedSlot, meta, cutThrough }, done) => {
-        assert(cutThrough <= appliedSlot, "a cut is at most applied");
+      finish: ({ appliedIndex, meta, cutThrough }, done) => {
+        assert(cutThrough <= appliedIndex, "a cut is at most applied");
         // Log records that the snapshot covers may never have been chosen, so a restart must not load them.
-        const head = { ...place, appliedSlot, cutThrough: appliedSlot };
+        const head = { ...place, appliedIndex, cutThrough: appliedIndex };
         run(
           (writer) => listCheckpoint(writer, head, meta),
           (failure) => {
             if (failure === null) {
               this.#sides[group] = place.side;
               end(old);
-              this.#cut(group, appliedSlot);
+              this.#cut(group, appliedIndex);
             }
             done(failure);
           },
@@ -341,7 +341,7 @@ export class FolderStorage implements Storage {
   }
 
   #cut(group: GroupId, through: number): void {
-    this.#index.cut(group, through);
+    this.#retained.cut(group, through);
     this.#trim();
   }
 

@@ -8,7 +8,7 @@
  * | 0 | 1: starts | number:varint check |
  * | 0 | 2: log | firstSegment:varint firstSequence:varint lastSequence:varint check |
  * | 0 | 2^16 + node: peer | node:varint incarnation:text boot:varint session:text check |
- * | 0 | 2^17 + group: checkpoint | version:u8 (2) group:varint appliedSlot:varint cutThrough:varint side:varint check meta |
+ * | 0 | 2^17 + group: checkpoint | version:u8 (2) group:varint appliedIndex:varint cutThrough:varint side:varint check meta |
  * | 0 | 2^18 + group: drop mark | group:varint promised:varint through:varint check |
  * | 0 | 2^19 + node: peer's log end | logEnd:varint check |
  * | 1 + 2 × group + side | as the machine chose | a state row, as given |
@@ -32,7 +32,7 @@
  */
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
-import type { GroupId, NodeId, Slot } from "../base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import type { DropMark } from "../base/ports.ts";
 
 /** The newest format that this version reads and writes. */
@@ -84,8 +84,8 @@ export const NEW_LOG: LogHead = { firstSegment: 1, firstSequence: 1, lastSequenc
 /** The fields that precede the state machine's metadata in a stored checkpoint. */
 export interface CheckpointHead {
   readonly group: GroupId;
-  readonly appliedSlot: Slot;
-  readonly cutThrough: Slot;
+  readonly appliedIndex: LogIndex;
+  readonly cutThrough: LogIndex;
   /** The row table that holds the checkpoint's rows. */
   readonly side: Side;
 }
@@ -240,7 +240,7 @@ export function decodePeer(bytes: Uint8Array): Peer | null {
 export function writeCheckpointHead(writer: ByteWriter, head: CheckpointHead): void {
   // The version is below 128, so its varint and u8 encodings are identical.
   writer.bytes(
-    checked(CHECKPOINT_VERSION, head.group, head.appliedSlot, head.cutThrough, head.side),
+    checked(CHECKPOINT_VERSION, head.group, head.appliedIndex, head.cutThrough, head.side),
   );
 }
 
@@ -251,7 +251,7 @@ export function decodeCheckpoint(
   const reader = new ByteReader(bytes);
   const version = reader.u8();
   const group = reader.varint();
-  const appliedSlot = reader.varint();
+  const appliedIndex = reader.varint();
   const cutThrough = reader.varint();
   const side = reader.varint();
   const end = reader.position;
@@ -259,7 +259,7 @@ export function decodeCheckpoint(
   if (reader.failed() || version !== CHECKPOINT_VERSION) return null;
   if (check !== crc32c(bytes, 0, end)) return null;
   if (side !== 0 && side !== 1) return null;
-  return { head: { group, appliedSlot, cutThrough, side }, meta: reader.bytes(reader.remaining) };
+  return { head: { group, appliedIndex, cutThrough, side }, meta: reader.bytes(reader.remaining) };
 }
 
 export function encodeDropMark({ group, promised, through }: DropMark): Uint8Array {

@@ -9,7 +9,7 @@ import type { Ballot } from "../base/ids.ts";
 import { LOG_CARRIED_BYTES_MAX } from "../base/limits.ts";
 import type { Commit, PromiseRecord, Stored } from "../base/ports.ts";
 import type { LogHead } from "./format.ts";
-import type { LogIndex } from "./log-index.ts";
+import type { RetainedRecords } from "./retained-records.ts";
 import { SEGMENT_HEAD_BYTES, writeFrame, writeSegmentHead } from "./log-segment.ts";
 import type { Scan } from "./recovery.ts";
 import type { SegmentFiles } from "./segment-files.ts";
@@ -35,7 +35,7 @@ export interface LogWriterOptions {
 export class LogWriter {
   readonly #thread: WorkThread;
   readonly #files: SegmentFiles;
-  readonly #index: LogIndex;
+  readonly #retained: RetainedRecords;
   readonly #seed: number;
   /** Each group's promised ballot, or 0. */
   readonly #promises: Ballot[];
@@ -52,11 +52,11 @@ export class LogWriter {
   #failedThrough = 0;
 
   /** Continues the log that was read at startup. */
-  constructor({ index, seed, promises, logHead, logEnd }: Scan, options: LogWriterOptions) {
+  constructor({ retained, seed, promises, logHead, logEnd }: Scan, options: LogWriterOptions) {
     this.#thread = options.thread;
     this.#files = options.files;
     this.#onBegun = options.onBegun;
-    this.#index = index;
+    this.#retained = retained;
     this.#seed = seed;
     this.#promises = [...promises];
     this.#firstSequences = new Map(logEnd.firstSequences);
@@ -85,7 +85,7 @@ export class LogWriter {
 
   /** The extent of the log without its obsolete segments, or null if there are none. */
   get headWithoutOld(): LogHead | null {
-    const firstSegment = Math.min(this.#index.oldestSegment ?? this.#segment, this.#segment);
+    const firstSegment = Math.min(this.#retained.oldestSegment ?? this.#segment, this.#segment);
     const firstSequence = this.#firstSequences.get(firstSegment);
     if (firstSegment <= this.#firstSegment || firstSequence === undefined) return null;
     return { firstSegment, firstSequence, lastSequence: this.#sequence };
@@ -114,7 +114,7 @@ export class LogWriter {
     const segment = this.#segment + 1;
     const position = this.#startOf(segment);
     const carriedFrom = this.#worthCarrying();
-    const carried = carriedFrom === null ? [] : this.#index.oldestRecords();
+    const carried = carriedFrom === null ? [] : this.#retained.oldestRecords();
     this.#list(segment, position, { ...commit, log: [...carried, ...commit.log] });
     this.#write(segment, position, { commit, carriedFrom }, done);
   }
@@ -162,8 +162,8 @@ export class LogWriter {
           this.#onBegun();
         }
         for (const { group, ballot } of commit.promises) this.#promises[group] = ballot;
-        if (carriedFrom !== null) this.#index.move(carriedFrom, segment);
-        this.#index.add(segment, commit.log);
+        if (carriedFrom !== null) this.#retained.move(carriedFrom, segment);
+        this.#retained.add(segment, commit.log);
         done(null);
       },
       segment,
@@ -189,13 +189,13 @@ export class LogWriter {
    * Returns the oldest segment if its needed records should be copied forward so that it can be deleted, or else null.
    */
   #worthCarrying(): number | null {
-    const oldest = this.#index.oldestSegment;
+    const oldest = this.#retained.oldestSegment;
     if (oldest === null || oldest === this.#segment) return null;
     const { segmentBytes } = this.#files;
-    const slack = SLACK_FACTOR * this.#index.totalBytes + SLACK_SEGMENTS * segmentBytes;
+    const slack = SLACK_FACTOR * this.#retained.totalBytes + SLACK_SEGMENTS * segmentBytes;
     const tooLong = this.segments * segmentBytes > slack;
     const cheapBytes = Math.min(LOG_CARRIED_BYTES_MAX, segmentBytes / CHEAP_PART);
-    const cheap = this.#index.segmentBytes(oldest) <= cheapBytes;
+    const cheap = this.#retained.segmentBytes(oldest) <= cheapBytes;
     return tooLong || cheap ? oldest : null;
   }
 }

@@ -1,6 +1,6 @@
 /** Reads each group's promise, accepted entries and checkpoint from the data directory at startup. */
 import { assert, present } from "../base/assert.ts";
-import type { Ballot, GroupId, NodeId, Slot } from "../base/ids.ts";
+import type { Ballot, GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
 import type { AcceptedRecord, DropMark, Recovery } from "../base/ports.ts";
 import { isIntact } from "../wire/state-codec.ts";
@@ -24,7 +24,7 @@ import {
   type PeerStart,
   type Side,
 } from "./format.ts";
-import { LogIndex } from "./log-index.ts";
+import { RetainedRecords } from "./retained-records.ts";
 import { readLog, type LogEnd } from "./log-reader.ts";
 import { frameSeed, segmentName } from "./log-segment.ts";
 import { corrupt, type StorageOpenError } from "./open-error.ts";
@@ -40,10 +40,10 @@ interface RecoveredGroup {
   readonly checkpoint: Checkpoint;
   readonly dropped: DropMark | null;
   /** Log records up to this index are obsolete. */
-  readonly cutThrough: Slot;
+  readonly cutThrough: LogIndex;
   readonly log: AcceptedRecord[];
   /** The highest ballot in `log` for each log index. */
-  readonly ballots: Map<Slot, Ballot>;
+  readonly ballots: Map<LogIndex, Ballot>;
 }
 
 /** Keeps the log and the checkpoint headers in memory, and reads state rows from the state file on demand. */
@@ -70,10 +70,12 @@ export class FolderRecovery implements Recovery {
     return this.#of(group).dropped;
   }
 
-  checkpoint(group: GroupId): { readonly appliedSlot: Slot; readonly meta: Uint8Array } | null {
+  checkpoint(
+    group: GroupId,
+  ): { readonly appliedIndex: LogIndex; readonly meta: Uint8Array } | null {
     const { checkpoint } = this.#of(group);
     if (checkpoint === null) return null;
-    return { appliedSlot: checkpoint.head.appliedSlot, meta: checkpoint.meta };
+    return { appliedIndex: checkpoint.head.appliedIndex, meta: checkpoint.meta };
   }
 
   /** Throws {@link StorageOpenError} `corrupt` at a damaged row. */
@@ -110,7 +112,7 @@ export class FolderRecovery implements Recovery {
 
 export interface Scan {
   readonly recovery: FolderRecovery;
-  readonly index: LogIndex;
+  readonly retained: RetainedRecords;
   /** The seed of the frame checksums. */
   readonly seed: number;
   readonly logHead: LogHead;
@@ -134,8 +136,8 @@ export function scan(folder: ReadableFolder): Scan {
   const last = groups.findLastIndex(({ checkpoint, dropped }) => (checkpoint ?? dropped) !== null);
   groups.length = Math.max(meta.groups, last + 1);
   const sides = groups.map(({ checkpoint }) => checkpoint?.head.side ?? 0);
-  const index = new LogIndex();
-  groups.forEach(({ cutThrough }, group) => index.cut(group, cutThrough));
+  const retained = new RetainedRecords();
+  groups.forEach(({ cutThrough }, group) => retained.cut(group, cutThrough));
   const seed = frameSeed(meta.incarnation);
   const source = { directory, seed, head: logHead };
   const logEnd = readLog(source, (segment, { sequence, records, promises }) => {
@@ -149,19 +151,19 @@ export function scan(folder: ReadableFolder): Scan {
     for (const { group, ballot } of promises) of(group).promise = ballot;
     for (const record of records) {
       const { cutThrough, log, ballots } = of(record.group);
-      if (record.slot <= cutThrough) continue;
+      if (record.index <= cutThrough) continue;
       // A record that was copied to a newer segment may appear after the record that replaced it.
-      if (record.ballot <= (ballots.get(record.slot) ?? -1)) continue;
-      ballots.set(record.slot, record.ballot);
+      if (record.ballot <= (ballots.get(record.index) ?? -1)) continue;
+      ballots.set(record.index, record.ballot);
       // Copy the value, because a view would keep the whole segment in memory.
       const kept = { ...record, value: Uint8Array.from(record.value) };
       log.push(kept);
-      index.add(segment, [kept]);
+      retained.add(segment, [kept]);
     }
   });
   return {
     recovery: new FolderRecovery(groups, state, directory),
-    index,
+    retained,
     seed,
     logHead,
     logEnd,
@@ -206,7 +208,7 @@ function readCheckpoint({ values, directory }: ReadableFolder, group: GroupId): 
   if (checkpoint?.head.group !== group || !isIntact(checkpoint.meta)) {
     throw corrupt(directory, `the checkpoint of group ${group}`, "it is damaged");
   }
-  assert(checkpoint.head.cutThrough <= checkpoint.head.appliedSlot, "a cut is at most applied");
+  assert(checkpoint.head.cutThrough <= checkpoint.head.appliedIndex, "a cut is at most applied");
   return checkpoint;
 }
 

@@ -49,7 +49,7 @@ function viewOf(state: StateFile, group: GroupId): SnapshotView | null {
   let open = true;
   let next = rows.next();
   return {
-    appliedSlot: head.appliedSlot,
+    appliedIndex: head.appliedIndex,
     meta: Uint8Array.from(meta),
     next: (bytesMax) => {
       assert(open, "a view is read before it is closed");

@@ -64,8 +64,8 @@ const CONFLICTS: readonly string[] = [
 
 /** True if the directory has never been linked with another node and has never voted. */
 export function isEmptyDirectory(recovery: Recovery, knownPeers: number): boolean {
-  const appliedSlot = recovery.checkpoint(0)?.appliedSlot ?? 0;
-  return knownPeers === 0 && recovery.promise(0) === 0 && appliedSlot === 0;
+  const appliedIndex = recovery.checkpoint(0)?.appliedIndex ?? 0;
+  return knownPeers === 0 && recovery.promise(0) === 0 && appliedIndex === 0;
 }
 
 export class BootstrapCheck {

@@ -17,14 +17,14 @@
  */
 import { assert } from "../base/assert.ts";
 import type { ByteReader, ByteWriter } from "../base/bytes.ts";
-import type { Ballot, Slot } from "../base/ids.ts";
+import type { Ballot, LogIndex } from "../base/ids.ts";
 import { nodeOf, roundOf } from "../paxos/ballot.ts";
 import type { NackReason, PaxosMessage } from "../paxos/messages.ts";
 import type { AcceptedEntry } from "../paxos/records.ts";
 import { readFlag, readWord, writeFlag, writeWord } from "../base/fields.ts";
 
 /**
- * No honest count of slots or ballots gets here in the life of a cluster. A higher one would let its
+ * No honest count of log indexes or ballots gets here in the life of a cluster. A higher one would let its
  * receiver count on past the numbers that are exact, and end it.
  */
 const COUNTED_MAX = 2 ** 52;
@@ -48,9 +48,9 @@ const ROWS: {
 } = {
   accept: {
     code: 1,
-    write(writer, { ballot, slot, value, chosen }) {
+    write(writer, { ballot, index, value, chosen }) {
       writer.varint(ballot);
-      writer.varint(slot);
+      writer.varint(index);
       writer.varint(value.length);
       writer.bytes(value);
       writer.varint(chosen);
@@ -59,7 +59,7 @@ const ROWS: {
       return {
         kind: "accept",
         ballot: readBallot(reader),
-        slot: readSlot(reader),
+        index: readLogIndex(reader),
         value: reader.bytes(reader.varint()),
         chosen: readCount(reader),
       };
@@ -67,12 +67,12 @@ const ROWS: {
   },
   accepted: {
     code: 2,
-    write(writer, { ballot, slot }) {
+    write(writer, { ballot, index }) {
       writer.varint(ballot);
-      writer.varint(slot);
+      writer.varint(index);
     },
     read(reader) {
-      return { kind: "accepted", ballot: readBallot(reader), slot: readSlot(reader) };
+      return { kind: "accepted", ballot: readBallot(reader), index: readLogIndex(reader) };
     },
   },
   heartbeat: {
@@ -150,7 +150,7 @@ const ROWS: {
       return {
         kind: "prepare",
         ballot: readBallot(reader),
-        from: readSlot(reader),
+        from: readLogIndex(reader),
         released: readBallotOrNone(reader),
       };
     },
@@ -165,11 +165,11 @@ const ROWS: {
     },
     read(reader) {
       const ballot = readBallot(reader);
-      const from = readSlot(reader);
+      const from = readLogIndex(reader);
       const entries = readEntries(reader, from);
       const next = readCount(reader);
       // A page that led to itself, or back, would be asked for again and again.
-      const last = entries.at(-1)?.slot ?? from - 1;
+      const last = entries.at(-1)?.index ?? from - 1;
       if (next !== 0 && next <= last) reader.fail();
       return { kind: "promise", ballot, from, entries, next };
     },
@@ -198,7 +198,7 @@ const ROWS: {
       writer.varint(from);
     },
     read(reader) {
-      return { kind: "learn", from: readSlot(reader) };
+      return { kind: "learn", from: readLogIndex(reader) };
     },
   },
   learned: {
@@ -210,7 +210,7 @@ const ROWS: {
       writer.varint(cut);
     },
     read(reader) {
-      const from = readSlot(reader);
+      const from = readLogIndex(reader);
       const entries = readEntries(reader, from);
       return { kind: "learned", from, entries, chosen: readCount(reader), cut: readCount(reader) };
     },
@@ -245,27 +245,27 @@ export function readPaxosMessage(reader: ByteReader): PaxosMessage | null {
   return message === undefined || reader.failed() ? null : message;
 }
 
-function writeEntries(writer: ByteWriter, from: Slot, entries: readonly AcceptedEntry[]): void {
+function writeEntries(writer: ByteWriter, from: LogIndex, entries: readonly AcceptedEntry[]): void {
   writer.varint(entries.length);
   let next = from;
-  for (const { slot, ballot, value } of entries) {
-    assert(slot >= next, "a page holds entries in order of slot");
-    writer.varint(slot - next);
+  for (const { index, ballot, value } of entries) {
+    assert(index >= next, "a page holds entries in order of log index");
+    writer.varint(index - next);
     writer.varint(ballot);
     writer.varint(value.length);
     writer.bytes(value);
-    next = slot + 1;
+    next = index + 1;
   }
 }
 
-function readEntries(reader: ByteReader, from: Slot): AcceptedEntry[] {
+function readEntries(reader: ByteReader, from: LogIndex): AcceptedEntry[] {
   const entries: AcceptedEntry[] = [];
   let next = from;
   for (let left = reader.count(LEAST_ENTRY_BYTES); left > 0 && !reader.failed(); left--) {
-    const slot = next + reader.varint();
-    if (slot > COUNTED_MAX) reader.fail();
-    entries.push({ slot, ballot: readBallot(reader), value: reader.bytes(reader.varint()) });
-    next = slot + 1;
+    const index = next + reader.varint();
+    if (index > COUNTED_MAX) reader.fail();
+    entries.push({ index, ballot: readBallot(reader), value: reader.bytes(reader.varint()) });
+    next = index + 1;
   }
   return entries;
 }
@@ -276,10 +276,10 @@ function readCount(reader: ByteReader): number {
   return count;
 }
 
-function readSlot(reader: ByteReader): Slot {
-  const slot = readCount(reader);
-  if (slot === 0) reader.fail();
-  return slot;
+function readLogIndex(reader: ByteReader): LogIndex {
+  const index = readCount(reader);
+  if (index === 0) reader.fail();
+  return index;
 }
 
 function readBallot(reader: ByteReader): Ballot {

@@ -5,7 +5,7 @@
  *
  * ```
  * turn    = version:u8 (1)  sequence:varint  count:varint  check:u32  record × count
- * record  = check:u32  group:varint  slot:varint  ballot:varint  length:varint  value
+ * record  = check:u32  group:varint  index:varint  ballot:varint  length:varint  value
  * promise = version:u8 (1)  group:varint  ballot:varint  check:u32
  * ```
  *
@@ -46,11 +46,11 @@ export function writeTurn(
   writer.varint(sequence);
   writer.varint(records.length);
   writer.check(head);
-  for (const { group, slot, ballot, value } of records) {
+  for (const { group, index, ballot, value } of records) {
     const start = writer.length;
     writer.u32(0);
     writer.varint(group);
-    writer.varint(slot);
+    writer.varint(index);
     writer.varint(ballot);
     writer.varint(value.length);
     writer.bytes(value);
@@ -74,19 +74,19 @@ export function decodeTurn(bytes: Uint8Array): Turn | string {
   if (check !== crc32c(bytes, 0, headEnd)) return "the head's checksum does not match";
   const records: AcceptedRecord[] = [];
   if (count * LEAST_RECORD_BYTES > reader.remaining) return `${count} records do not fit`;
-  for (let index = 0; index < count; index++) {
+  for (let position = 0; position < count; position++) {
     const recordCheck = reader.u32();
     const start = reader.position;
     const group = reader.varint();
-    const slot = reader.varint();
+    const index = reader.varint();
     const ballot = reader.varint();
     const value = reader.bytes(reader.varint());
-    const place = `record ${index + 1} of ${count}`;
+    const place = `record ${position + 1} of ${count}`;
     if (reader.failed()) return `${place} is cut off or malformed`;
     if (recordCheck !== crc32c(bytes, start, reader.position)) {
-      return `the checksum of ${place} (group ${group}, log index ${slot}) does not match`;
+      return `the checksum of ${place} (group ${group}, log index ${index}) does not match`;
     }
-    records.push({ group, slot, ballot, value });
+    records.push({ group, index, ballot, value });
   }
   if (!reader.finished()) return `${reader.remaining} bytes are left after the last record`;
   return { sequence, records };

@@ -11,8 +11,8 @@
  *                    operation, see machine/operations/  [client:text]
  * forwarded        = group  boot:varint  sequence:varint  attempt:varint
  *                    outcome:u8 (0 reply, 1 refused)  leader:u8  reply, see reply-codec.ts
- * snapshot-request = group  slot:varint
- * snapshot-chunk   = group  transfer:varint  index:varint  appliedSlot:varint  length:varint  meta
+ * snapshot-request = group  index:varint
+ * snapshot-chunk   = group  transfer:varint  index:varint  appliedIndex:varint  length:varint  meta
  *                    count:varint  (gap:varint  length:varint  bytes) × count  last:u8 (0 or 1)
  * snapshot-ack     = group  transfer:varint  index:varint
  * admin            = id:varint  count:varint  text × count
@@ -160,22 +160,22 @@ const ROWS: {
   },
   "snapshot-request": {
     code: 4,
-    write(writer, { group, slot }) {
+    write(writer, { group, index }) {
       writer.varint(group);
-      writer.varint(slot);
+      writer.varint(index);
     },
     read(reader) {
-      return { kind: "snapshot-request", group: readGroup(reader), slot: reader.varint() };
+      return { kind: "snapshot-request", group: readGroup(reader), index: reader.varint() };
     },
   },
   "snapshot-chunk": {
     code: 5,
-    write(writer, { group, transfer, index, appliedSlot, meta, rows, last }) {
+    write(writer, { group, transfer, index, appliedIndex, meta, rows, last }) {
       assert(index === 0 || meta.length === 0, "the first chunk alone has the group-wide part");
       writer.varint(group);
       writer.varint(transfer);
       writer.varint(index);
-      writer.varint(appliedSlot);
+      writer.varint(appliedIndex);
       writer.varint(meta.length);
       writer.bytes(meta);
       writeRows(writer, rows);
@@ -185,12 +185,12 @@ const ROWS: {
       const group = readGroup(reader);
       const transfer = reader.varint();
       const index = reader.varint();
-      const appliedSlot = reader.varint();
+      const appliedIndex = reader.varint();
       const meta = reader.bytes(reader.varint());
       if (index > 0 && meta.length > 0) reader.fail();
       const rows = readRows(reader);
       const last = readFlag(reader);
-      return { kind: "snapshot-chunk", group, transfer, index, appliedSlot, meta, rows, last };
+      return { kind: "snapshot-chunk", group, transfer, index, appliedIndex, meta, rows, last };
     },
   },
   "snapshot-ack": {
@@ -344,7 +344,7 @@ export function encodePeerBody(writer: ByteWriter, messages: readonly PeerMessag
 /**
  * The messages of a body, in order, or the reason why it is none. Nothing is trusted but that nobody
  * writes into `bytes` again: **values, rows and meta are views into them**, and a value that goes into
- * a group's log keeps the whole body in memory until its slot is cut.
+ * a group's log keeps the whole body in memory until its entry is truncated.
  */
 export function decodePeerBody(bytes: Uint8Array): readonly PeerMessage[] | string {
   const reader = new ByteReader(bytes, nativeLatin1);

@@ -6,7 +6,7 @@
  * reordered.
  */
 import type { ClientIdentity } from "../base/client-identity.ts";
-import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { WaitEnd } from "../machine/locks/find-request.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -73,11 +73,11 @@ export interface WaitAnswerMessage extends WaitEnd {
   readonly isCurrent: boolean;
 }
 
-/** "My log ends before your log begins: send me the state at `slot` or later." */
+/** "My log ends before your log begins: send me the state at `index` or later." */
 export interface SnapshotRequestMessage {
   readonly kind: "snapshot-request";
   readonly group: GroupId;
-  readonly slot: Slot;
+  readonly index: LogIndex;
 }
 
 /** A state row and its id, as the storage holds them. */
@@ -94,7 +94,7 @@ export interface SnapshotChunkMessage {
   readonly transfer: number;
   /** Counts the chunks of a transfer, from 0. */
   readonly index: number;
-  readonly appliedSlot: Slot;
+  readonly appliedIndex: LogIndex;
   /** The group-wide part, in chunk 0; empty in all others. */
   readonly meta: Uint8Array;
   /** In ascending order of id, also from chunk to chunk. */

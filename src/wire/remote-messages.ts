@@ -1,5 +1,5 @@
 /** The peer messages that let a node serve a group without a replica of it. Only clusters with placement send them. */
-import type { GroupId, Slot } from "../base/ids.ts";
+import type { GroupId, LogIndex } from "../base/ids.ts";
 import type { EventKind, GroupEvent } from "../machine/events.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
 import type { QueryAnswer, QueryCall } from "./query-codec.ts";
@@ -61,7 +61,7 @@ export interface FeedDemandMessage {
 export interface FeedPollMessage extends Exchange {
   readonly kind: "feed-poll";
   /** The last log index whose events the sender has. Null if it has none yet. */
-  readonly after: Slot | null;
+  readonly after: LogIndex | null;
   readonly filterVersion: number;
   /** Null if the host should already have this version of the filter. */
   readonly filter: readonly FeedClause[] | null;
@@ -82,7 +82,7 @@ export interface FeedOwnership extends Pick<OwnershipFacts, "version" | "version
 
 /** The matching events of one log entry. */
 export interface FeedEntry {
-  readonly index: Slot;
+  readonly index: LogIndex;
   readonly events: readonly GroupEvent[];
   /** Empty unless the receiver has tracking clients. */
   readonly origins: readonly FeedOrigin[];
@@ -94,14 +94,14 @@ export type FeedResult =
   /** The node has no replica of the group, or does not have the filter. */
   | { readonly outcome: "rejected" }
   /** The host has not buffered the requested entries. The feed continues after `through`. */
-  | { readonly outcome: "gap"; readonly through: Slot; readonly ownership: FeedOwnership }
+  | { readonly outcome: "gap"; readonly through: LogIndex; readonly ownership: FeedOwnership }
   | {
       readonly outcome: "events";
-      readonly after: Slot;
-      readonly through: Slot;
+      readonly after: LogIndex;
+      readonly through: LogIndex;
       readonly entries: readonly FeedEntry[];
       /** The wanted kinds that the host has buffered only after the log index `since`, which is later than `after`. */
-      readonly missed: readonly { readonly kind: EventKind; readonly since: Slot }[];
+      readonly missed: readonly { readonly kind: EventKind; readonly since: LogIndex }[];
     };
 
 export interface FeedBatchMessage extends Exchange {

@@ -144,7 +144,7 @@ export function isStringRow(bytes: Uint8Array): boolean {
 /** The group-wide part of a checkpoint. */
 export interface GroupMeta {
   readonly machine: MachineMeta;
-  /** As of the checkpoint's slot, in the order given. None in version 1. */
+  /** As of the checkpoint's log index, in the order given. None in version 1. */
   readonly members: readonly Member[];
 }
 

@@ -82,7 +82,7 @@ suite(
       const world = readyWorld();
       const keys = fill(world, 90);
       const machines = [0, 1, 2].map((id) => world.leader(id).group(id).machine);
-      const indexes = machines.map(({ appliedSlot }) => appliedSlot);
+      const indexes = machines.map(({ appliedIndex }) => appliedIndex);
       const startMs = world.clock.wallMs();
 
       const copy = await backUp(world, 2);
@@ -99,7 +99,7 @@ suite(
         ["host:1", "host:2", "host:3"],
       );
       assert.equal(
-        machines.map(({ appliedSlot }) => appliedSlot),
+        machines.map(({ appliedIndex }) => appliedIndex),
         indexes,
       );
       assert.is(openViews(world), 0);
@@ -110,12 +110,12 @@ suite(
       const rows = new Map<number, Uint8Array>();
       const step = (...operations: readonly Operation[]): ClusterCopy => {
         const entry = { ...machine.gapEntry(), level: FEATURE_LEVEL, operations };
-        machine.apply(entry, machine.appliedSlot + 1);
+        machine.apply(entry, machine.appliedIndex + 1);
         const { meta, changed, removed } = machine.checkpoints.take(0);
         assert.equal(removed, []);
         for (const row of changed) rows.set(row.row, encodeStateRow(row));
         const snapshot = {
-          ...{ id: 0, appliedSlot: machine.appliedSlot, wallMs: 1 },
+          ...{ id: 0, appliedIndex: machine.appliedIndex, wallMs: 1 },
           meta: encodeGroupMeta({ machine: meta, members: [] }),
           rows: [...rows].map(([row, bytes]) => ({ row, bytes })),
         };
@@ -460,7 +460,7 @@ suite(
 
       const { wallMs, groups } = copyOf(world, snapshotsOf(world, 1));
 
-      assert.equal(groups.map(({ appliedSlot }) => appliedSlot).sort(), [0, 0, 1]);
+      assert.equal(groups.map(({ appliedIndex }) => appliedIndex).sort(), [0, 0, 1]);
       assert.ok(wallMs <= startedMs && wallMs > startedMs - 5_000, `${startedMs - wallMs} ms`);
     });
 
@@ -505,8 +505,8 @@ suite(
     });
 
     test("[R2] the newest replica and its time do not depend on the order of the directories", () => {
-      const replica = (appliedSlot: number, wallMs: number): GroupSnapshot => {
-        return { id: 1, appliedSlot, wallMs, meta: new Uint8Array(), rows: [] };
+      const replica = (appliedIndex: number, wallMs: number): GroupSnapshot => {
+        return { id: 1, appliedIndex, wallMs, meta: new Uint8Array(), rows: [] };
       };
       for (const [a, b, expected] of [
         [replica(10, 0), replica(10, 500), replica(10, 500)],

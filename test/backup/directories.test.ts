@@ -60,7 +60,7 @@ suite(
             states.flatMap(heldKeys).filter((key) => !keys.has(key)),
             [],
           );
-          states.forEach(({ slot }, id) => assert.ok((copy.groups[id]?.appliedSlot ?? 0) >= slot));
+          states.forEach(({ slot }, id) => assert.ok((copy.groups[id]?.appliedIndex ?? 0) >= slot));
         });
       });
     }

@@ -42,7 +42,7 @@ function frames(groups: readonly number[] = [0, 1], header = HEADER): Uint8Array
     const members = [{ id: 1, voter: true, address: "10.0.0.1:16379" }];
     const meta = encodeGroupMeta({ machine: checkpoint.meta, members });
     const rows = checkpoint.changed.map((row) => ({ row: row.row, bytes: encodeStateRow(row) }));
-    all.push(encoder.group({ id, appliedSlot: 7, wallMs: WALL_MS + id, meta }));
+    all.push(encoder.group({ id, appliedIndex: 7, wallMs: WALL_MS + id, meta }));
     all.push(encoder.rows(id, encodeBlock(rows)));
   }
   return [...all, encoder.end()];

@@ -80,7 +80,7 @@ function operationOf(line: string): Operation {
 function copyOf({ machine, wallMs }: Group): ClusterCopy {
   const { meta, changed } = machine.checkpoints.take();
   const rows = changed.map((row) => ({ row: row.row, bytes: encodeStateRow(row) }));
-  const snapshot = { id: 0, appliedSlot: machine.appliedSlot, wallMs, rows };
+  const snapshot = { id: 0, appliedIndex: machine.appliedIndex, wallMs, rows };
   const snapshots = [{ ...snapshot, meta: encodeGroupMeta({ machine: meta, members: [] }) }];
   return buildCopy({ clusterId: "old", foundingGroups: 1, snapshots });
 }

@@ -26,7 +26,7 @@ function lines(text: string): DumpLine[] {
 suite(
   "cli/log-dump",
   (test) => {
-    test("slots, ballots, stamps and operations are told, of one group or all, from a slot on", async () => {
+    test("slots, ballots, stamps and operations are told, of one group or all, from a log index on", async () => {
       await withPaxlock({ args: ["--groups", "2"] }, async (paxlock) => {
         const client = await paxlock.client();
         for (let index = 0; index < 6; index += 1) {

@@ -37,8 +37,8 @@ const MEMBERS = encodeMembers([
   { id: 4, voter: false, address: "10.0.0.4:16379" },
 ]);
 
-function record(group: number, slot: number, value: Uint8Array): AcceptedRecord {
-  return { group, slot, ballot: ballotOf(7, 2), value };
+function record(group: number, index: number, value: Uint8Array): AcceptedRecord {
+  return { group, index, ballot: ballotOf(7, 2), value };
 }
 
 const LOG: readonly AcceptedRecord[] = [
@@ -143,7 +143,7 @@ group 1: promised 8.3, no checkpoint
     );
   });
 
-  test("a group and a first slot leave the rest out", () => {
+  test("a group and a first log index leave the rest out", () => {
     const slots = lines({ group: 1, from: 9 }).map((line) =>
       line.kind === "record" ? line.slot : line.kind,
     );

@@ -16,10 +16,10 @@ function loggedFor(world: ClusterWorld, send: (node: TestNode, sink: ReplySink) 
   const kinds: string[] = [];
   const { machine } = world.leader(0).group(0);
   const apply = machine.apply.bind(machine);
-  machine.apply = (entry, slot, reads) => {
+  machine.apply = (entry, index, reads) => {
     for (const [at, { kind }] of entry.operations.entries())
       if (entry.clients?.[at] === ALICE) kinds.push(kind);
-    return apply(entry, slot, reads);
+    return apply(entry, index, reads);
   };
   const replies: Reply[] = [];
   const follower = world.up.find((node) => !node.leads(0)) as TestNode;

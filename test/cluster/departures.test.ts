@@ -52,19 +52,19 @@ suite("cluster/departures", (test) => {
     away.kill();
     world.answered(leader.write(0, setNx("a", "me")));
     for (const { core } of world.up) {
-      for (const { paxos } of core.replica.groups) paxos.compact(paxos.appliedSlot);
+      for (const { paxos } of core.replica.groups) paxos.compact(paxos.appliedIndex);
     }
     away.start();
     const isInstalled = (): boolean =>
       away.events.some((event) => event.kind === "snapshot" && event.state === "installed");
     world.until("it has a snapshot", isInstalled, 30_000);
     const group = away.group(0);
-    const { appliedSlot } = group.machine;
+    const { appliedIndex } = group.machine;
     const digest = group.machine.digest();
 
-    group.apply({ slot: appliedSlot, value: NO_OP, members: null });
+    group.apply({ index: appliedIndex, value: NO_OP, members: null });
 
-    assert.is(group.machine.appliedSlot, appliedSlot);
+    assert.is(group.machine.appliedIndex, appliedIndex);
     assert.is(group.machine.digest(), digest);
   });
 

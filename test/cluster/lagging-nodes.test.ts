@@ -173,7 +173,7 @@ suite("cluster/lagging nodes", (test) => {
     world.pass(1_500);
     const resume = intercept(leader, isOfGroup0);
     assert.is(world.answered(world.leader(0).admin("paxos.replicas", "3")), OK);
-    const beforeAdding = world.leader(0).group(0).paxos.chosenSlot;
+    const beforeAdding = world.leader(0).group(0).paxos.chosenIndex;
     assert.is(world.answered(world.leader(0).admin("paxos.addnode", "4", "host:4")), OK);
     const send = (attempt: number): void => {
       const header = { group: 1, boot: 1, sequence: 1, floor: 1, read: false, deadlineMs: 5_000 };
@@ -185,10 +185,10 @@ suite("cluster/lagging nodes", (test) => {
 
     resume();
     const resumeAgain = intercept(leader, isOfGroup0);
-    const from = leader.group(0).paxos.chosenSlot + 1;
+    const from = leader.group(0).paxos.chosenIndex + 1;
     const entries = world
       .leader(0)
-      .disk.groups[0]?.log.filter(({ slot }) => slot >= from && slot <= beforeAdding);
+      .disk.groups[0]?.log.filter(({ index }) => index >= from && index <= beforeAdding);
     const page = { from, entries: entries ?? [], chosen: beforeAdding, cut: 0 };
     leader.group(0).paxos.step(1, { kind: "learned", ...page }, world.clock.monotonicMs());
     world.until("group 1 logs the list without node 4", () => listed() === 3);

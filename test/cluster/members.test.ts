@@ -31,7 +31,7 @@ function fill(world: ClusterWorld, node: TestNode, keys = 100): void {
 /** Cuts the logs of all nodes, as after thousands of entries. */
 function cutLogs(world: ClusterWorld): void {
   for (const node of world.up) {
-    for (const group of node.core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+    for (const group of node.core.replica.groups) group.paxos.compact(group.paxos.appliedIndex);
   }
 }
 
@@ -385,7 +385,7 @@ suite("cluster/members", (test) => {
       leader.write(0, setNx("k", "v"));
       world.until("the write is proposed", () => {
         const { progress, machine } = leader.group(0);
-        return progress.nextSlot > machine.appliedSlot + 1;
+        return progress.nextIndex > machine.appliedIndex + 1;
       });
       assert.ok(leader.group(0).handOver(2));
 
@@ -440,11 +440,11 @@ suite("cluster/members", (test) => {
   test("to add a node that is a member at that address is no error, and changes nothing", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
-    const slot = world.leader(0).group(0).machine.appliedSlot;
+    const index = world.leader(0).group(0).machine.appliedIndex;
 
     assert.equal(world.answered(world.node(1).admin("PAXOS.ADDNODE", "2", "host:2")), OK);
 
-    assert.is(world.leader(0).group(0).machine.appliedSlot, slot);
+    assert.is(world.leader(0).group(0).machine.appliedIndex, index);
   });
 
   test("a cluster of one grows to three while it serves, and outlives its founder", () => {
@@ -619,7 +619,7 @@ suite("cluster/members", (test) => {
     assert.is(group?.role, "leader");
     assert.ok((group?.leaseMs ?? 0) > 0);
     assert.equal(
-      group?.members.map(({ chosenSlot }) => chosenSlot),
+      group?.members.map(({ chosenIndex }) => chosenIndex),
       [1, 1, 1],
     );
     assert.match(

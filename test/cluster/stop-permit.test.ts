@@ -80,10 +80,10 @@ suite("cluster/stop-permit", (test) => {
     const world = ClusterWorld.ready({ groups: 1, featureLevels: { 3: held } });
     restart(world.follower(0));
     world.pass(3_000);
-    const { chosenSlot } = world.leader(0).core.group(0).summary;
+    const { chosenIndex } = world.leader(0).core.group(0).summary;
 
     assert.is(ask(world, 1), "OK");
     assert.match(ask(world, 2), "node 1 is about to stop");
-    assert.is(world.leader(0).core.group(0).summary.chosenSlot, chosenSlot);
+    assert.is(world.leader(0).core.group(0).summary.chosenIndex, chosenIndex);
   });
 });

@@ -16,8 +16,8 @@ function group(node: number, changes: Partial<GroupStatus> = {}): GroupStatus {
     role: leads ? "leader" : "follower",
     leader: 1,
     ballot: "7.1",
-    chosenSlot: leads ? 100 : 98,
-    appliedSlot: leads ? 100 : 98,
+    chosenIndex: leads ? 100 : 98,
+    appliedIndex: leads ? 100 : 98,
     leaseMs: leads ? 550 : 0,
     logBytes: 4_000,
     featureLevel: 5,
@@ -25,7 +25,7 @@ function group(node: number, changes: Partial<GroupStatus> = {}): GroupStatus {
     members: [1, 2, 3].map((member) => ({
       node: member,
       voter: true,
-      chosenSlot: leads ? 100 - member : member === node ? 98 : -1,
+      chosenIndex: leads ? 100 - member : member === node ? 98 : -1,
     })),
     ...changes,
   };
@@ -52,7 +52,7 @@ function said(node: number, groups: readonly GroupStatus[] = [group(node)]): Nod
 }
 
 function member(node: number, voter = true): GroupStatus["members"][number] {
-  return { node, voter, chosenSlot: 98 };
+  return { node, voter, chosenIndex: 98 };
 }
 
 suite("cli/cluster-view", (test) => {
@@ -118,15 +118,15 @@ suite("cli/cluster-view", (test) => {
     ]);
   });
 
-  test("a node that votes and lacks hundreds of slots is no help yet", () => {
+  test("a node that votes and lacks hundreds of log entries is no help yet", () => {
     const members = [1, 2, 3].map((node) => ({
       node,
       voter: true,
-      chosenSlot: node === 3 ? 1_500 : 1_990,
+      chosenIndex: node === 3 ? 1_500 : 1_990,
     }));
-    const leader = group(1, { chosenSlot: 2_000, appliedSlot: 2_000, members });
+    const leader = group(1, { chosenIndex: 2_000, appliedIndex: 2_000, members });
     const others = [2, 3].map((node) =>
-      said(node, [group(node, { chosenSlot: node === 3 ? 1_500 : 1_990 })]),
+      said(node, [group(node, { chosenIndex: node === 3 ? 1_500 : 1_990 })]),
     );
 
     const { problems } = viewCluster(said(1, [leader]), others);
@@ -153,7 +153,7 @@ suite("cli/cluster-view", (test) => {
   test("the tolerance counts only voters that are up, caught up and able to write", () => {
     const failures = (...others: NodeStatus[]): number =>
       viewCluster(said(1), others).tolerance.failures;
-    const far = group(1, { chosenSlot: 2_000, members: [member(1), member(2), member(3)] });
+    const far = group(1, { chosenIndex: 2_000, members: [member(1), member(2), member(3)] });
 
     assert.is(failures(said(2), said(3)), 1);
     assert.is(failures(said(2)), 0);
@@ -239,7 +239,7 @@ suite("cli/cluster-view", (test) => {
       "group 0: node 1 is the leader, but cannot reach a majority",
     ]);
 
-    const members = [{ node: 1, voter: true, chosenSlot: 100 }];
+    const members = [{ node: 1, voter: true, chosenIndex: 100 }];
     const alone = said(1, [group(1, { leaseMs: 0, members })]);
     const nodes = [{ node: 1, address: "", connected: true, voter: true, featureLevel: 5 }];
     assert.equal(viewCluster({ ...alone, nodes }, []).problems, []);
@@ -257,8 +257,8 @@ suite("cli/cluster-view", (test) => {
       group(1, {
         members: [
           ...group(1).members.slice(0, 2),
-          { node: 3, voter: true, chosenSlot: -1 },
-          { node: 4, voter: false, chosenSlot: 25 },
+          { node: 3, voter: true, chosenIndex: -1 },
+          { node: 4, voter: false, chosenIndex: 25 },
         ],
       }),
     ]);

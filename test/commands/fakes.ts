@@ -171,8 +171,8 @@ export function fakeServer(
     groupStatistics: () => [
       {
         group: 0,
-        appliedSlot: 12,
-        chosenSlot: 13,
+        appliedIndex: 12,
+        chosenIndex: 13,
         ballot: "1.1",
         leader: 1,
         leaderless: false,
@@ -187,8 +187,8 @@ export function fakeServer(
       },
       {
         group: 1,
-        appliedSlot: 1,
-        chosenSlot: 1,
+        appliedIndex: 1,
+        chosenIndex: 1,
         ballot: "1.1",
         leader: 2,
         leaderless: false,

@@ -95,7 +95,7 @@ suite("commands/limit-rollback", (test) => {
         const operation = evaluation(release, ["job", "released"], marker);
         const entry = localEntry({ level, nowMs, wallMs, operations: [operation] });
         return JSON.stringify(
-          machine.apply({ ...entry, stateBytesMax: 300 }, machine.appliedSlot + 1),
+          machine.apply({ ...entry, stateBytesMax: 300 }, machine.appliedIndex + 1),
         );
       };
       assert.match(aboveLimit("x".repeat(500)), "OOM");

@@ -16,7 +16,7 @@ function named(proposal: Partial<Proposal>, more: Partial<Entry> = {}): Entry {
 /** Applies entries in a row; how many of them were executed. */
 function apply(machine: Machine, ...entries: readonly Entry[]): number {
   const before = Number(machine.read(get("n"), { nowMs: 0, wallMs: 0 }) ?? 0);
-  for (const entry of entries) machine.apply(entry, machine.appliedSlot + 1);
+  for (const entry of entries) machine.apply(entry, machine.appliedIndex + 1);
   return Number(machine.read(get("n"), { nowMs: 0, wallMs: 0 }) ?? 0) - before;
 }
 
@@ -46,7 +46,7 @@ suite("machine/chain", (test) => {
     );
 
     assert.is(executed, 2);
-    assert.is(machine.appliedSlot, 4);
+    assert.is(machine.appliedIndex, 4);
   });
 
   test("the predecessor is that of the same start of the same node", () => {
@@ -77,7 +77,7 @@ suite("machine/chain", (test) => {
     for (const nowMs of [1, 999_999]) {
       const entry = named({ number: 9, after: 8 }, { nowMs, origins });
       assert.is(machine.isVoid(entry), true);
-      assert.equal(machine.apply(entry, machine.appliedSlot + 1), []);
+      assert.equal(machine.apply(entry, machine.appliedIndex + 1), []);
     }
 
     assert.is(machine.digest(), digest);

@@ -87,7 +87,7 @@ suite("machine/checkpoint", (test) => {
     assert.is(meta.nowMs, rig.nowMs);
   });
 
-  test("a restored machine is the machine: same digest, slot, time, tokens and script cache", () => {
+  test("a restored machine is the machine: same digest, log index, time, tokens and script cache", () => {
     const rig = new Rig({ tokenEpoch: 3 });
     const known = evaluation({ steps: [get("a")], end: "done" });
     rig.apply(lock("a", "me", 50), { ...set("b", "x"), db: 15 }, known);
@@ -97,7 +97,7 @@ suite("machine/checkpoint", (test) => {
     const restored = disk.restore();
 
     assert.is(restored.digest(), rig.machine.digest());
-    assert.is(restored.appliedSlot, rig.machine.appliedSlot);
+    assert.is(restored.appliedIndex, rig.machine.appliedIndex);
     assert.is(restored.nowMs, rig.nowMs);
     assert.is(restored.checkpoints.dirtyRows(), 0);
     assert.is(restored.inspect.scriptBody(known.sha), known.body);
@@ -219,7 +219,7 @@ suite("machine/checkpoint", (test) => {
       const machine = newMachine();
       machine.checkpoints.restoreMeta(meta);
       for (const row of rows.values()) assert.ok(machine.checkpoints.restoreRow(row));
-      return machine.checkpoints.finishRestore(disk.appliedSlot);
+      return machine.checkpoints.finishRestore(disk.appliedIndex);
     };
     assert.is(disk.rows.size, 5);
 

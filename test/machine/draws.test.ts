@@ -30,14 +30,14 @@ suite("machine/draws", (test) => {
     const first = newMachine();
     const asked = newMachine();
     const disk = new Disk();
-    const apply = (machine: Machine, slot: number, reads = 0): Reply[] => {
+    const apply = (machine: Machine, index: number, reads = 0): Reply[] => {
       const clocks = { nowMs: 1_000, wallMs: 1_700_000_000_000 };
-      const entry = localEntry({ ...clocks, operations: slot === 1 ? [FILL] : DRAWS });
+      const entry = localEntry({ ...clocks, operations: index === 1 ? [FILL] : DRAWS });
       const read = { operation: command("srandmember s 2"), reply: null };
       const placed = Array.from({ length: reads }, (_, after) => ({ ...read, after }));
-      return machine.apply(entry, slot, placed);
+      return machine.apply(entry, index, placed);
     };
-    for (const slot of [1, 2]) assert.equal(apply(asked, slot, slot), apply(first, slot));
+    for (const index of [1, 2]) assert.equal(apply(asked, index, index), apply(first, index));
     disk.write(first);
     const restored = disk.restore();
 
@@ -56,7 +56,7 @@ suite("machine/draws", (test) => {
 
     const seen = [0, 1, 2].flatMap(() => {
       const entry = localEntry({ nowMs: rig.nowMs, wallMs: rig.wallMs, operations: [look, look] });
-      return rig.machine.apply(entry, rig.machine.appliedSlot + 1);
+      return rig.machine.apply(entry, rig.machine.appliedIndex + 1);
     });
 
     assert.is(new Set(seen.map((reply) => JSON.stringify(reply))).size, seen.length);

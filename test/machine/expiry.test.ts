@@ -183,7 +183,7 @@ suite(
           const number = from + index;
           return lock(`lock:${number}`, "me", 1 + ((number * 7_919) % 1_000));
         });
-        machine.apply(localEntry({ nowMs: 0, wallMs: 0, operations }), machine.appliedSlot + 1);
+        machine.apply(localEntry({ nowMs: 0, wallMs: 0, operations }), machine.appliedIndex + 1);
       }
 
       let entries = 0;
@@ -198,7 +198,7 @@ suite(
         const before = machine.inspect.counts(0).keys;
         machine.apply(
           localEntry({ nowMs: 2_000, wallMs: 0, operations: [] }),
-          machine.appliedSlot + 1,
+          machine.appliedIndex + 1,
         );
         entries += 1;
         assert.ok(before - machine.inspect.counts(0).keys <= EXPIRED_PER_ENTRY_MAX);
@@ -209,12 +209,12 @@ suite(
       assert.is(machine.inspect.expiredKeys, total);
     });
 
-    test("group time never goes back, and slots are applied once", () => {
+    test("group time never goes back, and entries are applied once", () => {
       const machine = newMachine();
       const entry = (nowMs: number): unknown => {
         return machine.apply(
           localEntry({ nowMs, wallMs: 0, operations: [] }),
-          machine.appliedSlot + 1,
+          machine.appliedIndex + 1,
         );
       };
       entry(10);

@@ -168,7 +168,7 @@ suite("machine/history", (test) => {
       const { nowMs, wallMs, level } = rig;
       rig.apply(operation);
       const entry = { level, nowMs, wallMs, operations: [operation], proposal: null, origins: [] };
-      machine.apply(entry, rig.machine.appliedSlot);
+      machine.apply(entry, rig.machine.appliedIndex);
       assert.is(machine.digest(), rig.machine.digest());
       if (at % 90 === 0) confirm(rig, "a");
     }

@@ -148,10 +148,10 @@ class Run {
   /** The replica that is restored now and then. */
   #other: Machine;
   /** Entries since the last checkpoint. */
-  #log: { slot: number; entry: Entry }[] = [];
+  #log: { index: number; entry: Entry }[] = [];
   #nowMs = 1_000;
   #wallMs = 1_700_000_000_000;
-  #slot = 0;
+  #index = 0;
 
   constructor(plan: Plan, kind: Kind, story: string[] | null = null) {
     this.#plan = plan;
@@ -195,7 +195,7 @@ class Run {
 
   #apply(drawn: readonly Uint8Array[]): void {
     this.#world.wallMs = this.#wallMs;
-    this.#slot += 1;
+    this.#index += 1;
     // One entry holds what was drawn from the state before it, as the entry of many clients does.
     const asked = drawn.map((one) => {
       const bytes = this.#isCrowded ? oftenAsking(one) : one;
@@ -206,11 +206,11 @@ class Run {
     const operations = asked.map((operation) => this.#comparison.translate(operation));
     const entry = localEntry({ ...clock, operations });
     this.#story?.push(show({ nowMs: this.#nowMs, operations }));
-    this.#log.push({ slot: this.#slot, entry });
+    this.#log.push({ index: this.#index, entry });
     totals.operations += operations.length;
 
     const expected = this.#twin.apply({ ...clock, operations: asked });
-    const actual = this.#steady.apply(entry, this.#slot);
+    const actual = this.#steady.apply(entry, this.#index);
     const outcomes = outcomesOf(this.#steady);
     const events = lockEventsOf(this.#steady);
     this.#sameReplica(entry, actual);
@@ -256,7 +256,7 @@ class Run {
   }
 
   #sameReplica(entry: Entry, actual: Reply[]): void {
-    const replies = this.#other.apply(entry, this.#slot);
+    const replies = this.#other.apply(entry, this.#index);
     const [others, events] = [this.#other.events, this.#steady.events];
     if (show(replies) !== show(actual)) throw new Difference("replica", replies, actual);
     if (show(others) !== show(events)) {
@@ -303,7 +303,7 @@ class Run {
   }
 
   #compareViews(): void {
-    const clock = { nowMs: this.#nowMs + (this.#slot % 3), wallMs: this.#wallMs };
+    const clock = { nowMs: this.#nowMs + (this.#index % 3), wallMs: this.#wallMs };
     for (const { db, key } of PLACES) {
       const looks: Operation[] = [
         { kind: "lock-info", db, key },
@@ -373,13 +373,13 @@ class Run {
 
   /** Goes through LOCK.LIST step by step; what comes twice is forgiven. */
   #compareLists(db: number, clock: { readonly nowMs: number; readonly wallMs: number }): void {
-    const which = (["all", "held", "queued"] as const)[this.#slot % 3] ?? "all";
-    const owner = [null, "me", "7"][this.#slot % 5] ?? null;
-    const match = this.#slot % 7 === 0 ? "[ab]" : null;
+    const which = (["all", "held", "queued"] as const)[this.#index % 3] ?? "all";
+    const owner = [null, "me", "7"][this.#index % 5] ?? null;
+    const match = this.#index % 7 === 0 ? "[ab]" : null;
     const shown = new Set<string>();
     let cursor = 0;
     for (let step = 0; step < 100; step += 1) {
-      const count = 1 + (this.#slot % 3);
+      const count = 1 + (this.#index % 3);
       const look = { kind: "lock-list", db, cursor, count, match, owner, which } as const;
       const page = this.#steady.read(look, clock);
       if (!Array.isArray(page)) throw new Difference("lock-list", page, "a page");
@@ -426,8 +426,8 @@ class Run {
     this.#story?.push("restore");
     const restored = this.#disk.restore(this.#options);
     restored.buildEventsFor(ALL_EVENTS);
-    for (const { slot, entry } of this.#log) {
-      restored.apply(entry, slot);
+    for (const { index, entry } of this.#log) {
+      restored.apply(entry, index);
     }
     if (restored.digest() !== this.#steady.digest()) throw new Error("restored replica differs");
     this.#other = restored;

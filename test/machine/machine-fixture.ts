@@ -153,7 +153,7 @@ export class Rig {
   apply(...operations: readonly Operation[]): Reply {
     const { level, nowMs, wallMs, machine } = this;
     const entry = localEntry({ level, nowMs, wallMs, operations: this.#logged(operations) });
-    return machine.apply(entry, machine.appliedSlot + 1).at(-1) ?? null;
+    return machine.apply(entry, machine.appliedIndex + 1).at(-1) ?? null;
   }
 
   /** Like {@link apply}, for operations that one client sent. */
@@ -161,7 +161,7 @@ export class Rig {
     const { level, nowMs, wallMs, machine } = this;
     const entry = localEntry({ level, nowMs, wallMs, operations: this.#logged(operations) });
     const clients = operations.map(() => client);
-    return machine.apply({ ...entry, clients }, machine.appliedSlot + 1).at(-1) ?? null;
+    return machine.apply({ ...entry, clients }, machine.appliedIndex + 1).at(-1) ?? null;
   }
 
   /** Applies one entry of operations that other nodes sent, one origin for each; all replies. */
@@ -172,7 +172,7 @@ export class Rig {
     const { level, nowMs, wallMs, machine } = this;
     const local = localEntry({ level, nowMs, wallMs, operations: this.#logged(operations) });
     const entry = { ...local, origins: withIndexes(origins) };
-    return machine.apply(entry, machine.appliedSlot + 1);
+    return machine.apply(entry, machine.appliedIndex + 1);
   }
 
   /** The operations as a leader logs them at this level. */
@@ -303,14 +303,14 @@ export function evaluation(program: Program, more: Partial<EvalOperation> = {}):
 /** What a storage would hold after some checkpoints. */
 export class Disk {
   meta: MachineMeta | null = null;
-  appliedSlot = 0;
+  appliedIndex = 0;
   readonly rows = new Map<number, StateRow>();
 
   /** Writes a checkpoint of the machine. */
   write(machine: Machine, leftoversMax?: number): Checkpoint {
     const checkpoint = machine.checkpoints.take(leftoversMax);
     this.meta = checkpoint.meta;
-    this.appliedSlot = machine.appliedSlot;
+    this.appliedIndex = machine.appliedIndex;
     for (const row of checkpoint.changed) this.rows.set(row.row, row);
     for (const row of checkpoint.removed) {
       if (!this.rows.delete(row)) throw new Error(`row ${row} was removed but never written`);
@@ -326,7 +326,7 @@ export class Disk {
     for (const row of this.sorted()) {
       if (!machine.checkpoints.restoreRow(row)) throw new Error(`row ${row.row} does not fit`);
     }
-    const fault = machine.checkpoints.finishRestore(this.appliedSlot);
+    const fault = machine.checkpoints.finishRestore(this.appliedIndex);
     if (fault !== null) throw new Error(fault);
     return machine;
   }

@@ -51,7 +51,7 @@ class Run {
   readonly #options: { limits: typeof LIMITS; stateBytesMax: number };
   readonly #disk = new Disk();
   /** Entries since the last checkpoint. */
-  #log: { slot: number; entry: Entry }[] = [];
+  #log: { index: number; entry: Entry }[] = [];
   #machine: Machine;
   #nowMs = 0;
   #wallMs = 1_700_000_000_000;
@@ -82,18 +82,18 @@ class Run {
     return { errors: this.#errors, replies: this.#replies };
   }
 
-  #apply(slot: number): void {
+  #apply(index: number): void {
     const count = this.#prng.below(6);
     const operations = Array.from({ length: count }, () => this.#operations.any());
     const entry = localEntry({ nowMs: this.#nowMs, wallMs: this.#wallMs, operations });
-    this.#log.push({ slot, entry });
+    this.#log.push({ index, entry });
 
     const expected = this.#twin.apply(entry);
-    const actual = this.#machine.apply(entry, slot);
+    const actual = this.#machine.apply(entry, index);
 
     this.#replies += count;
     this.#errors += actual.filter(isError).length;
-    this.#same(actual, expected, { slot, entry });
+    this.#same(actual, expected, { index, entry });
     this.#same(
       this.#machine.inspect.nextDeadlineMs(),
       this.#twin.nextDeadlineMs(),
@@ -125,7 +125,7 @@ class Run {
 
   #restore(): void {
     const restored = this.#disk.restore(this.#options);
-    for (const { slot, entry } of this.#log) restored.apply(entry, slot);
+    for (const { index, entry } of this.#log) restored.apply(entry, index);
     this.#same(restored.digest(), this.#machine.digest(), "digest after a restore");
     this.#same(
       restored.inspect.stateBytes,

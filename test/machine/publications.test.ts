@@ -166,8 +166,8 @@ suite("machine/publications", (test) => {
     assert.equal(messagesOf(restored), []);
     const { nowMs, wallMs } = rig;
     const entry = localEntry({ nowMs, wallMs, operations: [script(publish("b"))] });
-    const slot = rig.machine.appliedSlot + 1;
-    assert.equal(restored.apply(entry, slot), rig.machine.apply(entry, slot));
+    const index = rig.machine.appliedIndex + 1;
+    assert.equal(restored.apply(entry, index), rig.machine.apply(entry, index));
     assert.equal(messagesOf(restored), messagesOf(rig.machine));
     assert.is(restored.digest(), rig.machine.digest());
   });

@@ -340,7 +340,7 @@ suite("machine/reply-window", (test) => {
     assert.is(restored.digest(), rig.machine.digest());
     const entry = localEntry({ nowMs: rig.nowMs, wallMs: 0, operations });
     const origins = withIndexes([from(9), from(4), from(6)]);
-    const again = restored.apply({ ...entry, origins }, disk.appliedSlot + 1);
+    const again = restored.apply({ ...entry, origins }, disk.appliedIndex + 1);
     assert.equal([again[0], again[2]], [replies[0], replies[2]]);
     assert.match(textOf(again[1]), NOT_KEPT);
   });
@@ -475,13 +475,13 @@ class Run {
   readonly #twin = new ReplyWindowTwin(LIMITS, ANSWERS);
   readonly #options = { limits: { replyWindow: LIMITS } };
   readonly #disk = new Disk();
-  #log: { readonly slot: number; readonly entry: Entry }[] = [];
+  #log: { readonly index: number; readonly entry: Entry }[] = [];
   #machine: Machine = newMachine(this.#options);
-  #slot = 1;
+  #index = 1;
 
   constructor() {
     const operations = [set("long", LONG)];
-    this.#machine.apply(localEntry({ nowMs: 0, wallMs: 0, operations }), this.#slot);
+    this.#machine.apply(localEntry({ nowMs: 0, wallMs: 0, operations }), this.#index);
     this.checkpoint();
   }
 
@@ -501,7 +501,7 @@ class Run {
 
   restore(): void {
     const restored = this.#disk.restore(this.#options);
-    for (const { slot, entry } of this.#log) restored.apply(entry, slot);
+    for (const { index, entry } of this.#log) restored.apply(entry, index);
     assert.is(restored.digest(), this.#machine.digest());
     this.#machine = restored;
   }
@@ -510,8 +510,8 @@ class Run {
     const operations = parts.map(([operation]) => operationOf(operation));
     const origins = withIndexes(parts.map(([, each]) => each));
     const entry = { ...localEntry({ nowMs: 0, wallMs: 0, operations }), origins };
-    this.#slot += 1;
-    this.#log.push({ slot: this.#slot, entry });
+    this.#index += 1;
+    this.#log.push({ index: this.#index, entry });
     const counts: string[] = [];
     const reads: PlacedRead[] = [];
     const expected = parts.map(([operation, each], index) => {
@@ -522,7 +522,7 @@ class Run {
       return answer;
     });
 
-    const replies = this.#machine.apply(entry, this.#slot, reads);
+    const replies = this.#machine.apply(entry, this.#index, reads);
 
     for (const [index, answer] of expected.entries()) same(replies[index], answer);
     assert.equal(

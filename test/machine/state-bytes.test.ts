@@ -89,7 +89,7 @@ suite("machine/state-bytes", (test) => {
       const { nowMs, wallMs, machine } = rig;
       const entry = localEntry({ nowMs, wallMs, operations });
       const named = stateBytesMax === undefined ? entry : { ...entry, stateBytesMax };
-      return machine.apply(named, machine.appliedSlot + 1).at(-1) ?? null;
+      return machine.apply(named, machine.appliedIndex + 1).at(-1) ?? null;
     };
     assert.is(apply(TWO_KEYS, mset({ a: "123456789", b: "abcdefghi" })), OK);
 
@@ -198,7 +198,7 @@ suite("machine/state-bytes", (test) => {
     assert.is(restored.inspect.stateBytes, TWO_KEYS);
     const clock = { nowMs: rig.nowMs, wallMs: rig.wallMs };
     const entry = localEntry({ ...clock, operations: [set("c", "")] });
-    const [reply] = restored.apply(entry, disk.appliedSlot + 1);
+    const [reply] = restored.apply(entry, disk.appliedIndex + 1);
     assert.match((reply as { text: string }).text, FULL);
   });
 

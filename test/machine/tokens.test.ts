@@ -136,7 +136,7 @@ suite("machine/tokens", (test) => {
         for (const [operation, restart] of steps) {
           machine.apply(
             localEntry({ nowMs: 0, wallMs: 0, operations: [operation] }),
-            machine.appliedSlot + 1,
+            machine.appliedIndex + 1,
           );
           disk.write(machine);
           if (restart) machine = disk.restore();

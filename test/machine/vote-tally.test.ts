@@ -44,7 +44,7 @@ class Ports extends Group {
   quorum(redlockQuorum: number): this {
     const { machine, nowMs, wallMs } = this;
     const entry = { ...localEntry({ nowMs, wallMs, operations: [] }), redlockQuorum };
-    machine.apply(entry, machine.appliedSlot + 1);
+    machine.apply(entry, machine.appliedIndex + 1);
     this.events.push(...lockEventsOf(machine));
     return this;
   }

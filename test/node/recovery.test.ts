@@ -27,7 +27,7 @@ function written(): { disk: Disk; log: AcceptedRecord[] } {
   const disk = new Disk();
   disk.write(rig.machine);
   const value = new Uint8Array(0);
-  const log = [3, 4, 5].map((slot) => ({ group: 0, slot, ballot: 257, value }));
+  const log = [3, 4, 5].map((index) => ({ group: 0, index, ballot: 257, value }));
   return { disk, log };
 }
 
@@ -44,13 +44,13 @@ function recovered(
   { disk, log }: { disk: Disk; log: readonly AcceptedRecord[] },
   members: readonly Member[] = ALONE,
 ): Recovered {
-  const { meta, appliedSlot } = disk;
+  const { meta, appliedIndex } = disk;
   const recovery: Recovery = {
     groups: 1,
     promise: () => 257,
     dropped: () => null,
     checkpoint: () =>
-      meta && { appliedSlot, meta: encodeGroupMeta({ machine: meta, members: [] }) },
+      meta && { appliedIndex, meta: encodeGroupMeta({ machine: meta, members: [] }) },
     rows: (_, visit) => {
       for (const [row, content] of disk.rows) visit(row, encodeStateRow(content));
     },
@@ -81,7 +81,7 @@ suite("node/recovery", (test) => {
     assert.is(recover({ ...whole, log: [] }), 3);
     const [third, ...rest] = whole.log;
     assert.ok(third !== undefined);
-    const before = [1, 2].map((slot) => ({ ...third, slot }));
+    const before = [1, 2].map((index) => ({ ...third, index }));
     assert.is(recover({ ...whole, log: [...before, third, third, ...rest] }), 3);
   });
 
@@ -93,8 +93,8 @@ suite("node/recovery", (test) => {
       `^the data directory has feature level ${level}, .* up to ${FEATURE_LEVEL}; start the newest release`,
     );
 
-    for (const { slot } of log) {
-      const newer = log.map((record) => (record.slot === slot ? { ...record, value } : record));
+    for (const { index } of log) {
+      const newer = log.map((record) => (record.index === index ? { ...record, value } : record));
       assert.throws(() => recover({ disk, log: newer }), refusal);
     }
     assert.ok(disk.meta !== null);
@@ -132,7 +132,7 @@ suite("node/recovery", (test) => {
     assert.throws(() => recover({ disk, log }), "row 9 of group 0: it does not belong there");
   });
 
-  test("a slot that is missing from the log is damage, behind the checkpoint and in the middle", () => {
+  test("a log index that is missing from the log is damage, behind the checkpoint and in the middle", () => {
     const { disk, log } = written();
 
     assert.throws(
@@ -140,19 +140,19 @@ suite("node/recovery", (test) => {
       "the log of group 0: log index 3 is missing",
     );
     assert.throws(
-      () => recover({ disk, log: log.filter(({ slot }) => slot !== 4) }),
+      () => recover({ disk, log: log.filter(({ index }) => index !== 4) }),
       "the log of group 0: log index 4 is missing",
     );
   });
 
-  test("with other members a slot may be missing: a majority of them has it", () => {
+  test("with other members a log index may be missing: a majority of them has it", () => {
     const { disk, log } = written();
     const others = [1, 2, 3].map((id) => ({ id, voter: true, address: `host:${id}` }));
 
-    assert.is(recover({ disk, log: log.filter(({ slot }) => slot !== 4) }, others), 3);
+    assert.is(recover({ disk, log: log.filter(({ index }) => index !== 4) }, others), 3);
   });
 
-  test("a checkpoint that is missing leaves a log that does not begin with the first slot", () => {
+  test("a checkpoint that is missing leaves a log that does not begin with the first log index", () => {
     const { log } = written();
 
     assert.throws(() => recover({ disk: new Disk(), log }), "log index 1 is missing");

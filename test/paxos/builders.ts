@@ -48,7 +48,7 @@ export function group(shape: GroupShape = {}): PaxosGroup {
       retransmitTicks: 3,
       ...shape.options,
     },
-    { promised: 0, accepted: [], appliedSlot: 0, ...shape.recovered },
+    { promised: 0, accepted: [], appliedIndex: 0, ...shape.recovered },
   );
   made.start();
   made.takeEffects();
@@ -134,12 +134,12 @@ export function sent<Kind extends PaxosMessage["kind"]>(
   return found;
 }
 
-/** `[slot, text]` of every commit, `-` for a no-op. */
+/** `[log index, text]` of every commit, `-` for a no-op. */
 export function commits(effects: readonly Effect[]): [number, string][] {
   const found: [number, string][] = [];
   for (const effect of effects) {
     if (effect.kind !== "commit") continue;
-    found.push([effect.slot, String.fromCharCode(...effect.value) || "-"]);
+    found.push([effect.index, String.fromCharCode(...effect.value) || "-"]);
   }
   return found;
 }

@@ -38,7 +38,7 @@ function members(text: string): Member[] {
   }));
 }
 
-const accepted = (slot: number, ballot = B11) => ({ kind: "accepted", ballot, slot }) as const;
+const accepted = (index: number, ballot = B11) => ({ kind: "accepted", ballot, index }) as const;
 
 /** A heartbeat answered by each of these, sent and heard now. */
 function heard(node: PaxosGroup, ids: readonly number[], round = 9, nowMs = AWAKE_MS): void {
@@ -48,7 +48,7 @@ function heard(node: PaxosGroup, ids: readonly number[], round = 9, nowMs = AWAK
   }
 }
 
-/** A leader of 1, 2 and 3, all of which answer, whose first slot made `text` its members. */
+/** A leader of 1, 2 and 3, all of which answer, whose first log index made `text` its members. */
 function leaderOf(text: string): PaxosGroup {
   const node = leader({ options: { members: members(text) } });
   heard(
@@ -82,20 +82,20 @@ suite("paxos/changes: the value of a membership", (test) => {
   test("[P13] a demoted voter stays a member, and its vote no longer counts", () => {
     const node = leaderOf("1 2 3 4");
     assert.match(node.changeMembers({ kind: "demote", id: 1 }) ?? "", "leads the group");
-    const slot = node.nextSlot;
+    const index = node.nextIndex;
     assert.is(node.changeMembers({ kind: "demote", id: 4 }), null);
     settle(node);
-    node.step(2, accepted(slot), AWAKE_MS);
+    node.step(2, accepted(index), AWAKE_MS);
     assert.equal(node.members, members("1 2 3 4"), "the old voters decide the change");
-    node.step(4, accepted(slot), AWAKE_MS);
+    node.step(4, accepted(index), AWAKE_MS);
     assert.equal(node.members, members("1 2 3 4?"));
 
     const next = node.propose(value("a"));
     settle(node);
     node.step(4, accepted(next), AWAKE_MS);
-    assert.is(node.chosenSlot, slot);
+    assert.is(node.chosenIndex, index);
     node.step(3, accepted(next), AWAKE_MS);
-    assert.is(node.chosenSlot, next);
+    assert.is(node.chosenIndex, next);
     assert.match(node.changeMembers({ kind: "demote", id: 4 }) ?? "", "already a learner");
   });
 
@@ -181,12 +181,12 @@ suite("paxos/changes: a leader", (test) => {
     assert.is(refusal, null);
     assert.equal(waiting, [false, 0]);
     assert.equal(
-      proposed.map(([to, { slot, value: bytes }]) => [to, slot, bytes]),
+      proposed.map(([to, { index, value: bytes }]) => [to, index, bytes]),
       [2, 3].map((to) => [to, 2, encodeMembers(wanted)]),
     );
     assert.equal(alone, [false, 3]);
     const [commit, ...rest] = node.takeEffects();
-    assert.equal(commit, { kind: "commit", slot: 2, value: NO_OP, members: wanted });
+    assert.equal(commit, { kind: "commit", index: 2, value: NO_OP, members: wanted });
     assert.equal(
       sent(rest, "heartbeat").map(([to, { chosen }]) => [to, chosen]),
       [2, 3, 4].map((to) => [to, 2]),
@@ -305,16 +305,16 @@ suite("paxos/changes: a leader", (test) => {
     node.changeMembers({ kind: "promote", id: 2 });
     settle(node);
     const two = node.confirmedUntil;
-    const slot = node.propose(value("x"));
+    const index = node.propose(value("x"));
     const byItself = commits(settle(node));
-    node.step(2, accepted(slot, node.ballot), 100);
+    node.step(2, accepted(index, node.ballot), 100);
 
     assert.equal([alone, byItself], [Infinity, []]);
     assert.ok(two < 100 + LEASE_MS);
-    assert.equal(commits(node.takeEffects()), [[slot, "x"]]);
+    assert.equal(commits(node.takeEffects()), [[index, "x"]]);
     node.changeMembers({ kind: "remove", id: 2 });
     settle(node);
-    node.step(2, accepted(slot + 1, node.ballot), 100);
+    node.step(2, accepted(index + 1, node.ballot), 100);
     assert.is(node.confirmedUntil, Infinity);
   });
 
@@ -325,13 +325,17 @@ suite("paxos/changes: a leader", (test) => {
 
 /** A candidate of 1, 2 and 3 that the others promised, with what they report. */
 function elected(
-  reports: readonly (readonly [slot: number, bytes: Uint8Array])[],
+  reports: readonly (readonly [index: number, bytes: Uint8Array])[],
   shape: GroupShape = {},
 ): PaxosGroup {
   const node = candidate(shape);
   settle(node);
   const { ballot } = node;
-  const entries = reports.map(([slot, bytes]) => ({ slot, ballot: ballotOf(1, 3), value: bytes }));
+  const entries = reports.map(([index, bytes]) => ({
+    index,
+    ballot: ballotOf(1, 3),
+    value: bytes,
+  }));
   node.step(2, { kind: "promise", ballot, from: 1, entries, next: 0 }, AWAKE_MS);
   return node;
 }
@@ -346,9 +350,9 @@ suite("paxos/changes: a candidate", (test) => {
       [3, value("stale")],
     ]);
 
-    const slots = sent(settle(node), "accept").map(([to, { slot }]) => [to, slot]);
+    const indexes = sent(settle(node), "accept").map(([to, { index }]) => [to, index]);
 
-    assert.equal(slots, [
+    assert.equal(indexes, [
       [2, 1],
       [3, 1],
       [2, 2],
@@ -412,7 +416,9 @@ suite("paxos/changes: a candidate", (test) => {
 
   test("a node with an unresolved membership change asks for missing entries before an election", () => {
     const node = follower({
-      recovered: { accepted: [{ slot: 1, ballot: B12, value: encodeMembers(members("1 2 3 4")) }] },
+      recovered: {
+        accepted: [{ index: 1, ballot: B12, value: encodeMembers(members("1 2 3 4")) }],
+      },
     });
 
     tick(node, 8);
@@ -429,12 +435,12 @@ suite("paxos/changes: a candidate", (test) => {
   test("a node starts no election while it is catching up", () => {
     const node = follower();
     const page = (from: number): void => {
-      const entries = [{ slot: from, ballot: B12, value: value("x") }];
+      const entries = [{ index: from, ballot: B12, value: value("x") }];
       node.step(2, { kind: "learned", from, entries, chosen: 90, cut: 0 }, AWAKE_MS);
     };
 
-    for (let slot = 1; slot <= 20; slot += 1) {
-      page(slot);
+    for (let index = 1; index <= 20; index += 1) {
+      page(index);
       tick(node, 1);
     }
     const meanwhile = sent(node.takeEffects(), "probe").length;
@@ -449,7 +455,7 @@ suite("paxos/changes: a candidate", (test) => {
     tick(node, 8);
     node.takeEffects();
 
-    const entries = [{ slot: 1, ballot: B12, value: encodeMembers(members("1 2 3 4 5")) }];
+    const entries = [{ index: 1, ballot: B12, value: encodeMembers(members("1 2 3 4 5")) }];
     node.step(2, { kind: "learned", from: 1, entries, chosen: 1, cut: 0 }, AWAKE_MS);
     const ack = { kind: "probe-ack", ballot: B11, granted: true, promised: 0, chosen: 1 } as const;
     node.step(2, ack, AWAKE_MS);
@@ -464,7 +470,7 @@ suite("paxos/changes: a node without a vote", (test) => {
   test("a learner replies and learns entries, but never starts an election [P13]", () => {
     const node = follower(joining);
 
-    const accept = { kind: "accept", ballot: B12, slot: 1, value: value("x"), chosen: 0 } as const;
+    const accept = { kind: "accept", ballot: B12, index: 1, value: value("x"), chosen: 0 } as const;
     node.step(2, accept, AWAKE_MS);
     node.step(3, { kind: "prepare", ballot: B13, from: 1, released: 0 }, AWAKE_MS);
     const answers = sends(settle(node)).map(({ message }) => message.kind);
@@ -479,7 +485,7 @@ suite("paxos/changes: a node without a vote", (test) => {
   test("a joining node can start with an empty member list", () => {
     const node = follower({ self: 4, members: [] });
 
-    const entries = [{ slot: 1, ballot: B12, value: encodeMembers(members("1 4?")) }];
+    const entries = [{ index: 1, ballot: B12, value: encodeMembers(members("1 4?")) }];
     node.step(1, { kind: "learned", from: 1, entries, chosen: 1, cut: 0 }, AWAKE_MS);
 
     assert.equal(node.members, members("1 4?"));
@@ -498,8 +504,8 @@ suite("paxos/changes: a node without a vote", (test) => {
 suite("paxos/changes: restarts and snapshots", (test) => {
   test("a restarted sole voter waits for one lease if its log has a membership change [P8]", () => {
     const accepted = [
-      { slot: 1, ballot: B11, value: encodeMembers(members("1 2?")) },
-      { slot: 2, ballot: B11, value: encodeMembers(members("1 2")) },
+      { index: 1, ballot: B11, value: encodeMembers(members("1 2?")) },
+      { index: 2, ballot: B11, value: encodeMembers(members("1 2")) },
     ];
     const shape = { members: [1], recovered: { promised: B12, accepted } } as const;
     const node = group(shape);
@@ -517,9 +523,9 @@ suite("paxos/changes: restarts and snapshots", (test) => {
 
   test("a restarted sole voter recovers its membership change, then asks the new voter [P11]", () => {
     const accepted = [
-      { slot: 1, ballot: B11, value: encodeMembers(members("1 2?")) },
-      { slot: 2, ballot: B11, value: encodeMembers(members("1 2")) },
-      { slot: 3, ballot: B11, value: value("x") },
+      { index: 1, ballot: B11, value: encodeMembers(members("1 2?")) },
+      { index: 2, ballot: B11, value: encodeMembers(members("1 2")) },
+      { index: 3, ballot: B11, value: value("x") },
     ];
     const node = follower({ members: [1], recovered: { promised: B11, accepted } });
 
@@ -535,10 +541,10 @@ suite("paxos/changes: restarts and snapshots", (test) => {
 
   test("a vote writes one promise record, which survives log truncation [P11]", () => {
     const node = follower();
-    const accept = { kind: "accept", ballot: B12, slot: 1, value: value("x"), chosen: 0 } as const;
+    const accept = { kind: "accept", ballot: B12, index: 1, value: value("x"), chosen: 0 } as const;
 
     node.step(2, accept, AWAKE_MS);
-    node.step(2, { ...accept, slot: 2 }, AWAKE_MS);
+    node.step(2, { ...accept, index: 2 }, AWAKE_MS);
 
     const records = node
       .takeEffects()
@@ -552,7 +558,7 @@ suite("paxos/changes: restarts and snapshots", (test) => {
   test("a snapshot replaces the members and the entries that it covers [P12]", () => {
     const node = follower();
     const accept = { kind: "accept", ballot: B12, value: value("x"), chosen: 0 } as const;
-    for (const slot of [1, 2, 3]) node.step(2, { ...accept, slot }, AWAKE_MS);
+    for (const index of [1, 2, 3]) node.step(2, { ...accept, index }, AWAKE_MS);
     settle(node);
 
     node.installed(2, members("1 2 4"));
@@ -563,21 +569,21 @@ suite("paxos/changes: restarts and snapshots", (test) => {
     const effects = settle(node);
     assert.is(sent(effects, "nack")[0]?.[1].reason, "cut");
     assert.equal(
-      sent(effects, "promise").map(([, { entries }]) => entries.map(({ slot }) => slot)),
+      sent(effects, "promise").map(([, { entries }]) => entries.map(({ index }) => index)),
       [[3]],
     );
   });
 
   test("a snapshot behind the commit index reverts neither members nor entries [P12]", () => {
     const node = follower();
-    const entries = [1, 2, 3].map((slot) => ({ slot, ballot: B12, value: value("x") }));
+    const entries = [1, 2, 3].map((index) => ({ index, ballot: B12, value: value("x") }));
     node.step(2, { kind: "learned", from: 1, entries, chosen: 3, cut: 0 }, AWAKE_MS);
     settle(node);
     node.applied(1);
 
     node.installed(2, members("1 9"));
 
-    assert.equal([node.chosenSlot, node.appliedSlot, node.cutSlot], [3, 2, 2]);
+    assert.equal([node.chosenIndex, node.appliedIndex, node.cutIndex], [3, 2, 2]);
     assert.equal(node.members, voters([1, 2, 3]));
     node.applied(3);
   });
@@ -588,15 +594,15 @@ suite("paxos/changes: restarts and snapshots", (test) => {
     node.installed(5, voters([1, 2, 3]));
 
     assert.is(node.role, "follower");
-    assert.is(node.chosenSlot, 5);
+    assert.is(node.chosenIndex, 5);
   });
 
   test("applied entries are served to peers in pages until they are truncated [P7]", () => {
     const node = leader({ options: { pageEntries: 2 } });
-    for (let slot = 1; slot <= 6; slot += 1) {
-      node.propose(value(`v${slot}`));
+    for (let index = 1; index <= 6; index += 1) {
+      node.propose(value(`v${index}`));
       settle(node);
-      node.step(2, accepted(slot), AWAKE_MS);
+      node.step(2, accepted(index), AWAKE_MS);
     }
     settle(node);
     node.applied(6);
@@ -606,7 +612,7 @@ suite("paxos/changes: restarts and snapshots", (test) => {
 
     assert.equal(
       sent(node.takeEffects(), "learned").map(([, page]) => [
-        page.entries.map(({ slot }) => slot),
+        page.entries.map(({ index }) => index),
         page.cut,
       ]),
       [

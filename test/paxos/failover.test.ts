@@ -61,7 +61,7 @@ class Cluster {
           takesLeases,
           random: this.#random.split(`node ${index}`),
         },
-        { promised: 0, accepted: [], appliedSlot: 0 },
+        { promised: 0, accepted: [], appliedIndex: 0 },
       ),
       dead: false,
       storedMark: 0,
@@ -135,7 +135,7 @@ class Cluster {
 
   #run(node: Node): void {
     for (const effect of node.group.takeEffects()) {
-      if (effect.kind === "commit") node.group.applied(effect.slot);
+      if (effect.kind === "commit") node.group.applied(effect.index);
       else if (effect.kind === "persist") this.#persist(node, effect.mark);
       else if (effect.kind === "send") {
         if (effect.after <= node.storedMark) this.#post(node, effect);

@@ -10,7 +10,7 @@ import { sent, settle, voters } from "./builders.ts";
 function lone(recovered: Partial<Recovered> = {}, window = 4): PaxosGroup {
   return new PaxosGroup(
     { self: 1, members: voters([1]), window, takesLeases: true },
-    { promised: 0, accepted: [], appliedSlot: 0, ...recovered },
+    { promised: 0, accepted: [], appliedIndex: 0, ...recovered },
   );
 }
 
@@ -55,16 +55,16 @@ suite("paxos/group of one", (test) => {
     group.takeEffects();
     const proposed = value("a");
 
-    const slot = group.propose(proposed);
+    const index = group.propose(proposed);
 
     const ballot = ballotOf(1, 1);
-    assert.is(slot, 1);
+    assert.is(index, 1);
     assert.equal(group.takeEffects(), [
-      { kind: "persist", mark: 2, records: [{ kind: "accepted", slot, ballot, value: proposed }] },
+      { kind: "persist", mark: 2, records: [{ kind: "accepted", index, ballot, value: proposed }] },
     ]);
     group.stored(2);
     const [commit] = group.takeEffects();
-    assert.equal(commit, { kind: "commit", slot: 1, value: proposed, members: null });
+    assert.equal(commit, { kind: "commit", index: 1, value: proposed, members: null });
     assert.ok(commit?.kind === "commit" && commit.value === proposed);
   });
 
@@ -89,7 +89,7 @@ suite("paxos/group of one", (test) => {
     );
     group.stored(3);
     assert.equal(
-      group.takeEffects().map((effect) => effect.kind === "commit" && effect.slot),
+      group.takeEffects().map((effect) => effect.kind === "commit" && effect.index),
       [1, 2, 3],
     );
   });
@@ -109,10 +109,10 @@ suite("paxos/group of one", (test) => {
   test("a restarted sole voter uses a higher ballot, and commits its entries without rewriting them", () => {
     const ballot = ballotOf(3, 1);
     const accepted = [
-      { slot: 5, ballot, value: value("five") },
-      { slot: 6, ballot, value: value("six") },
+      { index: 5, ballot, value: value("five") },
+      { index: 6, ballot, value: value("six") },
     ];
-    const group = lone({ promised: ballot, accepted, appliedSlot: 4 });
+    const group = lone({ promised: ballot, accepted, appliedIndex: 4 });
 
     group.start();
     group.takeEffects();
@@ -120,17 +120,17 @@ suite("paxos/group of one", (test) => {
 
     assert.equal(group.takeEffects(), [
       { kind: "role", role: "leader", ballot: ballotOf(4, 1), leader: 1 },
-      { kind: "commit", slot: 5, value: value("five"), members: null },
-      { kind: "commit", slot: 6, value: value("six"), members: null },
+      { kind: "commit", index: 5, value: value("five"), members: null },
+      { kind: "commit", index: 6, value: value("six"), members: null },
     ]);
-    assert.is(group.nextSlot, 7);
+    assert.is(group.nextIndex, 7);
   });
 
   test("a restarted sole voter fills a gap with a no-op before it commits later entries [P6]", () => {
     const ballot = ballotOf(3, 1);
     const group = leading({
       promised: ballot,
-      accepted: [{ slot: 2, ballot, value: value("two") }],
+      accepted: [{ index: 2, ballot, value: value("two") }],
     });
 
     const recovered = group.takeEffects();
@@ -140,18 +140,18 @@ suite("paxos/group of one", (test) => {
       {
         kind: "persist",
         mark: 2,
-        records: [{ kind: "accepted", slot: 1, ballot: ballotOf(4, 1), value: NO_OP }],
+        records: [{ kind: "accepted", index: 1, ballot: ballotOf(4, 1), value: NO_OP }],
       },
     ]);
     assert.equal(group.takeEffects(), [
-      { kind: "commit", slot: 1, value: NO_OP, members: null },
-      { kind: "commit", slot: 2, value: value("two"), members: null },
+      { kind: "commit", index: 1, value: NO_OP, members: null },
+      { kind: "commit", index: 2, value: value("two"), members: null },
     ]);
   });
 
   test("an accepted record alone counts as a promise of its ballot", () => {
     const ballot = ballotOf(9, 1);
-    const group = lone({ promised: 0, accepted: [{ slot: 1, ballot, value: value("a") }] });
+    const group = lone({ promised: 0, accepted: [{ index: 1, ballot, value: value("a") }] });
 
     group.start();
 
@@ -162,21 +162,21 @@ suite("paxos/group of one", (test) => {
     const group = leading({
       promised: 0,
       accepted: [
-        { slot: 1, ballot: ballotOf(1, 1), value: value("gone") },
-        { slot: 2, ballot: ballotOf(1, 1), value: value("old") },
-        { slot: 2, ballot: ballotOf(2, 1), value: value("new") },
+        { index: 1, ballot: ballotOf(1, 1), value: value("gone") },
+        { index: 2, ballot: ballotOf(1, 1), value: value("old") },
+        { index: 2, ballot: ballotOf(2, 1), value: value("new") },
       ],
-      appliedSlot: 1,
+      appliedIndex: 1,
     });
 
     assert.equal(group.takeEffects().slice(1), [
-      { kind: "commit", slot: 2, value: value("new"), members: null },
+      { kind: "commit", index: 2, value: value("new"), members: null },
     ]);
   });
 
   test("a sole voter sends its learner a valid heartbeat time before its first clock reading", () => {
     const members = [...voters([1]), { id: 2, voter: false, address: "" }];
-    const stored = { promised: 0, accepted: [], appliedSlot: 0 };
+    const stored = { promised: 0, accepted: [], appliedIndex: 0 };
     const group = new PaxosGroup({ self: 1, members, window: 4 }, stored);
 
     group.start();
@@ -189,7 +189,7 @@ suite("paxos/group of one", (test) => {
     const ballot = ballotOf(1, 1);
     const group = leading({
       promised: ballot,
-      accepted: [{ slot: 1, ballot, value: value("a") }],
+      accepted: [{ index: 1, ballot, value: value("a") }],
     });
 
     assert.is(group.canRead(0, -Infinity), false);
@@ -219,7 +219,7 @@ suite("paxos/group of one", (test) => {
     }, /P7/);
     group.applied(1);
     group.compact(1);
-    assert.is(group.cutSlot, 1);
+    assert.is(group.cutIndex, 1);
   });
 
   test("records cannot be reported as durable before their effect is taken [P3]", () => {

@@ -25,7 +25,7 @@ const B23 = ballotOf(2, 3);
 
 const heartbeat = { kind: "heartbeat", ballot: B12, round: 1, sentMs: 77, chosen: 0 } as const;
 const prepare = { kind: "prepare", ballot: B13, from: 1, released: 0 } as const;
-const accept = { kind: "accept", ballot: B12, slot: 1, value: value("x"), chosen: 0 } as const;
+const accept = { kind: "accept", ballot: B12, index: 1, value: value("x"), chosen: 0 } as const;
 
 suite("paxos/group: elections", (test) => {
   test("a node without a leader starts with a pre-vote, which writes no record and raises no ballot", () => {
@@ -165,7 +165,7 @@ suite("paxos/group: elections", (test) => {
   });
 
   test("an acceptor pages by count and by bytes, and always has room for one entry", () => {
-    const accepted = [1, 2, 3, 4].map((slot) => ({ slot, ballot: B12, value: value("12345") }));
+    const accepted = [1, 2, 3, 4].map((index) => ({ index, ballot: B12, value: value("12345") }));
     const byCount = follower({ options: { pageEntries: 3 }, recovered: { accepted } });
     const byBytes = follower({ options: { pageBytes: 1 }, recovered: { accepted } });
 
@@ -175,7 +175,7 @@ suite("paxos/group: elections", (test) => {
     });
 
     assert.equal(
-      pages.map((page) => [page?.entries.map(({ slot }) => slot), page?.next]),
+      pages.map((page) => [page?.entries.map(({ index }) => index), page?.next]),
       [
         [[2, 3, 4], 0],
         [[2], 3],
@@ -184,7 +184,7 @@ suite("paxos/group: elections", (test) => {
   });
 
   test("a value that a majority reports in one ballot is chosen, and not proposed again [P5]", () => {
-    const entry = { slot: 1, ballot: B12, value: value("x") };
+    const entry = { index: 1, ballot: B12, value: value("x") };
     const node = candidate({ recovered: { promised: B12, accepted: [entry] } });
     settle(node);
     const { ballot } = node;
@@ -197,12 +197,12 @@ suite("paxos/group: elections", (test) => {
   });
 
   test("reports of different ballots do not add up to a majority [P5]", () => {
-    const accepted = [{ slot: 1, ballot: B12, value: value("low") }];
+    const accepted = [{ index: 1, ballot: B12, value: value("low") }];
     const node = candidate({ recovered: { accepted } });
     settle(node);
     const { ballot } = node;
 
-    const entries = [{ slot: 1, ballot: B13, value: value("high") }];
+    const entries = [{ index: 1, ballot: B13, value: value("high") }];
     node.step(3, { kind: "promise", ballot, from: 1, entries, next: 0 }, AWAKE_MS);
 
     const effects = node.takeEffects();
@@ -217,7 +217,7 @@ suite("paxos/group: elections", (test) => {
     const node = leader({ members: [1, 2, 3, 4, 5] });
     node.propose(value("x"));
     settle(node);
-    node.step(2, { kind: "accepted", ballot: B11, slot: 1 }, AWAKE_MS);
+    node.step(2, { kind: "accepted", ballot: B11, index: 1 }, AWAKE_MS);
     node.step(5, { kind: "nack", ballot: B11, reason: "ballot", promised: B12, cut: 0 }, AWAKE_MS);
     tick(node, 1);
     const ballot = ballotOf(2, 1);
@@ -228,9 +228,9 @@ suite("paxos/group: elections", (test) => {
     for (const from of [3, 4]) node.step(from, promise, AWAKE_MS);
     settle(node);
 
-    node.step(3, { kind: "accepted", ballot, slot: 1 }, AWAKE_MS);
+    node.step(3, { kind: "accepted", ballot, index: 1 }, AWAKE_MS);
     const two = commits(node.takeEffects());
-    node.step(4, { kind: "accepted", ballot, slot: 1 }, AWAKE_MS);
+    node.step(4, { kind: "accepted", ballot, index: 1 }, AWAKE_MS);
 
     assert.equal(two, []);
     assert.equal(commits(node.takeEffects()), [[1, "x"]]);
@@ -437,19 +437,19 @@ suite("paxos/group: lease [P8]", (test) => {
   });
 
   test("a new leader reads only when everything it took over is applied [P9]", () => {
-    const node = leader({}, [{ slot: 1, ballot: B12, value: value("x") }]);
+    const node = leader({}, [{ index: 1, ballot: B12, value: value("x") }]);
     node.step(
       2,
       { kind: "heartbeat-ack", ballot: node.ballot, round: 1, sentMs: 600, chosen: 0 },
       601,
     );
-    node.step(2, { kind: "accepted", ballot: node.ballot, slot: 1 }, 601);
-    node.step(3, { kind: "accepted", ballot: node.ballot, slot: 1 }, 601);
+    node.step(2, { kind: "accepted", ballot: node.ballot, index: 1 }, 601);
+    node.step(3, { kind: "accepted", ballot: node.ballot, index: 1 }, 601);
 
     const before = node.canRead(601, -Infinity);
     node.applied(1);
 
-    assert.is(node.recoveredSlot, 1);
+    assert.is(node.recoveredIndex, 1);
     assert.is(before, false);
     assert.is(node.canRead(601, -Infinity), true);
   });
@@ -477,7 +477,7 @@ suite("paxos/group: lease [P8]", (test) => {
     const round = node.confirm(700);
     node.propose(value("x"));
     settle(node);
-    node.step(3, { kind: "accepted", ballot: B11, slot: 1 }, 900);
+    node.step(3, { kind: "accepted", ballot: B11, index: 1 }, 900);
     node.takeEffects();
 
     node.tell(2);
@@ -499,13 +499,13 @@ suite("paxos/group: handover", (test) => {
 
     const began = node.handOver(2);
     const open = [node.isLeader, node.canPropose(), node.takeEffects().length];
-    node.step(3, { kind: "accepted", ballot: B11, slot: 1 }, AWAKE_MS);
+    node.step(3, { kind: "accepted", ballot: B11, index: 1 }, AWAKE_MS);
     const chosen = [node.isLeader, node.takeEffects()];
     node.applied(1);
 
     assert.is(began, true);
     assert.equal(open, [true, false, 0]);
-    assert.equal(chosen, [true, [{ kind: "commit", slot: 1, value: value("x"), members: null }]]);
+    assert.equal(chosen, [true, [{ kind: "commit", index: 1, value: value("x"), members: null }]]);
     assert.equal(node.takeEffects(), [
       { kind: "role", role: "follower", ballot: B11, leader: null },
       { kind: "send", to: 2, message: { kind: "handover", ballot: B11 }, after: 0 },
@@ -576,7 +576,7 @@ suite("paxos/group: handover", (test) => {
     for (let count = 0; count < 6; count += 1) silent.tick(AWAKE_MS);
     cut.propose(value("x"));
     settle(cut);
-    cut.step(3, { kind: "accepted", ballot: B11, slot: 1 }, AWAKE_MS);
+    cut.step(3, { kind: "accepted", ballot: B11, index: 1 }, AWAKE_MS);
     cut.applied(1);
     cut.compact(1);
 
@@ -607,7 +607,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     const node = leader({ members: [1, 2, 3, 4, 5] });
     node.propose(value("x"));
     settle(node);
-    node.step(4, { kind: "accepted", ballot: B11, slot: 1 }, AWAKE_MS);
+    node.step(4, { kind: "accepted", ballot: B11, index: 1 }, AWAKE_MS);
 
     tick(node, 3);
 
@@ -623,7 +623,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     const node = leader();
     node.propose(value("x"));
     settle(node);
-    node.step(3, { kind: "accepted", ballot: B11, slot: 1 }, AWAKE_MS);
+    node.step(3, { kind: "accepted", ballot: B11, index: 1 }, AWAKE_MS);
 
     tick(node, 5);
 
@@ -641,7 +641,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
       {
         kind: "send",
         to: 2,
-        message: { kind: "accepted", ballot: B12, slot: 1 },
+        message: { kind: "accepted", ballot: B12, index: 1 },
         after: 0,
       },
     ]);
@@ -675,11 +675,12 @@ suite("paxos/group: repeats and catch-up", (test) => {
   });
 
   test("a lagging node fetches chosen entries page by page", () => {
-    const accepted = [1, 2, 3].map((slot) => ({ slot, ballot: B11, value: value(`v${slot}`) }));
+    const accepted = [1, 2, 3].map((index) => ({ index, ballot: B11, value: value(`v${index}`) }));
     const knows = leader({ options: { pageEntries: 2 } });
     for (const entry of accepted) knows.propose(entry.value);
     settle(knows);
-    for (const slot of [1, 2, 3]) knows.step(2, { kind: "accepted", ballot: B11, slot }, AWAKE_MS);
+    for (const index of [1, 2, 3])
+      knows.step(2, { kind: "accepted", ballot: B11, index }, AWAKE_MS);
     knows.takeEffects();
     const asks = follower({ self: 3 });
 
@@ -711,12 +712,12 @@ suite("paxos/group: repeats and catch-up", (test) => {
     node.step(2, { ...accept, value: value("lost") }, AWAKE_MS);
     settle(node);
 
-    const entries = [{ slot: 1, ballot: B13, value: value("won") }];
+    const entries = [{ index: 1, ballot: B13, value: value("won") }];
     node.step(3, { kind: "learned", from: 1, entries, chosen: 1, cut: 0 }, AWAKE_MS);
 
     assert.equal(node.takeEffects(), [
       { kind: "persist", mark: 2, records: [{ kind: "accepted", ...entries[0] }] },
-      { kind: "commit", slot: 1, value: value("won"), members: null },
+      { kind: "commit", index: 1, value: value("won"), members: null },
     ]);
     assert.is(node.promised, B13);
   });
@@ -726,7 +727,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     node.step(2, accept, AWAKE_MS);
     settle(node);
 
-    const entries = [{ slot: 1, ballot: B12, value: value("y") }];
+    const entries = [{ index: 1, ballot: B12, value: value("y") }];
     assert.throws(() => {
       node.step(3, { kind: "learned", from: 1, entries, chosen: 1, cut: 0 }, AWAKE_MS);
     }, /P2/);
@@ -734,7 +735,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
 
   test("a late accept of a lower ballot does not touch a learned value [P2]", () => {
     const node = follower();
-    const entries = [{ slot: 1, ballot: B13, value: value("won") }];
+    const entries = [{ index: 1, ballot: B13, value: value("won") }];
     node.step(3, { kind: "learned", from: 1, entries, chosen: 1, cut: 0 }, AWAKE_MS);
     settle(node);
 
@@ -754,14 +755,14 @@ suite("paxos/group: repeats and catch-up", (test) => {
     node.installed(75, voters([1, 2, 3]));
     tick(node, 3);
 
-    assert.equal(needed, [{ kind: "needSnapshot", from: 3, slot: 60 }]);
-    assert.equal([node.chosenSlot, node.appliedSlot, node.cutSlot], [75, 75, 75]);
+    assert.equal(needed, [{ kind: "needSnapshot", from: 3, index: 60 }]);
+    assert.equal([node.chosenIndex, node.appliedIndex, node.cutIndex], [75, 75, 75]);
     assert.equal(sent(node.takeEffects(), "learn"), [[3, { kind: "learn", from: 76 }]]);
   });
 
   test("chosen entries after a snapshot are committed as soon as it is installed [P6]", () => {
     const node = follower();
-    node.step(2, { ...accept, slot: 3 }, AWAKE_MS);
+    node.step(2, { ...accept, index: 3 }, AWAKE_MS);
     settle(node);
 
     node.installed(2, voters([1, 2, 3]));
@@ -771,7 +772,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
   });
 
   test("a candidate that asks for truncated entries is rejected, and requests a snapshot [P7]", () => {
-    const acceptor = follower({ recovered: { appliedSlot: 60 } });
+    const acceptor = follower({ recovered: { appliedIndex: 60 } });
     const node = candidate({ self: 3 });
     settle(node);
     const { ballot } = node;
@@ -782,7 +783,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
     node.step(1, { kind: "nack", ballot, reason: "cut", promised: 0, cut: 60 }, AWAKE_MS);
 
     assert.equal(node.takeEffects(), [
-      { kind: "needSnapshot", from: 1, slot: 60 },
+      { kind: "needSnapshot", from: 1, index: 60 },
       { kind: "role", role: "follower", ballot, leader: null },
     ]);
     assert.is(acceptor.promised, 0);
@@ -791,7 +792,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
   test("a leader ignores learned entries", () => {
     const node = leader();
 
-    const entries = [{ slot: 1, ballot: B23, value: value("x") }];
+    const entries = [{ index: 1, ballot: B23, value: value("x") }];
     node.step(3, { kind: "learned", from: 1, entries, chosen: 1, cut: 0 }, AWAKE_MS);
 
     assert.equal(node.takeEffects(), []);
@@ -799,8 +800,8 @@ suite("paxos/group: repeats and catch-up", (test) => {
   });
 
   test("accepted values that a checkpoint covers are not served, because they may not be chosen [P7]", () => {
-    const accepted = [{ slot: 1, ballot: B12, value: value("never chosen") }];
-    const node = follower({ recovered: { accepted, appliedSlot: 1 } });
+    const accepted = [{ index: 1, ballot: B12, value: value("never chosen") }];
+    const node = follower({ recovered: { accepted, appliedIndex: 1 } });
 
     node.step(3, { kind: "learn", from: 1 }, AWAKE_MS);
 
@@ -809,7 +810,7 @@ suite("paxos/group: repeats and catch-up", (test) => {
   });
 
   test("an accept for a truncated entry durably promises its ballot [P3]", () => {
-    const node = follower({ recovered: { promised: B12, appliedSlot: 5 } });
+    const node = follower({ recovered: { promised: B12, appliedIndex: 5 } });
 
     node.step(3, { ...accept, ballot: B13 }, AWAKE_MS);
 
@@ -818,21 +819,21 @@ suite("paxos/group: repeats and catch-up", (test) => {
       {
         kind: "send",
         to: 3,
-        message: { kind: "accepted", ballot: B13, slot: 1 },
+        message: { kind: "accepted", ballot: B13, index: 1 },
         after: 1,
       },
     ]);
   });
 
   test("an accept for a truncated entry is acknowledged, because its value is in the checkpoint", () => {
-    const node = follower({ recovered: { promised: B12, appliedSlot: 5 } });
+    const node = follower({ recovered: { promised: B12, appliedIndex: 5 } });
 
     node.step(2, accept, AWAKE_MS);
 
     assert.equal(node.takeEffects()[0], {
       kind: "send",
       to: 2,
-      message: { kind: "accepted", ballot: B12, slot: 1 },
+      message: { kind: "accepted", ballot: B12, index: 1 },
       after: 0,
     });
   });

@@ -6,27 +6,30 @@ import { suite } from "../support/suite.ts";
 
 const BALLOT = 1;
 
-function valueOf(slot: number): Uint8Array {
-  return new Uint8Array(1_000 * (slot % 7)).fill(1 + (slot % 100));
+function valueOf(index: number): Uint8Array {
+  return new Uint8Array(1_000 * (index % 7)).fill(1 + (index % 100));
 }
 
 function newLog(): Log {
-  const recovered = { promised: BALLOT, accepted: [], appliedSlot: 0 };
+  const recovered = { promised: BALLOT, accepted: [], appliedIndex: 0 };
   return new Log(recovered, new Outbox(1), () => undefined);
 }
 
 function applyThrough(log: Log, through: number): void {
-  for (let slot = log.applied + 1; slot <= through; slot += 1) {
-    log.accept(slot, BALLOT, valueOf(slot));
-    log.chooseThrough(slot, BALLOT);
-    log.apply(slot);
+  for (let index = log.applied + 1; index <= through; index += 1) {
+    log.accept(index, BALLOT, valueOf(index));
+    log.chooseThrough(index, BALLOT);
+    log.apply(index);
   }
 }
 
 function assertValues(log: Log): void {
-  for (let slot = log.cut + 1; slot <= log.applied; slot += 1) {
-    const value = log.get(slot)?.value;
-    assert.ok(value !== undefined && Buffer.compare(value, valueOf(slot)) === 0, `slot ${slot}`);
+  for (let index = log.cut + 1; index <= log.applied; index += 1) {
+    const value = log.get(index)?.value;
+    assert.ok(
+      value !== undefined && Buffer.compare(value, valueOf(index)) === 0,
+      `log index ${index}`,
+    );
   }
 }
 

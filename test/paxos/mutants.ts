@@ -104,7 +104,7 @@ export const MUTANTS: readonly Mutant[] = [
     breaks: /\[P[1-9]\]/,
   },
   {
-    title: "a promise leaves out a slot [P5]",
+    title: "a promise leaves out a log index [P5]",
     nodes: 3,
     plant: () => ({
       deliver: ({ from, message }) =>
@@ -115,7 +115,7 @@ export const MUTANTS: readonly Mutant[] = [
     breaks: /\[P[1-9]\]/,
   },
   {
-    title: "a leader says that one slot more is chosen than is [P6]",
+    title: "a leader says that one log index more is chosen than is [P6]",
     nodes: 3,
     plant: () => ({
       deliver: ({ from, message }) =>

@@ -53,7 +53,7 @@ suite("paxos/paper: acceptor", (test) => {
     ] as const) {
       acceptor.step(
         ballot % 256,
-        { kind: "accept", ballot, slot: 1, value: value(text), chosen: 0 },
+        { kind: "accept", ballot, index: 1, value: value(text), chosen: 0 },
         AWAKE_MS,
       );
     }
@@ -63,7 +63,7 @@ suite("paxos/paper: acceptor", (test) => {
 
     const [[to, promise] = []] = sent(settle(acceptor), "promise");
     assert.is(to, 2);
-    assert.equal(promise?.entries, [{ slot: 1, ballot: B23, value: value("new") }]);
+    assert.equal(promise?.entries, [{ index: 1, ballot: B23, value: value("new") }]);
   });
 
   test("does not promise a number below one it has promised [Simple §2.2 P1a]", () => {
@@ -83,7 +83,7 @@ suite("paxos/paper: acceptor", (test) => {
 
   test("accepts a proposal unless it has promised a greater number [Simple §2.2 P1a, phase 2b]", () => {
     const acceptor = follower({ recovered: { promised: B12 } });
-    const accept = { kind: "accept", slot: 1, value: value("x"), chosen: 0 } as const;
+    const accept = { kind: "accept", index: 1, value: value("x"), chosen: 0 } as const;
 
     acceptor.step(2, { ...accept, ballot: B12 }, AWAKE_MS);
     const equal = acceptor.takeEffects();
@@ -92,8 +92,8 @@ suite("paxos/paper: acceptor", (test) => {
     acceptor.step(2, { ...accept, ballot: B12 }, AWAKE_MS);
     const lower = acceptor.takeEffects();
 
-    assert.equal(sent(equal, "accepted"), [[2, { kind: "accepted", ballot: B12, slot: 1 }]]);
-    assert.equal(sent(greater, "accepted"), [[3, { kind: "accepted", ballot: B23, slot: 1 }]]);
+    assert.equal(sent(equal, "accepted"), [[2, { kind: "accepted", ballot: B12, index: 1 }]]);
+    assert.equal(sent(greater, "accepted"), [[3, { kind: "accepted", ballot: B23, index: 1 }]]);
     assert.equal(lower, [
       {
         kind: "send",
@@ -123,7 +123,7 @@ suite("paxos/paper: acceptor", (test) => {
 
     acceptor.step(
       2,
-      { kind: "accept", ballot: B12, slot: 1, value: value("x"), chosen: 0 },
+      { kind: "accept", ballot: B12, index: 1, value: value("x"), chosen: 0 },
       AWAKE_MS,
     );
 
@@ -133,14 +133,14 @@ suite("paxos/paper: acceptor", (test) => {
       mark: 1,
       records: [
         { kind: "promise", ballot: B12 },
-        { kind: "accepted", slot: 1, ballot: B12, value: value("x") },
+        { kind: "accepted", index: 1, ballot: B12, value: value("x") },
       ],
     });
     assert.ok(answer?.kind === "send" && answer.after === 1);
   });
 
   test("an acceptor keeps its state across a restart [Simple §2.2]", () => {
-    const accepted = [{ slot: 1, ballot: B12, value: value("x") }];
+    const accepted = [{ index: 1, ballot: B12, value: value("x") }];
     const acceptor = follower({ recovered: { promised: B23, accepted } });
 
     acceptor.step(2, { kind: "prepare", ballot: B32, from: 1, released: 0 }, AWAKE_MS);
@@ -150,9 +150,9 @@ suite("paxos/paper: acceptor", (test) => {
     assert.is(acceptor.promised, B32);
   });
 
-  test("keeps for each slot the proposal of the highest ballot only [Complex, State Reduction]", () => {
+  test("keeps for each log index the proposal of the highest ballot only [Complex, State Reduction]", () => {
     const acceptor = follower();
-    const accept = { kind: "accept", slot: 1, chosen: 0 } as const;
+    const accept = { kind: "accept", index: 1, chosen: 0 } as const;
     acceptor.step(3, { ...accept, ballot: B23, value: value("kept") }, AWAKE_MS);
     acceptor.step(2, { ...accept, ballot: B12, value: value("late") }, AWAKE_MS);
     settle(acceptor);
@@ -160,22 +160,22 @@ suite("paxos/paper: acceptor", (test) => {
     acceptor.step(2, { kind: "prepare", ballot: B32, from: 1, released: 0 }, AWAKE_MS);
 
     const [[, promise] = []] = sent(settle(acceptor), "promise");
-    assert.equal(promise?.entries, [{ slot: 1, ballot: B23, value: value("kept") }]);
+    assert.equal(promise?.entries, [{ index: 1, ballot: B23, value: value("kept") }]);
   });
 
-  test("accepts slots in any order [Simple §3]", () => {
+  test("accepts log indexes in any order [Simple §3]", () => {
     const acceptor = follower();
 
-    for (const slot of [3, 1, 2]) {
+    for (const index of [3, 1, 2]) {
       acceptor.step(
         2,
-        { kind: "accept", ballot: B12, slot, value: value(`v${slot}`), chosen: 0 },
+        { kind: "accept", ballot: B12, index, value: value(`v${index}`), chosen: 0 },
         AWAKE_MS,
       );
     }
 
-    const slots = sent(settle(acceptor), "accepted").map(([, message]) => message.slot);
-    assert.equal(slots, [3, 1, 2]);
+    const indexes = sent(settle(acceptor), "accepted").map(([, message]) => message.index);
+    assert.equal(indexes, [3, 1, 2]);
   });
 });
 
@@ -204,7 +204,7 @@ suite("paxos/paper: proposer", (test) => {
   });
 
   test("sends the prepare to the acceptors, for all instances at once [Simple §3]", () => {
-    const proposer = candidate({ recovered: { appliedSlot: 134 } });
+    const proposer = candidate({ recovered: { appliedIndex: 134 } });
 
     const prepares = sent(settle(proposer), "prepare");
 
@@ -230,8 +230,8 @@ suite("paxos/paper: proposer", (test) => {
   });
 
   test("proposes the value of the highest-numbered proposal among the responses [Simple §2.2 P2c, phase 2a]", () => {
-    const low = [{ slot: 1, ballot: B12, value: value("low") }];
-    const high = [{ slot: 1, ballot: B23, value: value("high") }];
+    const low = [{ index: 1, ballot: B12, value: value("low") }];
+    const high = [{ index: 1, ballot: B23, value: value("high") }];
     for (const reports of [
       [low, high],
       [high, low],
@@ -246,7 +246,7 @@ suite("paxos/paper: proposer", (test) => {
 
       const accepts = sent(settle(proposer), "accept").filter(([to]) => to === 4);
       assert.equal(accepts, [
-        [4, { kind: "accept", ballot, slot: 1, value: value("high"), chosen: 0 }],
+        [4, { kind: "accept", ballot, index: 1, value: value("high"), chosen: 0 }],
       ]);
     }
   });
@@ -259,7 +259,7 @@ suite("paxos/paper: proposer", (test) => {
     const message = {
       kind: "accept",
       ballot: B11,
-      slot: 1,
+      index: 1,
       value: value("any"),
       chosen: 0,
     } as const;
@@ -272,22 +272,22 @@ suite("paxos/paper: proposer", (test) => {
   test("never issues two proposals with one number [Simple §2.5, Complex, Leaders]", () => {
     const proposer = leader();
 
-    const slots = [value("a"), value("b"), value("c")].map((bytes) => proposer.propose(bytes));
+    const indexes = [value("a"), value("b"), value("c")].map((bytes) => proposer.propose(bytes));
 
-    assert.equal(slots, [1, 2, 3]);
+    assert.equal(indexes, [1, 2, 3]);
   });
 
   test("fills the gap of instances nobody reported with a no-op [Simple §3]", () => {
     const ballot = ballotOf(4, 1);
     const proposer = candidate({
       members: [1, 2, 3, 4, 5],
-      recovered: { promised: B32, appliedSlot: 134 },
+      recovered: { promised: B32, appliedIndex: 134 },
     });
     settle(proposer);
     const promise = { kind: "promise", ballot, from: 135, next: 0 } as const;
     const reported = [
-      { slot: 135, ballot: B12, value: value("135") },
-      { slot: 140, ballot: B12, value: value("140") },
+      { index: 135, ballot: B12, value: value("135") },
+      { index: 140, ballot: B12, value: value("140") },
     ];
 
     proposer.step(2, { ...promise, entries: reported }, AWAKE_MS);
@@ -295,7 +295,7 @@ suite("paxos/paper: proposer", (test) => {
 
     const accepts = sent(settle(proposer), "accept").filter(([to]) => to === 2);
     assert.equal(
-      accepts.map(([, message]) => [message.slot, message.value]),
+      accepts.map(([, message]) => [message.index, message.value]),
       [
         [135, value("135")],
         [136, NO_OP],
@@ -305,7 +305,7 @@ suite("paxos/paper: proposer", (test) => {
         [140, value("140")],
       ],
     );
-    assert.is(proposer.nextSlot, 141);
+    assert.is(proposer.nextIndex, 141);
   });
 
   test("executes phase 2 of later instances without waiting for earlier ones, up to a window [Simple §3, Complex, Replicas]", () => {
@@ -350,9 +350,9 @@ suite("paxos/paper: learner", (test) => {
     proposer.propose(value("x"));
     settle(proposer);
 
-    proposer.step(2, { kind: "accepted", ballot: B11, slot: 1 }, AWAKE_MS);
+    proposer.step(2, { kind: "accepted", ballot: B11, index: 1 }, AWAKE_MS);
     const two = commits(proposer.takeEffects());
-    proposer.step(5, { kind: "accepted", ballot: B11, slot: 1 }, AWAKE_MS);
+    proposer.step(5, { kind: "accepted", ballot: B11, index: 1 }, AWAKE_MS);
     const three = commits(proposer.takeEffects());
 
     assert.equal(two, []);
@@ -364,15 +364,15 @@ suite("paxos/paper: learner", (test) => {
     proposer.propose(value("x"));
     settle(proposer);
 
-    proposer.step(2, { kind: "accepted", ballot: B12, slot: 1 }, AWAKE_MS);
-    proposer.step(3, { kind: "accepted", ballot: proposer.ballot, slot: 1 }, AWAKE_MS);
+    proposer.step(2, { kind: "accepted", ballot: B12, index: 1 }, AWAKE_MS);
+    proposer.step(3, { kind: "accepted", ballot: proposer.ballot, index: 1 }, AWAKE_MS);
 
     assert.equal(commits(proposer.takeEffects()), []);
   });
 
   test("a value accepted in another ballot is not mistaken for the chosen one [Simple §2.1]", () => {
     const learner = follower();
-    const accept = { kind: "accept", ballot: B12, slot: 1, value: value("x"), chosen: 0 } as const;
+    const accept = { kind: "accept", ballot: B12, index: 1, value: value("x"), chosen: 0 } as const;
     learner.step(2, accept, AWAKE_MS);
     settle(learner);
 
@@ -384,11 +384,11 @@ suite("paxos/paper: learner", (test) => {
 
   test("a leader tells the others what is chosen, and they learn it without a message of their own [Simple §2.3]", () => {
     const learner = follower();
-    const accept = { kind: "accept", ballot: B12, slot: 1, value: value("x"), chosen: 0 } as const;
+    const accept = { kind: "accept", ballot: B12, index: 1, value: value("x"), chosen: 0 } as const;
     learner.step(2, accept, AWAKE_MS);
     settle(learner);
 
-    learner.step(2, { ...accept, slot: 2, value: value("y"), chosen: 1 }, AWAKE_MS);
+    learner.step(2, { ...accept, index: 2, value: value("y"), chosen: 1 }, AWAKE_MS);
 
     assert.equal(commits(learner.takeEffects()), [[1, "x"]]);
   });
@@ -409,8 +409,8 @@ suite("paxos/paper: learner", (test) => {
     settle(proposer);
 
     const order: (readonly [number, string])[][] = [];
-    for (const slot of [2, 3, 1]) {
-      proposer.step(2, { kind: "accepted", ballot: B11, slot }, AWAKE_MS);
+    for (const index of [2, 3, 1]) {
+      proposer.step(2, { kind: "accepted", ballot: B11, index }, AWAKE_MS);
       order.push(commits(proposer.takeEffects()));
     }
 

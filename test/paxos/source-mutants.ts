@@ -31,12 +31,12 @@ const noAssert = (file: string, from: string): Edit => ({ file, from, to: "" });
 
 const NOTHING_BEYOND = noAssert(
   "leadership.ts",
-  `assert(this.#log.chosen === this.#nextSlot - 1, "[P10] nothing is open beyond a membership");`,
+  `assert(this.#log.chosen === this.#nextIndex - 1, "[P10] nothing is open beyond a membership");`,
 );
 const OWN_MEMBERSHIPS = noAssert(
   "group.ts",
   `assert(
-          leadership.changeSlot === slot,
+          leadership.changeIndex === index,
           "[P11] a leader has proposed its memberships itself",
         );`,
 );
@@ -99,8 +99,8 @@ export const SOURCE_MUTANTS: readonly SourceMutant[] = [
     edits: [
       {
         file: "group.ts",
-        from: "const membersSlot = candidacy.firstMembers();",
-        to: "const membersSlot = candidacy.firstMembers() * 0;",
+        from: "const membersIndex = candidacy.firstMembers();",
+        to: "const membersIndex = candidacy.firstMembers() * 0;",
       },
       OWN_MEMBERSHIPS,
       NOTHING_BEYOND,
@@ -191,8 +191,8 @@ export const SOURCE_MUTANTS: readonly SourceMutant[] = [
     edits: [
       {
         file: "group.ts",
-        from: "    this.#membership = new Membership(members);\n    this.#log.install(slot);",
-        to: "    this.#log.install(slot);",
+        from: "    this.#membership = new Membership(members);\n    this.#log.install(index);",
+        to: "    this.#log.install(index);",
       },
     ],
     setting: CHANGING,

@@ -127,7 +127,7 @@ export class Stage {
         electionTicksMin: 10,
         electionTicksMax: 10,
       },
-      { promised, accepted, appliedSlot: 0 },
+      { promised, accepted, appliedIndex: 0 },
     );
     this.#actors.set(id, { group, promised, accepted, unsynced: [], waiting: [] });
     group.start();
@@ -146,7 +146,7 @@ export class Stage {
     for (const effect of effects) {
       this.#say(`n${id}: ${describeEffect(effect)}`);
       if (effect.kind === "persist") actor.unsynced.push(effect);
-      else if (effect.kind === "commit") actor.group.applied(effect.slot);
+      else if (effect.kind === "commit") actor.group.applied(effect.index);
       else if (effect.kind === "send") {
         if (this.#cutOff.includes(id) || this.#cutOff.includes(effect.to)) continue;
         if (effect.after === 0) this.#letters.push({ from: id, ...effect });
@@ -224,14 +224,14 @@ function describeEffect(effect: Effect): string {
     }
     case "commit":
       return effect.members === null
-        ? `commit ${effect.slot} ${textOf(effect.value)}`
-        : `commit ${effect.slot} ${describeMembers(effect.members)}`;
+        ? `commit ${effect.index} ${textOf(effect.value)}`
+        : `commit ${effect.index} ${describeMembers(effect.members)}`;
     case "role": {
       const leader = effect.leader === null ? "nobody" : `n${effect.leader}`;
       return `is ${effect.role} in ${describeBallot(effect.ballot)}, led by ${leader}`;
     }
     case "needSnapshot":
-      return `needs a snapshot of ${effect.slot} from n${effect.from}`;
+      return `needs a snapshot of ${effect.index} from n${effect.from}`;
   }
 }
 
@@ -245,8 +245,8 @@ function textOf(bytes: Uint8Array): string {
   return bytes.length === 0 ? "no-op" : String.fromCharCode(...bytes);
 }
 
-function describeEntry({ slot, ballot, value: bytes }: AcceptedEntry): string {
-  return `${slot}:${describeBallot(ballot)}:${textOf(bytes)}`;
+function describeEntry({ index, ballot, value: bytes }: AcceptedEntry): string {
+  return `${index}:${describeBallot(ballot)}:${textOf(bytes)}`;
 }
 
 function describeRecord(record: PaxosRecord): string {
@@ -270,9 +270,9 @@ function describeMessage(message: PaxosMessage): string {
     case "promise":
       return `${head} [${message.entries.map(describeEntry).join(" ")}]`;
     case "accept":
-      return `${head} ${message.slot}:${textOf(message.value)} chosen ${message.chosen}`;
+      return `${head} ${message.index}:${textOf(message.value)} chosen ${message.chosen}`;
     case "accepted":
-      return `${head} ${message.slot}`;
+      return `${head} ${message.index}`;
     case "heartbeat":
       return `${head} round ${message.round} chosen ${message.chosen}`;
     case "heartbeat-ack":

@@ -5,20 +5,20 @@ import type { PaxosGroup } from "../../src/paxos/group.ts";
 import { suite } from "../support/suite.ts";
 import { AWAKE_MS, follower, leader, sends, settle, tick, value } from "./builders.ts";
 
-/** The accepts that leave, as `slot→node`; with a `!` where the slot is chosen already. */
+/** The accepts that leave, as `log index→node`; with a `!` where the log index is chosen already. */
 function accepts(node: PaxosGroup): string[] {
   return sends(settle(node)).flatMap(({ to, message }) =>
     message.kind === "accept"
-      ? [`${message.slot}→${to}${message.slot <= message.chosen ? "!" : ""}`]
+      ? [`${message.index}→${to}${message.index <= message.chosen ? "!" : ""}`]
       : [],
   );
 }
 
-function votes(node: PaxosGroup, voter: number, slot: number): void {
-  node.step(voter, { kind: "accepted", ballot: node.ballot, slot }, AWAKE_MS);
+function votes(node: PaxosGroup, voter: number, index: number): void {
+  node.step(voter, { kind: "accepted", ballot: node.ballot, index }, AWAKE_MS);
 }
 
-/** A leader of three whose first slot node 2 was the first to accept. */
+/** A leader of three whose first log index node 2 was the first to accept. */
 function sparing3(): PaxosGroup {
   const node = leader({ options: { thrifty: true } });
   node.propose(value("a"));
@@ -32,11 +32,11 @@ suite("paxos/thrifty", (test) => {
   test("a thrifty leader sends proposals to the fastest follower, and relays chosen entries to the other", () => {
     const node = sparing3();
     assert.not.ok(node.mustRelay);
-    for (const slot of [2, 3]) {
+    for (const index of [2, 3]) {
       node.propose(value("b"));
-      assert.equal(accepts(node), [`${slot}→2`]);
+      assert.equal(accepts(node), [`${index}→2`]);
       assert.ok(node.expectsDecision);
-      votes(node, 2, slot);
+      votes(node, 2, index);
     }
     assert.equal([node.mustRelay, node.expectsDecision], [true, false]);
 
@@ -124,7 +124,7 @@ suite("paxos/thrifty", (test) => {
       assert.equal(first?.message, {
         kind: "accept",
         ballot,
-        slot: 2,
+        index: 2,
         value: value("b"),
         chosen: 2,
       });
@@ -149,12 +149,12 @@ suite("paxos/thrifty", (test) => {
     const node = follower({ self: 3 });
     const accept = { kind: "accept", ballot: ballotOf(1, 1), value: value("a") } as const;
 
-    node.step(1, { ...accept, slot: 1, chosen: 1 }, AWAKE_MS);
+    node.step(1, { ...accept, index: 1, chosen: 1 }, AWAKE_MS);
     const kinds = node.takeEffects().map(({ kind }) => kind);
     assert.equal(kinds.sort(), ["commit", "persist", "role"]);
     assert.not.ok(node.awaitsDisk);
 
-    node.step(1, { ...accept, slot: 2, chosen: 1 }, AWAKE_MS);
+    node.step(1, { ...accept, index: 2, chosen: 1 }, AWAKE_MS);
     assert.ok(node.awaitsDisk);
     assert.equal(
       sends(settle(node)).map(({ message }) => message.kind),

@@ -29,14 +29,14 @@ function votersOf(members: readonly Member[]): number {
   return voters;
 }
 
-/** A membership, for the slots after the one that holds it. */
+/** A membership, for the log indexes after the one that holds it. */
 interface Configuration {
-  readonly slot: number;
+  readonly index: number;
   readonly members: readonly Member[];
   readonly voters: number;
 }
 
-/** The value of one ballot in one slot, and the nodes that have it on disk as bits. */
+/** The value of one ballot in one log index, and the nodes that have it on disk as bits. */
 interface Proposal {
   readonly value: number;
   readonly members: readonly Member[] | null;
@@ -44,18 +44,18 @@ interface Proposal {
 }
 
 export class Witness {
-  /** In order of slot; the first is the one the group began with. */
+  /** In order of log index; the first is the one the group began with. */
   readonly #configurations: Configuration[];
-  /** By slot, by ballot: what is known of the one proposal there. */
+  /** By log index, by ballot: what is known of the one proposal there. */
   readonly #proposals = new Map<number, Map<number, Proposal>>();
-  /** By slot: what a majority of disks had in one ballot. */
+  /** By log index: what a majority of disks had in one ballot. */
   readonly #chosen = new Map<number, number>();
   #lastCommitted = 0;
   #lastAnswered = 0;
   #recoveredMembers = 0;
 
   constructor(members: readonly Member[]) {
-    this.#configurations = [{ slot: 0, members, voters: votersOf(members) }];
+    this.#configurations = [{ index: 0, members, voters: votersOf(members) }];
   }
 
   /** How often the membership has changed. */
@@ -68,17 +68,17 @@ export class Witness {
     return this.#recoveredMembers;
   }
 
-  /** The membership in force for `slot`, as far as is chosen. */
-  membersAt(slot: number): readonly Member[] {
-    return this.#configurationAt(slot).members;
+  /** The membership in force for `index`, as far as is chosen. */
+  membersAt(index: number): readonly Member[] {
+    return this.#configurationAt(index).members;
   }
 
-  /** The highest slot that any node committed. */
+  /** The highest log index that any node committed. */
   get lastCommitted(): number {
     return this.#lastCommitted;
   }
 
-  /** Every commit in order of slot, for comparing whole runs. */
+  /** Every commit in order of log index, for comparing whole runs. */
   get history(): readonly (readonly [number, number])[] {
     return [...this.#chosen].sort(([left], [right]) => left - right);
   }
@@ -91,83 +91,86 @@ export class Witness {
     if (record.kind === "promise") return;
     const proposal = this.#propose(record);
     proposal.disks |= 1 << node;
-    this.#settle(record.slot, proposal);
+    this.#settle(record.index, proposal);
   }
 
   committed(
     node: number,
     commit: {
-      readonly slot: number;
+      readonly index: number;
       readonly after: number;
       readonly value: Uint8Array;
       readonly members: readonly Member[] | null;
     },
   ): void {
-    const { slot, after, members } = commit;
+    const { index, after, members } = commit;
     const value = numberOf(members === null ? commit.value : encodeMembers(members));
-    if (slot !== after + 1) throw new Error(`[P6] n${node} commits ${slot} after ${after}`);
+    if (index !== after + 1) throw new Error(`[P6] n${node} commits ${index} after ${after}`);
     // A smaller membership may have made a majority of what was on disk before.
-    for (const proposal of this.#proposals.get(slot)?.values() ?? []) this.#settle(slot, proposal);
-    const chosen = this.#chosen.get(slot);
+    for (const proposal of this.#proposals.get(index)?.values() ?? [])
+      this.#settle(index, proposal);
+    const chosen = this.#chosen.get(index);
     if (chosen === undefined) {
-      throw new Error(`[P3] n${node} commits slot ${slot}, which no majority of disks has`);
+      throw new Error(`[P3] n${node} commits log index ${index}, which no majority of disks has`);
     }
     if (chosen !== value) {
-      throw new Error(`[P2] n${node} commits ${value} in slot ${slot}, which has ${chosen}`);
+      throw new Error(`[P2] n${node} commits ${value} in log index ${index}, which has ${chosen}`);
     }
-    this.#lastCommitted = Math.max(this.#lastCommitted, slot);
+    this.#lastCommitted = Math.max(this.#lastCommitted, index);
   }
 
-  /** A leader has applied `slot` and told its client. */
-  answered(slot: number): void {
-    this.#lastAnswered = Math.max(this.#lastAnswered, slot);
+  /** A leader has applied `index` and told its client. */
+  answered(index: number): void {
+    this.#lastAnswered = Math.max(this.#lastAnswered, index);
   }
 
   /** A leader could read its state now under its lease. */
-  read(node: number, appliedSlot: number): void {
-    if (appliedSlot < this.#lastAnswered) {
+  read(node: number, appliedIndex: number): void {
+    if (appliedIndex < this.#lastAnswered) {
       throw new Error(
-        `[P9] n${node} reads at ${appliedSlot}, but ${this.#lastAnswered} was answered`,
+        `[P9] n${node} reads at ${appliedIndex}, but ${this.#lastAnswered} was answered`,
       );
     }
   }
 
-  #configurationAt(slot: number): Configuration {
-    const found = this.#configurations.findLast((configuration) => configuration.slot < slot);
-    if (found === undefined) throw new Error(`slot ${slot} is before the first`);
+  #configurationAt(index: number): Configuration {
+    const found = this.#configurations.findLast((configuration) => configuration.index < index);
+    if (found === undefined) throw new Error(`log index ${index} is before the first`);
     return found;
   }
 
   /** Notes that a proposal is chosen if it is: on the disks of a majority of those in force. */
-  #settle(slot: number, { value, members, disks }: Proposal): void {
-    const { voters } = this.#configurationAt(slot);
+  #settle(index: number, { value, members, disks }: Proposal): void {
+    const { voters } = this.#configurationAt(index);
     if (countBits(disks & voters) * 2 <= countBits(voters)) return;
-    const known = this.#chosen.get(slot);
+    const known = this.#chosen.get(index);
     if (known === value) return;
     if (known !== undefined) {
-      throw new Error(`[P2] slot ${slot} has ${known} and ${value} chosen`);
+      throw new Error(`[P2] log index ${index} has ${known} and ${value} chosen`);
     }
-    this.#chosen.set(slot, value);
-    if (members !== null) this.#changed(slot, members);
+    this.#chosen.set(index, value);
+    if (members !== null) this.#changed(index, members);
   }
 
-  #changed(slot: number, members: readonly Member[]): void {
+  #changed(index: number, members: readonly Member[]): void {
     const last = this.#configurationAt(Infinity);
-    if (slot <= last.slot) {
-      throw new Error(`[P10] slot ${slot} changes members, and slot ${last.slot} does already`);
+    if (index <= last.index) {
+      throw new Error(
+        `[P10] log index ${index} changes members, and log index ${last.index} does already`,
+      );
     }
     const voters = votersOf(members);
     if (voters === 0 || countBits(voters ^ last.voters) > 1) {
-      throw new Error(`[P10] slot ${slot} changes more than one voter`);
+      throw new Error(`[P10] log index ${index} changes more than one voter`);
     }
-    this.#configurations.push({ slot, members, voters });
+    this.#configurations.push({ index, members, voters });
   }
 
-  #propose(proposed: { slot: number; ballot: number; value: Uint8Array }): Proposal {
-    const { slot, ballot } = proposed;
+  #propose(proposed: { index: number; ballot: number; value: Uint8Array }): Proposal {
+    const { index, ballot } = proposed;
     const value = numberOf(proposed.value);
-    let ballots = this.#proposals.get(slot);
-    if (ballots === undefined) this.#proposals.set(slot, (ballots = new Map<number, Proposal>()));
+    let ballots = this.#proposals.get(index);
+    if (ballots === undefined) this.#proposals.set(index, (ballots = new Map<number, Proposal>()));
     let proposal = ballots.get(ballot);
     if (proposal === undefined) {
       const members = isMembersValue(proposed.value) ? decodeMembers(proposed.value) : null;
@@ -175,7 +178,7 @@ export class Witness {
       ballots.set(ballot, (proposal = { value, members, disks: 0 }));
     }
     if (proposal.value !== value) {
-      throw new Error(`[P1] slot ${slot} ballot ${ballot} is ${proposal.value} and ${value}`);
+      throw new Error(`[P1] log index ${index} ballot ${ballot} is ${proposal.value} and ${value}`);
     }
     return proposal;
   }

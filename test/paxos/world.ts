@@ -24,7 +24,7 @@ const TICK_MS = 20;
 const FAULTS_MS = 2_000;
 /** Healed, the group must lead, decide and even out within this. */
 const QUIET_MS = 1_600;
-/** The last part of it without proposals, so that all nodes can come to the same slot. */
+/** The last part of it without proposals, so that all nodes can come to the same log index. */
 const STILL_MS = 300;
 const DRIFT_PPM = 20_000;
 
@@ -75,11 +75,11 @@ interface WorldNode {
   waitingSends: { readonly to: number; readonly message: PaxosMessage; readonly after: number }[];
   promised: number;
   accepted: AcceptedEntry[];
-  checkpointSlot: number;
+  checkpointIndex: number;
   checkpointMembers: readonly Member[];
   /** Changes of membership since the checkpoint, as committed in this life. */
-  changes: { readonly slot: number; readonly members: readonly Member[] }[];
-  committedSlot: number;
+  changes: { readonly index: number; readonly members: readonly Member[] }[];
+  committedIndex: number;
   fetching: boolean;
 }
 
@@ -244,10 +244,10 @@ export class World {
       waitingSends: [],
       promised: 0,
       accepted: [],
-      checkpointSlot: 0,
+      checkpointIndex: 0,
       checkpointMembers: this.#initial,
       changes: [],
-      committedSlot: 0,
+      committedIndex: 0,
       fetching: false,
     }));
   }
@@ -345,12 +345,12 @@ export class World {
     node.life += 1;
     node.storedMark = 0;
     node.diskFreeMs = this.#nowMs;
-    node.committedSlot = node.checkpointSlot;
+    node.committedIndex = node.checkpointIndex;
     node.changes = [];
     const found: Recovered = {
       promised: node.promised,
       accepted: node.accepted,
-      appliedSlot: node.checkpointSlot,
+      appliedIndex: node.checkpointIndex,
     };
     const recover = this.#tamper.recover;
     const Core = this.#tamper.core ?? PaxosGroup;
@@ -458,20 +458,20 @@ export class World {
   }
 
   #commit(node: WorldNode, effect: CommitEffect): void {
-    const { slot, value, members } = effect;
+    const { index, value, members } = effect;
     this.tally.commits += 1;
     if (value.length === 0 && members === null) this.tally.noOps += 1;
-    this.witness.committed(node.id, { slot, after: node.committedSlot, value, members });
-    node.committedSlot = slot;
-    if (members !== null) node.changes.push({ slot, members });
+    this.witness.committed(node.id, { index, after: node.committedIndex, value, members });
+    node.committedIndex = index;
+    if (members !== null) node.changes.push({ index, members });
     if (node.group?.members.some(({ id, voter }) => id === node.id && voter) !== true) {
       this.tally.withoutVote += 1;
     }
     this.#scheduleOn(node, this.#disk.below(4), (group) => {
       // A snapshot may have overtaken the apply.
-      if (slot <= group.appliedSlot) return;
-      group.applied(slot);
-      if (group.isLeader) this.witness.answered(slot);
+      if (index <= group.appliedIndex) return;
+      group.applied(index);
+      if (group.isLeader) this.witness.answered(index);
     });
   }
 
@@ -513,27 +513,27 @@ export class World {
   #checkpoint(): void {
     for (const node of this.#nodes) {
       if (node.group === null || this.#disk.chance(1, 2)) continue;
-      const slot = node.group.appliedSlot;
-      this.#putCheckpoint(node, slot, this.#membersAt(node, slot));
+      const index = node.group.appliedIndex;
+      this.#putCheckpoint(node, index, this.#membersAt(node, index));
       const tail = this.#disk.pick([0, 0, 3]);
-      if (slot - tail > node.group.cutSlot) node.group.compact(slot - tail);
+      if (index - tail > node.group.cutIndex) node.group.compact(index - tail);
     }
     this.#schedule(300, () => {
       this.#checkpoint();
     });
   }
 
-  #putCheckpoint(node: WorldNode, slot: number, members: readonly Member[]): void {
-    node.checkpointSlot = slot;
+  #putCheckpoint(node: WorldNode, index: number, members: readonly Member[]): void {
+    node.checkpointIndex = index;
     node.checkpointMembers = members;
-    node.changes = node.changes.filter((change) => change.slot > slot);
+    node.changes = node.changes.filter((change) => change.index > index);
     // Storage may keep more than it must.
-    node.accepted = node.accepted.filter((entry) => entry.slot > slot - 4);
+    node.accepted = node.accepted.filter((entry) => entry.index > index - 4);
   }
 
-  /** The members that a checkpoint at `slot` names. */
-  #membersAt(node: WorldNode, slot: number): readonly Member[] {
-    const last = node.changes.findLast((change) => change.slot <= slot);
+  /** The members that a checkpoint at `index` names. */
+  #membersAt(node: WorldNode, index: number): readonly Member[] {
+    const last = node.changes.findLast((change) => change.index <= index);
     return last === undefined ? node.checkpointMembers : last.members;
   }
 
@@ -541,21 +541,21 @@ export class World {
     if (node.fetching) return;
     node.fetching = true;
     const source = this.#node(from);
-    const slot = source.group?.appliedSlot ?? 0;
-    const members = this.#membersAt(source, slot);
+    const index = source.group?.appliedIndex ?? 0;
+    const members = this.#membersAt(source, index);
     // What is fetched is of now; entries keep coming until it is durable.
     this.#scheduleOn(node, this.#network.between(5, 80), (group) => {
       node.fetching = false;
-      if (slot <= group.appliedSlot || this.#isBlocked(from, node.id)) return;
+      if (index <= group.appliedIndex || this.#isBlocked(from, node.id)) return;
       this.tally.snapshots += 1;
-      if (slot <= group.chosenSlot) this.tally.overtaken += 1;
-      this.#putCheckpoint(node, slot, members);
+      if (index <= group.chosenIndex) this.tally.overtaken += 1;
+      this.#putCheckpoint(node, index, members);
       if (this.#crashesAt(8)) {
         this.#crash(node);
         return;
       }
-      node.committedSlot = Math.max(node.committedSlot, slot);
-      group.installed(slot, members);
+      node.committedIndex = Math.max(node.committedIndex, index);
+      group.installed(index, members);
     });
   }
 
@@ -754,7 +754,7 @@ export class World {
       if (group.hasLease(nowMs, -Infinity)) holders += 1;
       if (!group.canRead(nowMs, -Infinity)) continue;
       this.tally.readable += 1;
-      this.witness.read(id, group.appliedSlot);
+      this.witness.read(id, group.appliedIndex);
     }
     if (holders > 1) throw new Error(`[P8] two leases at ${this.#nowMs}: ${this.describe()}`);
   }
@@ -774,7 +774,7 @@ export class World {
     const members = this.witness.membersAt(Infinity);
     for (const { id, group } of this.#nodes) {
       if (!members.some((member) => member.id === id)) continue;
-      if (group?.chosenSlot !== leader.group.chosenSlot) {
+      if (group?.chosenIndex !== leader.group.chosenIndex) {
         throw new Error(`liveness: a node stays behind: ${this.describe()}`);
       }
     }

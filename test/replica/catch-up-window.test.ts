@@ -6,7 +6,7 @@ import { suite } from "../support/suite.ts";
 suite("replica/catch-up window", (test) => {
   test("the newest entries within both bounds stay", () => {
     const window = new CatchUpWindow(10);
-    for (let slot = 11; slot <= 20; slot += 1) window.applied(100);
+    for (let index = 11; index <= 20; index += 1) window.applied(100);
 
     assert.is(window.advance({ operations: 20, bytes: 10_000 }), 10, "all of them fit");
     assert.is(window.advance({ operations: 4, bytes: 10_000 }), 16);

@@ -5,7 +5,7 @@
 import { present } from "../../src/base/assert.ts";
 import type { NodeHistory } from "../../src/cluster/history/exporter.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
-import type { GroupId, NodeId, Slot } from "../../src/base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../../src/base/ids.ts";
 import type {
   AcceptedRecord,
   Clock,
@@ -135,7 +135,7 @@ interface DurableGroup {
   promise: number;
   dropped?: DropMark;
   log: AcceptedRecord[];
-  checkpoint: { appliedSlot: Slot; meta: Uint8Array } | null;
+  checkpoint: { appliedIndex: LogIndex; meta: Uint8Array } | null;
   rows: Map<number, Uint8Array>;
 }
 
@@ -171,7 +171,7 @@ export class TestDisk implements Storage {
     this.#later(done, () => {
       for (const record of log) {
         const group = this.#group(record.group);
-        if (record.slot > (group.dropped?.through ?? 0)) group.log.push(record);
+        if (record.index > (group.dropped?.through ?? 0)) group.log.push(record);
       }
       for (const { group, ballot } of promises) this.#group(group).promise = ballot;
     });
@@ -182,12 +182,12 @@ export class TestDisk implements Storage {
       done,
       () => {
         const group = this.#group(write.group);
-        group.checkpoint = { appliedSlot: write.appliedSlot, meta: write.meta };
+        group.checkpoint = { appliedIndex: write.appliedIndex, meta: write.meta };
         for (const { row, bytes } of write.rows) {
           if (bytes === null) group.rows.delete(row);
           else group.rows.set(row, bytes);
         }
-        group.log = group.log.filter(({ slot }) => slot > write.cutThrough);
+        group.log = group.log.filter(({ index }) => index > write.cutThrough);
       },
       this.full,
     );
@@ -222,12 +222,12 @@ export class TestDisk implements Storage {
           for (const { row, bytes } of added) rows.set(row, bytes);
         });
       },
-      finish: ({ appliedSlot, meta }, done) => {
+      finish: ({ appliedIndex, meta }, done) => {
         this.#later(done, () => {
           const group = this.#group(id);
-          group.checkpoint = { appliedSlot, meta };
+          group.checkpoint = { appliedIndex, meta };
           group.rows = rows;
-          group.log = group.log.filter(({ slot }) => slot > appliedSlot);
+          group.log = group.log.filter(({ index }) => index > appliedIndex);
         });
       },
       abort: () => undefined,
@@ -240,7 +240,7 @@ export class TestDisk implements Storage {
       group.dropped = mark;
       group.checkpoint = null;
       group.rows = new Map();
-      group.log = group.log.filter(({ slot }) => slot > mark.through);
+      group.log = group.log.filter(({ index }) => index > mark.through);
     };
     this.#later(done, write, this.dropFailure ?? this.full);
   }

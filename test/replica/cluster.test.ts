@@ -220,7 +220,7 @@ suite("replica/cluster", (test) => {
     const writer = world.follower(0);
     const first = writer.write(0, append("k", "a"));
     // The leader has it, and what it sends to the others is lost with the links.
-    world.until("it is proposed", () => leader.group(0).paxos.nextSlot > 1);
+    world.until("it is proposed", () => leader.group(0).paxos.nextIndex > 1);
     world.cut(leader.id);
     world.pass(2);
     world.heal();
@@ -616,7 +616,7 @@ suite("replica/leadership", (test) => {
     for (let index = 0; index < 200; index += 1) {
       assert.equal(world.answered(leader.write(0, setNx(`k${index}`, "me")), 100), OK);
     }
-    assert.ok(sick.group(0).paxos.nextSlot < 20, "what the disk does not take is not held");
+    assert.ok(sick.group(0).paxos.nextIndex < 20, "what the disk does not take is not held");
     sick.disk.failing = null;
 
     world.until("it has caught up", () => sick.group(0).machine.inspect.counts(0).keys === 200);

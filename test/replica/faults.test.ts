@@ -80,7 +80,7 @@ function disturb(world: ClusterWorld, random: Prng): void {
   } else if (draw < 70 && node.isUp) {
     node.admin("PAXOS.HANDOVER", String(random.below(2)), String(other.id));
   } else if (draw < 74 && node.isUp) {
-    for (const { paxos } of node.core.replica.groups) paxos.compact(paxos.appliedSlot);
+    for (const { paxos } of node.core.replica.groups) paxos.compact(paxos.appliedIndex);
   } else if (draw < 78) {
     node.disk.failing = node.disk.failing === null ? "no space" : null;
   } else if (draw < 120) {

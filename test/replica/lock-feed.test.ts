@@ -39,7 +39,7 @@ function listen(node: TestNode): Listener {
   return { heard, gaps };
 }
 
-/** The events of one lock, as text with their slots. */
+/** The events of one lock, as text with their log indexes. */
 function of(key: string, { heard }: Listener): string[] {
   return heard.filter((one) => one.key === key).map((one) => `${one.index} ${brief(one)}`);
 }
@@ -65,10 +65,10 @@ suite("replica/lock-feed", (test) => {
       const [first, ...others] = listeners.map((listener) => of(key, listener));
       assert.is(first?.length, 2 * 3 * 5, key);
       for (const other of others) assert.equal(other, first);
-      const slots = (first ?? []).map((event) => Number(event.split(" ")[0]));
+      const indexes = (first ?? []).map((event) => Number(event.split(" ")[0]));
       assert.equal(
-        slots,
-        [...new Set(slots)].sort((left, right) => left - right),
+        indexes,
+        [...new Set(indexes)].sort((left, right) => left - right),
       );
     }
   });
@@ -102,7 +102,7 @@ suite("replica/lock-feed", (test) => {
     world.pass(3_000);
     for (const node of world.nodes) {
       if (node === away) continue;
-      for (const group of node.core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+      for (const group of node.core.replica.groups) group.paxos.compact(group.paxos.appliedIndex);
     }
     world.heal();
     world.until("it has a snapshot", () =>

@@ -37,7 +37,7 @@ function takeLocks(world: ClusterWorld, count: number, owner = "owner"): number 
 }
 
 function followerLag(world: ClusterWorld): number {
-  const applied = world.up.map((node) => node.group(GROUP).machine.appliedSlot);
+  const applied = world.up.map((node) => node.group(GROUP).machine.appliedIndex);
   return Math.max(...applied) - Math.min(...applied);
 }
 

@@ -1,7 +1,7 @@
-/** Several open slots of one group: how many, and what becomes of those whose predecessor was lost. */
+/** Several open entries of one group: how many, and what becomes of those whose predecessor was lost. */
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import { GATHERED_OPERATIONS, RELAY_INTERVAL_MS, WINDOW_SLOTS } from "../../src/base/limits.ts";
+import { GATHERED_OPERATIONS, RELAY_INTERVAL_MS, WINDOW_ENTRIES } from "../../src/base/limits.ts";
 import type { Proposal } from "../../src/machine/entry.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
@@ -33,7 +33,10 @@ function tornPipeline(
   world.pass(2);
   for (const node of world.up) {
     const { machine, paxos } = node.group(0);
-    assert.ok(paxos.nextSlot > machine.appliedSlot + 2 || node !== leader, "two slots are open");
+    assert.ok(
+      paxos.nextIndex > machine.appliedIndex + 2 || node !== leader,
+      "two entries are open",
+    );
   }
   return { leader, first, second };
 }
@@ -59,26 +62,26 @@ function forwardedBy({ sent }: TestNode): string[] {
 }
 
 suite("replica/pipelining", (test) => {
-  test("as many slots are open at once as the window has, and no more", () => {
+  test("as many entries are open at once as the window has, and no more", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     const leader = world.leader(0);
     for (const node of world.nodes) if (node !== leader) node.disk.stuck = true;
     const answers: Answer[] = [];
 
-    for (let count = 0; count < WINDOW_SLOTS + 3; count += 1) {
+    for (let count = 0; count < WINDOW_ENTRIES + 3; count += 1) {
       answers.push(leader.write(0, append("x")));
       world.pass(3);
     }
 
     const { paxos } = leader.group(0);
-    assert.is(paxos.nextSlot - 1 - paxos.chosenSlot, WINDOW_SLOTS);
+    assert.is(paxos.nextIndex - 1 - paxos.chosenIndex, WINDOW_ENTRIES);
     for (const node of world.nodes) node.disk.release();
     for (const answer of answers) world.answered(answer);
-    assert.is(world.answered(leader.read(0, get("k"))), "x".repeat(WINDOW_SLOTS + 3));
+    assert.is(world.answered(leader.read(0, get("k"))), "x".repeat(WINDOW_ENTRIES + 3));
   });
 
-  test("few operations gather behind an open slot where slots are fast; many, or on slow links, do not", () => {
+  test("few operations gather behind an open entry where entries are fast; many, or on slow links, do not", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     world.pass(1_000);
     const leader = world.leader(0);
@@ -86,11 +89,11 @@ suite("replica/pipelining", (test) => {
     const openAfter = (count: number): number => {
       for (let done = 0; done < count; done += 1) leader.write(0, append("x"));
       world.scheduler.settle();
-      return paxos.nextSlot - 1 - paxos.chosenSlot;
+      return paxos.nextIndex - 1 - paxos.chosenIndex;
     };
-    const openWith = (linkMs: number, slots: number): number[] => {
+    const openWith = (linkMs: number, indexes: number): number[] => {
       world.linkMs = linkMs;
-      for (let done = 0; done < slots; done += 1) world.answered(leader.write(0, append("x")));
+      for (let done = 0; done < indexes; done += 1) world.answered(leader.write(0, append("x")));
       return [1, 1, GATHERED_OPERATIONS - 2, 1].map(openAfter);
     };
 
@@ -134,11 +137,11 @@ suite("replica/pipelining", (test) => {
     let lagged = 0;
     for (let round = 0; round < 30; round += 1) {
       for (let count = 0; count < 3; count += 1) world.answered(leader.write(0, append("x")));
-      const { chosenSlot } = leader.group(0).paxos;
+      const { chosenIndex } = leader.group(0).paxos;
       const stored = (): number =>
         world.nodes.filter(({ disk }) => {
           const { log = [], checkpoint = null } = disk.groups[0] ?? {};
-          return Math.max(log.at(-1)?.slot ?? 0, checkpoint?.appliedSlot ?? 0) >= chosenSlot;
+          return Math.max(log.at(-1)?.index ?? 0, checkpoint?.appliedIndex ?? 0) >= chosenIndex;
         }).length;
 
       assert.ok(stored() >= 2);
@@ -220,7 +223,7 @@ suite("replica/pipelining", (test) => {
       answers.map(({ replies }) => replies[0]),
       [2, 3, 4],
     );
-    // The slots of the second and third need not be decided: nobody asked for that.
+    // The entries of the second and third need not be decided: nobody asked for that.
     const kinds = forwardedBy(leader);
     assert.equal(
       kinds.filter((kind) => kind === "append"),
@@ -229,7 +232,7 @@ suite("replica/pipelining", (test) => {
     assert.ok(kinds.length <= 4, kinds.join(" "));
   });
 
-  test("a later slot that a new leader finds alone is not executed", () => {
+  test("a later entry that a new leader finds alone is not executed", () => {
     const world = ClusterWorld.ready();
     const { leader } = tornPipeline(world);
     leader.kill();
@@ -274,7 +277,7 @@ suite("replica/pipelining", (test) => {
     // It has arrived and is proposed; what the leader says about it is lost.
     world.until(
       "it is proposed",
-      () => leader.group(0).paxos.nextSlot > 1 && !leader.group(0).idle,
+      () => leader.group(0).paxos.nextIndex > 1 && !leader.group(0).idle,
     );
     world.cut(leader.id);
     world.heal();
@@ -282,7 +285,7 @@ suite("replica/pipelining", (test) => {
     const second = origin.write(0, append("2"));
     world.pass(3);
     const { paxos } = leader.group(0);
-    assert.is(paxos.nextSlot - 1 - paxos.chosenSlot, 2, "two slots are open");
+    assert.is(paxos.nextIndex - 1 - paxos.chosenIndex, 2, "two entries are open");
     leader.kill();
 
     world.answered(second);

@@ -34,7 +34,7 @@ suite("replica/quorum-reads", (test) => {
   test("the reads of one turn share one heartbeat round and write nothing to the log", () => {
     const { world, leader } = begin();
     const { paxos } = leader.group(0);
-    const { nextSlot } = paxos;
+    const { nextIndex } = paxos;
     leader.sent.length = 0;
 
     const answers = Array.from({ length: 10 }, () => leader.read(0, get("k")));
@@ -47,7 +47,7 @@ suite("replica/quorum-reads", (test) => {
         sent.kind === "paxos" && sent.message.kind === "heartbeat" ? [sent.message.round] : [],
       );
     assert.is(new Set(rounds).size, 1);
-    assert.is(paxos.nextSlot, nextSlot);
+    assert.is(paxos.nextIndex, nextIndex);
   });
 
   test("reads ask one follower, and the other one within a tick if the first is silent", () => {

@@ -62,7 +62,7 @@ suite("replica/durability", (test) => {
     for (const answer of answers) assert.equal(answer.replies, [OK]);
   });
 
-  test("what arrives while the disk works shares the next slot and commit", () => {
+  test("what arrives while the disk works shares the next entry and commit", () => {
     const world = World.ready();
     world.write(0, setNx("first", "v"));
     world.scheduler.settle();
@@ -75,8 +75,8 @@ suite("replica/durability", (test) => {
     world.scheduler.settle();
     world.finishDisk();
 
-    const slots = world.storage.stored.map((commit) => commit.log.length);
-    assert.ok(slots.length <= 3, `commits: ${slots.join(" ")}`);
+    const indexes = world.storage.stored.map((commit) => commit.log.length);
+    assert.ok(indexes.length <= 3, `commits: ${indexes.join(" ")}`);
     assert.is(world.core.group(0).tryRead(get("k99")), "v");
   });
 
@@ -137,11 +137,11 @@ suite("replica/durability", (test) => {
 });
 
 suite("replica/broken disk", (test) => {
-  test("what had no slot yet is refused at once, what had one is unknown after a while", () => {
+  test("what had no entry yet is refused at once, what had one is unknown after a while", () => {
     const world = World.ready();
     const inFlight = world.write(0, setNx("a", "v"));
     world.scheduler.settle();
-    // The window holds a second slot; the third batch waits.
+    // The window holds a second entry; the third batch waits.
     const second = world.write(0, setNx("b", "v"));
     world.scheduler.settle();
     const waiting = world.write(0, setNx("c", "v"));
@@ -341,7 +341,7 @@ suite("replica/time", (test) => {
 });
 
 suite("replica/checkpoints", (test) => {
-  test("a checkpoint names exactly the slots whose effects it holds, and cuts the log there", () => {
+  test("a checkpoint names exactly the entries whose effects it holds, and cuts the log there", () => {
     const world = World.ready();
     for (let index = 0; index < CHECKPOINT_ROWS; index += 1)
       world.write(0, setNx(`k${index}`, "v"));
@@ -354,8 +354,8 @@ suite("replica/checkpoints", (test) => {
 
     assert.is(states.length, 1);
     assert.is([...(state?.rows ?? [])].length, CHECKPOINT_ROWS);
-    assert.is(state?.cutThrough, state?.appliedSlot);
-    assert.is(state?.appliedSlot, 1);
+    assert.is(state?.cutThrough, state?.appliedIndex);
+    assert.is(state?.appliedIndex, 1);
   });
 
   test("half as many rows trigger a checkpoint unless the last one is recent", () => {
@@ -499,7 +499,7 @@ suite("replica/checkpoints", (test) => {
         world.scheduler.pass(ms);
         world.finishDisk();
       }
-      const cut = present(world.core.replica.groups[0], "there is a group").paxos.cutSlot;
+      const cut = present(world.core.replica.groups[0], "there is a group").paxos.cutIndex;
       assert.ok(cut > cutBefore, `cut ${cut} after ${cutBefore}`);
       cutBefore = cut;
     }
@@ -533,7 +533,7 @@ suite("replica/checkpoints", (test) => {
     world.scheduler.settle();
     world.storage.succeed();
     world.scheduler.settle();
-    assert.is(world.storage.checkpointInFlight?.appliedSlot, 1);
+    assert.is(world.storage.checkpointInFlight?.appliedIndex, 1);
 
     const answers = ["a", "b", "c"].map((key) => {
       const answer = world.write(0, setNx(key, "v"));
@@ -547,10 +547,10 @@ suite("replica/checkpoints", (test) => {
       answers.map(({ replies }) => replies),
       [[OK], [OK], [OK]],
     );
-    assert.is(world.storage.checkpointInFlight?.appliedSlot, 1, "the same one, still");
-    assert.is(world.core.replica.groups[0]?.paxos.cutSlot, 0);
+    assert.is(world.storage.checkpointInFlight?.appliedIndex, 1, "the same one, still");
+    assert.is(world.core.replica.groups[0]?.paxos.cutIndex, 0);
     world.storage.succeedCheckpoint();
-    assert.is(world.core.replica.groups[0]?.paxos.cutSlot, 1);
+    assert.is(world.core.replica.groups[0]?.paxos.cutIndex, 1);
   });
 
   test("a failed checkpoint refuses new writes and is tried again as it is", () => {

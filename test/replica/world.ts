@@ -281,7 +281,7 @@ export class World {
       machine: newMachine(id, groups),
       paxos: new PaxosGroup(
         { self: 1, members: [{ id: 1, voter: true, address: "" }], window: 2 },
-        { promised: 0, accepted: [], appliedSlot: 0 },
+        { promised: 0, accepted: [], appliedIndex: 0 },
       ),
     };
   }

@@ -138,7 +138,7 @@ suite("router/connection-sessions", (test) => {
     assert.ok(machine.inspect.stateBytes > 0);
 
     const nowMs = machine.nowMs + LOST_SESSION_KEPT_MS + 1;
-    machine.apply(localEntry({ nowMs, wallMs: 0, operations: [] }), machine.appliedSlot + 1);
+    machine.apply(localEntry({ nowMs, wallMs: 0, operations: [] }), machine.appliedIndex + 1);
 
     assert.is(machine.inspect.stateBytes, 0);
   });

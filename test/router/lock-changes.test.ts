@@ -43,23 +43,23 @@ class Stage {
     this.machine.buildEventsFor(this.table.demand);
   }
 
-  get slot(): number {
-    return this.machine.appliedSlot;
+  get index(): number {
+    return this.machine.appliedIndex;
   }
 
   /** Replaces the machine, as a snapshot does. */
   install(machine: Machine): void {
     this.machine = machine;
     machine.buildEventsFor(this.table.demand);
-    this.table.deliverGap(0, this.slot);
+    this.table.deliverGap(0, this.index);
   }
 
   apply(...operations: readonly Operation[]): number {
     const { nowMs, wallMs } = this.rig;
-    this.machine.apply(localEntry({ nowMs, wallMs, operations }), this.slot + 1);
+    this.machine.apply(localEntry({ nowMs, wallMs, operations }), this.index + 1);
     this.table.deliver("invalidate", this.machine.events);
     this.table.deliver("notify", this.machine.events);
-    return this.slot;
+    return this.index;
   }
 
   watch(key: string, db = 0): () => void {
@@ -81,15 +81,15 @@ suite("router/lock-changes", (test) => {
     stage.watch("a");
     stage.watch("b", 1);
     stage.changes.watch({ db: 0, key: "a" }, () => {
-      stage.called.push(`slot ${stage.slot}, ${String(stage.rig.read(get("a")))}`);
+      stage.called.push(`index ${stage.index}, ${String(stage.rig.read(get("a")))}`);
     });
 
     stage.apply(set("a", "1"), set("a", "2"), set("b", "1"));
-    assert.equal(stage.took(), ["a", "slot 1, 2"]);
+    assert.equal(stage.took(), ["a", "index 1, 2"]);
     stage.apply(get("a"), set("c", "1"), lock("a", "refused", 10));
     assert.equal(stage.took(), []);
     stage.apply(set("b", "1", { db: 1 }), many("delete", "a", "c"));
-    assert.equal(stage.took(), ["1/b", "a", "slot 3, null"]);
+    assert.equal(stage.took(), ["1/b", "a", "index 3, null"]);
     stage.apply(many("delete", "a"));
     assert.equal(stage.took(), []);
   });
@@ -145,8 +145,8 @@ suite("router/lock-changes", (test) => {
     // Of two groups, group 0 owns "b" but not "a".
     const stage = new Stage(new Rig({ group: 0, groups: 2 }));
     stage.watch("b");
-    assert.not(stage.changes.mayHaveChanged(0, "b", stage.slot));
-    assert.ok(stage.changes.mayHaveChanged(0, "a", stage.slot));
+    assert.not(stage.changes.mayHaveChanged(0, "b", stage.index));
+    assert.ok(stage.changes.mayHaveChanged(0, "a", stage.index));
   });
 
   test("a flush calls all watchers of its database, and nobody can tell of earlier versions", () => {
@@ -179,7 +179,7 @@ suite("router/lock-changes", (test) => {
     stage.install(installed);
     assert.equal(stage.took(), ["a"]);
     assert.ok(stage.changes.mayHaveChanged(0, "a", before));
-    assert.not(stage.changes.mayHaveChanged(0, "a", installed.appliedSlot));
+    assert.not(stage.changes.mayHaveChanged(0, "a", installed.appliedIndex));
     stage.apply(set("a", "again"));
     assert.equal(stage.took(), ["a"]);
     stop();
@@ -201,13 +201,13 @@ suite("router/lock-changes", (test) => {
   test("past so many locks the least recent are forgotten, and their versions are not known", () => {
     const stage = new Stage();
     stage.watch("x");
-    const begun = stage.slot;
+    const begun = stage.index;
     const first = stage.apply(set("k", "1"));
-    const slots: number[] = [];
+    const indexes: number[] = [];
     for (let made = 0; made < LOCK_CHANGES_KEPT_MAX; made += 512) {
       const pairs: [string, string][] = [];
       for (let at = 0; at < 512; at += 1) pairs.push([`k${made + at}`, "1"]);
-      slots.push(stage.apply(mset(Object.fromEntries(pairs))));
+      indexes.push(stage.apply(mset(Object.fromEntries(pairs))));
     }
     assert.ok(stage.changes.mayHaveChanged(0, "k", begun));
     assert.ok(stage.changes.mayHaveChanged(0, "never", begun), "it may be one that was forgotten");
@@ -216,7 +216,7 @@ suite("router/lock-changes", (test) => {
     // Changed again, it is among the most recent.
     stage.apply(set("k0", "2"));
     stage.apply(set("more", "1"));
-    const second = slots[0] ?? 0;
+    const second = indexes[0] ?? 0;
     assert.ok(stage.changes.mayHaveChanged(0, "k0", second));
     assert.not(stage.changes.mayHaveChanged(0, "k1", second));
   });
@@ -260,9 +260,9 @@ suite("router/lock-changes", (test) => {
         const apply = (operation: Operation, changed: readonly string[]): void => {
           const { nowMs, wallMs } = stage.rig;
           const entry = localEntry({ nowMs, wallMs, operations: [operation] });
-          machine.apply(entry, machine.appliedSlot + 1);
+          machine.apply(entry, machine.appliedIndex + 1);
           stage.table.deliver("invalidate", machine.events);
-          for (const key of changed) changedAt.set(key, machine.appliedSlot);
+          for (const key of changed) changedAt.set(key, machine.appliedIndex);
         };
         for (const [at, { kind, key: index }] of steps.entries()) {
           const key = keys[index] ?? "";
@@ -281,13 +281,13 @@ suite("router/lock-changes", (test) => {
           } else {
             // What the others have decided meanwhile.
             apply(set(key, "meanwhile"), []);
-            changedAt.set(key, machine.appliedSlot);
+            changedAt.set(key, machine.appliedIndex);
             disk.write(machine);
             machine = disk.restore();
             stage.install(machine);
           }
           for (const one of keys) {
-            for (let version = 0; version <= machine.appliedSlot; version += 1) {
+            for (let version = 0; version <= machine.appliedIndex; version += 1) {
               const changed = (changedAt.get(one) ?? 0) > version;
               if (changed) assert.ok(stage.changes.mayHaveChanged(0, one, version), one);
             }

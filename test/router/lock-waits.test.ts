@@ -221,7 +221,7 @@ suite("router/lock-waits", (test) => {
       for (let at = 0; at < 30; at += 1) leader.write(0, setNx(`0x${at}`, "v"));
       world.pass(3_000);
       for (const { core } of [leader]) {
-        for (const group of core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+        for (const group of core.replica.groups) group.paxos.compact(group.paxos.appliedIndex);
       }
 
       world.heal();
@@ -527,7 +527,7 @@ suite("router/lock-waits", (test) => {
     new LockClient(leader).ask(acquire("0k", "next"));
     // The group is checkpointed in a quiet moment, and once the lease is over the log goes on from there.
     world.pass(2_500);
-    for (const { paxos } of leader.core.replica.groups) paxos.compact(paxos.appliedSlot);
+    for (const { paxos } of leader.core.replica.groups) paxos.compact(paxos.appliedIndex);
     world.pass(1_000);
     assert.is(holderOf(world, "0k"), "next");
 
@@ -557,7 +557,7 @@ suite("router/lock-waits", (test) => {
         for (let at = 0; at < 30; at += 1) next.write(0, setNx(`0x${at}`, "v"));
         world.pass(200);
         for (const { core } of [one, two]) {
-          for (const group of core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+          for (const group of core.replica.groups) group.paxos.compact(group.paxos.appliedIndex);
         }
 
         world.heal();
@@ -581,7 +581,7 @@ suite("router/lock-waits", (test) => {
     world.cut(away.id);
     for (let at = 0; at < 30; at += 1) leader.write(0, setNx(`0x${at}`, "v"));
     world.pass(3_000);
-    for (const group of leader.core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+    for (const group of leader.core.replica.groups) group.paxos.compact(group.paxos.appliedIndex);
     world.heal();
     const has = (state: string) => (): boolean =>
       away.events.some((event) => event.kind === "snapshot" && event.state === state);
@@ -618,7 +618,7 @@ suite("router/lock-waits", (test) => {
     first.release("0j", "holder");
     for (let at = 0; at < 30; at += 1) leader.write(0, setNx(`0x${at}`, "v"));
     world.pass(3_000);
-    for (const group of leader.core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+    for (const group of leader.core.replica.groups) group.paxos.compact(group.paxos.appliedIndex);
 
     world.heal();
 

@@ -80,7 +80,7 @@ function followedWorld() {
 /** Changes a key, and returns the log index of the change. */
 function change(world: ClusterWorld, key = KEY): number {
   assert.is(write(world, set(key, `at ${world.clock.monotonicMs()}`)), OK);
-  return world.leader(1).group(1).machine.appliedSlot;
+  return world.leader(1).group(1).machine.appliedIndex;
 }
 
 function script(...args: string[]): Operation {

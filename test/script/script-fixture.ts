@@ -35,7 +35,7 @@ export interface Call {
 /** A node of one group, as far as scripts can tell. */
 export class ScriptNode {
   readonly machine: Machine;
-  #slot = 0;
+  #index = 0;
   nowMs = 1_000_000;
 
   constructor(scripts: ScriptEngine, commands: MachineCommands = machineCommands) {
@@ -47,7 +47,7 @@ export class ScriptNode {
 
   /** EVAL in an entry of its own. */
   eval({ body, keys = [], args = [], readOnly = false }: Call): Reply {
-    this.#slot += 1;
+    this.#index += 1;
     const operation = {
       kind: "eval",
       db: 0,
@@ -62,7 +62,7 @@ export class ScriptNode {
       wallMs: 1_700_000_000_123,
       operations: [operation],
     });
-    return this.machine.apply(entry, this.#slot)[0] ?? null;
+    return this.machine.apply(entry, this.#index)[0] ?? null;
   }
 }
 

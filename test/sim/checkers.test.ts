@@ -32,10 +32,10 @@ import { acquired, call, KEY, read, refused, released } from "./histories.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-const stored = (node: number, ballot: number, text: string, slot = 1): Step => ({
+const stored = (node: number, ballot: number, text: string, index = 1): Step => ({
   kind: "durable",
   node,
-  commit: { log: [{ group: 0, slot, ballot, value: bytes(text) }], promises: [] },
+  commit: { log: [{ group: 0, index, ballot, value: bytes(text) }], promises: [] },
 });
 
 const promised = (node: number, ballot: number): Step => {
@@ -43,19 +43,19 @@ const promised = (node: number, ballot: number): Step => {
   return { kind: "durable", node, commit };
 };
 
-const committed = (node: number, text: string, slot = 1, life = 1): Step => ({
+const committed = (node: number, text: string, index = 1, life = 1): Step => ({
   kind: "committed",
   node,
   life,
   group: 0,
-  slot,
+  index,
   value: bytes(text),
   voters: null,
 });
 
 const machine = (overrides: Partial<MachineView> = {}): MachineView => ({
   nowMs: 0,
-  appliedSlot: 0,
+  appliedIndex: 0,
   digest: () => "same",
   read: () => null,
   ...overrides,
@@ -66,14 +66,14 @@ const restored = (node: number, ballot: number): Step => ({
   node,
   life: 2,
   group: 0,
-  appliedSlot: 0,
+  appliedIndex: 0,
   promised: ballot,
   machine: machine(),
 });
 
 interface Applied {
   readonly node?: number;
-  readonly slot?: number;
+  readonly index?: number;
   readonly stampMs?: number;
   readonly operations?: readonly Operation[];
   readonly replies?: readonly Reply[];
@@ -85,7 +85,7 @@ const applied = (overrides: Applied = {}): Step => ({
   kind: "applied",
   node: overrides.node ?? 1,
   group: 0,
-  slot: overrides.slot ?? 1,
+  index: overrides.index ?? 1,
   entry: {
     level: 0,
     nowMs: overrides.stampMs ?? 0,
@@ -105,10 +105,10 @@ const paxos = (overrides: Partial<ConsensusView> = {}): ConsensusView => ({
   isLeader: false,
   hasLease: () => false,
   promised: 0,
-  chosenSlot: 0,
-  appliedSlot: 0,
-  nextSlot: 1,
-  recoveredSlot: 0,
+  chosenIndex: 0,
+  appliedIndex: 0,
+  nextIndex: 1,
+  recoveredIndex: 0,
   ...overrides,
 });
 
@@ -150,11 +150,11 @@ const throwsViolation = (run: () => void): void => {
 suite("sim/checkers", (test) => {
   const agreement = (): Agreement => new Agreement(1, [1, 2, 3]);
 
-  test("two values in one slot and ballot are found on the disks [P1]", () => {
+  test("two values in one log index and ballot are found on the disks [P1]", () => {
     fires(agreement(), /\[P1\]/, stored(1, 257, "x"), stored(2, 257, "y"));
   });
 
-  test("a slot committed with two values is found [P2]", () => {
+  test("a log index committed with two values is found [P2]", () => {
     const both = [stored(1, 257, "x"), stored(2, 257, "x"), committed(1, "x")];
     fires(agreement(), /\[P2\]/, ...both, committed(2, "y"));
     passes(agreement(), ...both, committed(2, "x"));
@@ -166,7 +166,10 @@ suite("sim/checkers", (test) => {
   });
 
   test("a commit out of order is found, and one after a restart is none [P6]", () => {
-    const all = [1, 2, 3].flatMap((slot) => [stored(1, 257, "x", slot), stored(2, 257, "x", slot)]);
+    const all = [1, 2, 3].flatMap((index) => [
+      stored(1, 257, "x", index),
+      stored(2, 257, "x", index),
+    ]);
     fires(agreement(), /\[P6\]/, ...all, committed(1, "x", 1), committed(1, "x", 3));
     passes(
       agreement(),
@@ -207,7 +210,7 @@ suite("sim/checkers", (test) => {
     fires(both(), /\[P3\]/, one, stored(3, 258, "x"), promised(1, 513), stored(1, 257, "x"));
   });
 
-  test("a slot that goes back to a lower ballot is found [P2]", () => {
+  test("a log index that goes back to a lower ballot is found [P2]", () => {
     fires(memory("x"), /\[P2\]/, stored(1, 513, "x"), stored(1, 257, "x"));
   });
 
@@ -222,7 +225,12 @@ suite("sim/checkers", (test) => {
     fires(check(), /otherwise/, applied({ replies: [1] }), applied({ node: 2, replies: [2] }));
     fires(check(), /otherwise/, applied({ stampMs: 1 }), applied({ node: 2, stampMs: 2 }));
     const other = machine({ digest: () => "other" });
-    fires(check(), /digest/, applied({ slot: 16 }), applied({ node: 2, slot: 16, machine: other }));
+    fires(
+      check(),
+      /digest/,
+      applied({ index: 16 }),
+      applied({ node: 2, index: 16, machine: other }),
+    );
     passes(check(), applied({ replies: [OK, [1]] }), applied({ node: 2, replies: [OK, [1]] }));
     throwsViolation(() => {
       check().onState(world(node(1, 0, {}), node(2, 0, { machine: other })));
@@ -240,11 +248,11 @@ suite("sim/checkers", (test) => {
   });
 
   test("group time that runs faster than true time is found", () => {
-    const proposed = (slot: number, nowMs: number): Step => ({
+    const proposed = (index: number, nowMs: number): Step => ({
       kind: "proposed",
       node: 1,
       group: 0,
-      slot,
+      index,
       value: bytes("x"),
       nowMs,
     });
@@ -255,10 +263,10 @@ suite("sim/checkers", (test) => {
         committed: () => markOf(bytes("x")),
         turnBeganMs: () => 1_000,
       });
-    const first = [proposed(1, 1_000), applied({ slot: 1, stampMs: 50 }), proposed(2, 1_010)];
-    fires(check(), /ahead/, ...first, applied({ slot: 2, stampMs: 80 }));
-    passes(check(), ...first, applied({ slot: 2, stampMs: 60 }));
-    passes(check(), ...first, applied({ slot: 2, stampMs: 50 }));
+    const first = [proposed(1, 1_000), applied({ index: 1, stampMs: 50 }), proposed(2, 1_010)];
+    fires(check(), /ahead/, ...first, applied({ index: 2, stampMs: 80 }));
+    passes(check(), ...first, applied({ index: 2, stampMs: 60 }));
+    passes(check(), ...first, applied({ index: 2, stampMs: 50 }));
   });
 
   const exclusion = (): Exclusion => new Exclusion(0, () => true);
@@ -303,13 +311,13 @@ suite("sim/checkers", (test) => {
   });
 
   test("a machine whose tokens do not rise is found", () => {
-    const grant = (slot: number, token: string): Step =>
+    const grant = (index: number, token: string): Step =>
       applied({
-        slot,
-        operations: [operationOf(acquired(`o${slot}`, 100))],
+        index,
+        operations: [operationOf(acquired(`o${index}`, 100))],
         replies: [OK],
         machine: machine({
-          read: (operation) => (operation.kind === "get" ? `o${slot}` : token),
+          read: (operation) => (operation.kind === "get" ? `o${index}` : token),
         }),
       });
     fires(new TokensRise(1), /goes from 5 to 5/, grant(1, "5"), grant(2, "5"));
@@ -354,8 +362,8 @@ suite("sim/checkers", (test) => {
   });
 
   test("a window that is left open too far is found", () => {
-    const open = (nextSlot: number): WorldView =>
-      world(node(1, 0, { paxos: paxos({ isLeader: true, nextSlot }) }));
+    const open = (nextIndex: number): WorldView =>
+      world(node(1, 0, { paxos: paxos({ isLeader: true, nextIndex }) }));
     new Bounds(2).onState(open(3));
     throwsViolation(() => {
       new Bounds(2).onState(open(100));

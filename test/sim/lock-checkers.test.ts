@@ -102,7 +102,7 @@ class Rig {
   readonly refused: LockRefused;
   readonly bound: LockBound;
   readonly tally = new Tally();
-  #slot = 0;
+  #index = 0;
 
   constructor() {
     const twins = (): LockQueue["twins"] => this.queue.twins;
@@ -123,14 +123,14 @@ class Rig {
     operations: readonly Operation[],
     tamper: (step: Applied) => Partial<Applied> = () => ({}),
   ): readonly Reply[] {
-    this.#slot += 1;
+    this.#index += 1;
     const entry = localEntry({ nowMs, wallMs: 0, operations });
-    const replies = this.#machine.apply(entry, this.#slot);
+    const replies = this.#machine.apply(entry, this.#index);
     const step: Applied = {
       kind: "applied",
       node: 1,
       group: 0,
-      slot: this.#slot,
+      index: this.#index,
       entry,
       isVoid: false,
       replies,
@@ -457,8 +457,8 @@ suite("sim/lock-checkers", (test) => {
           operation.kind === "lock-list" ? { ...operation, which: "all" } : operation,
           context,
         );
-      const { nowMs, appliedSlot } = machine;
-      return { machine: { nowMs, appliedSlot, digest: () => machine.digest(), read } };
+      const { nowMs, appliedIndex } = machine;
+      return { machine: { nowMs, appliedIndex, digest: () => machine.digest(), read } };
     };
     rig.apply(0, [acquire("rw:0", "a"), acquire("rw:0", "b", { waitMs: 50 })]);
 
@@ -602,7 +602,7 @@ suite("sim/lock-checkers", (test) => {
     tell(checker, told(lockWait(acquire("rw:0", "b")), 3, 4, grant(2)));
     const operation = { kind: "lock-break", db: 0, key: "rw:0", reason: "", address: "" } as const;
     const entry = localEntry({ nowMs: 5, wallMs: 0, operations: [operation] });
-    const step = { kind: "applied", node: 1, group: 0, slot: 1, isVoid: false, nowMs: 5 } as const;
+    const step = { kind: "applied", node: 1, group: 0, index: 1, isVoid: false, nowMs: 5 } as const;
     const machine = newMachine();
     checker.onStep({ ...step, entry, replies: [1], outcomes: [], machine });
     tell(checker, told(lockWait(acquire("rw:0", "c", { bind: true })), 7, 8, grant(3)));

@@ -358,16 +358,16 @@ export const MUTANTS: readonly Mutant[] = [
     known: "mutant-33",
   },
   {
-    title: "a new leader fills open slots with no-ops",
+    title: "a new leader fills open log indexes with no-ops",
     file: "paxos/leadership.ts",
-    find: "this.#offer(slot, finding === undefined ? NO_OP : finding.value);",
-    replace: "this.#offer(slot, NO_OP);",
+    find: "this.#offer(index, finding === undefined ? NO_OP : finding.value);",
+    replace: "this.#offer(index, NO_OP);",
   },
   {
     title: "an acceptor takes part in ballots below its promise",
     file: "paxos/acceptor.ts",
-    find: '    if (ballot < this.#promised) {\n      this.#nack(from, ballot, "ballot");\n      return false;\n    }\n    if (slot',
-    replace: "    if (slot",
+    find: '    if (ballot < this.#promised) {\n      this.#nack(from, ballot, "ballot");\n      return false;\n    }\n    if (index',
+    replace: "    if (index",
     known: "mutant-11",
   },
   {
@@ -450,9 +450,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an overdue entry is relayed as chosen",
     file: "paxos/leadership.ts",
-    find: 'this.#outbox.send(member, { kind: "accept", ballot, slot, value, chosen }, 0);',
+    find: 'this.#outbox.send(member, { kind: "accept", ballot, index, value, chosen }, 0);',
     replace:
-      'this.#outbox.send(member, { kind: "accept", ballot, slot, value, chosen: Math.max(chosen, slot) }, 0);',
+      'this.#outbox.send(member, { kind: "accept", ballot, index, value, chosen: Math.max(chosen, index) }, 0);',
     known: "mutant-3",
   },
   {
@@ -508,15 +508,15 @@ export const MUTANTS: readonly Mutant[] = [
     title: "the log is cut beyond what the checkpoint holds",
     file: "replica/group-checkpoints.ts",
     find: "cutThrough: this.#window.advance(keep),",
-    replace: "cutThrough: this.#group.paxos.nextSlot - 1,",
+    replace: "cutThrough: this.#group.paxos.nextIndex - 1,",
     known: "mutant-2",
   },
   {
     title: "a change of membership is in force when it is proposed",
     file: "paxos/leadership.ts",
-    find: "this.#change = { members, slot: 0 };",
+    find: "this.#change = { members, index: 0 };",
     replace:
-      "this.#change = { members, slot: 0 };\n    const Kind = this.#membership.constructor as new (of: readonly Member[]) => Membership;\n    this.#membership = new Kind(members);",
+      "this.#change = { members, index: 0 };\n    const Kind = this.#membership.constructor as new (of: readonly Member[]) => Membership;\n    this.#membership = new Kind(members);",
     flags: ["--faults=members,network"],
   },
   {
@@ -938,8 +938,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a group makes promises before the map that founds it is on the disk",
     file: "core/group-founder.ts",
-    find: "if (checkpoints.durableSlot < pending.slot) {",
-    replace: "if (checkpoints.durableSlot < 0) {",
+    find: "if (checkpoints.durableIndex < pending.index) {",
+    replace: "if (checkpoints.durableIndex < 0) {",
     flags: [...MOVES, "--faults=crash"],
     known: "found-37",
   },

@@ -3,7 +3,7 @@
  * machine applies is told to the witness, and nothing is changed. Done from outside, by wrapping
  * methods of each object, so that production code knows nothing of being watched.
  */
-import type { GroupId, Slot } from "../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../src/base/ids.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
@@ -35,21 +35,21 @@ export interface Applied {
 }
 
 export interface GroupWitness {
-  proposed(group: GroupId, slot: Slot, value: Uint8Array): void;
+  proposed(group: GroupId, index: LogIndex, value: Uint8Array): void;
   effect(group: GroupId, effect: Effect): void;
   /** True if a checker needs every event of this entry. */
-  needsAllEvents(group: GroupId, slot: Slot): boolean;
+  needsAllEvents(group: GroupId, index: LogIndex): boolean;
   /** A void entry is told without its operations: it did nothing. */
-  applied(group: GroupId, slot: Slot, applied: Applied): void;
+  applied(group: GroupId, index: LogIndex, applied: Applied): void;
 }
 
 export function observePaxos(group: GroupId, paxos: PaxosGroup, witness: GroupWitness): void {
   const propose = paxos.propose.bind(paxos);
   const takeEffects = paxos.takeEffects.bind(paxos);
   paxos.propose = (value) => {
-    const slot = propose(value);
-    witness.proposed(group, slot, value);
-    return slot;
+    const index = propose(value);
+    witness.proposed(group, index, value);
+    return index;
   };
   paxos.takeEffects = () => {
     const effects = takeEffects();
@@ -86,7 +86,7 @@ function wantedEvents(this: Machine): readonly GroupEvent[] {
  * Makes the machine build more kinds of events than its node wants, and hides them from the node. Returns a function
  * that selects the kinds for the next entry: either all of them, or a half that varies with the log index.
  */
-function buildMoreEvents(machine: Machine): (slot: Slot, all: boolean) => EventDemand {
+function buildMoreEvents(machine: Machine): (index: LogIndex, all: boolean) => EventDemand {
   const buildEventsFor = machine.buildEventsFor.bind(machine);
   let wanted: Readonly<EventDemand> = demandFor([]);
   const isWanted = (kind: EventKind): boolean => wanted[kind] > 0 || ALWAYS_BUILT.includes(kind);
@@ -95,11 +95,11 @@ function buildMoreEvents(machine: Machine): (slot: Slot, all: boolean) => EventD
   };
   WANTED.set(machine, isWanted);
   Object.defineProperty(machine, "events", { get: wantedEvents });
-  return (slot, all) => {
+  return (index, all) => {
     const demand = all ? ALL_EVENTS : { ...ALL_EVENTS };
     for (let at = 0; !all && at < EVENT_KINDS.length; at += 1) {
       const kind = EVENT_KINDS[at] as EventKind;
-      if (((at >> (slot % 3)) & 1) === 1 && !isWanted(kind)) demand[kind] = 0;
+      if (((at >> (index % 3)) & 1) === 1 && !isWanted(kind)) demand[kind] = 0;
     }
     buildEventsFor(demand);
     return demand;
@@ -113,17 +113,17 @@ function builtEvents(machine: Machine): readonly GroupEvent[] {
 export function observeMachine(group: GroupId, machine: Machine, witness: GroupWitness): Machine {
   const apply = machine.apply.bind(machine);
   const selectEvents = buildMoreEvents(machine);
-  machine.apply = (entry, slot, reads) => {
-    const all = reads !== undefined || slot % 2 === 0 || witness.needsAllEvents(group, slot);
-    const demand = selectEvents(slot, all);
+  machine.apply = (entry, index, reads) => {
+    const all = reads !== undefined || index % 2 === 0 || witness.needsAllEvents(group, index);
+    const demand = selectEvents(index, all);
     const isVoid = machine.isVoid(entry);
-    const replies = apply(entry, slot, reads);
+    const replies = apply(entry, index, reads);
     const done = isVoid
       ? { ...entry, operations: [], origins: NO_ORIGINS }
       : { ...entry, operations: entry.operations.map((one, at) => asExecuted(one, replies[at])) };
     const outcomes = outcomesOf(machine);
     const events = { demand, list: builtEvents(machine) };
-    witness.applied(group, slot, { entry: done, isVoid, replies, outcomes, events, machine });
+    witness.applied(group, index, { entry: done, isVoid, replies, outcomes, events, machine });
     return replies;
   };
   return machine;

@@ -240,7 +240,7 @@ export class SimNode {
         ...(nodeCapacity === 0 ? {} : { nodeCapacity }),
         ...(nodeBytesMax === 0 ? {} : { stateBytesMax: nodeBytesMax }),
         checkpointBytes: cluster.swarm.checkpointBytes,
-        keptSlots: cluster.swarm.keptSlots,
+        keptEntries: cluster.swarm.keptEntries,
         newMachine: (group) =>
           observeMachine(group, newMachine(this.#machineParts(), group), this.#witness),
         newGroup: (seed) => this.#newGroup(seed),

@@ -2,13 +2,13 @@
  * One run: a cluster, its clients, its faults and its judges, in one world of virtual time.
  *
  * Two phases. Under faults only safety is asked for. Then everything is healed, and the cluster must
- * come to rest within a bound: every group led, every call answered, every replica at the same slot
+ * come to rest within a bound: every group led, every call answered, every replica at the same log index
  * with the same state. Then every key is read through every node, and the history is judged.
  */
 import { present } from "../../src/base/assert.ts";
-import type { GroupId, NodeId, Slot } from "../../src/base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { WINDOW_SLOTS } from "../../src/base/limits.ts";
+import { WINDOW_ENTRIES } from "../../src/base/limits.ts";
 import { encodeMembers } from "../../src/paxos/members.ts";
 import type { RecoveredGroup } from "../../src/replica/options.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
@@ -206,13 +206,13 @@ export class Simulation implements World, FaultyWorld {
     const founders = Array.from({ length: swarm.nodes }, (_, index) => index + 1);
     this.cluster = { swarm, founders };
     this.#agreement = new Agreement(groupsMax, founders);
-    const committed = (group: GroupId, slot: Slot): number | null =>
-      this.#agreement.committed(group, slot);
+    const committed = (group: GroupId, index: LogIndex): number | null =>
+      this.#agreement.committed(group, index);
     this.#owners = new SlotOwners({ groups: swarm.groups, groupsMax }, tally);
     this.#movesStick = new MovesStick(tally, (group) => this.#owners.ownedBy(group));
     this.#sameState = new SameState(groupsMax);
     this.#acknowledged = new Acknowledged(groupsMax);
-    this.#bounds = new Bounds(WINDOW_SLOTS);
+    this.#bounds = new Bounds(WINDOW_ENTRIES);
     this.#linearizable = new Linearizable(
       { driftPpm: 2 * swarm.driftPpm },
       (call) => this.#acknowledged.appliedMs(call) !== null,
@@ -368,9 +368,9 @@ export class Simulation implements World, FaultyWorld {
         this.line("durable", id, NONE, commit.log.length, commit.promises.length);
         this.step({ kind: "durable", node: id, commit });
       },
-      checkpointed: (group, slot) => {
+      checkpointed: (group, index) => {
         this.tally.add("checkpoints");
-        this.line("checkpoint", id, group, slot, NONE);
+        this.line("checkpoint", id, group, index, NONE);
       },
       dropped: (mark) => {
         this.tally.add("replicas dropped");
@@ -534,49 +534,49 @@ export class Simulation implements World, FaultyWorld {
         this.#placement?.observe(node(), core);
         this.#split?.observe(node(), core);
       },
-      needsAllEvents: (group, slot) =>
-        this.historyRun?.checker.isNew(group, slot) === true ||
-        this.#placement?.feeds.isNew(group, slot) === true ||
-        (this.swarm.redlock && this.#redlock.tokens.isNew(group, slot)),
-      proposed: (group, slot, value) => {
-        this.line("propose", id, group, slot, value.length);
+      needsAllEvents: (group, index) =>
+        this.historyRun?.checker.isNew(group, index) === true ||
+        this.#placement?.feeds.isNew(group, index) === true ||
+        (this.swarm.redlock && this.#redlock.tokens.isNew(group, index)),
+      proposed: (group, index, value) => {
+        this.line("propose", id, group, index, value.length);
         this.#running = node();
-        this.step({ kind: "proposed", node: id, group, slot, value, nowMs: this.events.nowMs });
+        this.step({ kind: "proposed", node: id, group, index, value, nowMs: this.events.nowMs });
         if (this.swarm.moves) this.#proposed(group, value);
-        this.#aimAtOpenSlot(node(), value);
+        this.#aimAtOpenEntry(node(), value);
       },
       effect: (group, effect) => {
         if (effect.kind === "commit") {
-          const { slot, members } = effect;
+          const { index, members } = effect;
           const value = members === null ? effect.value : encodeMembers(members);
-          this.line("commit", id, group, slot, value.length);
+          this.line("commit", id, group, index, value.length);
           const voters = members?.filter(({ voter }) => voter).map((member) => member.id) ?? null;
           if (voters !== null) {
             this.tally.add("member changes");
-            this.line("member", id, group, slot, voters.length);
+            this.line("member", id, group, index, voters.length);
           }
           const { life } = node();
           const change = { voters, members: members?.map((member) => member.id) ?? null };
-          this.step({ kind: "committed", node: id, life, group, slot, value, ...change });
+          this.step({ kind: "committed", node: id, life, group, index, value, ...change });
         } else if (effect.kind === "role") {
           this.line("role", id, group, effect.leader ?? NONE, effect.ballot);
           if (effect.role === "leader") this.tally.add("leader changes");
         }
       },
-      applied: (group, slot, applied) => {
+      applied: (group, index, applied) => {
         const { operations } = applied.entry;
-        this.line("apply", id, group, slot, operations.length);
+        this.line("apply", id, group, index, operations.length);
         this.tally.add("operations applied", operations.length);
         if (applied.isVoid) this.tally.add("void entries");
         if (applied.entry.level > FEATURE_LEVEL) this.tally.add("entries of a newer release");
         const nowMs = this.events.nowMs;
-        this.#split?.applied(node(), group, slot, applied);
-        if (isNewLog(group, slot)) {
-          this.step({ kind: "applied", node: id, group, slot, ...applied, nowMs });
+        this.#split?.applied(node(), group, index, applied);
+        if (isNewLog(group, index)) {
+          this.step({ kind: "applied", node: id, group, index, ...applied, nowMs });
           return;
         }
-        const transfers = this.#owners.follow(group, slot, applied);
-        this.step({ kind: "applied", node: id, group, slot, ...applied, transfers, nowMs });
+        const transfers = this.#owners.follow(group, index, applied);
+        this.step({ kind: "applied", node: id, group, index, ...applied, transfers, nowMs });
         if (!this.swarm.moves && this.#placement === null) return;
         for (const { way, packet } of transfers.values()) {
           if (way === "out") this.#soleClient.packetLeft(packet);
@@ -609,7 +609,7 @@ export class Simulation implements World, FaultyWorld {
         const group = node().core?.replica.find(event.group);
         // A node that joins the group may create its replica later, and reports it then.
         if (group === undefined) return;
-        this.line("install", id, group.id, group.machine.appliedSlot, NONE);
+        this.line("install", id, group.id, group.machine.appliedIndex, NONE);
         this.#restored(node(), group);
       },
     };
@@ -623,8 +623,8 @@ export class Simulation implements World, FaultyWorld {
     }
   }
 
-  /** Chance alone hardly ever loses an open slot and keeps the one behind it. Streams never do. */
-  #aimAtOpenSlot(leader: SimNode, value: Uint8Array): void {
+  /** Chance alone hardly ever loses an open entry and keeps the one behind it. Streams never do. */
+  #aimAtOpenEntry(leader: SimNode, value: Uint8Array): void {
     if (this.swarm.mode === "stream" || this.#healed || this.#holes === HOLES_MAX) return;
     const after = decodeEntry(value)?.proposal?.after ?? 0;
     if (after === 0 || !this.#aimHoles.chance(1, HOLE_ODDS)) return;
@@ -662,7 +662,7 @@ export class Simulation implements World, FaultyWorld {
   }
 
   #restored(node: SimNode, { id, machine, paxos }: RecoveredGroup): void {
-    const { appliedSlot } = machine;
+    const { appliedIndex } = machine;
     const { promised } = paxos;
     const { life } = node;
     this.step({
@@ -670,9 +670,9 @@ export class Simulation implements World, FaultyWorld {
       node: node.id,
       life,
       group: id,
-      appliedSlot,
+      appliedIndex,
       promised,
-      loggedSlot: paxos.nextSlot - 1,
+      loggedIndex: paxos.nextIndex - 1,
       members: paxos.members.map((member) => member.id),
       machine,
       isEmptied: node.isEmptied,
@@ -858,7 +858,7 @@ export class Simulation implements World, FaultyWorld {
     const busy = this.#injector.unrest() ?? this.#split?.unrest() ?? null;
     if (busy !== null) return busy;
     for (let group = 0; group < this.#groups; group += 1) {
-      const slots = new Set<Slot>();
+      const indexes = new Set<LogIndex>();
       let leaders = 0;
       const hasLeft = this.#split?.leaving?.groups.includes(group) === true;
       for (const node of this.#nodes) {
@@ -866,13 +866,13 @@ export class Simulation implements World, FaultyWorld {
         const replica = node.core?.replica.find(group);
         const summary = node.core?.groups.find(({ id }) => id === group)?.summary;
         if (summary === undefined) return `node ${node.id} is down, or lacks group ${group}`;
-        slots.add(summary.appliedSlot);
+        indexes.add(summary.appliedIndex);
         const { clock } = node;
         if (replica?.paxos.isConfirmed(clock.peekMs(), clock.peekAwakeSinceMs) === true)
           leaders += 1;
       }
       if (leaders !== 1) return `group ${group} has ${leaders} confirmed leaders`;
-      if (slots.size > 1) return `group ${group} is applied up to ${[...slots].join(", ")}`;
+      if (indexes.size > 1) return `group ${group} is applied up to ${[...indexes].join(", ")}`;
     }
     const living = this.nodes.filter(({ retired }) => !retired);
     const moving = living.map((node) => Operator.unrest(node)).find((why) => why !== null);
@@ -956,7 +956,7 @@ export class Simulation implements World, FaultyWorld {
     const { history } = this.clients;
     for (const checker of this.#checkers) checker.onHistory?.(history);
     this.tally.add("events", this.events.ran);
-    this.tally.add("slots decided", this.#agreement.decided);
+    this.tally.add("entries decided", this.#agreement.decided);
     this.tally.add("events compared", this.#sameEvents.compared);
     this.tally.add("digests compared", this.#sameState.compared);
     this.tally.add("keys judged", this.#linearizable.judged);

@@ -41,7 +41,7 @@ suite(
       for (const kind of ["grants", "crashes", "leader changes", "partitions"] as const) {
         assert.ok(total.of(kind) > 0, `no run had any ${kind}`);
       }
-      assert.ok(total.of("slots decided") > 500, `${total.of("slots decided")} slots`);
+      assert.ok(total.of("entries decided") > 500, `${total.of("entries decided")} entries`);
       assert.ok(total.of("keys judged") > 10 * total.of("keys left unjudged"));
     });
 

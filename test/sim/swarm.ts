@@ -127,7 +127,7 @@ export interface Swarm {
   readonly slowDiskOdds: number;
   /** Bytes of entries after which a group is checkpointed, and entries kept behind a checkpoint. */
   readonly checkpointBytes: number;
-  readonly keptSlots: number;
+  readonly keptEntries: number;
   readonly turnUs: number;
   /** The rate of clocks is within this of true, which is what the nodes assume. */
   readonly driftPpm: number;
@@ -355,7 +355,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     diskUsMost: random.pick([200, 1_000, 8_000]),
     slowDiskOdds: noisy.includes("disk") ? random.pick([0, 50]) : 0,
     checkpointBytes: random.pick([2_000, 20_000, 4_000_000]),
-    keptSlots: random.pick([0, 8, 200, 8_192]),
+    keptEntries: random.pick([0, 8, 200, 8_192]),
     turnUs: random.pick([0, 50, 300]),
     // Much more than quartz does: a margin that is left out must be wide enough to be seen.
     driftPpm: !clock ? 0 : beyond ? 20_000 : random.pick([20_000, 20_000, 150_000]),

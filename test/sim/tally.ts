@@ -55,7 +55,7 @@ const KINDS = [
   "refused",
   "unknown",
   "timed out",
-  "slots decided",
+  "entries decided",
   "operations applied",
   "holes in a log",
   "void entries",

@@ -7,7 +7,7 @@
  * node         4  the node it happened on, `-` for none
  * group        4  the group, `-` for none
  * event       14  what happened, see {@link TraceKind}
- * a           14  slot, peer, client or count, by the event; `-` for none
+ * a           14  log index, peer, client or count, by the event; `-` for none
  * b           14  ballot, milliseconds, bytes or call, by the event; `-` for none
  * ```
  * Lines are kept as numbers and written only when somebody reads them, so that tracing is nearly
@@ -23,13 +23,13 @@ export const TRACE_KINDS = [
   "suspend", // b ms
   "stall", // b ms
   "role", // a leader, b ballot
-  "propose", // a slot, b bytes
-  "commit", // a slot, b bytes
-  "apply", // a slot, b operations
+  "propose", // a log index, b bytes
+  "commit", // a log index, b bytes
+  "apply", // a log index, b operations
   "durable", // a records, b promises
-  "checkpoint", // a slot
-  "install", // a slot
-  "member", // a slot, b members
+  "checkpoint", // a log index
+  "install", // a log index
+  "member", // a log index, b members
   "send", // a peer, b bytes
   "deliver", // a peer, b bytes
   "drop", // a peer, b bytes

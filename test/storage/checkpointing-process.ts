@@ -62,7 +62,7 @@ const expected = new Map<number, number>();
 let acknowledged = 0;
 let acknowledgedFull = 0;
 let refused = 0;
-let slot = 0;
+let index = 0;
 let full = false;
 
 async function open(): Promise<OpenedStorage> {
@@ -96,9 +96,9 @@ function compare(opened: OpenedStorage): void {
       return decoded?.kind === "string" && decoded.value === value(turn);
     });
   if (!same) console.log(`lost rows: ${expected.size} acknowledged, ${found.size} there`);
-  const [applied, log] = [recovery.checkpoint(0)?.appliedSlot ?? 0, logOf(opened, 1).length];
+  const [applied, log] = [recovery.checkpoint(0)?.appliedIndex ?? 0, logOf(opened, 1).length];
   if (applied !== acknowledged) console.log(`lost checkpoint ${acknowledged}: at ${applied}`);
-  if (log !== slot) console.log(`lost commits: ${log} of ${slot}`);
+  if (log !== index) console.log(`lost commits: ${log} of ${index}`);
 }
 
 let opened = await open();
@@ -130,8 +130,8 @@ for (let turn = 1; turn <= Number(checkpointsText); turn++) {
     refuse(thrown);
   }
   try {
-    await commit(opened.storage, { log: [accepted(1, slot + 1, 1_000)] });
-    slot += 1;
+    await commit(opened.storage, { log: [accepted(1, index + 1, 1_000)] });
+    index += 1;
   } catch (thrown) {
     refuse(thrown);
   }

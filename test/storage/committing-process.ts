@@ -4,8 +4,8 @@
  * `committing-process.ts <folder> <commits> [bytes]` prints one line per event, synchronously:
  * `opened`, `begin <n>`, `done <n>` once commit n is acknowledged, `failed <reason>`,
  * `checkpoint failed <reason>`, `closed`.
- * `commits` 0 means without end. Commit n holds slot n of group n modulo 4 with `bytes` of value and a
- * promise of ballot n; beside the commits go checkpoints of slots that are durable, whose row and meta
+ * `commits` 0 means without end. Commit n holds log index n of group n modulo 4 with `bytes` of value and a
+ * promise of ballot n; beside the commits go checkpoints of log indexes that are durable, whose row and meta
  * tell n, one after the other: whoever reads the folder can see whether each is there as a whole. After
  * a failure the same write is tried again.
  */

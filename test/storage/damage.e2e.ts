@@ -63,16 +63,16 @@ const LOOKS_CUT_OFF: Readonly<Record<string, number>> = {
   "a file that is zeros from somewhere on": TAIL,
 };
 
-/** By group and applied slot: the rows of each checkpoint that {@link make} makes. */
+/** By group and applied log index: the rows of each checkpoint that {@link make} makes. */
 const checkpointed = new Map<string, ReadonlyMap<string, string>>();
 
 /** Takes note of the rows after a checkpoint, which follows the newest one of its group. */
-function remember({ group, appliedSlot, rows }: StateWrite, before: Map<string, string>): void {
+function remember({ group, appliedIndex, rows }: StateWrite, before: Map<string, string>): void {
   for (const { row, bytes } of rows) {
     if (bytes === null) before.delete(`row ${group} ${row}`);
     else before.set(`row ${group} ${row}`, text(bytes));
   }
-  checkpointed.set(`${group} ${appliedSlot}`, new Map(before));
+  checkpointed.set(`${group} ${appliedIndex}`, new Map(before));
 }
 
 /**
@@ -85,8 +85,8 @@ function isEarlierState(whole: Contents, found: Contents): boolean {
   }
   for (let group = 0; group < META.groups; group++) {
     const rows = [...found].filter(([place]) => place.startsWith(`row ${group} `));
-    const slot = found.get(`checkpoint ${group}`) ?? "";
-    const expected = checkpointed.get(`${group} ${slot}`) ?? new Map<string, string>();
+    const index = found.get(`checkpoint ${group}`) ?? "";
+    const expected = checkpointed.get(`${group} ${index}`) ?? new Map<string, string>();
     if (rows.length !== expected.size) return false;
     if (rows.some(([place, value]) => expected.get(place) !== value)) return false;
   }
@@ -110,26 +110,26 @@ async function make(
         await commit(storage, { state: [write] });
         remember(write, held[write.group] ?? new Map<string, string>());
       };
-      for (let slot = 1; slot <= 120; slot++) {
-        const group = slot % META.groups;
-        const rows = Array.from({ length: 12 }, (_, row) => stringRow(slot * 12 + row));
-        const removed = slot > 40 ? [(slot - 40) * 12 + 1, (slot - 40) * 12 + 7] : [];
+      for (let index = 1; index <= 120; index++) {
+        const group = index % META.groups;
+        const rows = Array.from({ length: 12 }, (_, row) => stringRow(index * 12 + row));
+        const removed = index > 40 ? [(index - 40) * 12 + 1, (index - 40) * 12 + 7] : [];
         await commit(storage, {
-          log: [accepted(group, slot, 1_500), accepted((group + 1) % META.groups, slot, 40)],
-          promises: [{ group, ballot: slot * 256 + 1 }],
+          log: [accepted(group, index, 1_500), accepted((group + 1) % META.groups, index, 40)],
+          promises: [{ group, ballot: index * 256 + 1 }],
         });
-        if (slot % 3 > 0) continue;
+        if (index % 3 > 0) continue;
         await save({
-          ...checkpoint(group, slot, rows, removed),
-          cutThrough: Math.max(0, slot - 60),
+          ...checkpoint(group, index, rows, removed),
+          cutThrough: Math.max(0, index - 60),
         });
       }
       await save(checkpoint(3, 121, [stringRow(9_999, "x".repeat(9_000))]));
       await stored((done) => {
         storage.rememberPeer(2, { incarnation: "00ff00ff00ff00ff", boot: 7, session: "0a" }, done);
       });
-      for (let slot = 121; slot <= 120 + TAIL; slot++) {
-        await commit(storage, { log: [accepted(slot % 2, slot, 1_500)] });
+      for (let index = 121; index <= 120 + TAIL; index++) {
+        await commit(storage, { log: [accepted(index % 2, index, 1_500)] });
       }
       copyFolder(closed, crashed);
     },
@@ -147,15 +147,15 @@ async function contentsOf(directory: string): Promise<Contents> {
     for (let group = 0; group < recovery.groups; group++) {
       const checkpointed = recovery.checkpoint(group);
       contents.set(`promise ${group}`, String(promises[group]));
-      contents.set(`checkpoint ${group}`, String(checkpointed?.appliedSlot));
+      contents.set(`checkpoint ${group}`, String(checkpointed?.appliedIndex));
       contents.set(`meta ${group}`, text(checkpointed?.meta ?? new Uint8Array()));
       recovery.rows(group, (row, bytes) => {
         // As `node/recovery.ts` does.
         if (decodeStateRow(bytes)?.row !== row) throw recovery.damage(`row ${row}`, "misplaced");
         contents.set(`row ${group} ${row}`, text(bytes));
       });
-      recovery.log(group, ({ slot, ballot, value }) => {
-        contents.set(`log ${group} ${slot}`, `${ballot} ${text(value)}`);
+      recovery.log(group, ({ index, ballot, value }) => {
+        contents.set(`log ${group} ${index}`, `${ballot} ${text(value)}`);
       });
     }
     return contents;
@@ -186,8 +186,8 @@ async function outcome(directory: string): Promise<StorageOpenError | Contents> 
 
 /** Whether these places are the last few turns, at most `count`, of the folder of a crash. */
 function isTail(places: readonly string[], count: number): boolean {
-  const slots = Array.from({ length: places.length }, (_, back) => 120 + TAIL - back);
-  const expected = slots.map((slot) => `log ${slot % 2} ${slot}`);
+  const indexes = Array.from({ length: places.length }, (_, back) => 120 + TAIL - back);
+  const expected = indexes.map((index) => `log ${index % 2} ${index}`);
   return places.length <= count && expected.every((place) => places.includes(place));
 }
 

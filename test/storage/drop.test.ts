@@ -42,9 +42,9 @@ function contentsOf(opened: OpenedStorage, group: number): object {
   return {
     promise: recovery.promise(group),
     mark: recovery.dropped(group),
-    checkpoint: recovery.checkpoint(group)?.appliedSlot ?? null,
+    checkpoint: recovery.checkpoint(group)?.appliedIndex ?? null,
     rows: [...rowsOf(opened, group).keys()],
-    log: logOf(opened, group).map(({ slot }) => slot),
+    log: logOf(opened, group).map(({ index }) => index),
   };
 }
 
@@ -104,8 +104,8 @@ suite("storage/drop", (test) => {
     withFolder(async (directory) => {
       await withStorage(directory, async ({ storage }) => {
         await commit(storage, { promises: [{ group: 1, ballot: 257 }] });
-        for (let slot = 1; slot <= 7; slot += 1) {
-          await commit(storage, { log: [accepted(1, slot, 40_000)] });
+        for (let index = 1; index <= 7; index += 1) {
+          await commit(storage, { log: [accepted(1, index, 40_000)] });
         }
         assert.is(storage.statistics().segments, 7);
         await stored((done) => storage.drop(MARK, done));
@@ -146,7 +146,7 @@ suite("storage/drop", (test) => {
           install.rows([{ row: 3, bytes: encodeStateRow(stringRow(3)) }], done),
         );
         await stored((done) =>
-          install.finish({ appliedSlot: 9, meta: metaBytes(4), cutThrough: 9 }, done),
+          install.finish({ appliedIndex: 9, meta: metaBytes(4), cutThrough: 9 }, done),
         );
         await commit(storage, { log: [accepted(1, 10)] });
       });

@@ -85,7 +85,7 @@ suite(
             const failure = await failureOf(commit(storage, { state: [checkpoint(0, 2)] }));
             assert.match(failure ?? "", /EIO/);
             const unchanged = storage.openSnapshot(0);
-            assert.is(unchanged?.appliedSlot, 1);
+            assert.is(unchanged?.appliedIndex, 1);
             unchanged?.close();
           });
 
@@ -93,11 +93,11 @@ suite(
           assert.is(read + (view?.next(1_000_000).length ?? 0), rows.length);
           view?.close();
           const next = storage.openSnapshot(0);
-          assert.is(next?.appliedSlot, 2);
+          assert.is(next?.appliedIndex, 2);
           next?.close();
         });
         await withStorage(directory, ({ recovery }) => {
-          assert.is(recovery.checkpoint(0)?.appliedSlot, 2);
+          assert.is(recovery.checkpoint(0)?.appliedIndex, 2);
         });
       }));
 
@@ -105,9 +105,9 @@ suite(
       withFolder(async (directory) => {
         let trace = "";
         await withStorage(directory, async ({ storage }) => {
-          const write = (slot: number): Promise<void> =>
-            commit(storage, { state: [checkpoint(0, slot, [stringRow(1, "x".repeat(900_000))])] });
-          for (let slot = 1; slot <= 5; slot++) await write(slot);
+          const write = (index: number): Promise<void> =>
+            commit(storage, { state: [checkpoint(0, index, [stringRow(1, "x".repeat(900_000))])] });
+          for (let index = 1; index <= 5; index++) await write(index);
           trace = await whileFailing(directory, "fsync:error=EIO:when=1", async () => {
             // The merge comes right after it.
             await write(6);
@@ -115,7 +115,7 @@ suite(
           });
         });
         await withStorage(directory, ({ recovery }) => {
-          assert.is(recovery.checkpoint(0)?.appliedSlot, 7);
+          assert.is(recovery.checkpoint(0)?.appliedIndex, 7);
         });
         assert.match(
           trace,

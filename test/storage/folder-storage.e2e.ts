@@ -65,20 +65,24 @@ async function wholeCommits(directory: string): Promise<number> {
       const log = logOf(opened, group);
       assert.equal(
         log,
-        log.map(({ slot, value }) => accepted(group, slot, value.length)),
+        log.map(({ index, value }) => accepted(group, index, value.length)),
       );
-      assert.is(log.at(-1)?.slot, promise);
-      log.forEach(({ slot }, place) => {
-        assert.is(slot, promise - (log.length - 1 - place) * META.groups, "in order, without gaps");
+      assert.is(log.at(-1)?.index, promise);
+      log.forEach(({ index }, place) => {
+        assert.is(
+          index,
+          promise - (log.length - 1 - place) * META.groups,
+          "in order, without gaps",
+        );
       });
       assert.ok(log.length >= Math.min(50, Math.ceil(promise / META.groups)));
       const checkpointed = recovery.checkpoint(group);
       if (checkpointed === null) continue;
-      const { appliedSlot } = checkpointed;
-      assert.ok(appliedSlot <= promise);
-      assert.equal(Uint8Array.from(checkpointed.meta), metaBytes(appliedSlot));
+      const { appliedIndex } = checkpointed;
+      assert.ok(appliedIndex <= promise);
+      assert.equal(Uint8Array.from(checkpointed.meta), metaBytes(appliedIndex));
       const rows = rowsOf(opened, group);
-      assert.is([...rows.keys()].at(-1), appliedSlot);
+      assert.is([...rows.keys()].at(-1), appliedIndex);
       for (const [row, bytes] of rows) assert.equal(decodeStateRow(bytes), stringRow(row));
     }
     return newest;
@@ -130,12 +134,12 @@ suite(
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           let early = 0;
-          for (let slot = 1; slot <= COMMITS; slot++) {
-            const group = slot % META.groups;
+          for (let index = 1; index <= COMMITS; index++) {
+            const group = index % META.groups;
             const state =
-              slot >= 400 && slot % 400 < META.groups ? [checkpoint(group, slot - 8)] : [];
-            await commit(storage, { log: [accepted(group, slot, 1_000)], state });
-            if (slot === COMMITS / 4) early = bytesIn(directory);
+              index >= 400 && index % 400 < META.groups ? [checkpoint(group, index - 8)] : [];
+            await commit(storage, { log: [accepted(group, index, 1_000)], state });
+            if (index === COMMITS / 4) early = bytesIn(directory);
           }
           const fileBytes = bytesIn(directory);
           const { segments } = storage.statistics();
@@ -146,9 +150,9 @@ suite(
           assert.ok(segments < 20, `${segments} segments`);
         });
         await withStorage(directory, (opened) => {
-          const slots = logOf(opened, 1).map(({ slot }) => slot);
-          assert.is(slots.at(-1), COMMITS - META.groups + 1);
-          assert.ok(slots.length < 300);
+          const indexes = logOf(opened, 1).map(({ index }) => index);
+          assert.is(indexes.at(-1), COMMITS - META.groups + 1);
+          assert.ok(indexes.length < 300);
         });
       }));
 
@@ -214,15 +218,15 @@ suite(
       withFolder(async (directory) => {
         if (!mountSmallDisk(directory, "24m")) return;
         try {
-          let slot = 1;
+          let index = 1;
           /** Makes checkpoints, ever smaller ones, until none finds room. */
           const checkpointUntilFull = async (storage: FolderStorage): Promise<void> => {
             for (let bytes = 1_000_000; bytes >= 1; bytes = Math.floor(bytes / 10)) {
               for (;;) {
-                const row = stringRow(slot + 1, "x".repeat(bytes));
+                const row = stringRow(index + 1, "x".repeat(bytes));
                 try {
-                  await commit(storage, { state: [checkpoint(0, slot + 1, [row])] });
-                  slot += 1;
+                  await commit(storage, { state: [checkpoint(0, index + 1, [row])] });
+                  index += 1;
                 } catch (thrown) {
                   assert.match(String(thrown), /ENOSPC/);
                   break;
@@ -231,7 +235,7 @@ suite(
             }
           };
           await withStorage(directory, async ({ storage }) => {
-            await commit(storage, { log: [accepted(1, 1)], state: [checkpoint(0, slot)] });
+            await commit(storage, { log: [accepted(1, 1)], state: [checkpoint(0, index)] });
             fillDisk(directory);
             await checkpointUntilFull(storage);
           });
@@ -245,7 +249,7 @@ suite(
             }
             await withStorage(directory, async (opened) => {
               // That process may have found room for some of its own.
-              assert.ok(rowsOf(opened, 0).size >= slot - 1, `round ${round}`);
+              assert.ok(rowsOf(opened, 0).size >= index - 1, `round ${round}`);
               await checkpointUntilFull(opened.storage);
             });
           }

@@ -97,9 +97,9 @@ suite(
             [0, 1, 2].map((group) => recovery.promise(group)),
             [513, 769, 0],
           );
-          assert.is(recovery.checkpoint(2)?.appliedSlot, 7);
+          assert.is(recovery.checkpoint(2)?.appliedIndex, 7);
           assert.equal(Uint8Array.from(recovery.checkpoint(2)?.meta ?? []), metaBytes(7));
-          assert.is(recovery.checkpoint(3)?.appliedSlot, 1);
+          assert.is(recovery.checkpoint(3)?.appliedIndex, 1);
           assert.is(recovery.checkpoint(0), null);
         });
       }));
@@ -194,9 +194,9 @@ suite(
           const busyMs = 100;
           let shortestUs = Infinity;
           // One fsync may really be slow.
-          for (let slot = 1; slot <= 20 && shortestUs >= busyMs * 1000; slot += 1) {
+          for (let index = 1; index <= 20 && shortestUs >= busyMs * 1000; index += 1) {
             const beforeUs = storage.statistics().totalCommitUs;
-            const committed = commit(storage, { log: [accepted(0, slot)] });
+            const committed = commit(storage, { log: [accepted(0, index)] });
             Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, busyMs + 1);
             await committed;
             shortestUs = Math.min(shortestUs, storage.statistics().totalCommitUs - beforeUs);

@@ -65,7 +65,7 @@ suite("storage/format", (test) => {
   });
 
   test("a checkpoint round-trips, and a flipped bit in its header is detected", () => {
-    const head = { group: 3, appliedSlot: 2 ** 40, cutThrough: 2 ** 40 - 1, side: 1 as const };
+    const head = { group: 3, appliedIndex: 2 ** 40, cutThrough: 2 ** 40 - 1, side: 1 as const };
     const meta = Uint8Array.of(1, 2, 3);
     const bytes = encodeCheckpoint(head, meta);
 
@@ -93,7 +93,7 @@ suite("storage/format", (test) => {
   });
 
   test("the golden values of formats 2 to 4 decode correctly, and encode to the same bytes", () => {
-    const head = { group: 2, appliedSlot: 1_000_000, cutThrough: 999_000, side: 1 as const };
+    const head = { group: 2, appliedIndex: 1_000_000, cutThrough: 999_000, side: 1 as const };
     const same = <T>(
       name: string,
       value: T,

@@ -47,12 +47,12 @@ async function fill(
   from: number,
   count: number,
 ): Promise<number> {
-  let slot = from;
+  let index = from;
   for (let turn = 0; turn < count * 4; turn++) {
-    await commit(storage, { log: [accepted(group, slot, SEGMENT_BYTES / 4)] });
-    slot += 1;
+    await commit(storage, { log: [accepted(group, index, SEGMENT_BYTES / 4)] });
+    index += 1;
   }
-  return slot;
+  return index;
 }
 
 /** Waits until the log has no segment below `first`. */
@@ -89,7 +89,7 @@ suite(
         for (let start = 0; start < 3; start++) {
           await withStorage(directory, async (opened) => {
             assert.equal(
-              logOf(opened, 0).map(({ slot }) => slot),
+              logOf(opened, 0).map(({ index }) => index),
               Array.from({ length: 20 + start }, (_, place) => place + 1),
             );
             await commit(opened.storage, { log: [accepted(0, 21 + start)] });
@@ -147,10 +147,10 @@ suite(
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { log: [accepted(2, 7), accepted(2, 8), accepted(0, 1)] });
           await commit(storage, { log: [newer], promises: [{ group: 2, ballot: 513 }] });
-          for (let slot = 2; slot < 40; slot++) {
+          for (let index = 2; index < 40; index++) {
             await commit(storage, {
-              log: [accepted(0, slot, SEGMENT_BYTES / 4)],
-              state: [checkpoint(0, slot - 1)],
+              log: [accepted(0, index, SEGMENT_BYTES / 4)],
+              state: [checkpoint(0, index - 1)],
             });
           }
           await untilDeleted(directory, 5);
@@ -159,11 +159,11 @@ suite(
         await withStorage(directory, (opened) => {
           const log = logOf(opened, 2);
           assert.equal(
-            log.find(({ slot }) => slot === 8),
+            log.find(({ index }) => index === 8),
             accepted(2, 8),
           );
           assert.equal(
-            log.filter(({ slot }) => slot === 7).at(-1),
+            log.filter(({ index }) => index === 7).at(-1),
             newer,
             "the highest ballot is last",
           );
@@ -237,7 +237,7 @@ suite(
             await commit(opened.storage, { log: [accepted(0, 9, 5)] });
           });
           await withStorage(directory, (opened) => {
-            assert.is(logOf(opened, 0).at(-1)?.slot, 9);
+            assert.is(logOf(opened, 0).at(-1)?.index, 9);
             assert.is(logOf(opened, 0).length, kept + 1);
           });
         }
@@ -348,28 +348,28 @@ suite(
     test("commits go on while a large checkpoint is being written, and both are there afterwards", () =>
       withFolder(async (directory) => {
         const rows = Array.from({ length: 100_000 }, (_, row) => stringRow(row));
-        let [during, slot, appliedSlot] = [0, 0, 0];
+        let [during, index, appliedIndex] = [0, 0, 0];
         await withStorage(directory, async ({ storage }) => {
           // On a busy machine one flush may take as long as a checkpoint; commits that wait for it would every time.
-          while (during <= 3 && appliedSlot < 5) {
+          while (during <= 3 && appliedIndex < 5) {
             const progress = { checkpointed: false };
-            appliedSlot += 1;
+            appliedIndex += 1;
             const done = stored((callback) => {
-              storage.checkpoint(checkpoint(1, appliedSlot, rows), callback);
+              storage.checkpoint(checkpoint(1, appliedIndex, rows), callback);
             }).then(() => {
               progress.checkpointed = true;
             });
             for (during = 0; !progress.checkpointed; during++) {
-              slot += 1;
-              await commit(storage, { log: [accepted(0, slot)] });
+              index += 1;
+              await commit(storage, { log: [accepted(0, index)] });
             }
             await done;
           }
         });
         assert.ok(during > 3, `${during} commits`);
         await withStorage(directory, (opened) => {
-          assert.is(logOf(opened, 0).length, slot);
-          assert.is(opened.recovery.checkpoint(1)?.appliedSlot, appliedSlot);
+          assert.is(logOf(opened, 0).length, index);
+          assert.is(opened.recovery.checkpoint(1)?.appliedIndex, appliedIndex);
         });
       }));
 

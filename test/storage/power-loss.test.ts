@@ -164,7 +164,7 @@ suite(
         apply(disk, DATA_FILE, flushed);
 
         await withStorage(disk, ({ recovery }) => {
-          assert.is(recovery.checkpoint(0)?.appliedSlot, 2);
+          assert.is(recovery.checkpoint(0)?.appliedIndex, 2);
         });
       }));
 
@@ -188,7 +188,7 @@ suite(
           copyFolder(disk, after);
           apply(after, DATA_FILE, [...flushed.filter(({ flush }) => flush < write.flush), write]);
           await withStorage(after, ({ recovery }) => {
-            assert.ok((recovery.checkpoint(0)?.appliedSlot ?? 0) >= 1, `write ${index}`);
+            assert.ok((recovery.checkpoint(0)?.appliedIndex ?? 0) >= 1, `write ${index}`);
           });
         }
       }));
@@ -211,7 +211,7 @@ suite(
 
         const flushed = await flushedDuring(() =>
           withStorage(cache, ({ recovery }) => {
-            assert.is(recovery.checkpoint(0)?.appliedSlot, 1);
+            assert.is(recovery.checkpoint(0)?.appliedIndex, 1);
           }),
         );
 
@@ -221,7 +221,7 @@ suite(
           copyFolder(disk, after);
           apply(after, DATA_FILE, flushed.slice(0, count));
           await withStorage(after, ({ recovery }) => {
-            assert.is(recovery.checkpoint(0)?.appliedSlot, 1, `${count} writes`);
+            assert.is(recovery.checkpoint(0)?.appliedIndex, 1, `${count} writes`);
           });
         }
       }));

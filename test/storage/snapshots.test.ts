@@ -77,7 +77,7 @@ suite(
           const newest = storage.openSnapshot(1);
           const rest = pages(view, 1_000);
 
-          assert.is(view.appliedSlot, 5);
+          assert.is(view.appliedIndex, 5);
           assert.equal(view.meta, metaBytes(5));
           assert.ok(rest.length > 10, "several pages");
           for (const page of rest) {
@@ -88,7 +88,7 @@ suite(
             [...first, ...rest.flat()],
             ROWS.map((stateRow) => ({ row: stateRow.row, bytes: encodeStateRow(stateRow) })),
           );
-          assert.is(newest?.appliedSlot, 10);
+          assert.is(newest?.appliedIndex, 10);
           assert.is(newest?.next(1e9).length, 490);
           view.close();
           view.close();
@@ -154,7 +154,7 @@ suite(
           await put(install, storedRows(21, 30, "theirs"));
           await end(install, 100);
           const view = storage.openSnapshot(1);
-          assert.is(view?.appliedSlot, 100);
+          assert.is(view?.appliedIndex, 100);
           assert.is(view?.next(1e9).length, 21);
           view?.close();
 
@@ -169,7 +169,7 @@ suite(
             Array.from({ length: 21 }, (_, place) => place + 11),
           );
           assert.equal(rows.get(20), encodeStateRow(stringRow(20, "theirs")));
-          assert.is(opened.recovery.checkpoint(1)?.appliedSlot, 101);
+          assert.is(opened.recovery.checkpoint(1)?.appliedIndex, 101);
           assert.equal(logOf(opened, 1), []);
           assert.equal([...rowsOf(opened, 0).keys()], [7], "other groups keep theirs");
         });
@@ -183,7 +183,7 @@ suite(
         });
         await withStorage(directory, (opened) => {
           assert.equal(logOf(opened, 2), [accepted(2, 101)]);
-          assert.is(opened.recovery.checkpoint(2)?.appliedSlot, 100);
+          assert.is(opened.recovery.checkpoint(2)?.appliedIndex, 100);
         });
       }));
 
@@ -215,7 +215,7 @@ suite(
               const installed = step === "the end";
               assert.is(rowsOf(opened, group).size, installed ? 20 : had ? ROWS.length : 0);
               const applied = installed ? 100 : had ? 5 : undefined;
-              assert.is(opened.recovery.checkpoint(group)?.appliedSlot, applied);
+              assert.is(opened.recovery.checkpoint(group)?.appliedIndex, applied);
             }
             // What was left of it does not get into the next one.
             for (const { group } of cases) {
@@ -227,7 +227,7 @@ suite(
           await withStorage(directory, (opened) => {
             for (const { group } of cases) {
               assert.equal([...rowsOf(opened, group).keys()], [15, 16]);
-              assert.is(opened.recovery.checkpoint(group)?.appliedSlot, 200);
+              assert.is(opened.recovery.checkpoint(group)?.appliedIndex, 200);
             }
           });
         }));
@@ -261,8 +261,8 @@ suite(
           await put(install, storedRows(1, 10, "theirs"));
           await commit(storage, { log: [accepted(1, 1)], state: [checkpoint(1, 1)] });
           await end(install, 9);
-          assert.is(storage.openSnapshot(0)?.appliedSlot, 9);
-          assert.is(storage.openSnapshot(1)?.appliedSlot, 1);
+          assert.is(storage.openSnapshot(0)?.appliedIndex, 9);
+          assert.is(storage.openSnapshot(1)?.appliedIndex, 1);
         }),
       ));
   },
@@ -277,10 +277,10 @@ function put(install: SnapshotInstall, rows: readonly StoredRow[]): Promise<void
 
 function end(
   install: SnapshotInstall,
-  appliedSlot: number,
-  cutThrough = appliedSlot,
+  appliedIndex: number,
+  cutThrough = appliedIndex,
 ): Promise<void> {
   return stored((done) => {
-    install.finish({ appliedSlot, meta: metaBytes(appliedSlot), cutThrough }, done);
+    install.finish({ appliedIndex, meta: metaBytes(appliedIndex), cutThrough }, done);
   });
 }

@@ -91,11 +91,11 @@ export function copyFolder(from: string, to: string): void {
   }
 }
 
-/** A record whose value tells its group and slot. */
-export function accepted(group: number, slot: number, size = 16): AcceptedRecord {
+/** A record whose value tells its group and log index. */
+export function accepted(group: number, index: number, size = 16): AcceptedRecord {
   const value = new Uint8Array(size);
-  for (let index = 0; index < size; index++) value[index] = (group * 31 + slot * 7 + index) & 0xff;
-  return { group, slot, ballot: 257, value };
+  for (let at = 0; at < size; at++) value[at] = (group * 31 + index * 7 + at) & 0xff;
+  return { group, index, ballot: 257, value };
 }
 
 /** A state row as the machine's codec makes it. */
@@ -134,18 +134,18 @@ export function metaBytes(nextRow: number): Uint8Array {
   });
 }
 
-/** A checkpoint of a group: these rows, those removed, and the log cut through the applied slot. */
+/** A checkpoint of a group: these rows, those removed, and the log cut through the applied log index. */
 export function checkpoint(
   group: number,
-  appliedSlot: number,
+  appliedIndex: number,
   rows: readonly StateRow[] = [],
   removed: readonly number[] = [],
 ): StateWrite {
   return {
     group,
-    appliedSlot,
-    cutThrough: appliedSlot,
-    meta: metaBytes(appliedSlot),
+    appliedIndex,
+    cutThrough: appliedIndex,
+    meta: metaBytes(appliedIndex),
     rows: [
       ...rows.map((row) => ({ row: row.row, bytes: encodeStateRow(row) })),
       ...removed.map((row) => ({ row, bytes: null })),
@@ -172,8 +172,8 @@ export function commitNumber(number: number, bytes: number): Writes {
 /** All records of a group. */
 export function logOf({ recovery }: OpenedStorage, group: number): AcceptedRecord[] {
   const records: AcceptedRecord[] = [];
-  recovery.log(group, ({ slot, ballot, value }) => {
-    records.push({ group, slot, ballot, value: Uint8Array.from(value) });
+  recovery.log(group, ({ index, ballot, value }) => {
+    records.push({ group, index, ballot, value: Uint8Array.from(value) });
   });
   return records;
 }

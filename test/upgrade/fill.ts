@@ -10,17 +10,17 @@ import type { OpenedStorage } from "../../src/storage/folder-storage.ts";
 import { accepted, checkpoint, commit, metaBytes, stored, stringRow } from "../storage/support.ts";
 
 export async function fill({ storage }: OpenedStorage): Promise<void> {
-  for (let slot = 1; slot <= 60; slot++) {
-    const group = slot % 3;
-    const large = slot % 10 === 0 ? 70_000 : 60;
+  for (let index = 1; index <= 60; index++) {
+    const group = index % 3;
+    const large = index % 10 === 0 ? 70_000 : 60;
     const rows = Array.from({ length: 150 }, (_, row) =>
-      stringRow(slot * 100 + row, `${slot}-`.repeat(row === 7 ? large : 5)),
+      stringRow(index * 100 + row, `${index}-`.repeat(row === 7 ? large : 5)),
     );
-    const removed = slot > 20 ? [(slot - 18) * 100 + 1, (slot - 18) * 100 + 7] : [];
+    const removed = index > 20 ? [(index - 18) * 100 + 1, (index - 18) * 100 + 7] : [];
     await commit(storage, {
-      log: [accepted(group, slot, 200), accepted(3, slot, 40)],
-      promises: [{ group, ballot: slot * 256 + 1 }],
-      state: [{ ...checkpoint(group, slot, rows, removed), cutThrough: Math.max(0, slot - 9) }],
+      log: [accepted(group, index, 200), accepted(3, index, 40)],
+      promises: [{ group, ballot: index * 256 + 1 }],
+      state: [{ ...checkpoint(group, index, rows, removed), cutThrough: Math.max(0, index - 9) }],
     });
   }
   const theirs = (from: number, to: number): { row: number; bytes: Uint8Array }[] =>
@@ -33,7 +33,7 @@ export async function fill({ storage }: OpenedStorage): Promise<void> {
     finished.rows(theirs(10, 900), done);
   });
   await stored((done) => {
-    finished.finish({ appliedSlot: 90, meta: metaBytes(90), cutThrough: 90 }, done);
+    finished.finish({ appliedIndex: 90, meta: metaBytes(90), cutThrough: 90 }, done);
   });
   const unfinished = storage.install(2);
   await stored((done) => {

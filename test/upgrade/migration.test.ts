@@ -30,13 +30,13 @@ function unpack(name: string, scratch: string): string {
 function contentsOf(opened: OpenedStorage): string {
   const { recovery, storage } = opened;
   const groups = Array.from({ length: META.groups }, (_, group) => {
-    const { appliedSlot = 0, meta = [] } = recovery.checkpoint(group) ?? {};
+    const { appliedIndex = 0, meta = [] } = recovery.checkpoint(group) ?? {};
     const rows = [...rowsOf(opened, group)].map(([row, bytes]) => [
       row,
       Buffer.from(bytes).toString("latin1"),
     ]);
     const log = logOf(opened, group).map((record) => ({ ...record, value: [...record.value] }));
-    return { appliedSlot, meta: [...meta], rows, log, promise: recovery.promise(group) };
+    return { appliedIndex, meta: [...meta], rows, log, promise: recovery.promise(group) };
   });
   return JSON.stringify([groups, [...storage.peerStarts()]]);
 }
@@ -153,7 +153,7 @@ suite(
         const before = readFileSync(join(old, LMDB_FILE));
 
         const folder = await openFolder({ directory: old, create: META });
-        assert.is(scan(folder).recovery.checkpoint(0)?.appliedSlot, 60);
+        assert.is(scan(folder).recovery.checkpoint(0)?.appliedIndex, 60);
         folder.close();
 
         assert.equal(

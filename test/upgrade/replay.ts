@@ -1,5 +1,5 @@
 /** What a data folder holds: the state of each group after all of its log. */
-import type { Slot } from "../../src/base/ids.ts";
+import type { LogIndex } from "../../src/base/ids.ts";
 import type { AcceptedRecord } from "../../src/base/ports.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
@@ -15,8 +15,9 @@ import { scan } from "../../src/storage/recovery.ts";
 import { decodeEntry } from "../../src/wire/entry-codec.ts";
 
 export interface GroupState {
-  readonly checkpoint: Slot;
-  readonly slot: Slot;
+  readonly checkpoint: LogIndex;
+  /** The last applied log index, under the name that the recordings use. */
+  readonly slot: LogIndex;
   readonly digest: string;
   readonly waiters: number;
   readonly sessions: number;
@@ -41,14 +42,14 @@ export async function replay(directory: string): Promise<readonly GroupState[]> 
         machine: { groups, scripts, commands: machineCommands },
         initialMembers: [1, 2, 3].map((member) => ({ id: member, voter: true, address: "" })),
       });
-      const checkpoint = machine.appliedSlot;
-      const log = new Map<Slot, AcceptedRecord>();
-      recovery.log(id, (record) => log.set(record.slot, record));
-      for (const { slot, value } of [...log.values()].sort((a, b) => a.slot - b.slot)) {
-        if (slot <= checkpoint || value.length === 0 || isMembersValue(value)) continue;
+      const checkpoint = machine.appliedIndex;
+      const log = new Map<LogIndex, AcceptedRecord>();
+      recovery.log(id, (record) => log.set(record.index, record));
+      for (const { index, value } of [...log.values()].sort((a, b) => a.index - b.index)) {
+        if (index <= checkpoint || value.length === 0 || isMembersValue(value)) continue;
         const entry = decodeEntry(value);
-        if (entry === null) throw new Error(`slot ${slot} of group ${id} is no entry`);
-        machine.apply(entry, slot);
+        if (entry === null) throw new Error(`log index ${index} of group ${id} is no entry`);
+        machine.apply(entry, index);
       }
       const clocks = { nowMs: machine.nowMs, wallMs: 0 };
       const everything = {
@@ -62,7 +63,7 @@ export async function replay(directory: string): Promise<readonly GroupState[]> 
       const { version } = machine.inspect.ownership.facts;
       return {
         checkpoint,
-        slot: machine.appliedSlot,
+        slot: machine.appliedIndex,
         digest: machine.digest(),
         waiters: machine.inspect.waiterCount,
         sessions: machine.inspect.sessionCount,

@@ -66,7 +66,7 @@ export function execute(machine: Machine, bytes: string): Result & { readonly va
   const entry = present(decodeEntry(Buffer.from(bytes, "hex")), "the entry is readable");
   const operation = operationOf({ entry: bytes });
   const value = isWrite(operation)
-    ? (machine.apply(entry, machine.appliedSlot + 1)[0] ?? null)
+    ? (machine.apply(entry, machine.appliedIndex + 1)[0] ?? null)
     : machine.read(operation, entry);
   const ended = (isWrite(operation) ? outcomesOf(machine) : []).map(
     ({ session, request, reply }) => [session, request, reply],
@@ -78,7 +78,7 @@ export function execute(machine: Machine, bytes: string): Result & { readonly va
 export function restore(steps: readonly Step[], group: number): Machine {
   const disk = new Disk();
   for (const step of steps.filter((each) => each.group === group)) {
-    if (isWrite(operationOf(step))) disk.appliedSlot += 1;
+    if (isWrite(operationOf(step))) disk.appliedIndex += 1;
     disk.meta = present(decodeGroupMeta(Buffer.from(step.meta, "hex")), "it is readable").machine;
     for (const bytes of step.changedRows) {
       const row = present(decodeStateRow(Buffer.from(bytes, "hex")), "the row is readable");

@@ -11,7 +11,7 @@ import { bitFlips, truncations } from "./damage.ts";
 const record = fc.record(
   {
     group: fc.nat({ max: 4096 }),
-    slot: fc.maxSafeNat(),
+    index: fc.maxSafeNat(),
     ballot: fc.maxSafeNat(),
     value: fc.uint8Array({ maxLength: 200 }),
   },
@@ -19,14 +19,14 @@ const record = fc.record(
 );
 
 const goldenRecords: readonly AcceptedRecord[] = [
-  { group: 0, slot: 1, ballot: 257, value: released("log-v1/entry") },
-  { group: 7, slot: 2 ** 40, ballot: 2 ** 53 - 1, value: Uint8Array.of(1, 2, 3) },
-  { group: 7, slot: 2 ** 40 + 1, ballot: 2 ** 53 - 1, value: new Uint8Array(0) },
+  { group: 0, index: 1, ballot: 257, value: released("log-v1/entry") },
+  { group: 7, index: 2 ** 40, ballot: 2 ** 53 - 1, value: Uint8Array.of(1, 2, 3) },
+  { group: 7, index: 2 ** 40 + 1, ballot: 2 ** 53 - 1, value: new Uint8Array(0) },
 ];
 
 const small: readonly AcceptedRecord[] = [
-  { group: 3, slot: 300, ballot: 257, value: Uint8Array.of(9, 8, 7) },
-  { group: 0, slot: 1, ballot: 257, value: new Uint8Array(0) },
+  { group: 3, index: 300, ballot: 257, value: Uint8Array.of(9, 8, 7) },
+  { group: 0, index: 1, ballot: 257, value: new Uint8Array(0) },
 ];
 
 function pack(sequence: number, records: readonly AcceptedRecord[]): Uint8Array {
@@ -80,7 +80,7 @@ suite("wire/log-codec", (test) => {
     }
   });
 
-  test("a damaged record is named by group and slot", () => {
+  test("a damaged record is named by group and log index", () => {
     const bytes = pack(5, small).slice();
     bytes[bytes.indexOf(9)] = 10;
 
@@ -104,7 +104,7 @@ suite("wire/log-codec", (test) => {
 
   test("a large turn is whole", () => {
     const value = Uint8Array.from({ length: 300_000 }, (_, index) => index & 0xff);
-    const records = [1, 2, 3].map((slot) => ({ group: 1, slot, ballot: 257, value }));
+    const records = [1, 2, 3].map((index) => ({ group: 1, index, ballot: 257, value }));
 
     assert.equal(decodeTurn(pack(9, records).slice()), { sequence: 9, records });
     assert.equal(decodeTurn(pack(10, small).slice()), { sequence: 10, records: small });

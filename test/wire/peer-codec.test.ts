@@ -103,7 +103,7 @@ suite("wire/peer-codec", (test) => {
 
   test("values, rows and meta are copied when written, and views into the body when read", () => {
     const value = Uint8Array.of(1, 2, 3);
-    const bytes = encode(consensus({ kind: "accept", ballot, slot: 1, value, chosen: 0 }));
+    const bytes = encode(consensus({ kind: "accept", ballot, index: 1, value, chosen: 0 }));
     value[0] = 9;
 
     const [message] = decodePeerBody(bytes) as PeerMessage[];
@@ -135,14 +135,14 @@ suite("wire/peer-codec", (test) => {
   });
 
   test("frequent messages are short", () => {
-    const slot = 1_000_000;
+    const index = 1_000_000;
     const sizes = {
       accept: encode(
-        consensus({ kind: "accept", ballot, slot, value: new Uint8Array(100), chosen: slot - 1 }),
+        consensus({ kind: "accept", ballot, index, value: new Uint8Array(100), chosen: index - 1 }),
       ).length,
-      accepted: encode(consensus({ kind: "accepted", ballot, slot })).length,
+      accepted: encode(consensus({ kind: "accepted", ballot, index })).length,
       heartbeat: encode(
-        consensus({ kind: "heartbeat", ballot, round: 10_000, sentMs: 1e6 + 0.25, chosen: slot }),
+        consensus({ kind: "heartbeat", ballot, round: 10_000, sentMs: 1e6 + 0.25, chosen: index }),
       ).length,
       forward: encode(forward).length,
     };
@@ -224,20 +224,20 @@ suite("wire/peer-codec", (test) => {
 
   test("what no node says is refused: it would end its receiver or keep it busy", () => {
     const value = new Uint8Array(0);
-    const page = { from: 5, entries: [{ slot: 7, ballot, value }] };
+    const page = { from: 5, entries: [{ index: 7, ballot, value }] };
     const bad: PeerMessage[] = [
-      consensus({ kind: "accepted", ballot: 0, slot: 1 }),
-      consensus({ kind: "accepted", ballot: 256, slot: 1 }),
-      consensus({ kind: "accepted", ballot: 255, slot: 1 }),
-      consensus({ kind: "accepted", ballot: 2 ** 53 - 1, slot: 1 }),
-      consensus({ kind: "accepted", ballot, slot: 0 }),
-      consensus({ kind: "accepted", ballot, slot: 2 ** 53 - 1 }),
+      consensus({ kind: "accepted", ballot: 0, index: 1 }),
+      consensus({ kind: "accepted", ballot: 256, index: 1 }),
+      consensus({ kind: "accepted", ballot: 255, index: 1 }),
+      consensus({ kind: "accepted", ballot: 2 ** 53 - 1, index: 1 }),
+      consensus({ kind: "accepted", ballot, index: 0 }),
+      consensus({ kind: "accepted", ballot, index: 2 ** 53 - 1 }),
       consensus({ kind: "learn", from: 0 }),
       consensus({ kind: "probe-ack", ballot, granted: true, promised: 512, chosen: 0 }),
       consensus({ kind: "promise", ballot, ...page, next: 7 }),
       consensus({ kind: "promise", ballot, from: 5, entries: [], next: 4 }),
       consensus({ ...page, kind: "learned", from: 2 ** 53 - 9, entries: [], chosen: 1, cut: 0 }),
-      { kind: "snapshot-request", group: GROUPS_MAX, slot: 1 },
+      { kind: "snapshot-request", group: GROUPS_MAX, index: 1 },
       { ...forward, read: true },
     ];
     for (const message of bad) {
@@ -254,14 +254,14 @@ suite("wire/peer-codec", (test) => {
   test("a leader above 255, rows out of order, a page out of order are bugs of who writes them", () => {
     const value = new Uint8Array(0);
     const entries = [
-      { slot: 7, ballot, value },
-      { slot: 6, ballot, value },
+      { index: 7, ballot, value },
+      { index: 6, ballot, value },
     ];
     const rows = [
       { row: 2, bytes: value },
       { row: 2, bytes: value },
     ];
-    const chunk = { kind: "snapshot-chunk", group: 0, transfer: 1, appliedSlot: 1 } as const;
+    const chunk = { kind: "snapshot-chunk", group: 0, transfer: 1, appliedIndex: 1 } as const;
     const bad: PeerMessage[] = [
       {
         kind: "forwarded",

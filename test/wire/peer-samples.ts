@@ -15,8 +15,8 @@ type Fields = Readonly<Record<string, fc.Arbitrary<unknown>>>;
 const plain = { noNullPrototype: true };
 
 const counted = fc.nat({ max: 2 ** 31 - 1 });
-const slot = fc.oneof(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 1, max: 2 ** 50 }));
-const slotOrNone = fc.oneof(fc.constant(0), slot);
+const index = fc.oneof(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 1, max: 2 ** 50 }));
+const indexOrNone = fc.oneof(fc.constant(0), index);
 const ballot = fc
   .tuple(fc.integer({ min: 1, max: 2 ** 40 }), fc.integer({ min: 1, max: 255 }))
   .map(([round, node]) => round * 256 + node);
@@ -28,14 +28,14 @@ const ms = fc
 const monotonicMs = ms.map(Math.abs);
 const sequence = fc.maxSafeNat();
 
-/** A page of entries from a slot on, and the slot after the last. */
+/** A page of entries from a log index on, and the log index after the last. */
 const page = fc
-  .tuple(slot, fc.array(fc.tuple(fc.nat({ max: 300 }), ballot, bytes), { maxLength: 5 }))
+  .tuple(index, fc.array(fc.tuple(fc.nat({ max: 300 }), ballot, bytes), { maxLength: 5 }))
   .map(([from, parts]) => {
     const entries: AcceptedEntry[] = [];
     let next = from;
     for (const [gap, of, value] of parts) {
-      entries.push({ slot: next + gap, ballot: of, value });
+      entries.push({ index: next + gap, ballot: of, value });
       next += gap + 1;
     }
     return { from, entries, next };
@@ -44,21 +44,21 @@ const page = fc
 /** The fields of each kind; a kind without a generator does not compile. */
 const consensusFields: { readonly [Kind in PaxosMessage["kind"]]: Fields } = {
   probe: { ballot },
-  "probe-ack": { ballot, granted: fc.boolean(), promised: ballotOrNone, chosen: slotOrNone },
-  prepare: { ballot, from: slot, released: ballotOrNone },
+  "probe-ack": { ballot, granted: fc.boolean(), promised: ballotOrNone, chosen: indexOrNone },
+  prepare: { ballot, from: index, released: ballotOrNone },
   promise: { ballot },
-  accept: { ballot, slot, value: bytes, chosen: slotOrNone },
-  accepted: { ballot, slot },
-  heartbeat: { ballot, round: counted, sentMs: monotonicMs, chosen: slotOrNone },
-  "heartbeat-ack": { ballot, round: counted, sentMs: monotonicMs, chosen: slotOrNone },
+  accept: { ballot, index, value: bytes, chosen: indexOrNone },
+  accepted: { ballot, index },
+  heartbeat: { ballot, round: counted, sentMs: monotonicMs, chosen: indexOrNone },
+  "heartbeat-ack": { ballot, round: counted, sentMs: monotonicMs, chosen: indexOrNone },
   nack: {
     ballot,
     reason: fc.constantFrom("ballot", "lease", "cut"),
     promised: ballotOrNone,
-    cut: slotOrNone,
+    cut: indexOrNone,
   },
-  learn: { from: slot },
-  learned: { chosen: slotOrNone, cut: slotOrNone },
+  learn: { from: index },
+  learned: { chosen: indexOrNone, cut: indexOrNone },
   handover: { ballot },
 };
 
@@ -97,8 +97,8 @@ const peerFields: { readonly [Kind in PeerMessage["kind"]]: Fields } = {
     reply,
     leader: fc.nat({ max: 255 }),
   },
-  "snapshot-request": { group, slot: slotOrNone },
-  "snapshot-chunk": { group, transfer: sequence, appliedSlot: slot, rows, last: fc.boolean() },
+  "snapshot-request": { group, index: indexOrNone },
+  "snapshot-chunk": { group, transfer: sequence, appliedIndex: index, rows, last: fc.boolean() },
   "snapshot-ack": { group, transfer: sequence, index: counted },
   admin: { id: sequence, args: fc.array(text, { maxLength: 4 }) },
   "log-end": { logEnd: sequence },
@@ -146,10 +146,10 @@ export function peerMessageOf(kind: PeerMessage["kind"]): fc.Arbitrary<PeerMessa
     return whole as unknown as fc.Arbitrary<PeerMessage>;
   }
   if (kind === "snapshot-chunk") {
-    const whole = fc.tuple(parts, fc.nat({ max: 3 }), bytes).map(([rest, index, meta]) => ({
+    const whole = fc.tuple(parts, fc.nat({ max: 3 }), bytes).map(([rest, chunk, meta]) => ({
       ...rest,
-      index,
-      meta: index === 0 ? meta : new Uint8Array(0),
+      index: chunk,
+      meta: chunk === 0 ? meta : new Uint8Array(0),
     }));
     return whole as unknown as fc.Arbitrary<PeerMessage>;
   }
@@ -176,14 +176,14 @@ export const goldenBody: readonly PeerMessage[] = [
         ballot: ballots.ballot,
         from: 70,
         entries: [
-          { slot: 70, ballot: 257, value: VALUE },
-          { slot: 75, ballot: ballots.ballot, value: new Uint8Array(0) },
+          { index: 70, ballot: 257, value: VALUE },
+          { index: 75, ballot: ballots.ballot, value: new Uint8Array(0) },
         ],
         next: 90,
       },
       { kind: "promise", ballot: ballots.ballot, from: 70, entries: [], next: 0 },
-      { kind: "accept", ballot: ballots.ballot, slot: 2 ** 40, value: VALUE, chosen: 2 ** 40 - 1 },
-      { kind: "accepted", ballot: ballots.ballot, slot: 2 ** 40 },
+      { kind: "accept", ballot: ballots.ballot, index: 2 ** 40, value: VALUE, chosen: 2 ** 40 - 1 },
+      { kind: "accepted", ballot: ballots.ballot, index: 2 ** 40 },
       { kind: "heartbeat", ballot: ballots.ballot, round: 300, sentMs: 86_400_000.25, chosen: 9 },
       { kind: "heartbeat-ack", ballot: ballots.ballot, round: 300, sentMs: 0.5, chosen: 8 },
       { kind: "nack", ...ballots, reason: "ballot", cut: 0 },
@@ -193,13 +193,13 @@ export const goldenBody: readonly PeerMessage[] = [
       {
         kind: "learned",
         from: 41,
-        entries: [{ slot: 41, ballot: 257, value: VALUE }],
+        entries: [{ index: 41, ballot: 257, value: VALUE }],
         chosen: 90,
         cut: 20,
       },
       { kind: "handover", ballot: ballots.ballot },
     ] as const satisfies readonly PaxosMessage[]
-  ).map((message, index) => ({ kind: "paxos", group: index, message }) as const),
+  ).map((message, group) => ({ kind: "paxos", group, message }) as const),
   {
     kind: "forward",
     group: 1_023,
@@ -242,13 +242,13 @@ export const goldenBody: readonly PeerMessage[] = [
     reply: errorReply("TRYAGAIN not the leader"),
     leader: 255,
   },
-  { kind: "snapshot-request", group: 2, slot: 500 },
+  { kind: "snapshot-request", group: 2, index: 500 },
   {
     kind: "snapshot-chunk",
     group: 2,
     transfer: 9,
     index: 0,
-    appliedSlot: 600,
+    appliedIndex: 600,
     meta: Uint8Array.of(1, 2, 3),
     rows: [
       { row: 1, bytes: Uint8Array.of(4, 5) },
@@ -261,7 +261,7 @@ export const goldenBody: readonly PeerMessage[] = [
     group: 2,
     transfer: 9,
     index: 1,
-    appliedSlot: 600,
+    appliedIndex: 600,
     meta: new Uint8Array(0),
     rows: [],
     last: true,

@@ -118,7 +118,13 @@ export const sampleSummary: SummaryMessage = {
   group: 3,
   figures: {
     ...{ ballot: 1_283, leaseMs: 600, members: [{ id: 3, address: "c:7000", voter: true }] },
-    ...{ clusterNodes: [3, 4], refusesWrites: false, level: 6, chosenSlot: 501, appliedSlot: 500 },
+    ...{
+      clusterNodes: [3, 4],
+      refusesWrites: false,
+      level: 6,
+      chosenIndex: 501,
+      appliedIndex: 500,
+    },
     ...{ nowMs: 1_000.5, lockVersion: 540, stateBytes: 4_096, entryBytesMax: 2 ** 30 },
     ...{ waiterCount: 2, deadlockLook: 1, expiredKeys: 3, keyspaceHits: 4, keyspaceMisses: 5 },
   },

@@ -187,11 +187,11 @@ function leaseText({ members }: ViewGroup, leaseMs: number | null): string {
 /** `n3 0` normally, or the progress of a future voter: `n4 catching up, 1200 of 4800 (25 %)`. */
 function memberText(
   { node, voter, chosenSlot, behind }: ViewMember,
-  { chosenSlot: leaderSlot, hosts }: ViewGroup,
+  { chosenSlot: leaderIndex, hosts }: ViewGroup,
 ): string {
   if (voter || hosts?.includes(node) === false) return `n${node} ${behind ?? "?"}`;
   if (chosenSlot === null) return `n${node} catching up, no progress reported yet`;
   const percent =
-    leaderSlot === 0 ? 100 : Math.floor((Math.min(chosenSlot, leaderSlot) / leaderSlot) * 100);
-  return `n${node} catching up, ${chosenSlot} of ${leaderSlot} (${percent} %)`;
+    leaderIndex === 0 ? 100 : Math.floor((Math.min(chosenSlot, leaderIndex) / leaderIndex) * 100);
+  return `n${node} catching up, ${chosenSlot} of ${leaderIndex} (${percent} %)`;
 }

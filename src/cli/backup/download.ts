@@ -56,9 +56,9 @@ export async function download(
   const begun = await client.call("PAXOS.BACKUP", "BEGIN", ...(allowsPartial ? ["PARTIAL"] : []));
   if (isErrorReply(begun)) throw beginFailure(begun.text);
   const [clusterId, foundingGroups, level, snapshots, missing] = begun as unknown as BeginReply;
-  const groups = snapshots.map(([id, snapshot, appliedSlot, wallMs, text]) => {
+  const groups = snapshots.map(([id, snapshot, appliedIndex, wallMs, text]) => {
     const meta = Buffer.from(text, "latin1");
-    return { id, snapshot, appliedSlot, wallMs, meta, machine: machineMeta(meta) };
+    return { id, snapshot, appliedIndex, wallMs, meta, machine: machineMeta(meta) };
   });
   const readings = new Set<Reading>(
     groups.map(({ id: group, snapshot, machine }) => {

@@ -97,11 +97,11 @@ function checkpointedEntries({ recovery, visitLogFiles }: StoppedFolder): Accept
   const first = new Map<GroupId, AcceptedRecord>();
   const last = new Map<GroupId, AcceptedRecord>();
   visitLogFiles((record) => {
-    const { group, slot, value } = record;
+    const { group, index, value } = record;
     if (value.length === 0 || isMembersValue(value)) return;
-    if (slot > (recovery.checkpoint(group)?.appliedSlot ?? 0)) return;
-    if (slot <= (first.get(group)?.slot ?? Infinity)) first.set(group, record);
-    if (slot >= (last.get(group)?.slot ?? 0)) last.set(group, record);
+    if (index > (recovery.checkpoint(group)?.appliedIndex ?? 0)) return;
+    if (index <= (first.get(group)?.index ?? Infinity)) first.set(group, record);
+    if (index >= (last.get(group)?.index ?? 0)) last.set(group, record);
   });
   return [...first.values(), ...last.values()];
 }

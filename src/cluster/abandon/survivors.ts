@@ -1,5 +1,5 @@
 /** The requests with which the leader of group 0 examines and reads the surviving replicas of a lost group. */
-import type { GroupId, Millis, NodeId, Slot, WallMillis } from "../../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import { findGroup, hasLeader } from "../../group/group.ts";
@@ -16,7 +16,7 @@ export interface SurvivingReplica {
   /** False while the replica still runs, so that its state may change. */
   readonly isStopped: boolean;
   /** The last log index that recovery would get from this replica. */
-  readonly lastIndex: Slot;
+  readonly lastIndex: LogIndex;
   readonly state: {
     readonly counters: CounterFloor;
     readonly ownership: { readonly facts: OwnershipFacts };
@@ -35,10 +35,10 @@ export interface SurvivorReport {
   readonly node: NodeId;
   readonly hasLeader: boolean;
   /** The highest log index that the node knows to be committed, and the voters at that time. */
-  readonly knownIndex: Slot;
+  readonly knownIndex: LogIndex;
   readonly voters: readonly NodeId[];
   readonly replica: "none" | "running" | "stopped";
-  readonly lastIndex: Slot;
+  readonly lastIndex: LogIndex;
   readonly counters: CounterFloor | null;
   /** By source group, the number of the latest packet, if the replica has accepted it. */
   readonly taken: Readonly<Record<GroupId, number>>;
@@ -65,13 +65,13 @@ export function survivorReply(
   }
   const group = findGroup(context.groups, id);
   const summaries = group === undefined ? [] : [group.summary, group.leaderSummary];
-  const [newest] = summaries.sort((a, b) => b.chosenSlot - a.chosenSlot);
+  const [newest] = summaries.sort((a, b) => b.chosenIndex - a.chosenIndex);
   const verdicts = Object.entries(replica?.state.ownership.facts.verdicts ?? {});
   const seemsLost = id !== 0 && group !== undefined && !hasLeader(group);
   const report: SurvivorReport = {
     node: context.self,
     hasLeader: group !== undefined && hasLeader(group),
-    knownIndex: newest?.chosenSlot ?? 0,
+    knownIndex: newest?.chosenIndex ?? 0,
     voters: newest?.members.filter(({ voter }) => voter).map((member) => member.id) ?? [],
     replica: replica === null ? "none" : replica.isStopped ? "stopped" : "running",
     lastIndex: replica?.lastIndex ?? 0,

@@ -3,7 +3,7 @@
  * copy of the state in memory, and client requests run between two blocks.
  */
 import { ByteWriter } from "../../base/bytes.ts";
-import type { GroupId, Millis, Slot, WallMillis } from "../../base/ids.ts";
+import type { GroupId, Millis, LogIndex, WallMillis } from "../../base/ids.ts";
 import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, SNAPSHOT_CHUNK_BYTES } from "../../base/limits.ts";
 import { ReadFailure, type SnapshotView, type StoredRow } from "../../base/ports.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
@@ -33,7 +33,7 @@ const PAGE_BYTES = 4 * 1024;
 
 /** A state of the leader that includes every write acknowledged before the request. */
 interface Barrier {
-  readonly slot: Slot;
+  readonly index: LogIndex;
   readonly ownershipVersion: number;
 }
 
@@ -140,17 +140,17 @@ export class OpenSnapshots {
     const { ownership, slots } = hosted.summary;
     // The checkpoint lies between the barrier and now. If no slots moved in that time, it has today's slots.
     if (ownership.version !== barrier.ownershipVersion) return null;
-    const view = hosted.openSnapshot(barrier.slot);
+    const view = hosted.openSnapshot(barrier.index);
     if (view === null) return undefined;
     const id = this.#add(hosted.id, view);
-    return [[hosted.id, id, view.appliedSlot, request.wallMs, byteString(view.meta)], slots.text];
+    return [[hosted.id, id, view.appliedIndex, request.wallMs, byteString(view.meta)], slots.text];
   }
 
   #barrier({ leadership }: Request, hosted: HostedGroup): Barrier | null {
     if (!leadership.hasPassed(this.#context.group(hosted.id))) return null;
-    const { appliedSlot: slot, ownership } = hosted.summary;
+    const { appliedIndex: index, ownership } = hosted.summary;
     hosted.requestCheckpoint();
-    return { slot, ownershipVersion: ownership.version };
+    return { index, ownershipVersion: ownership.version };
   }
 
   /** Evicts the least recently used snapshot of the group if necessary, so dead backups never block a new one. */

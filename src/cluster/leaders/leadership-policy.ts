@@ -9,7 +9,7 @@
  * may have just given the group away for a good reason. If a handback does not last, the delay before the next one
  * doubles, so that an unstable node cannot cause endless leader changes.
  */
-import type { GroupId, Millis, NodeId, Slot } from "../../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex } from "../../base/ids.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import { isPreferred, preferenceOf } from "../../machine/leader-preference.ts";
@@ -57,7 +57,7 @@ export function isCaughtUp(group: HostedGroup, node: NodeId): boolean {
 }
 
 function lagOf({ summary, progress }: HostedGroup, node: NodeId): number {
-  return summary.chosenSlot - progress.chosenAt(node);
+  return summary.chosenIndex - progress.chosenAt(node);
 }
 
 export class LeadershipPolicy {
@@ -76,7 +76,7 @@ export class LeadershipPolicy {
   /** The tick at which this node's disk started failing, or null while the disk works. */
   #diskFailedTick: number | null = null;
   /** For each group, the log index whose commit proves that a majority can write without this node's disk. */
-  readonly #proofIndexes = new Map<GroupId, Slot>();
+  readonly #proofIndexes = new Map<GroupId, LogIndex>();
 
   constructor(context: NodeContext) {
     this.#context = context;
@@ -129,9 +129,9 @@ export class LeadershipPolicy {
       if (!group.isLeader || group.alone || group.summary.refusesWrites) continue;
       // Entries that were in flight when the disk failed may have filled the other disks as well. Only a later entry
       // proves that a majority can still write.
-      const proof = this.#proofIndexes.get(group.id) ?? group.progress.nextSlot;
+      const proof = this.#proofIndexes.get(group.id) ?? group.progress.nextIndex;
       this.#proofIndexes.set(group.id, proof);
-      if (group.summary.chosenSlot < proof) group.openEntry();
+      if (group.summary.chosenIndex < proof) group.openEntry();
       else this.giveUp(group);
     }
   }

@@ -207,7 +207,7 @@ export class MemberCommands {
     if (routes.map.split !== undefined) {
       if (partOfNode(routes.map, node) === undefined) return reject(SPLIT_IN_PROGRESS);
       // The check needs a member list that includes all earlier removals.
-      const isApplied = group.summary.appliedSlot >= hosted.progress.chosenAt(self);
+      const isApplied = group.summary.appliedIndex >= hosted.progress.chosenAt(self);
       if (!canChangeMembers(hosted) || !isApplied) return WAIT;
       const loss = seedLossError(this.#context, routes.map.split, node);
       if (loss !== null) return reject(loss);

@@ -5,7 +5,7 @@
  * Without placement, the goal is the membership of group 0, which only operators change. With placement, it is the
  * group's hosts in the cluster map. Group 0 then keeps all nodes as members, and its hosts are its voters.
  */
-import type { NodeId, Slot } from "../../base/ids.ts";
+import type { NodeId, LogIndex } from "../../base/ids.ts";
 import { hostsOf, placementVersion } from "../../machine/placement.ts";
 import type { Member, MemberChange } from "../../paxos/members.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
@@ -18,7 +18,7 @@ export class MembershipPolicy {
   readonly #context: NodeContext;
   readonly #leadership: LeadershipPolicy;
   /** For a group's member list, a version of group 0 that is at least as new. Infinity while it is being read. */
-  readonly #goalVersions = new WeakMap<readonly Member[], Slot>();
+  readonly #goalVersions = new WeakMap<readonly Member[], LogIndex>();
 
   constructor(context: NodeContext, leadership: LeadershipPolicy) {
     this.#context = context;

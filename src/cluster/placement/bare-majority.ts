@@ -4,7 +4,7 @@
  * That pays off only while a group has its hosts to itself. Two busy groups would skip different followers, so every
  * node would fsync as often as before and would relay entries as well.
  */
-import type { GroupId, Millis, NodeId, Slot } from "../../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex } from "../../base/ids.ts";
 import type { Group } from "../../group/group.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 
@@ -17,7 +17,7 @@ const BUSY_ENTRIES_PER_SECOND = 25;
 export class BareMajority {
   readonly #context: NodeContext;
   /** The applied log index of each group at the last check. */
-  readonly #applied = new Map<GroupId, Slot>();
+  readonly #applied = new Map<GroupId, LogIndex>();
   #checkedTick = 0;
 
   constructor(context: NodeContext) {
@@ -29,11 +29,11 @@ export class BareMajority {
     const elapsedMs = (tick - this.#checkedTick) * timings.tickMs;
     if (elapsedMs < INTERVAL_MS || routes.map.placement === undefined) return;
     this.#checkedTick = tick;
-    const busy = groups.filter(({ id, summary: { appliedSlot } }) => {
-      const entries = appliedSlot - (this.#applied.get(id) ?? appliedSlot);
+    const busy = groups.filter(({ id, summary: { appliedIndex } }) => {
+      const entries = appliedIndex - (this.#applied.get(id) ?? appliedIndex);
       return (entries * 1000) / elapsedMs >= BUSY_ENTRIES_PER_SECOND;
     });
-    for (const { id, summary } of groups) this.#applied.set(id, summary.appliedSlot);
+    for (const { id, summary } of groups) this.#applied.set(id, summary.appliedIndex);
     for (const group of hosted) {
       const hosts = hostsOf(group);
       const sharesHost = (other: Group): boolean =>

@@ -167,7 +167,7 @@ export class PlacementPolicy {
 
   #logNodeLists(): void {
     const nodes = this.#context.members.map(({ id }) => id);
-    const asOf = this.#context.group(0).summary.appliedSlot;
+    const asOf = this.#context.group(0).summary.appliedIndex;
     for (const { id, leads, summary } of this.#context.hosted) {
       if (!leads || this.#isWriting(id) || summary.clusterNodes.join() === nodes.join()) continue;
       this.#write(id, { kind: "cluster-nodes", asOf, nodes });

@@ -62,7 +62,7 @@ function problemOf(reports: Reports, map: ClusterMap, split: Split): string | nu
     // Before it applied the seal, a leader with an old map may have added a replica on the other side.
     const members = leaderSummary.members.filter(({ voter }) => voter || id !== 0);
     const isApart = members.every((member) => isLeaving(map, member.id) === leaves);
-    if (leaderSummary.appliedSlot < since || !isApart) {
+    if (leaderSummary.appliedIndex < since || !isApart) {
       return `the replicas of group ${id} are not known to be on one side yet`;
     }
     if (id === 0) continue;

@@ -104,8 +104,8 @@ function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group
     role,
     leader: summary.leaderless ? 0 : summary.leader,
     ballot: summary.ballot === 0 ? "-" : describeBallot(summary.ballot),
-    chosenSlot: summary.chosenSlot,
-    appliedSlot: summary.appliedSlot,
+    chosenIndex: summary.chosenIndex,
+    appliedIndex: summary.appliedIndex,
     // A single-node cluster has an infinite lease, which is reported as 0.
     leaseMs: Number.isFinite(leaseMs) ? leaseMs : 0,
     logBytes: hosted?.logBytes ?? 0,
@@ -114,7 +114,7 @@ function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group
     members: summary.members.map(({ id, voter }) => ({
       node: id,
       voter,
-      chosenSlot:
+      chosenIndex:
         hosted !== null && (id === self || role === "leader") ? hosted.progress.chosenAt(id) : -1,
     })),
     ...(map.placement === undefined

@@ -43,9 +43,9 @@ export interface ViewNode extends Outage {
 export interface ViewMember {
   readonly node: NodeId;
   readonly voter: boolean;
-  /** How far it knows the log to be chosen; null where nobody could say. */
+  /** The member's chosen log index, or null if no node reports it. The name is part of the released JSON output. */
   readonly chosenSlot: number | null;
-  /** Slots behind the leader; null where nobody could say. */
+  /** Log entries behind the leader, or null if no node reports it. */
   readonly behind: number | null;
 }
 
@@ -54,6 +54,7 @@ export interface ViewGroup {
   /** 0: none is known. */
   readonly leader: NodeId;
   readonly ballot: string;
+  /** This and `appliedSlot` are log indexes. Their names are part of the released JSON output. */
   readonly chosenSlot: number;
   readonly appliedSlot: number;
   /** Time left of the leader's lease; null where the leader did not answer. */
@@ -298,21 +299,21 @@ function viewGroup(group: GroupId, statuses: readonly NodeStatus[]): ViewGroup {
     group,
     leader: denied ? 0 : known,
     ballot: status.ballot,
-    chosenSlot: status.chosenSlot,
-    appliedSlot: status.appliedSlot,
+    chosenSlot: status.chosenIndex,
+    appliedSlot: status.appliedIndex,
     leaseMs: leads(newest) ? status.leaseMs : null,
     refusesWrites: status.refusesWrites,
     ...(status.handedOver === true ? { handedOver: true } : {}),
-    members: status.members.map(({ node, voter, chosenSlot }) => {
+    members: status.members.map(({ node, voter, chosenIndex }) => {
       const own =
         said.find((each) => each.node === node && each.status.hosted !== false)?.status
-          .chosenSlot ?? -1;
-      const reached = Math.max(own, chosenSlot);
+          .chosenIndex ?? -1;
+      const reached = Math.max(own, chosenIndex);
       return {
         node,
         voter,
         chosenSlot: reached < 0 ? null : reached,
-        behind: reached < 0 ? null : Math.max(0, status.chosenSlot - reached),
+        behind: reached < 0 ? null : Math.max(0, status.chosenIndex - reached),
       };
     }),
   };

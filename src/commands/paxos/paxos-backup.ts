@@ -1,5 +1,5 @@
 /** PAXOS.BACKUP, which `paxlock backup` uses to read a running cluster. `cluster/backup/` executes the command. */
-import type { GroupId, NodeId, Slot, WallMillis } from "../../base/ids.ts";
+import type { GroupId, NodeId, LogIndex, WallMillis } from "../../base/ids.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import * as errors from "../error-replies.ts";
@@ -24,7 +24,7 @@ type BackupRequest =
 export type SnapshotReply = readonly [
   group: GroupId,
   snapshot: string,
-  appliedSlot: Slot,
+  appliedIndex: LogIndex,
   wallMs: WallMillis,
   meta: string,
 ];

@@ -5,7 +5,7 @@
  * Users' scripts depend on the fields: add new ones freely, but never rename one or change its meaning.
  */
 import type { StreamMark } from "../../base/history-sink.ts";
-import type { GroupId, Millis, NodeId, Slot } from "../../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex } from "../../base/ids.ts";
 import type { LinkProblem } from "../../base/ports.ts";
 import type { MapReply, Reply } from "../../base/reply.ts";
 import type { CertificateStatus } from "../../base/tls-settings.ts";
@@ -101,9 +101,9 @@ export interface GroupStatus {
   readonly leader: NodeId;
   /** `round.node`, `-` for none. */
   readonly ballot: string;
-  /** Every slot up to here is chosen, as far as the node knows. */
-  readonly chosenSlot: Slot;
-  readonly appliedSlot: Slot;
+  /** Every log entry up to here is chosen, as far as the node knows. */
+  readonly chosenIndex: LogIndex;
+  readonly appliedIndex: LogIndex;
   /** The time left until `LogProgress.confirmedUntil`, with or without a lease; 0 unless this node is the leader. */
   readonly leaseMs: Millis;
   readonly logBytes: number;
@@ -132,7 +132,7 @@ export interface GroupMember {
    * How far the member knows the log to be chosen, as the leader last heard; of the node that says so
    * its own. -1 where that is not known.
    */
-  readonly chosenSlot: Slot;
+  readonly chosenIndex: LogIndex;
 }
 
 /** The status as a reply: maps with words for keys, which RESP2 shows as flat lists. */
@@ -209,18 +209,18 @@ function groupReply(group: GroupStatus): Reply {
     ["role", group.role],
     ["leader", group.leader],
     ["ballot", group.ballot],
-    ["chosen", group.chosenSlot],
-    ["applied", group.appliedSlot],
+    ["chosen", group.chosenIndex],
+    ["applied", group.appliedIndex],
     ["lease-ms", Math.max(0, Math.floor(group.leaseMs))],
     ["log-bytes", group.logBytes],
     ["refuses-writes", group.refusesWrites ? 1 : 0],
     [
       "members",
-      group.members.map(({ node, voter, chosenSlot }) =>
+      group.members.map(({ node, voter, chosenIndex }) =>
         map([
           ["node", node],
           ["voter", voter ? 1 : 0],
-          ["chosen", chosenSlot],
+          ["chosen", chosenIndex],
         ]),
       ),
     ],
@@ -377,8 +377,8 @@ function readGroup(reply: unknown): GroupStatus | null {
     role,
     leader: count(fields.get("leader")),
     ballot: text(fields.get("ballot")),
-    chosenSlot: count(fields.get("chosen")),
-    appliedSlot: count(fields.get("applied")),
+    chosenIndex: count(fields.get("chosen")),
+    appliedIndex: count(fields.get("applied")),
     leaseMs: count(fields.get("lease-ms")),
     logBytes: count(fields.get("log-bytes")),
     refusesWrites: fields.get("refuses-writes") === 1,
@@ -403,7 +403,7 @@ function readMember(reply: unknown): GroupMember | null {
   const node = fields?.get("node");
   if (fields === null || !isCount(node)) return null;
   const chosen = fields.get("chosen");
-  return { node, voter: fields.get("voter") === 1, chosenSlot: isCount(chosen) ? chosen : -1 };
+  return { node, voter: fields.get("voter") === 1, chosenIndex: isCount(chosen) ? chosen : -1 };
 }
 
 /** The fields of a map, or of a flat list of names and values; null for anything else. */

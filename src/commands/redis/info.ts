@@ -279,7 +279,7 @@ function paxlockFields(server: ServerPort): readonly Field[] {
     const keys = totalKeys([group]);
     fields.push([
       `group${group.group}`,
-      `leader=${group.leader},ballot=${group.ballot},applied_slot=${group.appliedSlot},chosen_slot=${group.chosenSlot},log_bytes=${group.logBytes},keys=${keys}`,
+      `leader=${group.leader},ballot=${group.ballot},applied_slot=${group.appliedIndex},chosen_slot=${group.chosenIndex},log_bytes=${group.logBytes},keys=${keys}`,
     ]);
   }
   return fields;

@@ -3,7 +3,7 @@
  * received.
  */
 import { HASH_SLOTS, slotsOfGroup } from "../../base/hash-slot.ts";
-import type { GroupId, Millis, Slot } from "../../base/ids.ts";
+import type { GroupId, Millis, LogIndex } from "../../base/ids.ts";
 import type { EncodedSlots } from "../../base/key-slots.ts";
 import { keySlot, KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { Documents } from "../documents.ts";
@@ -31,7 +31,7 @@ export interface Seal {
   /** The groups to which no slots may be sent. */
   readonly closed: readonly GroupId[];
   /** The log index at which this version took effect. */
-  readonly since: Slot;
+  readonly since: LogIndex;
 }
 
 export interface OwnershipFacts {

@@ -4,7 +4,7 @@
  * [X2] No slot crosses a seal. Seals are versioned, so a node with an old cluster map can neither lift a seal nor
  * restore one that was lifted.
  */
-import type { GroupId, Slot } from "../../base/ids.ts";
+import type { GroupId, LogIndex } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { ClusterMap } from "../cluster-map.ts";
@@ -17,7 +17,7 @@ import { closedTo } from "./sides.ts";
 export interface SealReport {
   readonly version: number;
   /** The log index at which this version took effect. */
-  readonly since: Slot;
+  readonly since: LogIndex;
   /** The slots that the group owns or is sending. */
   readonly slots: KeySlots;
   /** True if slots that left before the seal are still on their way to a closed group. */
@@ -46,6 +46,6 @@ export function seal(keyspace: Keyspace, { version, closed }: Omit<Seal, "since"
 /** Returns null for an error. */
 export function sealReportOf(reply: Reply): SealReport | null {
   if (!Array.isArray(reply)) return null;
-  const [version, since, slots, crossing] = reply as [number, Slot, string, number];
+  const [version, since, slots, crossing] = reply as [number, LogIndex, string, number];
   return { version, since, slots: new KeySlots(slots), isCrossing: crossing === 1 };
 }

@@ -2,7 +2,7 @@
  * The *seed* is the initial state of a new cluster's group 0. The old cluster stores it as JSON until the leaving nodes
  * have it. Each of them applies it to an empty state machine, so all of them get the same state.
  */
-import type { Millis, Slot, WallMillis } from "../../base/ids.ts";
+import type { Millis, LogIndex, WallMillis } from "../../base/ids.ts";
 import { KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
@@ -30,7 +30,7 @@ export const SPLIT_INDEX_GAP = 2 ** 44;
 type NamedRecord = readonly [name: string, fields: readonly (readonly [string, string])[]];
 
 interface Seed {
-  readonly index: Slot;
+  readonly index: LogIndex;
   readonly level: number;
   readonly nowMs: Millis;
   readonly wallMs: WallMillis;

@@ -1,5 +1,5 @@
 /** The recent events of a local replica, from which other nodes read their feeds [F2]. */
-import type { Millis, NodeId, Slot } from "../../base/ids.ts";
+import type { Millis, NodeId, LogIndex } from "../../base/ids.ts";
 import { FEED_BATCH_BYTES, FEED_BUFFER_BYTES_MAX } from "../../base/limits.ts";
 import type { GroupSummary } from "../../group/summary.ts";
 import type { Entry } from "../../machine/entry.ts";
@@ -15,7 +15,7 @@ const EVENT_BYTES = 128;
 const SMALL_BYTES = 16;
 
 interface BufferedEntry {
-  readonly index: Slot;
+  readonly index: LogIndex;
   readonly atMs: Millis;
   readonly events: readonly GroupEvent[];
   readonly origins: Entry["origins"];
@@ -39,23 +39,23 @@ export function feedOwnershipOf({ ownership, slots }: GroupSummary): FeedOwnersh
 
 export class FeedBuffer {
   /** The entries up to this log index are not in the buffer. */
-  start: Slot;
+  start: LogIndex;
   readonly summary: GroupSummary;
   /** For each buffered kind, the log index after which it is complete. */
-  readonly #since = new Map<EventKind, Slot>();
+  readonly #since = new Map<EventKind, LogIndex>();
   #entries: BufferedEntry[] = [];
   #bytes = 0;
   #ownership: GroupSummary["ownership"];
 
   constructor(summary: GroupSummary, kinds: Iterable<EventKind>) {
     this.summary = summary;
-    this.start = summary.appliedSlot;
+    this.start = summary.appliedIndex;
     this.#ownership = summary.ownership;
     for (const kind of kinds) this.startKind(kind);
   }
 
   startKind(kind: EventKind): void {
-    this.#since.set(kind, this.summary.appliedSlot);
+    this.#since.set(kind, this.summary.appliedIndex);
   }
 
   stopKind(kind: EventKind): void {
@@ -63,8 +63,8 @@ export class FeedBuffer {
   }
 
   /** Returns the log index after which the buffer has all events of a kind. */
-  since(kind: EventKind): Slot {
-    return this.#since.get(kind) ?? this.summary.appliedSlot;
+  since(kind: EventKind): LogIndex {
+    return this.#since.get(kind) ?? this.summary.appliedIndex;
   }
 
   /** Stores the entry that has just been applied. */
@@ -84,7 +84,7 @@ export class FeedBuffer {
     const ownership = hasMoved ? feedOwnershipOf(summary) : null;
     let bytes = EVENT_BYTES + SMALL_BYTES * origins.length + (ownership?.slots.length ?? 0);
     for (const event of events) bytes += EVENT_BYTES + (eventField.size?.(event) ?? 0);
-    const index = summary.appliedSlot;
+    const index = summary.appliedIndex;
     this.#entries.push({ index, atMs, events, origins, ownership, bytes, buckets: null });
     this.#bytes += bytes;
     // Dropping a quarter at once avoids moving the array for every entry.
@@ -98,7 +98,7 @@ export class FeedBuffer {
   }
 
   /** Returns the reader's entries after a log index. They are complete up to the index `through`. */
-  read(after: Slot, reader: FeedReader): { entries: FeedEntry[]; through: Slot } {
+  read(after: LogIndex, reader: FeedReader): { entries: FeedEntry[]; through: LogIndex } {
     const all = this.#entries;
     const entries: FeedEntry[] = [];
     let bytes = 0;
@@ -109,7 +109,7 @@ export class FeedBuffer {
       bytes += feedEntry.size(entry);
       if (bytes >= FEED_BATCH_BYTES) return { entries, through: entry.index };
     }
-    return { entries, through: this.summary.appliedSlot };
+    return { entries, through: this.summary.appliedIndex };
   }
 
   #dropWhile(shouldDrop: (entry: BufferedEntry) => boolean): void {

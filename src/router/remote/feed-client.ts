@@ -10,7 +10,7 @@
  * older filter. Such a batch is used only up to the log index that was known to be committed when the filter changed.
  * The rest is read again with the new filter.
  */
-import type { GroupId, NodeId, Slot } from "../../base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import type { PeerContext } from "../../group/context.ts";
 import type { KeyWitness } from "../../group/key-witness.ts";
@@ -45,7 +45,7 @@ export interface FeedParts {
 
 export class FeedClient {
   /** The last log index whose events were delivered. Null until a host has replied. */
-  cursor: Slot | null = null;
+  cursor: LogIndex | null = null;
   /** The latest filter version whose kinds a host is known to buffer from the cursor on. */
   confirmedVersion = 0;
   readonly #group: GroupId;
@@ -64,7 +64,7 @@ export class FeedClient {
   #sentVersion = 0;
   #sentTick = -1;
   /** For each filter version that was sent, the last log index to which it may be applied. */
-  readonly #limits = new Map<number, Slot>();
+  readonly #limits = new Map<number, LogIndex>();
   /** A log index that the leader had applied at `tick`. A host that does not reach it in time is replaced. */
   #target = { index: 0, tick: 0 };
 
@@ -83,15 +83,15 @@ export class FeedClient {
 
   /** Continues after the last entry of a local replica that is being dropped. */
   resumeAfter(summary: GroupSummary): void {
-    const { appliedSlot } = summary;
-    if (appliedSlot >= (this.cursor ?? 0)) this.#advance(appliedSlot, feedOwnershipOf(summary));
+    const { appliedIndex } = summary;
+    if (appliedIndex >= (this.cursor ?? 0)) this.#advance(appliedIndex, feedOwnershipOf(summary));
     this.#limits.clear();
     this.#useHost(0);
   }
 
   filterChanged(): void {
     if (this.#limits.get(this.#sentVersion) !== Infinity) return;
-    this.#limits.set(this.#sentVersion, this.#parts.summary.appliedSlot);
+    this.#limits.set(this.#sentVersion, this.#parts.summary.appliedIndex);
   }
 
   /** Sends a poll if none is open or if the filter has changed. Called in each turn. */
@@ -133,8 +133,8 @@ export class FeedClient {
   /** Replaces a host that is gone, silent or lagging. */
   tick(): void {
     const { tick, timings } = this.#context;
-    const { leader, leaseMs, appliedSlot } = this.#parts.summary;
-    if ((this.cursor ?? 0) >= this.#target.index) this.#target = { index: appliedSlot, tick };
+    const { leader, leaseMs, appliedIndex } = this.#parts.summary;
+    if ((this.cursor ?? 0) >= this.#target.index) this.#target = { index: appliedIndex, tick };
     if (this.#host === 0) return;
     const isLagging = (tick - this.#target.tick) * timings.tickMs > leaseMs;
     const isSilent =
@@ -221,7 +221,7 @@ export class FeedClient {
     this.#context.events.deliverRemoteGap(this.#group, through, null);
   }
 
-  #advance(index: Slot, ownership: FeedOwnership | null): void {
+  #advance(index: LogIndex, ownership: FeedOwnership | null): void {
     this.cursor = index;
     this.#ownership = ownership ?? this.#ownership;
     this.#delivered = {
@@ -250,6 +250,6 @@ export class FeedClient {
     this.#hostSinceTick = this.#context.tick;
     this.#sentVersion = 0;
     this.#needsPoll = true;
-    this.#target = { index: this.#parts.summary.appliedSlot, tick: this.#context.tick };
+    this.#target = { index: this.#parts.summary.appliedIndex, tick: this.#context.tick };
   }
 }

@@ -5,7 +5,7 @@
  * [F2] A frequent kind of event is built only while some node wants it. All hosts then buffer it, within a time limit
  *      and a size limit, so a subscriber can resume at any host.
  */
-import type { GroupId, Millis, NodeId, Slot } from "../../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex } from "../../base/ids.ts";
 import { FEED_KEPT_MS } from "../../base/limits.ts";
 import type { Entry } from "../../machine/entry.ts";
 import type { EventKind, GroupEvent } from "../../machine/events.ts";
@@ -36,7 +36,7 @@ interface Subscriber extends FeedReader {
   readonly poll: FeedPollMessage;
   readonly polledTick: number;
   /** No entry between the start of the poll and this log index matches the filter. */
-  scanned: Slot;
+  scanned: LogIndex;
   isAnswered: boolean;
 }
 
@@ -136,10 +136,10 @@ export class FeedServer {
     const { tick, timings } = this.#context;
     const msSince = (earlier: number): Millis => (tick - earlier) * timings.tickMs;
     for (const feed of this.#feeds.values()) {
-      const { appliedSlot, leaseMs } = feed.buffer.summary;
+      const { appliedIndex, leaseMs } = feed.buffer.summary;
       for (const subscriber of feed.subscribers.values()) {
         const waitedMs = msSince(subscriber.polledTick);
-        const hasGrown = appliedSlot > (subscriber.poll.after ?? 0);
+        const hasGrown = appliedIndex > (subscriber.poll.after ?? 0);
         const isDue = waitedMs >= (hasGrown ? PROGRESS_LEASES * leaseMs : leaseMs);
         if (isDue) this.#answer(feed, subscriber, true);
         if (waitedMs > FEED_KEPT_MS) feed.subscribers.delete(subscriber.node);
@@ -169,7 +169,7 @@ export class FeedServer {
     const { after } = subscriber.poll;
     const { summary } = buffer;
     if (after === null || subscriber.scanned < buffer.start) {
-      return { outcome: "gap", through: summary.appliedSlot, ownership: feedOwnershipOf(summary) };
+      return { outcome: "gap", through: summary.appliedIndex, ownership: feedOwnershipOf(summary) };
     }
     const missed = subscriber.filter.kinds
       .map((kind) => ({ kind, since: buffer.since(kind) }))

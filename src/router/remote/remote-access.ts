@@ -8,7 +8,7 @@
  *     FeedServer ◀──── poll, batch ─▶ FeedClient ────▶ the subscription table
  */
 import { present, unreachable } from "../../base/assert.ts";
-import type { GroupId, Millis, NodeId, Slot } from "../../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex } from "../../base/ids.ts";
 import { findGroup } from "../../group/group.ts";
 import type { ReplicaPort } from "../../group/ports.ts";
 import type { Entry } from "../../machine/entry.ts";
@@ -129,7 +129,7 @@ export class RemoteAccess {
    * Calls `done` when the feed of a group has reached a log index, or after a timeout. A replica that starts from a
    * snapshot at that index can then take over without a gap.
    */
-  whenDelivered(group: GroupId, index: Slot, done: () => void): void {
+  whenDelivered(group: GroupId, index: LogIndex, done: () => void): void {
     const { feed } = present(findGroup(this.#context.groups, group), "the group exists").remote;
     const isReady = (): boolean => (feed.cursor ?? Infinity) >= index;
     if (isReady()) done();

@@ -27,7 +27,14 @@ function blankFigures(leaseMs: number): SummaryFigures {
       refusesWrites: false,
       level: FEATURES.placement,
     },
-    ...{ chosenSlot: 0, appliedSlot: 0, nowMs: 0, lockVersion: 0, stateBytes: 0, entryBytesMax: 0 },
+    ...{
+      chosenIndex: 0,
+      appliedIndex: 0,
+      nowMs: 0,
+      lockVersion: 0,
+      stateBytes: 0,
+      entryBytesMax: 0,
+    },
     ...{ waiterCount: 0, deadlockLook: 0, expiredKeys: 0, keyspaceHits: 0, keyspaceMisses: 0 },
   };
 }
@@ -82,7 +89,7 @@ export class RemoteSummary {
       this.#heardTick = this.#context.tick;
     }
     const isSameOwnership = ownership.version === summary.ownership.version;
-    const isNewer = figures.appliedSlot >= summary.appliedSlot;
+    const isNewer = figures.appliedIndex >= summary.appliedIndex;
     if (ownership.version > summary.ownership.version && slots !== null) {
       summary.slots = new KeySlots(slots);
       summary.ownership = ownership;
@@ -101,7 +108,7 @@ export class RemoteSummary {
       summary.ownership = local.ownership;
       summary.slots = local.slots;
     }
-    if (local.appliedSlot <= summary.appliedSlot) return;
+    if (local.appliedIndex <= summary.appliedIndex) return;
     this.#setFigures(figuresOf(local));
     this.#counts = countsOf(local);
   }

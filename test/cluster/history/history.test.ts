@@ -34,11 +34,11 @@ suite("cluster/history", (test) => {
     const sinks = new Sinks(() => ["good", "hung"]);
     const world = started({ history: sinks.history });
     lock(world, "k");
-    const { appliedSlot } = world.node(1).group(0).summary;
+    const { appliedIndex } = world.node(1).group(0).summary;
     world.pass(10_000);
 
     assert.equal(sinks.grants("good"), ["k"]);
-    assert.is(world.node(1).group(0).summary.appliedSlot, appliedSlot);
+    assert.is(world.node(1).group(0).summary.appliedIndex, appliedIndex);
     assert.equal(
       world
         .node(2)
@@ -121,10 +121,10 @@ suite("cluster/history", (test) => {
     const sinks = new Sinks((node) => (node === 3 ? [] : ["db"]));
     const world = started({ history: sinks.history, featureLevels: { 3: FEATURES.history - 1 } });
     lock(world, "k");
-    const { appliedSlot } = world.node(1).group(0).summary;
+    const { appliedIndex } = world.node(1).group(0).summary;
     world.pass(5_000);
 
-    assert.is(world.node(1).group(0).summary.appliedSlot, appliedSlot);
+    assert.is(world.node(1).group(0).summary.appliedIndex, appliedIndex);
     assert.match(world.node(1).core.history.status().problem, "nothing is recorded until");
   });
 

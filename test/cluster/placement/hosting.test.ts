@@ -56,7 +56,7 @@ suite("cluster/hosting", (test) => {
     assert.equal(repliesTo(world, node, { kind: "prepare", ballot, from: 1, released: 0 }), []);
     const value = Uint8Array.of(1);
     assert.equal(
-      repliesTo(world, node, { kind: "accept", ballot, slot: 99, value, chosen: 0 }),
+      repliesTo(world, node, { kind: "accept", ballot, index: 99, value, chosen: 0 }),
       [],
     );
   });
@@ -138,8 +138,8 @@ suite("cluster/hosting", (test) => {
     world.until("node 4 has a replica", () => replicasOf(world, 1).includes(4));
     node.disk.stuck = true;
 
-    const { promised, nextSlot: slot } = node.group(1).paxos;
-    const accept = { ballot: promised + 1_024, slot, value: Uint8Array.of(1), chosen: 0 };
+    const { promised, nextIndex: index } = node.group(1).paxos;
+    const accept = { ballot: promised + 1_024, index, value: Uint8Array.of(1), chosen: 0 };
     const replies = repliesTo(world, node, { kind: "accept", ...accept });
     assert.is(node.group(1).paxos.promised, accept.ballot);
     assert.not.ok(replies.some(({ kind }) => kind === "accepted"));
@@ -167,12 +167,12 @@ suite("cluster/hosting", (test) => {
       assert.is(world.answered(old.read(1, get(`open${index}`))), isError(reply) ? null : "v");
     }
     assert.ok(
-      through > world.leader(1).group(1).paxos.chosenSlot + 1,
+      through > world.leader(1).group(1).paxos.chosenIndex + 1,
       "it had accepted more than was chosen",
     );
     moveTo(world, [4, 5, 6]);
     settle(world);
-    assert.ok(old.group(1).paxos.cutSlot >= through);
+    assert.ok(old.group(1).paxos.cutIndex >= through);
     assertIntact(world, [4, 5, 6]);
   });
 
@@ -330,7 +330,7 @@ suite("cluster/hosting", (test) => {
       .find(({ kind }) => kind === "forward");
     assert.ok(forward?.kind === "forward");
     const leader = world.leader(1);
-    const stale = { asOf: leader.group(0).machine.appliedSlot, nodes: [1, 2, 3, 4, 5] };
+    const stale = { asOf: leader.group(0).machine.appliedIndex, nodes: [1, 2, 3, 4, 5] };
     added.kill();
     assert.is(world.leader(0).group(0).changeMembers({ kind: "remove", id: 5 }), null);
     world.until(

@@ -79,7 +79,7 @@ export function assertIntact(world: ClusterWorld, hosts: readonly NodeId[]): voi
   assert.equal(replicasOf(world, 1), hosts);
   for (const node of world.up) assert.is(world.answered(node.read(1, get("lock"))), "owner");
   const applied = (): Set<number> =>
-    new Set(hosts.map((id) => world.node(id).group(1).machine.appliedSlot));
+    new Set(hosts.map((id) => world.node(id).group(1).machine.appliedIndex));
   world.until("all hosts have applied the same entries", () => applied().size === 1);
   assert.is(new Set(hosts.map((id) => world.node(id).group(1).machine.digest())).size, 1);
 }

@@ -24,7 +24,7 @@ import { demandFor } from "../../../src/machine/events.ts";
 /** Plain keys for every byte that is left, the last ones small. */
 function filling(rig: LockRig): Operation[] {
   const value = (bytes: number): string => "x".repeat(bytes);
-  const name = (index: number): string => `${rig.nowMs}.${index}.${rig.machine.appliedSlot}`;
+  const name = (index: number): string => `${rig.nowMs}.${index}.${rig.machine.appliedIndex}`;
   const large = Array.from({ length: 20 }, (_, index) => set(name(index), value(1_000)));
   return [...large, ...Array.from({ length: 30 }, (_, index) => set(name(20 + index), value(2)))];
 }
@@ -170,7 +170,7 @@ suite("machine/locks/bounds", (test) => {
     assert.is(rig.machine.inspect.sessionCount, 25);
   });
 
-  test("events are told to who wants them, in order, with the slot", () => {
+  test("events are told to who wants them, in order, with the log index", () => {
     const rig = new LockRig();
     rig.machine.buildEventsFor(demandFor([]));
     rig.acquire("k", "a");
@@ -179,7 +179,7 @@ suite("machine/locks/bounds", (test) => {
     rig.acquire("k", "b", { ...WAIT, session: "s" });
     rig.release("k", "a");
 
-    const { appliedSlot } = rig.machine;
+    const { appliedIndex } = rig.machine;
     assert.equal(
       rig.events.map(({ kind, owner, token, session, index }) => [
         kind,
@@ -189,9 +189,9 @@ suite("machine/locks/bounds", (test) => {
         index,
       ]),
       [
-        ["queued", "b", "", "s", appliedSlot - 1],
-        ["released", "a", "1", "of a", appliedSlot],
-        ["acquired", "b", "2", "s", appliedSlot],
+        ["queued", "b", "", "s", appliedIndex - 1],
+        ["released", "a", "1", "of a", appliedIndex],
+        ["acquired", "b", "2", "s", appliedIndex],
       ],
     );
     const changed = eventsOf(rig.machine, "lock-changed");

@@ -363,7 +363,7 @@ suite("machine/locks/collections", (test) => {
     const { machine, nowMs, wallMs } = rig;
     machine.checkpoints.take();
 
-    machine.apply(localEntry({ nowMs, wallMs, operations: [] }), machine.appliedSlot + 1);
+    machine.apply(localEntry({ nowMs, wallMs, operations: [] }), machine.appliedIndex + 1);
 
     assert.equal(
       eventsOf(machine, "acquired").map(({ token }) => BigInt(token)),

@@ -105,7 +105,7 @@ class Replicas {
     };
     const [first, second] = [replayed, this.#restored].map((machine) => {
       machine.buildEventsFor(ALL_EVENTS);
-      const [reply = null] = machine.apply(entry, machine.appliedSlot + 1);
+      const [reply = null] = machine.apply(entry, machine.appliedIndex + 1);
       const { stateBytes } = machine.inspect;
       return { reply, stateBytes, events: lockEventsOf(machine), digest: machine.digest() };
     });

@@ -54,7 +54,7 @@ suite("machine/locks/queued events", (test) => {
     const { nowMs, wallMs } = rig;
     const operations = [asking("k", "last", WAIT)];
     const entry = localEntry({ nowMs, wallMs, operations });
-    restored.apply(entry, rig.machine.appliedSlot + 1);
+    restored.apply(entry, rig.machine.appliedIndex + 1);
     assert.equal(
       lockEventsOf(restored).map(({ owner, queuePosition }) => [owner, queuePosition]),
       [["last", 1_001]],

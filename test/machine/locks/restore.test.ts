@@ -1,5 +1,5 @@
 /**
- * A replica that begins from a checkpoint at any slot is the replica that applied all entries: same
+ * A replica that begins from a checkpoint at any log index is the replica that applied all entries: same
  * digest, same answers, same future. Random operations on few keys, so that they meet each other.
  */
 import fc from "fast-check";
@@ -200,15 +200,15 @@ function run(drafts: readonly Draft[], options: Partial<MachineOptions>): void {
   const disk = new Disk();
   let other = newMachine(options);
   other.buildEventsFor(ALL_EVENTS);
-  let log: { slot: number; entry: Entry }[] = [];
+  let log: { index: number; entry: Entry }[] = [];
   let nowMs = 0;
-  let slot = 0;
+  let index = 0;
   for (const { step, operations, checkpoint, restore } of drafts) {
     nowMs += step;
-    slot += 1;
+    index += 1;
     const entry = localEntry({ nowMs, wallMs: nowMs, operations });
-    log.push({ slot, entry });
-    assert.equal(told(other, entry, slot), told(steady, entry, slot));
+    log.push({ index, entry });
+    assert.equal(told(other, entry, index), told(steady, entry, index));
     assert.is(other.digest(), steady.digest());
     assert.is(other.inspect.stateBytes, steady.inspect.stateBytes);
     assert.is(other.inspect.nextDeadlineMs(), steady.inspect.nextDeadlineMs());
@@ -217,18 +217,18 @@ function run(drafts: readonly Draft[], options: Partial<MachineOptions>): void {
       `${steady.inspect.stateBytes} [K5]`,
     );
     if (checkpoint) {
-      disk.write(other, slot % 3);
+      disk.write(other, index % 3);
       log = [];
     }
     if (!restore) continue;
     other = disk.restore(options);
     other.buildEventsFor(ALL_EVENTS);
-    for (const missed of log) told(other, missed.entry, missed.slot);
+    for (const missed of log) told(other, missed.entry, missed.index);
     assert.is(other.digest(), steady.digest(), "after a restore");
   }
 }
 
-function told(machine: Machine, entry: Entry, slot: number): unknown {
-  const replies = machine.apply(entry, slot);
+function told(machine: Machine, entry: Entry, index: number): unknown {
+  const replies = machine.apply(entry, index);
   return [replies, machine.events];
 }

@@ -106,7 +106,7 @@ class Run {
 
     const expected = this.#twin.apply({ nowMs: this.#nowMs, wallMs, operations: asked });
     const entry = localEntry({ nowMs: group.nowMs, wallMs, operations });
-    const replies = machine.apply(entry, machine.appliedSlot + 1);
+    const replies = machine.apply(entry, machine.appliedIndex + 1);
 
     const outcomes = outcomesOf(machine).map((one) =>
       one.ticket === 0 ? one : { ...one, ticket: ticketId(group.id, one.ticket) },

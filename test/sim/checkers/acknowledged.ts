@@ -101,8 +101,8 @@ export class Acknowledged implements Checker {
 
   onStep(step: Step): void {
     if (step.kind === "applied") {
-      if (step.slot <= (this.#highest[step.group] ?? 0)) return;
-      this.#highest[step.group] = step.slot;
+      if (step.index <= (this.#highest[step.group] ?? 0)) return;
+      this.#highest[step.group] = step.index;
       for (const [index, operation] of step.entry.operations.entries()) {
         const identity = identityOfOperation(operation);
         if (identity !== null) this.#note(identity, step.nowMs);

@@ -1,13 +1,13 @@
 /**
- * One value per slot, from the disks and the commits alone.
+ * One value per log index, from the disks and the commits alone.
  *
- * - [P1] In one ballot a slot has one value, on whichever disk.
- * - [P2] Whoever commits a slot commits the same value.
+ * - [P1] In one ballot a log index has one value, on whichever disk.
+ * - [P2] Whoever commits a log index commits the same value.
  * - [P3] What is committed is on a majority of disks, in one ballot.
- * - [P6] A node commits each slot once in a life, in order.
+ * - [P6] A node commits each log index once in a life, in order.
  */
 import { crc32c } from "../../../src/base/crc32c.ts";
-import type { Ballot, GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
@@ -28,15 +28,15 @@ interface SlotFacts {
 
 interface Last {
   readonly life: number;
-  readonly slot: Slot;
-  readonly covered: Slot;
+  readonly index: LogIndex;
+  readonly covered: LogIndex;
 }
 
 interface GroupFacts {
-  readonly slots: Map<Slot, SlotFacts>;
-  /** Who votes from which slot on, ascending. */
-  readonly voters: { readonly from: Slot; readonly ids: readonly NodeId[] }[];
-  /** By node: its life, the last slot it committed, and what a snapshot or its checkpoint covers. */
+  readonly indexes: Map<LogIndex, SlotFacts>;
+  /** Who votes from which log index on, ascending. */
+  readonly voters: { readonly from: LogIndex; readonly ids: readonly NodeId[] }[];
+  /** By node: its life, the last log index it committed, and what a snapshot or its checkpoint covers. */
   readonly last: Map<NodeId, Last>;
 }
 
@@ -53,12 +53,12 @@ export function markOf(value: Uint8Array): number {
 }
 
 export class Agreement implements Checker {
-  readonly name = "one value per slot [P1 P2 P3 P6]";
+  readonly name = "one value per log index [P1 P2 P3 P6]";
   readonly #groups: GroupFacts[];
 
   constructor(groups: number, voters: readonly NodeId[]) {
     this.#groups = Array.from({ length: groups }, () => ({
-      slots: new Map<Slot, SlotFacts>(),
+      indexes: new Map<LogIndex, SlotFacts>(),
       voters: [{ from: 1, ids: voters }],
       last: new Map<NodeId, Last>(),
     }));
@@ -69,31 +69,31 @@ export class Agreement implements Checker {
     this.#group(group).voters[0] = { from: 1, ids };
   }
 
-  /** The mark of the value that was committed in a slot, or null. */
-  committed(group: GroupId, slot: Slot): number | null {
-    return this.#group(group).slots.get(slot)?.committed ?? null;
+  /** The mark of the value that was committed in a log index, or null. */
+  committed(group: GroupId, index: LogIndex): number | null {
+    return this.#group(group).indexes.get(index)?.committed ?? null;
   }
 
   /**
    * Whether a majority of disks other than that of `without` has accepted a value in a ballot: then it is
-   * chosen, also while nobody has committed it, because slots before it are open.
+   * chosen, also while nobody has committed it, because log indexes before it are open.
    */
   isAccepted(
     group: GroupId,
-    slot: Slot,
+    index: LogIndex,
     what: { readonly ballot: Ballot; readonly mark: number; readonly without: NodeId },
   ): boolean {
     const { ballot, mark, without } = what;
-    const proposal = this.#slot(group, slot).proposals.find((one) => one.ballot === ballot);
+    const proposal = this.#index(group, index).proposals.find((one) => one.ballot === ballot);
     if (proposal?.mark !== mark) return false;
-    return this.#isMajority(group, slot, proposal.disks & ~(1 << without));
+    return this.#isMajority(group, index, proposal.disks & ~(1 << without));
   }
 
-  /** How many slots of all groups are decided. */
+  /** How many log indexes of all groups are decided. */
   get decided(): number {
     let decided = 0;
-    for (const { slots } of this.#groups) {
-      for (const facts of slots.values()) if (facts.committed !== null) decided += 1;
+    for (const { indexes } of this.#groups) {
+      for (const facts of indexes.values()) if (facts.committed !== null) decided += 1;
     }
     return decided;
   }
@@ -105,8 +105,8 @@ export class Agreement implements Checker {
   }
 
   #durable({ node, commit }: Extract<Step, { kind: "durable" }>): void {
-    for (const { group, slot, ballot, value } of commit.log) {
-      const facts = this.#slot(group, slot);
+    for (const { group, index, ballot, value } of commit.log) {
+      const facts = this.#index(group, index);
       const mark = markOf(value);
       const known = facts.proposals.find((proposal) => proposal.ballot === ballot);
       if (known === undefined) {
@@ -114,60 +114,62 @@ export class Agreement implements Checker {
       } else if (known.mark === mark) {
         known.disks |= 1 << node;
       } else {
-        throw this.#violation(`[P1] group ${group} slot ${slot} has two values in one ballot`);
+        throw this.#violation(
+          `[P1] group ${group} log index ${index} has two values in one ballot`,
+        );
       }
     }
   }
 
   #committed(step: Extract<Step, { kind: "committed" }>): void {
-    const { node, life, group, slot, value } = step;
+    const { node, life, group, index, value } = step;
     const { last, voters } = this.#group(group);
     const before = last.get(node);
     const isSameLife = before?.life === life;
     const covered = isSameLife ? before.covered : 0;
     // What was decided before a snapshot was installed may be handed out after it.
-    if (slot > covered) {
-      if (isSameLife && before.slot + 1 !== slot) {
-        throw this.#violation(`[P6] node ${node} commits slot ${slot} after ${before.slot}`);
+    if (index > covered) {
+      if (isSameLife && before.index + 1 !== index) {
+        throw this.#violation(`[P6] node ${node} commits log index ${index} after ${before.index}`);
       }
-      last.set(node, { life, slot, covered });
+      last.set(node, { life, index, covered });
     }
-    const facts = this.#slot(group, slot);
+    const facts = this.#index(group, index);
     const mark = markOf(value);
     if (facts.committed === null) {
-      if (!this.#onMajority(group, facts, { slot, mark })) {
+      if (!this.#onMajority(group, facts, { index, mark })) {
         throw this.#violation(
-          `[P3] node ${node} commits slot ${slot} of group ${group}, which no majority of disks has`,
+          `[P3] node ${node} commits log index ${index} of group ${group}, which no majority of disks has`,
         );
       }
       facts.committed = mark;
-      if (step.voters !== null) voters.push({ from: slot + 1, ids: step.voters });
+      if (step.voters !== null) voters.push({ from: index + 1, ids: step.voters });
     } else if (facts.committed !== mark) {
       throw this.#violation(
-        `[P2] node ${node} commits another value in slot ${slot} of group ${group}`,
+        `[P2] node ${node} commits another value in log index ${index} of group ${group}`,
       );
     }
   }
 
   /** What a snapshot or a checkpoint covers is not committed one by one. */
   #restored(step: Extract<Step, { kind: "restored" }>): void {
-    const { node, life, group, appliedSlot } = step;
-    this.#group(group).last.set(node, { life, slot: appliedSlot, covered: appliedSlot });
+    const { node, life, group, appliedIndex } = step;
+    this.#group(group).last.set(node, { life, index: appliedIndex, covered: appliedIndex });
   }
 
   #onMajority(
     group: GroupId,
     facts: SlotFacts,
-    { slot, mark }: { readonly slot: Slot; readonly mark: number },
+    { index, mark }: { readonly index: LogIndex; readonly mark: number },
   ): boolean {
     return facts.proposals.some(
-      (proposal) => proposal.mark === mark && this.#isMajority(group, slot, proposal.disks),
+      (proposal) => proposal.mark === mark && this.#isMajority(group, index, proposal.disks),
     );
   }
 
-  #isMajority(group: GroupId, slot: Slot, disks: number): boolean {
+  #isMajority(group: GroupId, index: LogIndex, disks: number): boolean {
     const { voters } = this.#group(group);
-    const inForce = voters.findLast(({ from }) => from <= slot);
+    const inForce = voters.findLast(({ from }) => from <= index);
     const ids = inForce?.ids ?? [];
     const votes = ids.filter((id) => (disks & (1 << id)) !== 0).length;
     return 2 * votes > ids.length;
@@ -179,11 +181,11 @@ export class Agreement implements Checker {
     return facts;
   }
 
-  #slot(group: GroupId, slot: Slot): SlotFacts {
-    const { slots } = this.#group(group);
-    let facts = slots.get(slot);
+  #index(group: GroupId, index: LogIndex): SlotFacts {
+    const { indexes } = this.#group(group);
+    let facts = indexes.get(index);
     if (facts === undefined) {
-      slots.set(slot, (facts = { proposals: [], committed: null }));
+      indexes.set(index, (facts = { proposals: [], committed: null }));
     }
     return facts;
   }

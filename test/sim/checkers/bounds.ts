@@ -13,11 +13,11 @@ export class Bounds implements Checker {
   onState(world: WorldView): void {
     for (const { id: node, groups } of world.nodes) {
       for (const { id, paxos } of groups) {
-        const open = paxos.nextSlot - 1 - Math.max(paxos.chosenSlot, paxos.recoveredSlot);
+        const open = paxos.nextIndex - 1 - Math.max(paxos.chosenIndex, paxos.recoveredIndex);
         if (paxos.isLeader && open > this.#window) {
-          throw new Violation(this.name, `node ${node} has ${open} open slots in group ${id}`);
+          throw new Violation(this.name, `node ${node} has ${open} open entries in group ${id}`);
         }
-        if (paxos.appliedSlot > paxos.chosenSlot) {
+        if (paxos.appliedIndex > paxos.chosenIndex) {
           throw new Violation(this.name, `[P6] node ${node} has applied what is not chosen`);
         }
       }

@@ -3,7 +3,7 @@
  * clients' histories and the true time. They are told of each step, look at the state now and then,
  * and judge the whole history at the end. Each can be wrong without the others being wrong.
  */
-import type { Ballot, GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { KeySlots } from "../../../src/base/key-slots.ts";
 import type { Commit, DropMark } from "../../../src/base/ports.ts";
 import type { Reply } from "../../../src/base/reply.ts";
@@ -18,7 +18,7 @@ import type { LockCall } from "../lock-history.ts";
 /** What checkers read of a group's machine. */
 export interface MachineView {
   readonly nowMs: number;
-  readonly appliedSlot: Slot;
+  readonly appliedIndex: LogIndex;
   readonly inspect?: {
     readonly lockVersion: number;
     readonly stateBytes?: number;
@@ -39,11 +39,11 @@ export interface ConsensusView {
   readonly isLeader: boolean;
   hasLease(nowMs: number, awakeSinceMs: number): boolean;
   readonly promised: Ballot;
-  readonly chosenSlot: Slot;
-  readonly appliedSlot: Slot;
-  readonly nextSlot: Slot;
+  readonly chosenIndex: LogIndex;
+  readonly appliedIndex: LogIndex;
+  readonly nextIndex: LogIndex;
   /** A new leader proposes everything up to here anew. */
-  readonly recoveredSlot: Slot;
+  readonly recoveredIndex: LogIndex;
 }
 
 export interface NodeView {
@@ -78,24 +78,24 @@ export interface Transfer {
 export type Step =
   /** A commit reached the disk of `node`. */
   | { readonly kind: "durable"; readonly node: NodeId; readonly commit: Commit }
-  /** A leader proposed a value for a slot. */
+  /** A leader proposed a value for a log index. */
   | {
       readonly kind: "proposed";
       readonly node: NodeId;
       readonly group: GroupId;
-      readonly slot: Slot;
+      readonly index: LogIndex;
       readonly value: Uint8Array;
       readonly nowMs: number;
     }
-  /** A node learned that a slot is decided. `voters` are those after this slot. */
+  /** A node learned that a log index is decided. `voters` are those after this log index. */
   | {
       readonly kind: "committed";
       readonly node: NodeId;
       readonly life: number;
       readonly group: GroupId;
-      readonly slot: Slot;
+      readonly index: LogIndex;
       readonly value: Uint8Array;
-      /** The voters from the next slot on when this one changes them, else null. */
+      /** The voters from the next log index on when this one changes them, else null. */
       readonly voters: readonly NodeId[] | null;
       /** The same for all members, including learners. */
       readonly members?: readonly NodeId[] | null;
@@ -105,7 +105,7 @@ export type Step =
       readonly kind: "applied";
       readonly node: NodeId;
       readonly group: GroupId;
-      readonly slot: Slot;
+      readonly index: LogIndex;
       /** With its operations as they ran: none where it is void, and no guards. */
       readonly entry: Entry;
       readonly isVoid: boolean;
@@ -126,11 +126,11 @@ export type Step =
       readonly node: NodeId;
       readonly life: number;
       readonly group: GroupId;
-      readonly appliedSlot: Slot;
+      readonly appliedIndex: LogIndex;
       readonly promised: Ballot;
       readonly members?: readonly NodeId[];
       /** The last log index that the replica has an entry for. */
-      readonly loggedSlot?: Slot;
+      readonly loggedIndex?: LogIndex;
       readonly machine: MachineView;
     }
   /** The deletion of a replica has become durable. */

@@ -1,11 +1,11 @@
 /**
  * An element of a list goes to one client, the one that has waited longest for it, and nobody waits beside one.
  *
- * The first replica to apply a slot speaks for all. A plain model of the lists and of those who wait says what each
+ * The first replica to apply an entry speaks for all. A plain model of the lists and of those who wait says what each
  * operation has to come to.
  */
 import { present } from "../../../src/base/assert.ts";
-import type { GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import { keySlot } from "../../../src/base/key-slots.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
@@ -35,10 +35,10 @@ interface Place {
   /** In the order in which they came. */
   waiting: Waiting[];
   /** The newest entry of a group. */
-  slot: Slot;
+  index: LogIndex;
 }
 
-const emptyPlace = (): Place => ({ lists: new Map(), waiting: [], slot: 0 });
+const emptyPlace = (): Place => ({ lists: new Map(), waiting: [], index: 0 });
 
 export class Elements implements Checker {
   readonly name = "an element goes to who has waited longest [L15]";
@@ -71,8 +71,8 @@ export class Elements implements Checker {
   onStep(step: Step): void {
     if (step.kind !== "applied" || step.isVoid) return;
     this.#here = this.#place(step.group);
-    if (step.slot <= this.#here.slot) return;
-    this.#here.slot = step.slot;
+    if (step.index <= this.#here.index) return;
+    this.#here.index = step.index;
     this.#applied(step);
   }
 
@@ -205,7 +205,7 @@ export class Elements implements Checker {
   }
 
   #fail(what: string): never {
-    throw new Violation(this.name, `slot ${this.#here.slot}: ${what}`);
+    throw new Violation(this.name, `log index ${this.#here.index}: ${what}`);
   }
 }
 

@@ -6,7 +6,7 @@
  * on its node's disk at startup, because the node may have announced that entry before it restarted.
  */
 import { isDeepStrictEqual } from "node:util";
-import type { GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { EventKind, GroupEvent } from "../../../src/machine/events.ts";
 import { listingDatabase } from "../../../src/machine/namespace.ts";
 import type { Checker, Step } from "./checker.ts";
@@ -22,11 +22,11 @@ export interface Subscriber {
 /** The progress of one subscriber in one group. */
 interface Cursor {
   /** Entries up to this log index were applied before the subscription, so they may be missing or incomplete. */
-  readonly optional: Slot;
+  readonly optional: LogIndex;
   /** The log index of the last entry or gap that was delivered. */
-  through: Slot;
+  through: LogIndex;
   /** The last log index with events that were skipped, or 0. A gap must follow in the same turn. */
-  skipped: Slot;
+  skipped: LogIndex;
 }
 
 export class EventFeeds implements Checker {
@@ -36,23 +36,23 @@ export class EventFeeds implements Checker {
   readonly #cursors = new Map<Subscriber, Map<GroupId, Cursor>>();
 
   /** By node and group, the last log index that was on the disk when the current process started. */
-  readonly #replayed = new Map<string, { readonly life: number; readonly slot: Slot }>();
+  readonly #replayed = new Map<string, { readonly life: number; readonly index: LogIndex }>();
 
   /** True if no node has applied this log index yet. The first node to do so must build every kind of event. */
-  isNew(group: GroupId, slot: Slot): boolean {
-    return slot >= this.#logOf(group).length;
+  isNew(group: GroupId, index: LogIndex): boolean {
+    return index >= this.#logOf(group).length;
   }
 
   onStep(step: Step): void {
     if (step.kind === "restored") this.#restored(step);
-    if (step.kind !== "applied" || !this.isNew(step.group, step.slot)) return;
-    this.#logOf(step.group)[step.slot] = step.events?.list.slice();
+    if (step.kind !== "applied" || !this.isNew(step.group, step.index)) return;
+    this.#logOf(step.group)[step.index] = step.events?.list.slice();
   }
 
   subscribed(subscriber: Subscriber): void {
     const cursors = new Map<GroupId, Cursor>();
     for (const [group, { length }] of this.#logs) {
-      const replayed = this.#replayed.get(`${subscriber.node} ${group}`)?.slot ?? 0;
+      const replayed = this.#replayed.get(`${subscriber.node} ${group}`)?.index ?? 0;
       cursors.set(group, { optional: Math.max(length - 1, replayed), through: -1, skipped: 0 });
     }
     this.#cursors.set(subscriber, cursors);
@@ -105,14 +105,14 @@ export class EventFeeds implements Checker {
     return null;
   }
 
-  #restored({ node, life, group, loggedSlot = 0 }: Extract<Step, { kind: "restored" }>): void {
+  #restored({ node, life, group, loggedIndex = 0 }: Extract<Step, { kind: "restored" }>): void {
     this.#logOf(group);
     if (this.#replayed.get(`${node} ${group}`)?.life === life) return;
-    this.#replayed.set(`${node} ${group}`, { life, slot: loggedSlot });
+    this.#replayed.set(`${node} ${group}`, { life, index: loggedIndex });
   }
 
   /** Returns the last log index up to `limit` with events that the subscriber is still owed, or 0. */
-  #lastOwed(subscriber: Subscriber, group: GroupId, limit: Slot): Slot {
+  #lastOwed(subscriber: Subscriber, group: GroupId, limit: LogIndex): LogIndex {
     const { optional, through } = this.#cursorOf(subscriber, group);
     for (let index = limit; index > Math.max(optional, through); index -= 1) {
       if (this.#matching(subscriber, group, index).length > 0) return index;
@@ -120,7 +120,7 @@ export class EventFeeds implements Checker {
     return 0;
   }
 
-  #matching({ kinds, key }: Subscriber, group: GroupId, index: Slot): readonly GroupEvent[] {
+  #matching({ kinds, key }: Subscriber, group: GroupId, index: LogIndex): readonly GroupEvent[] {
     return (this.#logOf(group)[index] ?? []).filter(
       (event) => kinds.includes(event.kind) && (key === null || concerns(event, key)),
     );

@@ -31,8 +31,8 @@ export class ForwardedReplies implements Checker {
 
   onStep(step: Step): void {
     if (step.kind === "forward-settled") this.#settled(step);
-    if (step.kind !== "applied" || step.slot <= (this.#highest.get(step.group) ?? 0)) return;
-    this.#highest.set(step.group, step.slot);
+    if (step.kind !== "applied" || step.index <= (this.#highest.get(step.group) ?? 0)) return;
+    this.#highest.set(step.group, step.index);
     for (const origin of step.entry.origins) {
       this.#applied(step.group, origin, step.replies[origin.index] ?? null);
     }

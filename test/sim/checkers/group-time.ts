@@ -5,7 +5,7 @@
  * time: between any two stamps of a group lies at least as much true time as they differ by, less
  * what clocks may drift. Each stamp is held against all before it by one running minimum.
  */
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import { markOf } from "./agreement.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
@@ -22,16 +22,16 @@ interface Proposed {
 export class GroupTimeIsSlow implements Checker {
   readonly name = "group time is not faster than true time";
   readonly #rate: number;
-  readonly #proposed: Map<Slot, Map<number, Proposed>>[];
-  readonly #committed: (group: GroupId, slot: Slot) => number | null;
-  readonly #applied: Slot[];
+  readonly #proposed: Map<LogIndex, Map<number, Proposed>>[];
+  readonly #committed: (group: GroupId, index: LogIndex) => number | null;
+  readonly #applied: LogIndex[];
   readonly #leastMs: number[];
   readonly #turnBeganMs: () => number;
 
   constructor(options: {
     readonly groups: number;
     readonly driftPpm: number;
-    readonly committed: (group: GroupId, slot: Slot) => number | null;
+    readonly committed: (group: GroupId, index: LogIndex) => number | null;
     /** When the turn began that is running: a stamp of it is not older. */
     readonly turnBeganMs: () => number;
   }) {
@@ -46,8 +46,8 @@ export class GroupTimeIsSlow implements Checker {
   onStep(step: Step): void {
     if (step.kind === "proposed") {
       const proposed = this.#proposed[step.group];
-      const values = proposed?.get(step.slot) ?? new Map<number, Proposed>();
-      proposed?.set(step.slot, values);
+      const values = proposed?.get(step.index) ?? new Map<number, Proposed>();
+      proposed?.set(step.index, values);
       const mark = markOf(step.value);
       if (!values.has(mark)) {
         values.set(mark, { fromMs: this.#turnBeganMs(), toMs: step.nowMs });
@@ -57,12 +57,12 @@ export class GroupTimeIsSlow implements Checker {
     }
   }
 
-  #stamped({ group, slot, entry, isVoid }: Extract<Step, { kind: "applied" }>): void {
-    if (slot <= (this.#applied[group] ?? 0)) return;
-    this.#applied[group] = slot;
-    const mark = this.#committed(group, slot);
-    const proposed = mark === null ? undefined : this.#proposed[group]?.get(slot)?.get(mark);
-    this.#proposed[group]?.delete(slot);
+  #stamped({ group, index, entry, isVoid }: Extract<Step, { kind: "applied" }>): void {
+    if (index <= (this.#applied[group] ?? 0)) return;
+    this.#applied[group] = index;
+    const mark = this.#committed(group, index);
+    const proposed = mark === null ? undefined : this.#proposed[group]?.get(index)?.get(mark);
+    this.#proposed[group]?.delete(index);
     // Neither a no-op nor a void entry carries time.
     if (proposed === undefined || isVoid) return;
     const least = this.#leastMs[group] ?? Infinity;
@@ -70,7 +70,7 @@ export class GroupTimeIsSlow implements Checker {
     if (aheadMs > ROUNDING_MS) {
       throw new Violation(
         this.name,
-        `the stamp of slot ${slot} of group ${group} is ${aheadMs.toFixed(1)} ms ahead: leases end early`,
+        `the stamp of log index ${index} of group ${group} is ${aheadMs.toFixed(1)} ms ahead: leases end early`,
       );
     }
     const own = entry.nowMs - proposed.fromMs * this.#rate;

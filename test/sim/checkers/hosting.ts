@@ -5,14 +5,14 @@
  *   accepted, and the node never bootstraps the group again.
  * - [G2] A node joins a group from a snapshot that lists it. Without a replica it sends no Paxos message.
  */
-import type { Ballot, GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { DropMark } from "../../../src/base/ports.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
 interface Membership {
   /** The log index of the change; 0 for the initial members. */
-  readonly index: Slot;
+  readonly index: LogIndex;
   readonly ids: readonly NodeId[];
 }
 
@@ -20,9 +20,9 @@ interface Membership {
 interface ReplicaFacts {
   /** The highest ballot that the node has promised, and the highest log index on its disk. */
   ballot: Ballot;
-  accepted: Slot;
+  accepted: LogIndex;
   /** The log index that the node's current process has reached. */
-  reached: Slot;
+  reached: LogIndex;
   /** The latest durable mark, or null. */
   mark: DropMark | null;
   /** True from a durable drop until the next replica is created. */
@@ -34,7 +34,7 @@ export class Hosting implements Checker {
   readonly #founders: readonly NodeId[];
   readonly #memberships = new Map<GroupId, Membership[]>();
   /** By group: the highest log index that any node has committed. */
-  readonly #chosen = new Map<GroupId, Slot>();
+  readonly #chosen = new Map<GroupId, LogIndex>();
   readonly #replicas = new Map<string, ReplicaFacts>();
 
   constructor(founders: readonly NodeId[]) {
@@ -56,24 +56,24 @@ export class Hosting implements Checker {
     }
   }
 
-  #committed({ node, group, slot, members = null }: Extract<Step, { kind: "committed" }>): void {
+  #committed({ node, group, index, members = null }: Extract<Step, { kind: "committed" }>): void {
     const facts = this.#factsOf(node, group);
-    facts.reached = Math.max(facts.reached, slot);
-    this.#chosen.set(group, Math.max(this.#chosen.get(group) ?? 0, slot));
+    facts.reached = Math.max(facts.reached, index);
+    this.#chosen.set(group, Math.max(this.#chosen.get(group) ?? 0, index));
     const history = this.#historyOf(group);
-    if (members !== null && history.every(({ index }) => index < slot)) {
-      history.push({ index: slot, ids: members });
+    if (members !== null && history.every((change) => change.index < index)) {
+      history.push({ index, ids: members });
     }
   }
 
   #durable({ node, commit }: Extract<Step, { kind: "durable" }>): void {
-    const promises = commit.promises.map((promise) => ({ ...promise, slot: 0 }));
-    for (const { group, slot, ballot } of [...commit.log, ...promises]) {
+    const promises = commit.promises.map((promise) => ({ ...promise, index: 0 }));
+    for (const { group, index, ballot } of [...commit.log, ...promises]) {
       const facts = this.#factsOf(node, group);
       // A value that is already chosen is learned without a promise.
-      const isLearned = slot > 0 && slot <= (this.#chosen.get(group) ?? 0);
+      const isLearned = index > 0 && index <= (this.#chosen.get(group) ?? 0);
       if (!isLearned) facts.ballot = Math.max(facts.ballot, ballot);
-      facts.accepted = Math.max(facts.accepted, slot);
+      facts.accepted = Math.max(facts.accepted, index);
       // A write that began before the drop may end after it.
       if (facts.isAbsent) this.#checkMark(node, facts);
     }
@@ -96,28 +96,28 @@ export class Hosting implements Checker {
   }
 
   #restored(step: Extract<Step, { kind: "restored" }>): void {
-    const { node, group, appliedSlot, promised, members = [] } = step;
+    const { node, group, appliedIndex, promised, members = [] } = step;
     const facts = this.#factsOf(node, group);
     const { mark, isAbsent } = facts;
-    facts.reached = appliedSlot;
+    facts.reached = appliedIndex;
     facts.isAbsent = false;
-    if (mark !== null && appliedSlot < Math.max(1, mark.through)) {
+    if (mark !== null && appliedIndex < Math.max(1, mark.through)) {
       const dropped = `which it had dropped at ${mark.through}`;
-      this.#fail(node, group, `[G1] starts a replica at log index ${appliedSlot}, ${dropped}`);
+      this.#fail(node, group, `[G1] starts a replica at log index ${appliedIndex}, ${dropped}`);
     }
     if (mark !== null && promised < mark.promised) {
       this.#fail(node, group, `[G1] has forgotten its promise of ballot ${mark.promised}`);
     }
-    const isListed = this.#since(group, appliedSlot)[0]?.ids.includes(node) === true;
-    if (!isListed && (isAbsent || (appliedSlot === 0 && members.includes(node)))) {
-      this.#fail(node, group, `[G2] joins at log index ${appliedSlot}, where it is not a member`);
+    const isListed = this.#since(group, appliedIndex)[0]?.ids.includes(node) === true;
+    if (!isListed && (isAbsent || (appliedIndex === 0 && members.includes(node)))) {
+      this.#fail(node, group, `[G2] joins at log index ${appliedIndex}, where it is not a member`);
     }
   }
 
-  /** Returns the membership that is in force after `slot`, followed by all later ones. */
-  #since(group: GroupId, slot: Slot): readonly Membership[] {
+  /** Returns the membership that is in force after `index`, followed by all later ones. */
+  #since(group: GroupId, index: LogIndex): readonly Membership[] {
     const history = this.#historyOf(group);
-    return history.slice(history.findLastIndex(({ index }) => index <= slot));
+    return history.slice(history.findLastIndex((change) => change.index <= index));
   }
 
   #historyOf(group: GroupId): Membership[] {

@@ -3,7 +3,7 @@
  * the outcome is not known, or to ask again, of what its node has applied, or got with a snapshot, and
  * what is all held still. A node that is behind the others may say that it is in doubt.
  */
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import { WAIT_DOUBTFUL } from "../../../src/group/error-replies.ts";
 import type { LockCall } from "../lock-history.ts";
 import { claimOf } from "../lock-history.ts";
@@ -14,7 +14,7 @@ import { Violation } from "./checker.ts";
 
 interface Grant {
   readonly group: GroupId;
-  readonly slot: Slot;
+  readonly index: LogIndex;
   readonly key: string;
 }
 
@@ -27,7 +27,7 @@ export class LockDelivered implements Checker {
   /** By owner: how many requests it has made; of several, nobody can tell which was granted. */
   readonly #asked = new Map<string, number>();
   /** By node and group: how far it knows the log. */
-  readonly #reached = new Map<string, Slot>();
+  readonly #reached = new Map<string, LogIndex>();
 
   constructor(twins: () => readonly LockMachineTwin[]) {
     this.#twins = twins;
@@ -35,7 +35,7 @@ export class LockDelivered implements Checker {
 
   onStep(step: Step): void {
     if (step.kind === "applied") {
-      this.#reached.set(`${step.node}/${step.group}`, step.slot);
+      this.#reached.set(`${step.node}/${step.group}`, step.index);
       for (const operation of step.entry.operations) {
         const isSole = operation.kind === "lock-acquire";
         if (!isSole && operation.kind !== "lock-acquire-all") continue;
@@ -45,10 +45,10 @@ export class LockDelivered implements Checker {
       for (const outcome of step.outcomes) {
         const asked = this.#requests.get(requestName(outcome));
         if (asked === undefined || outcome.ticket !== 0 || !Array.isArray(outcome.reply)) continue;
-        this.#grants.set(asked.owner, { group: step.group, slot: step.slot, key: asked.key });
+        this.#grants.set(asked.owner, { group: step.group, index: step.index, key: asked.key });
       }
     } else if (step.kind === "restored") {
-      this.#reached.set(`${step.node}/${step.group}`, step.appliedSlot);
+      this.#reached.set(`${step.node}/${step.group}`, step.appliedIndex);
     } else if (step.kind === "asked") {
       const owner = claimOf(step.call)?.owner;
       if (owner !== undefined) this.#asked.set(owner, (this.#asked.get(owner) ?? 0) + 1);
@@ -66,7 +66,7 @@ export class LockDelivered implements Checker {
     const keys = ask.operation.kind === "lock-acquire" ? [ask.operation.key] : ask.operation.keys;
     const grant = this.#grants.get(owner);
     if (grant === undefined || this.#asked.get(owner) !== 1) return;
-    if ((this.#reached.get(`${node}/${grant.group}`) ?? 0) < grant.slot) return;
+    if ((this.#reached.get(`${node}/${grant.group}`) ?? 0) < grant.index) return;
     // Of several locks nobody is told a part.
     const isHeld = (key: string): boolean =>
       this.#twins()

@@ -21,7 +21,7 @@ export class LockList implements Checker {
   /** By key: since when it has been held or waited for without a break, true time. */
   readonly #sinceMs = new Map<string, number>();
   /** By group: the newest entry that was applied anywhere, as of which the twins are. */
-  readonly #slots: number[] = [];
+  readonly #appliedIndexes: number[] = [];
 
   constructor(twins: () => readonly LockMachineTwin[]) {
     this.#twins = twins;
@@ -47,15 +47,16 @@ export class LockList implements Checker {
   /** Looks at one owner after the other, with each entry that changes locks. */
   #compareOwner(step: Applied): void {
     const twin = this.#twins()[step.group];
-    if (twin === undefined || step.isVoid || step.slot <= (this.#slots[step.group] ?? 0)) return;
-    this.#slots[step.group] = step.slot;
+    if (twin === undefined || step.isVoid || step.index <= (this.#appliedIndexes[step.group] ?? 0))
+      return;
+    this.#appliedIndexes[step.group] = step.index;
     if (twin.touched.size === 0) return;
     const { keys, waiters } = twin.state;
     const owners = [
       ...waiters.map(({ claim }) => claim),
       ...keys.flatMap(({ holders }) => holders),
     ];
-    const owner = owners[step.slot % owners.length]?.owner;
+    const owner = owners[step.index % owners.length]?.owner;
     if (owner === undefined) return;
     const slot = keySlot(0, keys[0]?.key ?? waiters[0]?.keys[0] ?? "");
     for (const which of ["held", "queued"] as const) {
@@ -81,7 +82,7 @@ export class LockList implements Checker {
   }
 }
 
-/** `slot` is one that the group owns. */
+/** `index` is one that the group owns. */
 function listOf(
   { machine, entry: { nowMs, wallMs } }: Applied,
   whose: { readonly owner: string; readonly which: "held" | "queued" },

@@ -1,14 +1,14 @@
 /**
  * Locks are granted in the order of their queues, and to nobody else.
  *
- * The first replica to apply a slot speaks for all, which are equal. The twin of the lock machine is fed
- * with the operations of the slot that are about locks of the lock engine's clients. What the machine
+ * The first replica to apply an entry speaks for all, which are equal. The twin of the lock machine is fed
+ * with the operations of the entry that are about locks of the lock engine's clients. What the machine
  * answers to each of them and to those who have waited must be what the twin expects, and so must be who
  * holds and who waits for the keys it touched. So no newcomer passes one who waits, nobody gets a lock
  * when the time to wait is over, readers and writers never overlap, permits are counted once, and nothing
  * is held by a session that has ended. When slots move, their locks go from one twin to the other.
  */
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import type { OperationOrigin } from "../../../src/machine/entry.ts";
@@ -41,7 +41,7 @@ interface Facts {
   readonly twin: LockMachineTwin;
   /** The same for all groups, as is {@link newest}. */
   readonly comparison: GroupComparison;
-  slot: Slot;
+  index: LogIndex;
   /** True time at which the newest entry was applied first. */
   appliedMs: number;
   /** Forwarded operations that were executed: node, start and sequence. */
@@ -73,7 +73,7 @@ export class LockQueue implements Checker {
     this.#groups = Array.from({ length: groups }, () => ({
       twin: new LockMachineTwin(),
       comparison,
-      slot: 0,
+      index: 0,
       appliedMs: 0,
       executed: new Set(),
       newest,
@@ -102,14 +102,14 @@ export class LockQueue implements Checker {
   onStep(step: Step): void {
     if (step.kind !== "applied" || step.isVoid) return;
     const facts = this.#groups[step.group];
-    if (facts === undefined || step.slot <= facts.slot) return;
-    facts.slot = step.slot;
+    if (facts === undefined || step.index <= facts.index) return;
+    facts.index = step.index;
     facts.appliedMs = step.nowMs;
     try {
       this.#applied(step, facts);
     } catch (thrown) {
       if (!(thrown instanceof Difference)) throw thrown;
-      const when = `slot ${step.slot} of group ${step.group} at ${step.entry.nowMs} ms`;
+      const when = `log index ${step.index} of group ${step.group} at ${step.entry.nowMs} ms`;
       throw new Violation(this.name, `${when}: ${thrown.message}`);
     }
   }

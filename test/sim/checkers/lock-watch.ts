@@ -2,7 +2,7 @@
  * LOCK.WATCH misses no change: it returns nil only if the lock has had the same holders from the client's version until
  * the end of the wait. The holders come from the reference model, not from the event stream that LOCK.WATCH relies on.
  */
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import type { LockCall } from "../lock-history.ts";
 import type { Checker, Step } from "./checker.ts";
@@ -20,7 +20,7 @@ interface Change {
 export class LockWatch implements Checker {
   readonly name = "LOCK.WATCH misses no change";
   readonly #twins: () => readonly LockMachineTwin[];
-  readonly #checkedSlot = new Map<GroupId, Slot>();
+  readonly #checkedIndex = new Map<GroupId, LogIndex>();
   readonly #holders = new Map<string, string>();
   readonly #changes = new Map<string, Change[]>();
 
@@ -34,10 +34,10 @@ export class LockWatch implements Checker {
   }
 
   #applied(step: Extract<Step, { kind: "applied" }>): void {
-    const { group, slot, isVoid, machine, nowMs } = step;
+    const { group, index, isVoid, machine, nowMs } = step;
     const twin = this.#twins()[group];
-    if (twin === undefined || isVoid || slot <= (this.#checkedSlot.get(group) ?? 0)) return;
-    this.#checkedSlot.set(group, slot);
+    if (twin === undefined || isVoid || index <= (this.#checkedIndex.get(group) ?? 0)) return;
+    this.#checkedIndex.set(group, index);
     // A lock that leaves the group loses its holders there, which is not a change.
     const hasMoves = (step.transfers?.size ?? 0) > 0;
     for (const key of twin.touched) {
@@ -47,7 +47,7 @@ export class LockWatch implements Checker {
       else this.#holders.set(key, holders);
       if (hasMoves || holders === before) continue;
       const changes = this.#changes.get(key) ?? [];
-      changes.push({ version: machine.inspect?.lockVersion ?? slot, appliedMs: nowMs });
+      changes.push({ version: machine.inspect?.lockVersion ?? index, appliedMs: nowMs });
       this.#changes.set(key, changes);
     }
   }

@@ -3,7 +3,7 @@
  * disk takes nothing of a lower ballot, whatever crashes, and a restart finds the promise again. A
  * value that is known to be chosen may be learned in the ballot it was chosen in, a lower one.
  */
-import type { Ballot, GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { Agreement } from "./agreement.ts";
 import { markOf } from "./agreement.ts";
 import type { Checker, Step } from "./checker.ts";
@@ -12,7 +12,7 @@ import { Violation } from "./checker.ts";
 export class Memory implements Checker {
   readonly name = "promises and values are not forgotten [P1 P3]";
   readonly #promised = new Map<number, Ballot>();
-  readonly #accepted = new Map<number, Map<Slot, { ballot: Ballot; mark: number }>>();
+  readonly #accepted = new Map<number, Map<LogIndex, { ballot: Ballot; mark: number }>>();
   readonly #chosen: Pick<Agreement, "committed" | "isAccepted">;
 
   /** `chosen` tells which values are chosen, as of the step before or this one. */
@@ -28,27 +28,27 @@ export class Memory implements Checker {
   #durable({ node, commit }: Extract<Step, { kind: "durable" }>): void {
     // What one commit holds came in an order that is not known here: it is held against the ones before.
     const raised = new Map<number, Ballot>();
-    for (const { group, slot, ballot, value } of commit.log) {
+    for (const { group, index, ballot, value } of commit.log) {
       const place = node * 65_536 + group;
       const promised = this.#promised.get(place) ?? 0;
       const mark = markOf(value);
-      const isChosen = this.#chosen.committed(group, slot) === mark;
-      if (ballot < promised && !isChosen && !this.#isKnown(node, { group, slot, ballot, mark })) {
+      const isChosen = this.#chosen.committed(group, index) === mark;
+      if (ballot < promised && !isChosen && !this.#isKnown(node, { group, index, ballot, mark })) {
         throw new Violation(
           this.name,
-          `[P3] node ${node} accepts slot ${slot} of group ${group} in ballot ${ballot} after it promised ${promised}`,
+          `[P3] node ${node} accepts log index ${index} of group ${group} in ballot ${ballot} after it promised ${promised}`,
         );
       }
-      let slots = this.#accepted.get(place);
-      if (slots === undefined) this.#accepted.set(place, (slots = new Map()));
-      const before = slots.get(slot);
+      let indexes = this.#accepted.get(place);
+      if (indexes === undefined) this.#accepted.set(place, (indexes = new Map()));
+      const before = indexes.get(index);
       if (before !== undefined && before.ballot > ballot) {
         throw new Violation(
           this.name,
-          `[P2] node ${node} goes back to ballot ${ballot} in slot ${slot} of group ${group}`,
+          `[P2] node ${node} goes back to ballot ${ballot} in log index ${index} of group ${group}`,
         );
       }
-      slots.set(slot, { ballot, mark });
+      indexes.set(index, { ballot, mark });
       if (!isChosen) raised.set(place, Math.max(raised.get(place) ?? 0, ballot));
     }
     for (const { group, ballot } of commit.promises) {
@@ -72,15 +72,15 @@ export class Memory implements Checker {
     node: NodeId,
     what: {
       readonly group: GroupId;
-      readonly slot: Slot;
+      readonly index: LogIndex;
       readonly ballot: Ballot;
       readonly mark: number;
     },
   ): boolean {
-    const { group, slot, ballot, mark } = what;
-    const own = this.#accepted.get(node * 65_536 + group)?.get(slot);
+    const { group, index, ballot, mark } = what;
+    const own = this.#accepted.get(node * 65_536 + group)?.get(index);
     if (own?.ballot === ballot && own.mark === mark) return true;
-    return this.#chosen.isAccepted(group, slot, { ballot, mark, without: node });
+    return this.#chosen.isAccepted(group, index, { ballot, mark, without: node });
   }
 
   #restored({ node, group, promised }: Extract<Step, { kind: "restored" }>): void {

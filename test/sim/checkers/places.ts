@@ -5,7 +5,7 @@
  * - Order: the new holder did not overtake a client that was in line both before and after the entry.
  * - Progress: a free lock with clients in line is in the first one's turn, which has a limited length.
  */
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import { NX_TURN_MS_MAX } from "../../../src/base/limits.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
@@ -53,7 +53,10 @@ export class Places implements Checker {
   readonly name = "polling clients are served in order, and a place never becomes a lock [L18]";
   readonly #tally: Tally;
   /** `lock` is null while the group does not own the key. */
-  readonly #groups = new Map<GroupId, { readonly slot: Slot; readonly lock: LockView | null }>();
+  readonly #groups = new Map<
+    GroupId,
+    { readonly index: LogIndex; readonly lock: LockView | null }
+  >();
 
   constructor(tally: Tally) {
     this.#tally = tally;
@@ -61,13 +64,13 @@ export class Places implements Checker {
 
   onStep(step: Step): void {
     if (step.kind !== "applied" || step.isVoid) return;
-    const { group, slot, machine, entry } = step;
+    const { group, index, machine, entry } = step;
     const known = this.#groups.get(group);
-    if (slot <= (known?.slot ?? 0)) return;
+    if (index <= (known?.index ?? 0)) return;
     const queue = machine.read({ kind: "lock-queue", db: 0, key: POLLED_KEY, count: 1_000 }, entry);
     const holder = machine.read({ kind: "get", db: 0, key: POLLED_KEY }, entry);
     const lock = isArray(queue) ? { holder, places: queue.map(viewOf) } : null;
-    this.#groups.set(group, { slot, lock });
+    this.#groups.set(group, { index, lock });
     if (lock === null || !known?.lock || (step.transfers?.size ?? 0) > 0) return;
     this.#checkProgress(known.lock, lock);
     if (holder === null || holder === known.lock.holder) return;

@@ -2,7 +2,7 @@
  * Checks the locks that Redlock votes form [V4], from two sides. In the event stream, grants and their ends alternate
  * and tokens increase. For clients, a holder with a quorum of votes has a token above that of every earlier holder.
  */
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../../../src/base/limits.ts";
 import type { LockEvent } from "../../../src/machine/events.ts";
 import { HOLD_END_KINDS } from "../../../src/machine/events.ts";
@@ -18,7 +18,7 @@ interface Grant {
 
 export class RedlockTokens implements Checker {
   readonly name = "Redlock tokens increase [V4]";
-  readonly #applied = new Map<GroupId, Slot>();
+  readonly #applied = new Map<GroupId, LogIndex>();
   /** The latest grant of each key. */
   readonly #grants = new Map<string, Grant>();
   /** The latest token of each owner. An owner makes one attempt for one key. */
@@ -28,14 +28,14 @@ export class RedlockTokens implements Checker {
   #quorumMax = 0;
 
   /** True if no replica has applied this entry yet. The checker needs all events of such an entry. */
-  isNew(group: GroupId, slot: Slot): boolean {
-    return slot > (this.#applied.get(group) ?? 0);
+  isNew(group: GroupId, index: LogIndex): boolean {
+    return index > (this.#applied.get(group) ?? 0);
   }
 
   onStep(step: Step): void {
-    if (step.kind !== "applied" || !this.isNew(step.group, step.slot)) return;
+    if (step.kind !== "applied" || !this.isNew(step.group, step.index)) return;
     const { entry } = step;
-    this.#applied.set(step.group, step.slot);
+    this.#applied.set(step.group, step.index);
     this.#quorumMax = Math.max(this.#quorumMax, entry.redlockQuorum ?? 0);
     for (const event of step.events?.list ?? []) {
       if (!("token" in event)) continue;

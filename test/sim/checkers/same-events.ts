@@ -23,8 +23,8 @@ export class SameEvents implements Checker {
 
   onStep(step: Step): void {
     if (step.kind !== "applied" || step.events === undefined) return;
-    const { group, slot, node, entry } = step;
-    const place = `log index ${slot} of group ${group}`;
+    const { group, index, node, entry } = step;
+    const place = `log index ${index} of group ${group}`;
     // Only the proposing node runs the reads that are placed in an entry.
     const list = step.events.list.filter(
       (event) => event.kind !== "keys-read" || event.operation < entry.operations.length,
@@ -33,7 +33,7 @@ export class SameEvents implements Checker {
     let position = 0;
     for (const event of list) {
       const isNext = event.position >= position + (HINTS.includes(event.kind) ? 0 : 1);
-      if (event.group !== group || event.index !== slot || !isNext) {
+      if (event.group !== group || event.index !== index || !isNext) {
         throw new Violation(this.name, `node ${node} misnumbers ${show(event)} at ${place}`);
       }
       ({ position } = event);

@@ -1,14 +1,14 @@
 /**
- * Replicas that have applied the same slots are equal: same stamp, same answers, same digest, also
+ * Replicas that have applied the same log indexes are equal: same stamp, same answers, same digest, also
  * one that began from a checkpoint or a snapshot. Digests read every key, so they are compared at
- * every so many slots, and at the end.
+ * every so many log indexes, and at the end.
  */
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { Checker, Step, WorldView } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
-/** Slots between two digests of a group. */
+/** Log indexes between two digests of a group. */
 const DIGEST_EVERY = 16;
 
 interface Facts {
@@ -27,7 +27,7 @@ export function sameReply(one: Reply, other: Reply): boolean {
     return (
       Array.isArray(other) &&
       one.length === others.length &&
-      one.every((item: Reply, index) => sameReply(item, others[index] ?? null))
+      one.every((item: Reply, position) => sameReply(item, others[position] ?? null))
     );
   }
   if (!("kind" in one) || !("kind" in other) || one.kind !== other.kind) return false;
@@ -37,32 +37,32 @@ export function sameReply(one: Reply, other: Reply): boolean {
 
 export class SameState implements Checker {
   readonly name = "replicas are equal";
-  readonly #facts: Map<Slot, Facts>[];
+  readonly #facts: Map<LogIndex, Facts>[];
   /** How many digests were compared with an earlier one. */
   compared = 0;
 
   constructor(groups: number) {
-    this.#facts = Array.from({ length: groups }, () => new Map<Slot, Facts>());
+    this.#facts = Array.from({ length: groups }, () => new Map<LogIndex, Facts>());
   }
 
   onStep(step: Step): void {
     if (step.kind !== "applied") return;
-    const { group, slot, entry, replies, machine, node } = step;
+    const { group, index, entry, replies, machine, node } = step;
     const facts = this.#of(group);
-    const known = facts.get(slot);
-    const digest = slot % DIGEST_EVERY === 0 ? machine.digest() : null;
+    const known = facts.get(index);
+    const digest = index % DIGEST_EVERY === 0 ? machine.digest() : null;
     if (known === undefined) {
-      facts.set(slot, { nowMs: entry.nowMs, replies, digest });
+      facts.set(index, { nowMs: entry.nowMs, replies, digest });
       return;
     }
     const same =
       known.nowMs === entry.nowMs &&
       known.replies.length === replies.length &&
-      known.replies.every((reply, index) => sameReply(reply, replies[index] ?? null));
+      known.replies.every((reply, position) => sameReply(reply, replies[position] ?? null));
     if (!same) {
       throw new Violation(
         this.name,
-        `node ${node} answers slot ${slot} of group ${group} otherwise`,
+        `node ${node} answers log index ${index} of group ${group} otherwise`,
       );
     }
     if (digest === null) return;
@@ -70,17 +70,17 @@ export class SameState implements Checker {
     if (digest !== known.digest) {
       throw new Violation(
         this.name,
-        `node ${node} has digest ${digest} after slot ${slot} of group ${group}, another had ${known.digest ?? "none"}`,
+        `node ${node} has digest ${digest} after log index ${index} of group ${group}, another had ${known.digest ?? "none"}`,
       );
     }
   }
 
-  /** Compares whatever stands at the same slot now. */
+  /** Compares whatever stands at the same log index now. */
   onState(world: WorldView): void {
     const digests = new Map<string, { readonly node: number; readonly digest: string }>();
     for (const node of world.nodes) {
       for (const { id, machine } of node.groups) {
-        const place = `group ${id} slot ${machine.appliedSlot}`;
+        const place = `group ${id} log index ${machine.appliedIndex}`;
         const digest = machine.digest();
         const known = digests.get(place);
         if (known === undefined) {
@@ -98,7 +98,7 @@ export class SameState implements Checker {
     }
   }
 
-  #of(group: GroupId): Map<Slot, Facts> {
-    return this.#facts[group] ?? new Map<Slot, Facts>();
+  #of(group: GroupId): Map<LogIndex, Facts> {
+    return this.#facts[group] ?? new Map<LogIndex, Facts>();
   }
 }

@@ -5,7 +5,7 @@
  * where each slot is; the groups must think the same. Other checkers learn from this one when keys change groups.
  */
 import { slotsOfGroup } from "../../../src/base/hash-slot.ts";
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import { KeySlots } from "../../../src/base/key-slots.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
@@ -33,7 +33,7 @@ interface Sent {
 interface GroupFacts {
   readonly id: GroupId;
   owned: KeySlots;
-  slot: Slot;
+  index: LogIndex;
   /** The slots of the machine that were last found equal to `owned`. */
   compared: unknown;
   /** Forwarded operations that were answered, by node, start and sequence: true for "moved". */
@@ -62,7 +62,7 @@ export class SlotOwners {
     this.#groups = Array.from({ length: groupsMax }, (_, id) => ({
       id,
       owned: id < groups ? KeySlots.ofHashSlots(...slotsOfGroup(id, groups)) : KeySlots.NONE,
-      slot: 0,
+      index: 0,
       compared: null,
       answered: new Map(),
     }));
@@ -73,10 +73,10 @@ export class SlotOwners {
   }
 
   /** Judges an entry; answers the slots that have left or entered with it, by the index of the operation. */
-  follow(group: GroupId, slot: Slot, applied: Applied): ReadonlyMap<number, Transfer> {
+  follow(group: GroupId, index: LogIndex, applied: Applied): ReadonlyMap<number, Transfer> {
     const facts = this.#groups[group];
-    if (facts === undefined || slot <= facts.slot) return NO_TRANSFERS;
-    facts.slot = slot;
+    if (facts === undefined || index <= facts.index) return NO_TRANSFERS;
+    facts.index = index;
     const { entry, replies, machine } = applied;
     const origins = new Map(entry.origins.map((origin) => [origin.index, origin]));
     const transfers = new Map<number, Transfer>();
@@ -171,7 +171,7 @@ export class SlotOwners {
     return { way: "in", name, slots, packet };
   }
 
-  #fail({ id, slot }: GroupFacts, what: string): never {
-    throw new Violation(this.name, `in slot ${slot} group ${id} ${what}`);
+  #fail({ id, index }: GroupFacts, what: string): never {
+    throw new Violation(this.name, `at log index ${index} group ${id} ${what}`);
   }
 }

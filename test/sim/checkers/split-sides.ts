@@ -2,7 +2,7 @@
  * From the point of no return of a split, every slot is in a group of its tenant's cluster, and every group has its
  * members in one cluster [X1]. No slot crosses a seal [X2]. Everything follows from the logs alone.
  */
-import type { GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { KeySlots } from "../../../src/base/key-slots.ts";
 import type { ForeignPart } from "../../../src/machine/cluster-map.ts";
 import { slotsOfNamespaces } from "../../../src/machine/split/sides.ts";
@@ -13,8 +13,8 @@ import { moveStepOf } from "./slot-owners.ts";
 export const ONE_CLUSTER = "every tenant belongs to exactly one cluster [X1 X2]";
 
 interface GroupFacts {
-  applied: Slot;
-  committed: Slot;
+  applied: LogIndex;
+  committed: LogIndex;
   seal: { readonly version: number; readonly closed: readonly GroupId[] };
   /** Null until the members have changed. */
   members: readonly NodeId[] | null;
@@ -44,8 +44,8 @@ export class SplitSides implements Checker {
   onStep(step: Step): void {
     if (step.kind !== "applied" && step.kind !== "committed") return;
     const facts = this.#groups[step.group];
-    if (facts === undefined || step.slot <= facts[step.kind]) return;
-    facts[step.kind] = step.slot;
+    if (facts === undefined || step.index <= facts[step.kind]) return;
+    facts[step.kind] = step.index;
     if (step.kind === "applied") this.#applied(step, facts);
     else if (step.members) {
       facts.members = step.members;

@@ -5,7 +5,7 @@
 import { describeClient } from "../../../src/base/client-identity.ts";
 import type { HistoryEvent, OutboxView } from "../../../src/base/history-sink.ts";
 import { HISTORY_END_KINDS } from "../../../src/base/history-sink.ts";
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import type { LockEvent } from "../../../src/machine/events.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
 import { isTenantDatabase } from "../../../src/machine/namespace.ts";
@@ -24,7 +24,7 @@ interface Recorded {
 }
 
 interface GroupModel extends Pick<OutboxView, "stream" | "sequence" | "sinks" | "bytes"> {
-  readonly slot: Slot;
+  readonly index: LogIndex;
   /** The replica that applied the last entry first. */
   readonly machine: Machine;
   readonly entries: Recorded[];
@@ -39,12 +39,12 @@ export class StoredHistory implements Checker {
     this.#sinks = sinks;
   }
 
-  isNew(group: GroupId, slot: Slot): boolean {
-    return slot > (this.#groups.get(group)?.slot ?? 0);
+  isNew(group: GroupId, index: LogIndex): boolean {
+    return index > (this.#groups.get(group)?.index ?? 0);
   }
 
   onStep(step: Step): void {
-    if (step.kind !== "applied" || !this.isNew(step.group, step.slot)) return;
+    if (step.kind !== "applied" || !this.isNew(step.group, step.index)) return;
     const machine = step.machine as Machine;
     const { stream, sequence, sinks, bytes } = machine.inspect.outbox;
     const before = this.#groups.get(step.group);
@@ -58,7 +58,7 @@ export class StoredHistory implements Checker {
       throw new Violation(this.name, `group ${step.group} took over locks without recording them`);
     }
     this.#groups.set(step.group, {
-      slot: step.slot,
+      index: step.index,
       machine,
       stream,
       sequence,

@@ -15,13 +15,13 @@ export class TokensRise implements Checker {
 
   onStep(step: Step): void {
     if (step.kind !== "applied") return;
-    const { group, slot, entry, replies, machine } = step;
-    // The first replica to apply a slot speaks for all: they are equal.
-    if (slot <= (this.#applied[group] ?? 0)) return;
-    this.#applied[group] = slot;
+    const { group, index, entry, replies, machine } = step;
+    // The first replica to apply an entry speaks for all: they are equal.
+    if (index <= (this.#applied[group] ?? 0)) return;
+    this.#applied[group] = index;
     const granted = new Map<string, string>();
-    for (const [index, operation] of entry.operations.entries()) {
-      if (operation.kind === "set" && operation.when === "nx" && replies[index] === OK) {
+    for (const [position, operation] of entry.operations.entries()) {
+      if (operation.kind === "set" && operation.when === "nx" && replies[position] === OK) {
         granted.set(operation.key, operation.value);
       }
     }

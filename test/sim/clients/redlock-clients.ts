@@ -6,7 +6,7 @@
  * This is also the checker: in true time, no two clients hold one lock. Voting starts once every group has the feature
  * level that protects votes. No client uses a list with one address, which `redlock-votes.ts` does not cover.
  */
-import type { NodeId, Slot } from "../../../src/base/ids.ts";
+import type { NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { OK } from "../../../src/base/reply.ts";
@@ -43,7 +43,7 @@ export class RedlockClients {
   readonly #injector: FaultInjector;
   readonly #holds = new Map<string, Attempt>();
   /** The newest membership that any node has applied, and its log index. */
-  #members: { readonly ids: readonly NodeId[]; readonly slot: Slot } = { ids: [], slot: 0 };
+  #members: { readonly ids: readonly NodeId[]; readonly index: LogIndex } = { ids: [], index: 0 };
   #attempts = 0;
   #changes = 0;
   healed = false;
@@ -93,9 +93,9 @@ export class RedlockClients {
   #currentList(): readonly NodeId[] {
     for (const { up, core } of this.#world.nodes) {
       const group = up ? core?.replica.groups[0] : undefined;
-      if (group === undefined || group.machine.appliedSlot <= this.#members.slot) continue;
+      if (group === undefined || group.machine.appliedIndex <= this.#members.index) continue;
       if (group.members.length === 0) continue;
-      this.#members = { ids: group.members.map(({ id }) => id), slot: group.machine.appliedSlot };
+      this.#members = { ids: group.members.map(({ id }) => id), index: group.machine.appliedIndex };
     }
     return this.#members.ids;
   }

@@ -12,7 +12,7 @@
  */
 import { assert, present } from "../../../src/base/assert.ts";
 import { ByteWriter } from "../../../src/base/bytes.ts";
-import type { Ballot, GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type {
   AcceptedRecord,
   Commit,
@@ -57,12 +57,12 @@ export interface DiskTiming {
 /** Whom the disk tells what has become durable, before the process knows. */
 export interface DiskWitness {
   durable(commit: Commit): void;
-  checkpointed(group: GroupId, appliedSlot: Slot): void;
+  checkpointed(group: GroupId, appliedIndex: LogIndex): void;
   dropped?(mark: DropMark): void;
 }
 
 interface DurableState {
-  readonly appliedSlot: Slot;
+  readonly appliedIndex: LogIndex;
   readonly meta: Uint8Array;
   readonly rows: ReadonlyMap<number, Uint8Array>;
 }
@@ -95,7 +95,7 @@ export class SimDisk {
   readonly #promises = new Map<GroupId, Uint8Array>();
   readonly #states = new Map<GroupId, DurableState>();
   readonly #dropped = new Map<GroupId, DropMark>();
-  readonly #cuts: Slot[];
+  readonly #cuts: LogIndex[];
   #index: TurnIndex;
   /** Of the last commit that the next one follows. */
   #sequence = 0;
@@ -282,7 +282,7 @@ export class SimDisk {
 
   /** The same for a state that takes the place of the one before. */
   replace(head: StateHead, rows: () => ReadonlyMap<number, Uint8Array>): DiskWrite {
-    const { group, appliedSlot, cutThrough } = head;
+    const { group, appliedIndex, cutThrough } = head;
     return {
       write: () => {
         this.#stateCache.write({
@@ -290,7 +290,7 @@ export class SimDisk {
           apply: () => this.#setState(head, rows()),
           flushed: () => {
             this.#cut(group, cutThrough);
-            this.#witness.checkpointed(group, appliedSlot);
+            this.#witness.checkpointed(group, appliedIndex);
           },
         });
       },
@@ -327,7 +327,7 @@ export class SimDisk {
     };
   }
 
-  #cut(group: GroupId, through: Slot): void {
+  #cut(group: GroupId, through: LogIndex): void {
     for (const turn of this.#index.cut(group, through)) this.#turns.delete(turn);
   }
 
@@ -350,11 +350,11 @@ export class SimDisk {
   }
 
   #setState(
-    { group, appliedSlot, meta, cutThrough }: StateHead,
+    { group, appliedIndex, meta, cutThrough }: StateHead,
     rows: ReadonlyMap<number, Uint8Array>,
   ): () => void {
     const cutBefore = this.#cuts[group] ?? 0;
-    const takeBack = put(this.#states, group, { appliedSlot, meta: meta.slice(), rows });
+    const takeBack = put(this.#states, group, { appliedIndex, meta: meta.slice(), rows });
     this.#cuts[group] = Math.max(cutBefore, cutThrough);
     return () => {
       takeBack();
@@ -412,7 +412,7 @@ export class SimDisk {
       },
       log: (group, visit) => {
         for (const record of logs[group] ?? []) {
-          if (record.slot > (this.#cuts[group] ?? 0)) visit(record);
+          if (record.index > (this.#cuts[group] ?? 0)) visit(record);
         }
       },
       damage: (place, reason) => new DiskFault(`${place}: ${reason}`, false),
@@ -423,9 +423,9 @@ export class SimDisk {
 /** What a stored state says besides its rows. */
 interface StateHead {
   readonly group: GroupId;
-  readonly appliedSlot: Slot;
+  readonly appliedIndex: LogIndex;
   readonly meta: Uint8Array;
-  readonly cutThrough: Slot;
+  readonly cutThrough: LogIndex;
 }
 
 function copyInto<Key, Value>(to: Map<Key, Value>, from: ReadonlyMap<Key, Value>): void {
@@ -501,7 +501,7 @@ class ProcessStorage implements Storage {
     const rows = [...state.rows].sort(([one], [other]) => one - other);
     let next = 0;
     return {
-      appliedSlot: state.appliedSlot,
+      appliedIndex: state.appliedIndex,
       meta: state.meta,
       next: (bytesMax) => {
         const page: StoredRow[] = [];

@@ -1,10 +1,10 @@
 /** Which turns of a simulated log are still needed, and how many bytes each group keeps in them. */
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import type { AcceptedRecord } from "../../../src/base/ports.ts";
 
 interface Part {
   readonly sequence: number;
-  highest: Slot;
+  highest: LogIndex;
   bytes: number;
 }
 
@@ -25,16 +25,16 @@ export class TurnIndex {
 
   add(sequence: number, records: readonly AcceptedRecord[]): void {
     let needed = 0;
-    for (const { group, slot, value } of records) {
+    for (const { group, index, value } of records) {
       const parts = this.#parts[group];
       if (parts === undefined) continue;
       const last = parts.at(-1);
       this.#bytes[group] = this.bytes(group) + value.length;
       if (last?.sequence === sequence) {
-        last.highest = Math.max(last.highest, slot);
+        last.highest = Math.max(last.highest, index);
         last.bytes += value.length;
       } else {
-        parts.push({ sequence, highest: slot, bytes: value.length });
+        parts.push({ sequence, highest: index, bytes: value.length });
         needed += 1;
       }
     }
@@ -42,7 +42,7 @@ export class TurnIndex {
   }
 
   /** The group needs nothing at or below `through`; returns the turns that nobody needs any more. */
-  cut(group: GroupId, through: Slot): readonly number[] {
+  cut(group: GroupId, through: LogIndex): readonly number[] {
     const free: number[] = [];
     const parts = this.#parts[group] ?? [];
     let taken = 0;

@@ -31,7 +31,7 @@ export class Filler implements Checker {
   /** By key: whether its write was accepted, or null if that is unknown. */
   readonly #accepted = new Map<string, boolean | null>();
   /** By group: its size in bytes after the latest entry, and that entry's log index. */
-  readonly #sizes = new Map<number, { readonly slot: number; readonly bytes: number }>();
+  readonly #sizes = new Map<number, { readonly index: number; readonly bytes: number }>();
   /** The number of keys that remain to be checked and deleted, or null before the cluster is healed. */
   #uncleaned: number | null = null;
   #hasRoom = false;
@@ -78,11 +78,11 @@ export class Filler implements Checker {
   /** No entry allows a group more memory than one node has, unless the group is already larger. */
   onStep(step: Step): void {
     if (step.kind !== "applied") return;
-    const { group, slot, entry, machine } = step;
-    const before = this.#sizes.get(group) ?? { slot: 0, bytes: 0 };
-    if (slot <= before.slot) return;
+    const { group, index, entry, machine } = step;
+    const before = this.#sizes.get(group) ?? { index: 0, bytes: 0 };
+    if (index <= before.index) return;
     const bytes = machine.inspect?.stateBytes ?? 0;
-    this.#sizes.set(group, { slot, bytes });
+    this.#sizes.set(group, { index, bytes });
     if (bytes < before.bytes + VALUE.length || bytes <= this.#world.swarm.nodeBytesMax) return;
     const limit = `its entry allows ${entry.stateBytesMax ?? "any number"}`;
     throw new Violation(this.name, `group ${group} grows to ${bytes} bytes, and ${limit}`);

@@ -52,10 +52,10 @@ function memberDifference(core: NodeCore, id: GroupId, nodes: readonly SimNode[]
 
 /** The fields of a summary that are equal on all nodes once they have caught up. */
 function factsOf(summary: GroupSummary): string {
-  const { leader, leaderless, appliedSlot, lockVersion, stateBytes, waiterCount } = summary;
+  const { leader, leaderless, appliedIndex, lockVersion, stateBytes, waiterCount } = summary;
   const { slots, ownership } = summary;
   return JSON.stringify({
-    ...{ leader, leaderless, appliedSlot, lockVersion, stateBytes, waiterCount },
+    ...{ leader, leaderless, appliedIndex, lockVersion, stateBytes, waiterCount },
     ...{ slots: slots.text, version: ownership.version },
   });
 }

@@ -69,7 +69,7 @@ export class SteadyCluster implements World {
     this.#random = new Prng(options.seed);
     const swarm = drawSwarm(this.#random.split("swarm"), {
       ...({ placement: "bootstrap", replicas: 3, zones: 3, groups: 1, faults: [] } as const),
-      ...{ leaseMs: LEASE_MS, pageEntries: 1_024, checkpointBytes: 4_000_000, keptSlots: 200 },
+      ...{ leaseMs: LEASE_MS, pageEntries: 1_024, checkpointBytes: 4_000_000, keptEntries: 200 },
       ...{ nodeCapacity: 0, nodeBytesMax: 0, turnUs: 50 },
     });
     const timings = {

@@ -89,14 +89,14 @@ export class Restoration implements Disaster {
     const snapshots: GroupSnapshot[] = [];
     for (const id of ownGroups(cluster.map)) {
       const states = cluster.nodes.flatMap(({ disk }) => disk.state(id) ?? []);
-      const [state] = states.sort((a, b) => b.appliedSlot - a.appliedSlot);
+      const [state] = states.sort((a, b) => b.appliedIndex - a.appliedIndex);
       if (state === undefined) continue;
-      const { appliedSlot, meta } = state;
+      const { appliedIndex, meta } = state;
       const rows = [...state.rows]
         .sort(([a], [b]) => a - b)
         .map(([row, bytes]) => ({ row, bytes }));
-      const wallMs = TRUE_WALL_MS + (cluster.newestOf(id).appliedMs[appliedSlot] ?? 0);
-      snapshots.push({ id, appliedSlot, meta, rows, wallMs: Math.floor(wallMs) });
+      const wallMs = TRUE_WALL_MS + (cluster.newestOf(id).appliedMs[appliedIndex] ?? 0);
+      snapshots.push({ id, appliedIndex, meta, rows, wallMs: Math.floor(wallMs) });
     }
     return this.#copyOf(snapshots);
   }

@@ -1,6 +1,6 @@
 /** One cluster of a recovery run, with its own network, faults and slot moves. A restore replaces it with another. */
 import { assert } from "../../../src/base/assert.ts";
-import type { GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import { KeySlots } from "../../../src/base/key-slots.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { ClusterMap } from "../../../src/machine/cluster-map.ts";
@@ -127,9 +127,9 @@ export class SimCluster implements World, FaultyWorld {
     const witness: NodeWitness = {
       ...{ created: ignore, restored: ignore, powerLost: ignore, event: ignore },
       ...{ proposed: ignore, effect: ignore, needsAllEvents: () => false },
-      applied: (group, slot, { machine }) => {
-        this.line("apply", id, group, slot, NONE);
-        this.#applied(group, slot, machine);
+      applied: (group, index, { machine }) => {
+        this.line("apply", id, group, index, NONE);
+        this.#applied(group, index, machine);
       },
       killed: () => {
         this.tally.add("crashes");
@@ -164,11 +164,11 @@ export class SimCluster implements World, FaultyWorld {
     this.#trace.line(kind, this.events.nowUs, node, group, a, b);
   }
 
-  #applied(group: GroupId, slot: Slot, { inspect }: Machine): void {
+  #applied(group: GroupId, index: LogIndex, { inspect }: Machine): void {
     const before = this.newestOf(group);
     const { appliedMs } = before;
-    if (slot < appliedMs.length) return;
-    appliedMs[slot] = this.events.nowMs;
+    if (index < appliedMs.length) return;
+    appliedMs[index] = this.events.nowMs;
     const { slots, facts } = inspect.ownership;
     this.#newest.set(group, { slots, sendsTo: facts.outgoing?.to ?? null, appliedMs });
     if (group === 0) this.map = decodeMap(inspect.document("cluster-map"), this.swarm.groups);

@@ -1,19 +1,19 @@
 /** The new cluster has a group 0 of its own. Its log is far from the old one, and it gets its own set of checkers. */
-import type { GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import { SPLIT_INDEX_GAP } from "../../../src/machine/split/seed.ts";
 import { Agreement } from "../checkers/agreement.ts";
 import type { Checker, NodeView, Step } from "../checkers/checker.ts";
 import { Memory } from "../checkers/memory.ts";
 import { SameState } from "../checkers/same-state.ts";
 
-export function isNewLog(group: GroupId, slot: Slot): boolean {
-  return group === 0 && slot >= SPLIT_INDEX_GAP;
+export function isNewLog(group: GroupId, index: LogIndex): boolean {
+  return group === 0 && index >= SPLIT_INDEX_GAP;
 }
 
 /** Gives the new group 0 the unused id `as`, for the checkers that compare nodes. */
 export function relabelled(view: NodeView, as: GroupId): NodeView {
   const [first, ...others] = view.groups;
-  if (first === undefined || !isNewLog(first.id, first.machine.appliedSlot)) return view;
+  if (first === undefined || !isNewLog(first.id, first.machine.appliedIndex)) return view;
   return { ...view, groups: [{ id: as, paxos: first.paxos, machine: first.machine }, ...others] };
 }
 
@@ -30,7 +30,7 @@ export class NewFirstGroup {
     if (step.kind === "durable") {
       const { commit } = step;
       const part = (isNew: boolean): Step => {
-        const log = commit.log.filter(({ group, slot }) => isNewLog(group, slot) === isNew);
+        const log = commit.log.filter(({ group, index }) => isNewLog(group, index) === isNew);
         // A node keeps its promise when it switches, so promises belong to both logs.
         const promises = commit.promises.filter(({ group }) => !isNew || group === 0);
         return { ...step, commit: { ...commit, log, promises } };
@@ -39,10 +39,10 @@ export class NewFirstGroup {
       return part(false);
     }
     if (!("group" in step)) return step;
-    const slot = "slot" in step ? step.slot : "appliedSlot" in step ? step.appliedSlot : 0;
+    const index = "index" in step ? step.index : "appliedIndex" in step ? step.appliedIndex : 0;
     // The checker of replies does not know the new log, and a settled write does not name its log.
     if (step.kind === "forward-settled" && step.group === 0) return null;
-    if (!isNewLog(step.group, slot)) return step;
+    if (!isNewLog(step.group, index)) return step;
     this.#check(step);
     return null;
   }

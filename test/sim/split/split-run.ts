@@ -4,7 +4,7 @@
  *
  * Once they have left, the ordinary clients and operators no longer use these nodes. Faults still hit them.
  */
-import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import { KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { MapReply, Reply } from "../../../src/base/reply.ts";
@@ -113,11 +113,11 @@ export class SplitRun {
   }
 
   /** Call this before the checkers see an entry. */
-  applied(node: SimNode, group: GroupId, slot: Slot, { entry, machine }: Applied): void {
+  applied(node: SimNode, group: GroupId, index: LogIndex, { entry, machine }: Applied): void {
     const kinds = entry.operations.map(({ kind }) => kind);
     if (kinds.includes("split-change") || kinds.includes("split-seal"))
       this.#aimAt(node, STEP_FAULT_ODDS);
-    if (this.leaving !== null || !kinds.includes("split-change") || isNewLog(group, slot)) return;
+    if (this.leaving !== null || !kinds.includes("split-change") || isNewLog(group, index)) return;
     const { split, foreign: [part] = [] } = decodeMap(machine.inspect.document("cluster-map"), 1);
     if (split?.stage === "sealed") this.#tieAcross(node);
     if (split === undefined || part === undefined) return;

@@ -5,19 +5,19 @@
  * Each group's records form a queue in write order. Truncation removes records from the front and stops at
  * the first one beyond the truncation point, so a record written out of order waits for the next truncation.
  *
- * The index keeps a copy of each record, so that a few records that pin an old segment can be written to a
+ * A copy of each record is kept, so that a few records that pin an old segment can be written to a
  * new one.
  */
 import { present } from "../base/assert.ts";
 import { ByteQueue } from "../base/byte-queue.ts";
-import type { Ballot, GroupId, Slot } from "../base/ids.ts";
+import type { Ballot, GroupId, LogIndex } from "../base/ids.ts";
 import type { AcceptedRecord } from "../base/ports.ts";
 
 /** The approximate size of a record without its value. */
 const RECORD_HEAD_BYTES = 20;
 
 interface NeededRecord {
-  readonly slot: Slot;
+  readonly index: LogIndex;
   readonly ballot: Ballot;
   readonly segment: number;
   /** The offset of the value in {@link GroupRecords.values}. */
@@ -30,10 +30,10 @@ interface GroupRecords {
   readonly queue: NeededRecord[];
   readonly values: ByteQueue;
   bytes: number;
-  cut: Slot;
+  cut: LogIndex;
 }
 
-export class LogIndex {
+export class RetainedRecords {
   readonly #groups: GroupRecords[] = [];
   /** The bytes of needed records in each segment that has any, oldest segment first. */
   readonly #segments = new Map<number, number>();
@@ -61,20 +61,20 @@ export class LogIndex {
 
   /** Registers stored records. `segment` must not decrease between calls. */
   add(segment: number, records: readonly AcceptedRecord[]): void {
-    for (const { group: id, slot, ballot, value } of records) {
+    for (const { group: id, index, ballot, value } of records) {
       const group = this.#of(id);
-      if (slot <= group.cut) continue;
+      if (index <= group.cut) continue;
       const { length } = value;
-      group.queue.push({ slot, ballot, segment, position: group.values.append(value), length });
+      group.queue.push({ index, ballot, segment, position: group.values.append(value), length });
       this.#count(group, segment, length + RECORD_HEAD_BYTES);
     }
   }
 
   /** Truncates a group's records up to log index `through`. */
-  cut(id: GroupId, through: Slot): void {
+  cut(id: GroupId, through: LogIndex): void {
     const group = this.#of(id);
     group.cut = Math.max(group.cut, through);
-    this.#remove(group, front(group, ({ slot }) => slot <= group.cut).length);
+    this.#remove(group, front(group, ({ index }) => index <= group.cut).length);
   }
 
   /** Records of the oldest segment that are still needed, by group and in the order written. */
@@ -129,9 +129,9 @@ function front(
 /** Copies the records at the front of a group's queue that are in the given segment. */
 function frontRecords(group: GroupRecords, segment: number | null): AcceptedRecord[] {
   return front(group, (needed) => needed.segment === segment).map(
-    ({ slot, ballot, position, length }) => ({
+    ({ index, ballot, position, length }) => ({
       group: group.id,
-      slot,
+      index,
       ballot,
       value: group.values.read(position, length),
     }),
