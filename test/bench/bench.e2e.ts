@@ -1,4 +1,5 @@
 /** `npm run bench` as users call it, in its short form: figures are not judged here. */
+// runner: release
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";

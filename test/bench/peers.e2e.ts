@@ -2,6 +2,7 @@
  * `npm run bench -- peers` as users call it, in its short form: figures are not judged here. What is
  * not installed has to be reported, and only that: once with Paxlock alone, once with all that there is.
  */
+// runner: release
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";

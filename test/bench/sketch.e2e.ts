@@ -1,4 +1,5 @@
 /** The sketches beside which Paxlock is measured: they must do the work that they show. */
+// runner: release
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";

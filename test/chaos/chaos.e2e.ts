@@ -5,6 +5,7 @@
  * `CHAOS_SEED=…` repeats a run; `CHAOS_MINUTES=…` goes on for longer, half of it with five nodes.
  * Needs Linux and the right to make namespaces. See `lab.ts` for where all this happens.
  */
+// runner: timed (limits the outage after each fault)
 import { missingPrograms } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
 import { inLab, LAB_PROGRAMS, runInLab } from "./lab.ts";

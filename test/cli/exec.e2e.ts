@@ -2,6 +2,7 @@
  * `paxlock exec` as a process: exit codes, signals, and what becomes of the command when the lock is
  * lost. The loss is shown with listeners that keep silent at a given moment, the rest with real nodes.
  */
+// runner: timed-light (a job must stop before its lease ends)
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { constants, hostname } from "node:os";
 import { join } from "node:path";

@@ -2,6 +2,8 @@
  * The package as others get it, from a git address and from `npm pack`. npm does all of it, with what a
  * registry has or its cache holds; the git address is that of a new repository with the files of this one.
  */
+// runner: slow
+// runner: online
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** `paxlock locks`, `info` and `break` against real nodes: what they show, ask and end with. */
+// runner: slow
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -2,6 +2,7 @@
  * The client with real nodes: every mode, waits in order, and the kill of the node that it is
  * connected to, which costs it neither a lock nor its place in a queue.
  */
+// runner: timed-light (limits the duration of calls)
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { Client as ClientClass } from "../../src/client/client.ts";

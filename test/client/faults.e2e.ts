@@ -3,6 +3,7 @@
  * keep silent, answer late. What is asked is always the same: is a lock that is counted on held? Leases and
  * timeouts are short, so the tests use a clock that leaves out stalls of the process.
  */
+// runner: timed-light (checks when leases are renewed and lost)
 import { execFile } from "node:child_process";
 import { getEventListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -2,6 +2,7 @@
  * Clients that ask a frozen node, give up, close their connection and go on at another node: what the frozen
  * node finds in its sockets when it wakes up changes nothing of theirs.
  */
+// runner: timed-light (delays requests relative to timeouts)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";

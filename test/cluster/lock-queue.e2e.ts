@@ -1,4 +1,5 @@
 /** Clients that wait for locks at three real nodes: order, nobody forgotten, sessions that move. */
+// runner: timed-light (limits the time to hand over a lock)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";

@@ -7,6 +7,7 @@
  * others the session timeout at most, as every lock is bound. All others must be granted their lock,
  * each in its place of the queue as LOCK.QUEUE showed it before the first was granted.
  */
+// runner: timed (pauses nodes for less than the session timeout)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";

@@ -7,6 +7,7 @@
  * connection ends, or its request is told to be tried again, it goes to the next node with the same
  * request. The pause of a group is the longest time without an answer to any of its workers.
  */
+// runner: timed (limits the pause of each handover)
 import {
   cpSync,
   existsSync,

@@ -1,4 +1,5 @@
 /** Two tenants on three nodes: the same names, each for itself, and one that sends ten times what it may. */
+// runner: timed (measures rates and latency)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { quantile } from "../../bench/statistics.ts";

@@ -2,6 +2,7 @@
  * Three `paxlock serve` processes on loopback: one lock service, whichever node is asked, that
  * outlives any one of them.
  */
+// runner: smoke
 import * as assert from "uvu/assert";
 import { measured } from "../support/bystander.ts";
 import { Paxlock } from "../support/paxlock-process.ts";

@@ -6,6 +6,7 @@
  * key must be in one of these states, with its owner, its token and no less than its remaining
  * lease; and a grant's token must be above all tokens seen before for the key.
  */
+// runner: slow
 import { performance } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";

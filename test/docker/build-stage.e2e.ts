@@ -2,6 +2,7 @@
  * The stage of `docker/Dockerfile` that builds in the image, step by step in a folder of its own: no container has a
  * way out where the tests run. The packages are those of the checkout; npm only says whether it would install them.
  */
+// runner: online
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";

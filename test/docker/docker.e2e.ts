@@ -6,6 +6,7 @@
  * registry is passed over (`APP=checkout`), because nothing can be fetched where the tests run:
  * `build-stage.e2e.ts` has that.
  */
+// runner: slow
 import {
   cpSync,
   existsSync,

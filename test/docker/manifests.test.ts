@@ -44,6 +44,8 @@ function typeErrors(given: readonly Resource[]): string[] {
     strict: true,
     noEmit: true,
     types: [],
+    lib: ["lib.es5.d.ts"],
+    skipLibCheck: true,
     target: ts.ScriptTarget.ES2022,
     module: ts.ModuleKind.NodeNext,
     moduleResolution: ts.ModuleResolutionKind.NodeNext,

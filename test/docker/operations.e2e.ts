@@ -1,4 +1,5 @@
 /** The files beside the compose file, with the real programs: HAProxy in front of nodes, alerts of Prometheus. */
+// runner: timed (slow commits would raise an alert)
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { existsSync } from "node:fs";

@@ -1,4 +1,6 @@
 /** Checks the rules of `docs/writing-a-client.md` for the three files in `docs/examples` and the TypeScript client. */
+// runner: timed-light (checks when leases are renewed and lost)
+// runner: online
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

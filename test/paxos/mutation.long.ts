@@ -1,4 +1,5 @@
 /** The simulation is worth something only if it catches the bugs we can name. */
+// runner: release
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { MUTANTS } from "./mutants.ts";

@@ -2,6 +2,7 @@
  * Runs every page from top to bottom, each in its own directory with the nodes that it starts. Commands
  * must succeed and transcripts must match. A block that is not run has to give a reason.
  */
+// runner: timed (the manual's examples use real leases and waits)
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";

@@ -1,4 +1,5 @@
 /** The front door over real sockets: order, limits, back-pressure, doors that stay shut. */
+// runner: timed-light (checks idle timeouts)
 import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";

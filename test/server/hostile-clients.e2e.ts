@@ -1,4 +1,5 @@
 /** Clients that ask for too much, send too much or never go: the node stays small and open to others. */
+// runner: timed-light (other clients must be served in time)
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
 import type { Socket } from "node:net";

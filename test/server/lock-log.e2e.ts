@@ -1,4 +1,5 @@
 /** Long waits and holds in the log of real nodes: by SET, a script and LOCK.ACQUIRE, with their clients. */
+// runner: timed-light (a short hold must stay below the logging threshold)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";

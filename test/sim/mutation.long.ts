@@ -4,6 +4,7 @@
  * hardly ever reach: those must fail the test that makes it.
  * `MUTANT=regex` plants only those whose title matches, `MUTANT_SHARES=3` the third that belongs to the commit.
  */
+// runner: release
 import { execFile } from "node:child_process";
 import { symlinkSync } from "node:fs";
 import { availableParallelism } from "node:os";

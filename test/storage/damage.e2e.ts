@@ -8,6 +8,7 @@
  * `DAMAGE_ROUNDS` sets how many damages of each kind, `DAMAGE_STARTS` how many starts of a node,
  * `DAMAGE_SEED` the seed.
  */
+// runner: slow
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";

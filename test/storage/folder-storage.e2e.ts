@@ -1,4 +1,5 @@
 /** The storage in real processes: killed, traced, without room, twice on one folder, for long. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { spawnSync } from "node:child_process";
 import {

@@ -2,6 +2,7 @@
  * The real command from the outside, in one breath: it serves, keeps what it acknowledged through
  * `kill -9`, and stops in order. Also the smoke test under other versions of Node.
  */
+// runner: smoke
 import { existsSync } from "node:fs";
 import * as assert from "uvu/assert";
 import { runPaxlock, withPaxlock } from "./paxlock-process.ts";

@@ -2,6 +2,7 @@
  * The wrapper and the runner do not end green by accident: each fixture is a way in which a test
  * run can go wrong, run by itself, as a unit test file, and as an end-to-end file.
  */
+// runner: slow
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -230,6 +230,7 @@ function cruiserOptions(statefulMachineFiles) {
   return {
     ruleSet: { forbidden: cruiserRules(statefulMachineFiles) },
     validate: true,
+    skipAnalysisNotInRules: true,
     tsPreCompilationDeps: true,
     doNotFollow: { path: "node_modules" },
     exclude: { path: "^(test/support/fixtures|src/http/dashboard)/" },

@@ -29,7 +29,7 @@ const inTest = (path: string): boolean => /^(test|bench)\/.*\.ts$/.test(path);
 const anywhere = (path: string): boolean => /\.(tsx?|cts|cjs|js)$/.test(path);
 
 /** Where uvu itself is wrapped. */
-const uvuKernel = ["test/support/suite.ts", "test/support/unit-worker.ts"];
+const uvuKernel = ["test/support/suite.ts", "test/support/runner/unit-worker.ts"];
 
 /** Offences of every line that `pattern` matches. */
 function lines({ text }: SourceFile, pattern: RegExp, advice: string): string[] {

@@ -1,4 +1,5 @@
 /** Rolling upgrades from real builds of earlier releases: what survives them, and when the feature level rises. */
+// runner: timed (needs both cores)
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";

@@ -1,4 +1,5 @@
 /** Half of all hash slots go to another group and back under clients of every kind, on three nodes. */
+// runner: timed (needs both cores)
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import Redlock, { ResourceLockedError } from "redlock5";

@@ -1,4 +1,5 @@
 /** Founded groups and moves outlast the end of all processes, and reach a node that joins later. */
+// runner: timed (needs both cores)
 import * as assert from "uvu/assert";
 import { fillLocks, lockKey, uniqueOwner } from "../../../bench/fill.ts";
 import { beginMove, fieldsOf, followMove, keyIn, move, openGroups } from "../../support/moves.ts";

@@ -1,4 +1,5 @@
 /** The dashboard in a browser. All tests share one cluster, and the last ones break it. */
+// runner: slow
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Locator, Page } from "playwright-core";
 import * as assert from "uvu/assert";

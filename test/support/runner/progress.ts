@@ -2,7 +2,7 @@
  * The output of a test run, in a terminal and in a log alike: a line for each step and file that ends,
  * a list of what is running when none has ended for a while, and the count of all tests at the end.
  */
-import { Tally } from "./results.ts";
+import { Tally } from "../results.ts";
 
 interface Part {
   readonly startedMs: number;
@@ -12,7 +12,7 @@ interface Part {
 /** After so long without a line, one says what is running. */
 const SILENCE_MS = 30_000;
 
-export class Progress {
+class Progress {
   readonly total = new Tally();
   readonly #startedMs = performance.now();
   readonly #running = new Map<string, Part>();
@@ -91,6 +91,8 @@ export class Progress {
     }
   }
 }
+
+export const progress = new Progress();
 
 function secondsSince(startedMs: number): string {
   return ((performance.now() - startedMs) / 1000).toFixed(1);

@@ -10,9 +10,9 @@ import { join, relative } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { inspect } from "node:util";
-import { bundled } from "./bundle.ts";
-import "./property-seed.ts";
-import { record } from "./results.ts";
+import { bundled } from "../bundle.ts";
+import "../property-seed.ts";
+import { record } from "../results.ts";
 
 /** uvu's own protocol with its command line: suites queue up here until `exec` runs them. */
 const uvuGlobals = globalThis as unknown as { UVU_DEFER: number; UVU_QUEUE: unknown[][] };

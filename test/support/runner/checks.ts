@@ -1,0 +1,72 @@
+/** The steps of a test run that are not test files: build, format, lint and types. */
+import { readFileSync } from "node:fs";
+import { ownClockMs } from "../own-clock.ts";
+import type { Plan } from "./plan.ts";
+import { runNode } from "./process-group.ts";
+import { progress } from "./progress.ts";
+import { scratchFiles } from "./workspace.ts";
+
+const stepLimitMs = 300_000;
+
+/** One check that is not a test file; it counts as one test. */
+async function step(title: string, args: readonly string[]): Promise<boolean> {
+  const files = scratchFiles();
+  const startedMs = performance.now();
+  const tally = progress.begin(title);
+  const { code, killed, computedMs } = await runNode({
+    args,
+    ...files,
+    watch: (pid) => (ownClockMs(pid) - startedMs > stepLimitMs ? "killed: took too long" : null),
+  });
+  if (killed !== null) tally.fail(killed);
+  else if (code === 0) tally.passed += 1;
+  else tally.fail(`exit code ${code ?? "none"}`);
+  progress.end(title, () => readFileSync(files.output, "utf8"), computedMs);
+  return code === 0 && killed === null;
+}
+
+export type Check = () => Promise<unknown>;
+
+const TSC = "node_modules/typescript7/bin/tsc";
+
+/** No end-to-end test is run without it. */
+const build: Check = async () => {
+  const npm = process.env["npm_execpath"];
+  const byShell = [
+    "-e",
+    "require('child_process').execSync('npm run build', { stdio: 'inherit' })",
+  ];
+  const args = npm ? [npm, "run", "build"] : byShell;
+  if (await step("build", args)) process.env["PAXLOCK_TEST_BUILT"] = "1";
+};
+
+const typesOfSource: Check = () =>
+  step("types of src", [
+    TSC,
+    "-p",
+    "src",
+    "--noEmit",
+    "--incremental",
+    "false",
+    "--tsBuildInfoFile",
+    "null",
+  ]);
+
+/** Format, lint and types; those of `src` are checked by `ofSource`. */
+function staticChecks(ofSource: Check): readonly Check[] {
+  const lint = ["node_modules/oxlint/bin/oxlint", "--deny-warnings"];
+  return [
+    () => step("lint", lint),
+    ofSource,
+    () => step("types", [TSC, "-p", "tsconfig.json", "--noEmit"]),
+    () => step("types of the pure folders", [TSC, "-p", "src/tsconfig.pure.json", "--noEmit"]),
+    () => step("format", ["node_modules/oxfmt/bin/oxfmt", "--check"]),
+  ];
+}
+
+/** `PAXLOCK_TEST_BUILT` skips the build. */
+export function checksFor({ isVerified, needsBuild }: Plan): readonly Check[] {
+  const builds = needsBuild && !process.env["PAXLOCK_TEST_BUILT"];
+  if (isVerified) return staticChecks(builds ? build : typesOfSource);
+  return builds ? [build] : [];
+}

@@ -1,0 +1,80 @@
+/** Selects the checks and test files of each mode of the runner. */
+import { join, sep } from "node:path";
+import { findTests, isFile, type TestFile } from "./test-files.ts";
+
+export interface Plan {
+  /** Whether format, lint and types are checked. */
+  readonly isVerified: boolean;
+  readonly needsBuild: boolean;
+  /** Run first, in shared worker processes. */
+  readonly unit: readonly TestFile[];
+  readonly endToEnd: readonly TestFile[];
+  /** Run at the lowest priority, during the end-to-end tests. */
+  readonly background: readonly TestFile[];
+}
+
+export const MODES = [
+  "quick",
+  "long",
+  "all",
+  "release",
+  "verify",
+  "unit",
+  "smoke",
+  "e2e",
+  "clients",
+] as const;
+export type Mode = (typeof MODES)[number];
+
+const isUnit = ({ kind }: TestFile): boolean => kind === "test";
+const isLong = ({ kind }: TestFile): boolean => kind === "long";
+const isEndToEnd = (file: TestFile): boolean => !isUnit(file) && !isLong(file);
+const isSmoke = ({ tags }: TestFile): boolean => tags.includes("smoke");
+const isRelease = ({ tags }: TestFile): boolean => tags.includes("release");
+const isQuick = (file: TestFile): boolean => isUnit(file) || isSmoke(file);
+const isTidy = ({ name }: TestFile): boolean => name.startsWith(join("test", "tidy", sep));
+
+export function planOf(mode: Mode, patterns: readonly string[]): Plan {
+  const files = findTests(patterns, ["test", "long", "e2e"]);
+  switch (mode) {
+    case "quick":
+      return { ...byKind(files.filter(isQuick)), isVerified: true };
+    case "long":
+      return byKind(files.filter((file) => !isQuick(file) && !isRelease(file)));
+    case "all":
+      return { ...byKind(files.filter((file) => !isRelease(file))), isVerified: true };
+    case "release":
+      return byKind(files.filter(isRelease));
+    case "verify":
+      return { ...inWorkers(files.filter(isUnit).filter(isTidy)), isVerified: true };
+    case "unit":
+      return inWorkers(
+        files.filter((file) =>
+          patterns.length > 0 ? file.kind !== "e2e" : isUnit(file) && !isTidy(file),
+        ),
+      );
+    case "smoke":
+      return byKind(files.filter(isSmoke));
+    case "e2e":
+      return byKind(files.filter(isEndToEnd));
+    case "clients": {
+      // Match whole names, because `c` is a part of every path.
+      const named = patterns.map((part) => (isFile(part) ? part : `${sep}${part}.clients.ts`));
+      return byKind(findTests(named, ["clients"]));
+    }
+  }
+}
+
+function byKind(files: readonly TestFile[]): Plan {
+  return {
+    isVerified: false,
+    needsBuild: true,
+    unit: files.filter(isUnit),
+    endToEnd: files.filter(isEndToEnd),
+    background: files.filter(isLong),
+  };
+}
+
+function inWorkers(unit: readonly TestFile[]): Plan {
+  return { isVerified: false, needsBuild: false, unit, endToEnd: [], background: [] };
+}

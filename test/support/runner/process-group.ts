@@ -1,0 +1,161 @@
+/** Runs Node in its own process group, and ensures that no member of the group outlives it. */
+import { spawn } from "node:child_process";
+import { closeSync, openSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { constants, setPriority } from "node:os";
+import { root } from "./test-files.ts";
+
+const pollMs = 100;
+/** For killed processes to be gone, which on a busy machine takes a while. */
+const leftoverLimitMs = 6_000;
+
+const groups = new Set<number>();
+/** Numbers of the processes at work, by which `ports.ts` keeps them apart. */
+const busyLanes = new Set<number>();
+
+// This also covers a closed output pipe, which ends the runner early.
+process.once("exit", () => {
+  for (const group of groups) killGroup(group);
+});
+
+interface Ended {
+  readonly code: number | null;
+  readonly signal: NodeJS.Signals | null;
+  /** Null, or why the runner ended the process group. */
+  readonly killed: string | null;
+  /** Processor time of the process and of those that it has waited for. */
+  readonly computedMs: number;
+}
+
+interface Command {
+  readonly args: readonly string[];
+  readonly output: string;
+  readonly results: string;
+  /** Polled. Returns the reason to kill the process group, or null. */
+  readonly watch: (pid: number) => string | null;
+  /** Runs the process at the lowest priority. */
+  readonly isBackground?: boolean;
+  /** The Node binary, if it is not the runner's. */
+  readonly node?: string;
+  /** True if the process connects to a package registry. */
+  readonly isOnline?: boolean;
+}
+
+/** Runs `node <args>` in a process group of its own, its output in a file. */
+export async function runNode(command: Command): Promise<Ended> {
+  const { args, output, results, watch, node = process.execPath } = command;
+  let lane = 0;
+  while (busyLanes.has(lane)) lane += 1;
+  busyLanes.add(lane);
+  const fd = openSync(output, "a");
+  const child = spawn(node, args, {
+    cwd: root,
+    detached: true,
+    stdio: ["ignore", fd, fd],
+    env: {
+      ...process.env,
+      // With this variable, every Node process parses all root certificates at startup, which takes up to 100 ms.
+      ...(command.isOnline !== true && { NODE_EXTRA_CA_CERTS: undefined }),
+      PAXLOCK_TEST_RESULTS: results,
+      PAXLOCK_TEST_LANE: String(lane),
+      FORCE_COLOR: "0",
+    },
+  });
+  closeSync(fd);
+  const group = child.pid;
+  if (group === undefined) throw new Error("no process could be started");
+  groups.add(group);
+  if (command.isBackground === true) lowerPriority(group);
+  const ended = await new Promise<Ended>((resolveEnded) => {
+    let killed: string | null = null;
+    const poll = setInterval(() => {
+      killed ??= watch(group);
+      if (killed !== null) killGroup(group);
+    }, pollMs);
+    child.once("exit", (code, signal) => {
+      clearInterval(poll);
+      resolveEnded({ code, signal, killed, computedMs: computedSinceLastMs() });
+    });
+  });
+  const left = ended.killed === null ? await leftovers(group) : [];
+  killGroup(group);
+  groups.delete(group);
+  busyLanes.delete(lane);
+  return left.length === 0 ? ended : { ...ended, killed: `left running: ${left.join(", ")}` };
+}
+
+let computedBeforeMs = 0;
+
+/** CPU time of the child processes that have exited since the last call. Always 0 outside Linux. */
+function computedSinceLastMs(): number {
+  const beforeMs = computedBeforeMs;
+  try {
+    // The 16th and the 17th number, in hundredths of a second; the command may hold spaces and brackets.
+    const fields = readFileSync("/proc/self/stat", "utf8").split(") ").at(-1)?.split(" ") ?? [];
+    computedBeforeMs = 10 * (Number(fields[13]) + Number(fields[14]));
+  } catch {
+    return 0;
+  }
+  return computedBeforeMs - beforeMs;
+}
+
+/**
+ * Lowers the priority of a process. Threads and processes that it starts from here on inherit that.
+ * Linux shares processors out among sessions first, and priorities count within one: a session has its own.
+ */
+function lowerPriority(session: number): void {
+  const nice = constants.priority.PRIORITY_LOW;
+  setPriority(session, nice);
+  try {
+    writeFileSync(`/proc/${session}/autogroup`, String(nice));
+  } catch {
+    // Nothing is shared out among sessions here.
+  }
+}
+
+function killGroup(group: number): void {
+  try {
+    process.kill(-group, "SIGKILL");
+  } catch {
+    // Nobody is left in the group.
+  }
+}
+
+/** Commands still running in a process group after a moment to wind up; Linux only, else empty. */
+async function leftovers(group: number): Promise<string[]> {
+  for (const endMs = performance.now() + leftoverLimitMs; ;) {
+    const found = members(group);
+    if (found.length === 0 || performance.now() > endMs) return found;
+    await new Promise((done) => setTimeout(done, pollMs));
+  }
+}
+
+function members(group: number): string[] {
+  const found: string[] = [];
+  let entries: string[] = [];
+  try {
+    entries = readdirSync("/proc");
+  } catch {
+    return found;
+  }
+  for (const pid of entries.filter((name) => /^\d+$/.test(name))) {
+    try {
+      // pid (command) state parent group …; the command may hold spaces and brackets.
+      const line = readFileSync(`/proc/${pid}/stat`, "utf8");
+      const close = line.lastIndexOf(")");
+      const [state, , itsGroup] = line.slice(close + 2).split(" ");
+      if (Number(itsGroup) === group && state !== "Z") {
+        found.push(`${pid} ${line.slice(line.indexOf("(") + 1, close)}`);
+      }
+    } catch {
+      // It ended meanwhile.
+    }
+  }
+  return found;
+}
+
+/** Why a process failed, or null if it succeeded. */
+export function failureOf({ code, signal, killed }: Ended): string | null {
+  if (killed !== null) return killed;
+  if (code === 0) return null;
+  return signal === null ? `exit code ${code ?? "none"}` : `ended by ${signal}`;
+}

@@ -1,0 +1,68 @@
+/** Tests how the runner selects and schedules files. `../suite.e2e.ts` tests how it reports failures. */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import * as assert from "uvu/assert";
+import { suite } from "../suite.ts";
+import { planOf, type Mode } from "./plan.ts";
+import { schedule } from "./schedule.ts";
+import { findTests, parseTestFile, type Tag, type TestFile } from "./test-files.ts";
+
+const file = (name: string, ...tags: Tag[]): TestFile => ({ path: name, name, kind: "e2e", tags });
+
+function namesIn(mode: Mode): string[] {
+  const { unit, endToEnd, background } = planOf(mode, []);
+  return [...unit, ...endToEnd, ...background].map(({ name }) => name).sort();
+}
+
+suite("support/runner", (test) => {
+  test("a file has only the tags that it declares", () => {
+    const source = "// runner: timed (measures latency)\n// runner: online\n";
+    assert.equal(parseTestFile("a.e2e.ts", source).tags, ["timed", "online"]);
+    assert.equal(parseTestFile("a.e2e.ts", "").tags, []);
+  });
+
+  test("a tag that is misspelt or would have no effect is an error", () => {
+    assert.throws(() => parseTestFile("a.e2e.ts", "// runner: timd"), /invalid tag "timd"/);
+    assert.throws(() => parseTestFile("a.test.ts", "// runner: timed"), /allows none/);
+  });
+
+  test("every file belongs to exactly one of the quick, long and release suites", () => {
+    const all = namesIn("all");
+    assert.equal([...namesIn("quick"), ...namesIn("long")].sort(), all);
+    assert.equal(
+      [...all, ...namesIn("release")].sort(),
+      findTests([], ["test", "long", "e2e"]).map(({ name }) => name),
+    );
+  });
+
+  test("timed files run alone, light ones in pairs, and then the others with the slow ones first", async () => {
+    const files = [
+      file("a"),
+      file("b"),
+      file("c", "slow"),
+      file("l", "timed-light"),
+      file("m", "timed-light"),
+      file("t", "timed", "slow"),
+      file("u", "timed"),
+    ];
+    const running = new Set<string>();
+    const seen: string[] = [];
+    const run = async ({ name }: TestFile): Promise<void> => {
+      seen.push([...running.add(name)].join(""));
+      await nextTurn();
+      running.delete(name);
+    };
+    await schedule(files, run, async () => undefined);
+    assert.equal(seen, ["t", "u", "l", "lm", "c", "ca", "cab"]);
+  });
+
+  test("without timed files, two background lanes run at once", async () => {
+    const seen: string[] = [];
+    const backgroundLane = async (): Promise<void> => {
+      seen.push("start");
+      await nextTurn();
+      seen.push("end");
+    };
+    await schedule([], async () => undefined, backgroundLane);
+    assert.equal(seen, ["start", "start", "end", "end"]);
+  });
+});

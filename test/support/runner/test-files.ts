@@ -1,0 +1,70 @@
+/** Finds test files, and reads how each one is run from its name and its `// runner:` lines. */
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { join, relative, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+
+export const root = fileURLToPath(new URL("../../../", import.meta.url));
+
+const KINDS = ["test", "long", "e2e", "clients"] as const;
+export type Kind = (typeof KINDS)[number];
+
+/** `test/README.md` describes the tags. */
+const TAGS = ["timed", "timed-light", "slow", "smoke", "online", "release"] as const;
+export type Tag = (typeof TAGS)[number];
+
+const TAGS_OF_KIND: Readonly<Record<Kind, readonly Tag[]>> = {
+  test: [],
+  long: ["release"],
+  e2e: TAGS,
+  clients: [],
+};
+
+export interface TestFile {
+  readonly path: string;
+  /** The path within the checkout. */
+  readonly name: string;
+  /** Null for a file that was given by its path and has none of the suffixes. */
+  readonly kind: Kind | null;
+  readonly tags: readonly Tag[];
+}
+
+/** `patterns` are files, or parts of a path. Without patterns, returns all files of the kinds. */
+export function findTests(patterns: readonly string[], kinds: readonly Kind[]): TestFile[] {
+  const named = patterns.filter(isFile).map((path) => resolve(path));
+  const parts = patterns.filter((path) => !isFile(path));
+  const found = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
+    .filter((path) => kinds.some((kind) => kind === kindOf(path)))
+    .map((path) => join(root, "test", path))
+    .filter((path) => parts.some((part) => nameOf(path).includes(part)) || patterns.length === 0);
+  return [...new Set([...named, ...found])]
+    .sort()
+    .map((path) => parseTestFile(path, readFileSync(path, "utf8")));
+}
+
+/** Throws if a tag is misspelt or would have no effect, so that a timed test cannot silently share its cores. */
+export function parseTestFile(path: string, source: string): TestFile {
+  const [name, kind] = [nameOf(path), kindOf(path)];
+  const allowed = TAGS_OF_KIND[kind ?? "e2e"];
+  const tags = [...source.matchAll(/^\/\/ *runner: *(.*?)(?: \(.*\))?$/gm)].map(([, text]) => {
+    const tag = allowed.find((each) => each === text);
+    if (tag !== undefined) return tag;
+    throw new Error(
+      `${name}: invalid tag "${text}"; this kind of file allows ${allowed.join(", ") || "none"}`,
+    );
+  });
+  // Client library tests download their libraries, and run one at a time.
+  return { path, name, kind, tags: kind === "clients" ? ["timed", "online"] : tags };
+}
+
+function kindOf(path: string): Kind | null {
+  return KINDS.find((kind) => path.endsWith(`.${kind}.ts`)) ?? null;
+}
+
+export function nameOf(file: string): string {
+  const path = relative(root, file);
+  return path.startsWith("..") ? file : path;
+}
+
+export function isFile(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.isFile() ?? false;
+}
