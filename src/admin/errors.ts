@@ -100,7 +100,7 @@ export const BACKUP_SNAPSHOT_CLOSED = errorReply(
 
 export const RAISING_LEVEL = errorReply("TRYAGAIN group 0 is raising its feature level");
 
-export function holdNotLengthened(group: number): ErrorReply {
+export function freezeNotLengthened(group: number): ErrorReply {
   return errorReply(
     `TRYAGAIN group ${group} has not accepted the longer hold; repeat the command when it has a leader or has been abandoned`,
   );
@@ -187,7 +187,7 @@ export function releaseTooOld(subject: string, node: NodeId, level: number): Err
   );
 }
 
-export function upgradeHeld(subject: string, level: number): ErrorReply {
+export function levelPinned(subject: string, level: number): ErrorReply {
   return errorReply(
     `ERR ${subject} needs feature level ${level}, but the upgrade awaits confirmation; run PAXOS.UPGRADE CONFIRM first`,
   );

@@ -7,14 +7,14 @@
 import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/key-slots.ts";
 import { decodeCounterMark, markedTimeOf } from "../machine/abandon/counter-mark.ts";
-import { unrecoveredGroups } from "../machine/abandon/records.ts";
+import { pendingAbandons } from "../machine/abandon/records.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import { decodeMap, foundedGroups } from "../machine/cluster-map.ts";
 import type { PacketRow } from "../machine/moves/packet.ts";
 import { decodePacket } from "../machine/moves/packet.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { ClusterRecord } from "../machine/records.ts";
-import { decodeRecovery } from "../machine/recovery/recovery-state.ts";
+import { decodeRestoreState } from "../machine/restore/restore-state.ts";
 import { foreignNameError } from "../machine/split/rules.ts";
 import { ownGroups, ownSlots } from "../machine/split/sides.ts";
 import { databaseOf } from "../machine/tenants.ts";
@@ -39,8 +39,8 @@ export interface CopySource {
 /** Slots as one group or packet has them, and the tenants that their rows belong to. */
 interface Claim extends CopyPart {
   readonly tenants: ReadonlyMap<string, ClusterRecord>;
-  /** The rest of the longest hold that an earlier recovery has placed on the slots. */
-  readonly holdMs: Millis;
+  /** The rest of the longest freeze that an earlier restore has placed on the slots. */
+  readonly freezeMs: Millis;
 }
 
 /** Decodes every row once, so the rows of the result can be read without errors. Throws {@link CopyError}. */
@@ -93,7 +93,8 @@ export function buildCopy(source: CopySource): ClusterCopy {
     contents,
     longestLeaseMs: Math.max(
       ...namespaces.map(({ longestLeaseMs }) => longestLeaseMs),
-      ...[...claims, ...unrecoveredGroups(map)].map(({ holdMs }) => holdMs),
+      ...claims.map(({ freezeMs }) => freezeMs),
+      ...pendingAbandons(map).map(({ holdMs }) => holdMs),
     ),
     longestDelayMs: Math.max(0, ...namespaces.map(({ longestDelayMs }) => longestDelayMs)),
     parts: parts.sort((a, b) => a.group - b.group),
@@ -110,7 +111,7 @@ export function clusterIdOf({ clusterId, foundingGroups, snapshots }: CopySource
 
 /** Such a copy would look complete, although it lacks keys and may lack the token floor. */
 function checkRestoreComplete(groups: readonly GroupContents[]): void {
-  const states = groups.map(({ documents }) => decodeRecovery(documents.get("recovery") ?? ""));
+  const states = groups.map(({ documents }) => decodeRestoreState(documents.get("recovery") ?? ""));
   const wasBegun = states.some(({ isAwaited, loading }) => isAwaited === true || loading !== null);
   if (!wasBegun || states[0]?.finished !== null) return;
   throw new CopyError(
@@ -118,10 +119,10 @@ function checkRestoreComplete(groups: readonly GroupContents[]): void {
   );
 }
 
-/** The copy of group 0 may be older than the newest groups. An abandoned group counts until its slots are recovered. */
+/** The copy of group 0 may be older than the newest groups. An abandoned group counts until its slots are restored. */
 function belongsTo(map: ClusterMap, group: GroupId): boolean {
-  const isUnrecovered = unrecoveredGroups(map).some((record) => record.group === group);
-  return isUnrecovered || group >= foundedGroups(map) || ownGroups(map).includes(group);
+  const isAbandonPending = pendingAbandons(map).some((record) => record.group === group);
+  return isAbandonPending || group >= foundedGroups(map) || ownGroups(map).includes(group);
 }
 
 function claimsOf(contents: GroupContents): Claim[] {
@@ -130,7 +131,7 @@ function claimsOf(contents: GroupContents): Claim[] {
   const owned: Claim = {
     ...{ group, slots, tenants, nextRow, tokenEpoch, tokenCounter, lockVersion },
     nowMs: meta.nowMs,
-    holdMs: holdLeftMs(decodeRecovery(documents.get("recovery") ?? "").holds, meta.nowMs),
+    freezeMs: freezeLeftMs(decodeRestoreState(documents.get("recovery") ?? "").holds, meta.nowMs),
     redlockQuorum: Number(documents.get("redlock-quorum")) || undefined,
     rows: (wanted) => contents.rows(wanted?.needsStrings),
   };
@@ -142,15 +143,15 @@ function claimsOf(contents: GroupContents): Claim[] {
     slots: new KeySlots(packet.slots),
     tenants: new Map(packet.tenants.map(([name, fields]) => [name, new Map(fields)])),
     nowMs: packet.nowMs,
-    holdMs: holdLeftMs(packet.holds ?? [], packet.nowMs),
+    freezeMs: freezeLeftMs(packet.holds ?? [], packet.nowMs),
     lockVersion: packet.lockVersion,
     rows: () => [...decodePacket(text).rows].sort((a, b) => a.row - b.row),
   };
   return [owned, inTransit];
 }
 
-function holdLeftMs(holds: readonly { readonly untilMs: Millis }[], nowMs: Millis): Millis {
-  return Math.max(0, ...holds.map(({ untilMs }) => untilMs - nowMs));
+function freezeLeftMs(freezes: readonly { readonly untilMs: Millis }[], nowMs: Millis): Millis {
+  return Math.max(0, ...freezes.map(({ untilMs }) => untilMs - nowMs));
 }
 
 /** Restricts a claim to some of its slots, and to the tenants that group 0 lists. */

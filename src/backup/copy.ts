@@ -1,5 +1,5 @@
 /**
- * A *copy* is the state of a cluster as recovery reads it, from a backup file or from the data directories of
+ * A *copy* is the state of a cluster as restore reads it, from a backup file or from the data directories of
  * surviving nodes. It never contains the latest grants, and its groups were copied at slightly different times.
  */
 import type { GroupId, Millis, LogIndex, WallMillis } from "../base/ids.ts";
@@ -9,7 +9,7 @@ import type { ClusterMap } from "../machine/cluster-map.ts";
 import type { DocumentName } from "../machine/documents.ts";
 import type { PacketHead, PacketRow } from "../machine/moves/packet.ts";
 import type { ClusterRecord } from "../machine/records.ts";
-import type { CounterFloor } from "../machine/recovery/fields.ts";
+import type { CounterFloor } from "../machine/restore/fields.ts";
 import type { Script } from "../machine/script-cache.ts";
 import type { Member } from "../paxos/members.ts";
 
@@ -96,7 +96,7 @@ export interface ClusterCopy {
   readonly scripts: readonly Pick<Script, "sha" | "body" | "owner" | "loaded">[];
   /** By namespace. Empty namespaces are left out. */
   readonly contents: ReadonlyMap<number, NamespaceContents>;
-  /** The highest {@link NamespaceContents.longestLeaseMs}, or the rest of an earlier recovery's hold if that is longer. */
+  /** The highest {@link NamespaceContents.longestLeaseMs}, or the rest of an earlier restore's freeze if that is longer. */
   readonly longestLeaseMs: Millis;
   readonly longestDelayMs: Millis;
   /** No slot is in two parts. */

@@ -1,17 +1,17 @@
 /**
- * [R2] After a recovery, every fencing token is larger than any that the lost cluster can have issued.
+ * [R2] After a restore, every fencing token is larger than any that the lost cluster can have issued.
  *
  * The epoch becomes the highest one, and the counter starts at the *clock floor*: a function of the date alone, which
- * rises faster than a group issues tokens. No cluster overtakes the clock floor, so a recovery starts above every
+ * rises faster than a group issues tokens. No cluster overtakes the clock floor, so a restore starts above every
  * earlier one, whichever copies they used.
  */
 import type { Millis, WallMillis } from "../base/ids.ts";
 import { TOKEN_EPOCH_MAX } from "../base/limits.ts";
 import { highestCounters } from "../machine/abandon/counter-mark.ts";
 import { formatToken } from "../machine/locks/format-token.ts";
-import { clockFloor, ORIGIN_COUNTER, TOKENS_PER_MS } from "../machine/recovery/clock-floor.ts";
-import type { CounterFloor } from "../machine/recovery/fields.ts";
-import { FLOOR_MAX } from "../machine/recovery/fields.ts";
+import { clockFloor, ORIGIN_COUNTER, TOKENS_PER_MS } from "../machine/restore/clock-floor.ts";
+import type { CounterFloor } from "../machine/restore/fields.ts";
+import { FLOOR_MAX } from "../machine/restore/fields.ts";
 
 /** Clocks that differ by more than this are not trusted with a floor. */
 export const CLOCK_TOLERANCE_MS = 60_000;
@@ -68,7 +68,7 @@ function computedCounter(known: number, times: FloorTimes): number | string {
     const seconds = Math.ceil(-ageMs / 1000);
     return `the clock is ${seconds} s behind the time of the copy, so no safe token can be computed. Correct the clock if it is wrong, but do not wait for it to catch up`;
   }
-  // An earlier recovery may have had a slightly faster clock. Counters that were ahead keep all of their lead.
+  // An earlier restore may have had a slightly faster clock. Counters that were ahead keep all of their lead.
   const isAhead = known > clockFloor(isExact ? copiedMs : nowMs);
   const marginMs = isAhead ? ageMs : Math.min(ageMs, CLOCK_TOLERANCE_MS);
   if (marginMs === Infinity) {
@@ -85,19 +85,19 @@ export function leadMs({ tokenCounter }: CounterFloor, nowMs: WallMillis): Milli
 }
 
 /**
- * Returns how long a recovery from another copy may start below the tokens that follow `floor`. Those tokens rise too,
+ * Returns how long a restore from another copy may start below the tokens that follow `floor`. Those tokens rise too,
  * so this assumes that a group averages at most half the rate of the clock floor.
  */
 export function catchUpMs(floor: CounterFloor, nowMs: WallMillis): Millis {
   return 2 * leadMs(floor, nowMs);
 }
 
-/** Returns the whole years for which later recoveries can compute a floor below 2^53. */
+/** Returns the whole years for which later restores can compute a floor below 2^53. */
 export function headroomYears({ tokenCounter }: CounterFloor): number {
   return Math.floor((FLOOR_MAX.tokenCounter - tokenCounter) / TOKENS_PER_MS / YEAR_MS);
 }
 
-/** Every token that is issued after the recovery is larger than this one. */
+/** Every token that is issued after the restore is larger than this one. */
 export function floorToken({ tokenCounter }: CounterFloor): string {
   return formatToken(TOKEN_EPOCH_MAX, tokenCounter);
 }

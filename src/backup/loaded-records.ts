@@ -1,9 +1,9 @@
 /**
- * Selects what a recovery loads from the rows of a copy. It leaves out:
+ * Selects what a restore loads from the rows of a copy. It leaves out:
  *
  * - waiters, tickets, sessions and BIND holders, which belong to connections of the lost cluster;
  * - Redlock votes and locks, whose majorities refer to the nodes of the lost cluster;
- * - keys and holders that expire within the hold, because no client could ever see them.
+ * - keys and holders that expire within the freeze, because no client could ever see them.
  */
 import type { ClientIdentity } from "../base/client-identity.ts";
 import type { Millis } from "../base/ids.ts";
@@ -12,8 +12,8 @@ import type { ItemRow } from "../machine/keyspace/item.ts";
 import { isItemRow, NO_TOKEN_EPOCH } from "../machine/keyspace/item.ts";
 import type { HolderRow } from "../machine/locks/lock-rows.ts";
 import { isRedlockDatabase } from "../machine/namespace.ts";
-import type { LoadedKey } from "../machine/recovery/fields.ts";
-import { TTL_MS_MAX } from "../machine/recovery/fields.ts";
+import type { LoadedKey } from "../machine/restore/fields.ts";
+import { TTL_MS_MAX } from "../machine/restore/fields.ts";
 import type { CopyPart } from "./copy.ts";
 
 type Part = Pick<CopyPart, "nowMs" | "rows">;
@@ -29,13 +29,13 @@ interface LockState {
 type LockStates = Map<string, LockState | ClientIdentity>;
 
 /** Yields the records of one part. Leases continue with the time that they had left in the copy. */
-export function* recordsOf(part: Part, holdMs: Millis): Generator<LoadedKey> {
+export function* recordsOf(part: Part, freezeMs: Millis): Generator<LoadedKey> {
   const locks = lockStates(part);
-  /** Returns null for a deadline that passes within the hold. */
+  /** Returns null for a deadline that passes within the freeze. */
   const ttlOf = (deadlineMs: Millis): Millis | null => {
     if (deadlineMs === 0) return 0;
     const leftMs = Math.min(Math.ceil(deadlineMs - part.nowMs), TTL_MS_MAX);
-    return leftMs > holdMs ? leftMs : null;
+    return leftMs > freezeMs ? leftMs : null;
   };
   for (const row of part.rows()) {
     if (row.kind === "session" || row.db === REDLOCK_LOCKS_DATABASE) continue;

@@ -3,7 +3,7 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { causeOf, isError } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { RecoveryReport } from "../machine/recovery/steps.ts";
+import type { RestoreReport } from "../machine/restore/steps.ts";
 import type { Failure, GroupWrite, Steps } from "./restore-steps.ts";
 import { failed, StepFailed } from "./restore-steps.ts";
 
@@ -42,7 +42,7 @@ class RestoreDriver<Result> {
     this.#done = done;
   }
 
-  advance(input: readonly RecoveryReport[] | StepFailed): void {
+  advance(input: readonly RestoreReport[] | StepFailed): void {
     this.#request += 1;
     const { done, value } = this.#resume(input);
     if (done === true) this.#done(value);
@@ -52,13 +52,13 @@ class RestoreDriver<Result> {
       this.#attempt(
         (resolve) => this.#port.readAll({ kind: "recovery-read" }, resolve),
         (replies) =>
-          this.advance(replies.map((text) => JSON.parse(text as string) as RecoveryReport)),
+          this.advance(replies.map((text) => JSON.parse(text as string) as RestoreReport)),
       );
     }
   }
 
   #resume(
-    input: readonly RecoveryReport[] | StepFailed,
+    input: readonly RestoreReport[] | StepFailed,
   ): ReturnType<Steps<Result | Failure>["next"]> {
     try {
       return input instanceof StepFailed ? this.#steps.throw(input) : this.#steps.next(input);

@@ -4,12 +4,12 @@ import { isDescendantOf } from "../base/lineage.ts";
 import { replacedEntries } from "../base/roster.ts";
 import { formatToken } from "../machine/locks/format-token.ts";
 import { decodeDirectories } from "../machine/member-directories.ts";
-import type { CounterFloor } from "../machine/recovery/fields.ts";
-import { decodeRecovery } from "../machine/recovery/recovery-state.ts";
-import type { RecoveryReport } from "../machine/recovery/steps.ts";
+import type { CounterFloor } from "../machine/restore/fields.ts";
+import { decodeRestoreState } from "../machine/restore/restore-state.ts";
+import type { RestoreReport } from "../machine/restore/steps.ts";
 import type { ClusterCopy } from "./copy.ts";
 import { CLOCK_TOLERANCE_MS, floorFor, floorToken, GIVE_TOKEN, leadMs } from "./counter-floor.ts";
-import { holdFor, longestKnownLease } from "./hold-time.ts";
+import { freezeFor, longestKnownLease } from "./freeze-time.ts";
 import type { RestoreTerms } from "./restore-steps.ts";
 import { isRestored, targetError } from "./restore-steps.ts";
 
@@ -19,7 +19,7 @@ export interface RestoreOrder {
   readonly tokensAbove: bigint | null;
   /** The old cluster may keep running, because it does not serve the same clients. */
   readonly force: boolean;
-  readonly forceHold: boolean;
+  readonly forceFreeze: boolean;
   readonly forceTokens: boolean;
   /** The operator has made sure that the old nodes are stopped. */
   readonly oldClusterStopped: boolean;
@@ -31,7 +31,7 @@ export interface RestoreTarget {
   readonly isGuarded: boolean;
   /** True if the contacted node serves no keys until a restore has completed. */
   readonly isClosed: boolean;
-  readonly reports: readonly RecoveryReport[];
+  readonly reports: readonly RestoreReport[];
   /** The wall clocks of the nodes that have reported one, at the time of {@link RestoreFacts.operatorMs}. */
   readonly clocksMs: readonly WallMillis[];
 }
@@ -66,7 +66,7 @@ export interface LoadPlan extends RestoreTerms {
 export type RestorePlan =
   | Refusal
   | LoadPlan
-  /** The copy has been restored with a shorter hold. `holdMs` counts from then, and `remainingMs` from now. */
+  /** The copy has been restored with a shorter freeze. `holdMs` counts from then, and `remainingMs` from now. */
   | { readonly kind: "lengthen"; readonly holdMs: Millis; readonly remainingMs: Millis }
   | { readonly kind: "already-restored"; readonly canLengthen: boolean };
 
@@ -76,18 +76,18 @@ export function planRestore(
   facts: RestoreFacts,
 ): RestorePlan {
   const { target } = facts;
-  const predecessors = decodeRecovery(copy.documents.get("recovery") ?? "").replaces;
+  const predecessors = decodeRestoreState(copy.documents.get("recovery") ?? "").replaces;
   const lineage = [copy.clusterId, ...predecessors];
   const isRepeated = isRestored(copy, target.reports);
   const error = isRepeated ? null : wrongTargetError(copy, lineage, target);
   if (error !== null) return refuse("target", error);
-  const holdMs = holdFor(copy, order.holdMs);
+  const holdMs = freezeFor(copy, order.holdMs);
   if (typeof holdMs === "string") return refuse("hold", holdMs);
   if (isRepeated) return planRepeat(holdMs, target);
   const oldCluster = judgeOldCluster(copy, order, facts.probes);
   if (typeof oldCluster !== "string") return oldCluster;
   const leaseMs = longestKnownLease(copy);
-  if (holdMs < leaseMs && !order.forceHold) {
+  if (holdMs < leaseMs && !order.forceFreeze) {
     const lease = `${Math.ceil(leaseMs / 1000)}s`;
     return refuse(
       "hold",
@@ -125,7 +125,7 @@ function wrongTargetError(
   return `could not confirm that cluster "${cluster}" is not in service, because it runs below feature level 9. Start a new cluster with --bootstrap restore`;
 }
 
-/** A hold counts from the end of the restore, so repeating the same command never closes the keys again. */
+/** A freeze counts from the end of the restore, so repeating the same command never closes the keys again. */
 function planRepeat(holdMs: Millis, { reports }: RestoreTarget): RestorePlan {
   const first = reports.find(({ group }) => group === 0);
   if (first?.elapsedMs === undefined) return { kind: "already-restored", canLengthen: false };

@@ -3,7 +3,7 @@
  *
  * 1. Every group closes its slots. From then on, no slot changes groups.
  * 2. The counters are raised, and the tenants, scripts, users and keys are loaded.
- * 3. Every group starts its hold. Group 0 is last, and that entry completes the restore.
+ * 3. Every group starts its freeze. Group 0 is last, and that entry completes the restore.
  *
  * All steps are idempotent, so running them again completes an interrupted restore.
  */
@@ -13,9 +13,9 @@ import { sha1Hex } from "../base/sha1.ts";
 import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import { GROUP_IN_USE, OTHER_RESTORE, RESTORE_NOT_CANCELLABLE } from "../machine/error-replies.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { CounterFloor, LoadedRecord } from "../machine/recovery/fields.ts";
-import { loadedRecord } from "../machine/recovery/fields.ts";
-import type { RecoveryReport, RecoveryStep } from "../machine/recovery/steps.ts";
+import type { CounterFloor, LoadedRecord } from "../machine/restore/fields.ts";
+import { loadedRecord } from "../machine/restore/fields.ts";
+import type { RestoreReport, RestoreStep } from "../machine/restore/steps.ts";
 import type { ClusterRecord } from "../machine/records.ts";
 import type { ClusterCopy } from "./copy.ts";
 import { recordsOf } from "./loaded-records.ts";
@@ -40,7 +40,7 @@ export interface Failure {
 }
 
 export type RestoreOutcome =
-  /** `keys` counts the keys that outlast the hold. */
+  /** `keys` counts the keys that outlast the freeze. */
   | { readonly kind: "restored"; readonly keys: number }
   | { readonly kind: "already-restored" }
   /** The cluster is as it was before. */
@@ -55,7 +55,7 @@ type RestoreRequest =
   /** The writes may run in any order. */
   | { readonly kind: "write"; readonly writes: Iterable<GroupWrite> };
 
-type Reports = readonly RecoveryReport[];
+type Reports = readonly RestoreReport[];
 
 /** A request that fails for good throws a {@link StepFailed} into the steps. */
 export type Steps<Result> = Generator<RestoreRequest, Result, Reports>;
@@ -104,7 +104,7 @@ export function targetError(copy: ClusterCopy, reports: Reports): string | null 
 
 const HOW_TO_CANCEL = "To discard the unfinished restore, run paxlock restore --cancel";
 
-function writeTo(groups: Reports, id: string, step: RecoveryStep): RestoreRequest {
+function writeTo(groups: Reports, id: string, step: RestoreStep): RestoreRequest {
   const writes = groups.map(({ group }): GroupWrite => [
     group,
     { kind: "recovery-step", id, step },
@@ -112,8 +112,8 @@ function writeTo(groups: Reports, id: string, step: RecoveryStep): RestoreReques
   return { kind: "write", writes };
 }
 
-const isFirst = ({ group }: RecoveryReport): boolean => group === 0;
-const isOther = ({ group }: RecoveryReport): boolean => group !== 0;
+const isFirst = ({ group }: RestoreReport): boolean => group === 0;
+const isOther = ({ group }: RestoreReport): boolean => group !== 0;
 
 export function* restoreSteps(copy: ClusterCopy, terms: RestoreTerms): Steps<RestoreOutcome> {
   const groups = yield* readAllSlots();
@@ -155,30 +155,30 @@ function* cancelOne(id: string, groups: Reports): Steps<void> {
   yield writeTo(groups.filter(isOther), id, { name: "cancel" });
 }
 
-/** Closes all slots for `holdMs` from now. Group 0 is last, because its hold tells a repeated command what is left to do. */
+/** Closes all slots for `holdMs` from now. Group 0 is last, because its freeze tells a repeated command what is left to do. */
 export function* lengthenSteps(holdMs: Millis): Steps<{ readonly kind: "lengthened" }> {
-  const step: RecoveryStep = { name: "hold", slots: KeySlots.ALL.text, holdMs };
-  const held = new Set<GroupId>();
+  const step: RestoreStep = { name: "hold", slots: KeySlots.ALL.text, holdMs };
+  const frozen = new Set<GroupId>();
   for (;;) {
-    // A group may be created, and receive slots, before their source is held.
-    const open = (yield* readAllSlots()).filter(({ group }) => !held.has(group));
+    // A group may be created, and receive slots, before their source is frozen.
+    const open = (yield* readAllSlots()).filter(({ group }) => !frozen.has(group));
     if (open.length === 0) return { kind: "lengthened" };
     const next = open.some(isOther) ? open.filter(isOther) : open;
     yield writeTo(next, "", step);
-    for (const { group } of next) held.add(group);
+    for (const { group } of next) frozen.add(group);
   }
 }
 
-/** Returns the number of keys that outlast the hold. */
+/** Returns the number of keys that outlast the freeze. */
 function* loadSteps(
   copy: ClusterCopy,
   { id, ...terms }: RestoreTerms & { readonly id: string },
   reports: Reports,
 ): Steps<number> {
-  const to = (groups: Reports, step: RecoveryStep): RestoreRequest => writeTo(groups, id, step);
-  const hasBegun = ({ loading, finished }: RecoveryReport): boolean =>
+  const to = (groups: Reports, step: RestoreStep): RestoreRequest => writeTo(groups, id, step);
+  const hasBegun = ({ loading, finished }: RestoreReport): boolean =>
     loading === id || finished === id;
-  const begin: RecoveryStep = { name: "begin", floor: terms.floor };
+  const begin: RestoreStep = { name: "begin", floor: terms.floor };
 
   let groups = reports;
   const isLoaded = groups.some(({ finished }) => finished === id);
@@ -237,7 +237,7 @@ type RoutedRecord = readonly [GroupId, LoadedRecord];
 
 function* catalogRecords(
   copy: ClusterCopy,
-  groups: readonly RecoveryReport[],
+  groups: readonly RestoreReport[],
 ): Generator<RoutedRecord> {
   // Until slots move, the limits of a tenant are divided by this field.
   const owners = String(groups.filter(({ slots }) => slots !== "").length);
@@ -263,7 +263,7 @@ function named(type: "user" | "tenant", name: string, fields: ClusterRecord): Lo
 
 function* keyRecords(
   copy: ClusterCopy,
-  groups: readonly RecoveryReport[],
+  groups: readonly RestoreReport[],
   holdMs: Millis,
   counted: { keys: number },
 ): Generator<RoutedRecord> {

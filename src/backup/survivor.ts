@@ -2,7 +2,7 @@
  * Builds group snapshots from the stored data of a stopped node: each group's checkpoint, plus the log after it.
  *
  * The log does not say which entries were committed, so all accepted entries up to the first gap are applied. An entry
- * that was never committed holds only requests whose outcome no client learned, and recovery never resumes this log.
+ * that was never committed holds only requests whose outcome no client learned, and restore never resumes this log.
  */
 import { BugError } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";

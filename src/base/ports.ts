@@ -251,7 +251,7 @@ export interface Transport {
   /** The feature level that a node said it knows when it was linked last; undefined before. */
   featureLevelOf(node: NodeId): number | undefined;
   /** The node's `--hold-feature-level` when it was linked last, if it had one. */
-  heldLevelOf?(node: NodeId): number | undefined;
+  pinnedLevelOf?(node: NodeId): number | undefined;
   /**
    * The nodes to be connected with from now on; this node itself is ignored. Links to nodes that are
    * no longer named are closed, those to new ones are opened, a changed address is dialled anew.

@@ -308,7 +308,7 @@ export class Admin {
       const error = task.isStarted ? null : this.#levels.confirmationError();
       if (error !== null) return error;
       if (group.hosted?.isLeader !== true) return forwardToLeader(this.#context, task, group);
-      outbound.hold.release(releaseLevel);
+      outbound.pin.release(releaseLevel);
     }
     return this.#levels.raise(groups, releaseLevel) ? OK : markStarted(this.#context, task, group);
   }

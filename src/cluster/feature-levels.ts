@@ -29,11 +29,11 @@ export class FeatureLevels {
   levelError(subject: string, level: number): ErrorReply | null {
     const { self, members, outbound, catalog } = this.#context;
     if (this.#context.group(0).summary.level >= level) return null;
-    const isHeld =
+    const isPinned =
       catalog.supportedLevel < level ||
       members.some(({ id }) => id !== self && outbound.featureLevelOf(id) < level);
     return (
-      this.#releaseError(subject, level) ?? (isHeld ? errors.upgradeHeld(subject, level) : null)
+      this.#releaseError(subject, level) ?? (isPinned ? errors.levelPinned(subject, level) : null)
     );
   }
 

@@ -9,7 +9,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { KeyCounts } from "../machine/keyspace/slot-counts.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import type { UserRecord } from "../machine/users.ts";
-import type { RecoveryStatus } from "./paxos/recovery-status.ts";
+import type { RestoreStatus } from "./paxos/restore-status.ts";
 import type { NodeStatus } from "./paxos/paxos-status.ts";
 import type { ClientNode } from "./plan.ts";
 import type { Denial, Session, TrackingOptions } from "./session.ts";
@@ -70,8 +70,8 @@ export interface ServerPort {
   history(): HistoryStatus;
   /** What PAXOS.STATUS reports. */
   status(): NodeStatus;
-  /** Null unless a recovery keeps some keys from being served. */
-  recovery(): RecoveryStatus | null;
+  /** Null unless a restore or abandon keeps some keys from being served. */
+  recovery(): RestoreStatus | null;
   /** Null unless the node must reject all commands on keys. It is cheap enough to call for each command. */
   incompleteRestore(): "awaiting" | "loading" | null;
   groupStatistics(): readonly GroupStatistics[];

@@ -118,7 +118,7 @@ export interface Configuration extends RuntimeValues {
   readonly replicas: number;
   readonly zone: string;
   /** 0 if upgrades need no confirmation. */
-  readonly heldLevel: number;
+  readonly pinnedLevel: number;
   /** The address to listen on for peers; the host `*` means all addresses. Null for a single node. */
   readonly peerBind: Endpoint | null;
   /** The certificate files for mutual TLS between nodes, or null for plaintext. */
@@ -236,7 +236,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     ties: boolean(values, "ties"),
     replicas: number(values, "replicas"),
     zone: text(values, "zone"),
-    heldLevel: number(values, "hold-feature-level"),
+    pinnedLevel: number(values, "hold-feature-level"),
     peerBind: peerBind(values, peers),
     peerTls: peerTls(values, workingDirectory),
     peerQueueBytesMax: number(values, "peer-queue-bytes"),

@@ -1,7 +1,7 @@
 /**
  * Stops using abandoned groups on this node, and retires their surviving replicas [A1].
  *
- *     running ── the map lists the group ─▶ stopped, kept in memory and on disk ── slots recovered ─▶ deleted
+ *     running ── the map lists the group ─▶ stopped, kept in memory and on disk ── slots restored ─▶ deleted
  *
  * The inbox drops all messages of an abandoned group, so its replica casts no more votes even before it has stopped.
  */
@@ -55,8 +55,8 @@ export class AbandonedReplicas {
       if (known === undefined) this.#replica.wantCheckpoint(0);
       // A session that is resumed before the groups are sealed learns of no loss, so it is closed again afterwards.
       if (known !== "loading") this.#hooks.closeSessions();
-      const isRecovered = stage === "done";
-      if (known === undefined || isRecovered) onEvent({ kind: "abandoned", group, isRecovered });
+      const isRestored = stage === "done";
+      if (known === undefined || isRestored) onEvent({ kind: "abandoned", group, isRestored });
     }
   }
 
@@ -83,7 +83,7 @@ export class AbandonedReplicas {
 
   /**
    * The replica may have accepted entries without learning that they were committed, and after a restart that is its
-   * whole log. It applies them now. An entry that was not committed does no harm, because the slots are held [R1].
+   * whole log. It applies them now. An entry that was not committed does no harm, because the slots are frozen [R1].
    */
   #stop(group: GroupReplica): void {
     const { id, paxos, machine } = group;

@@ -57,7 +57,7 @@ export class Hosting {
   tick(): void {
     if (this.#context.routes.map.placement === undefined) return;
     for (const group of this.#replica.groups.slice(1)) {
-      // `AbandonedReplicas` keeps such a replica until its slots have been recovered.
+      // `AbandonedReplicas` keeps such a replica until its slots have been restored.
       if (this.#context.routes.abandoned.includes(group.id)) continue;
       const isOurs = this.#context.routes.knows(group.id);
       const isNeeded = isOurs && !this.#isRemoved(group) && !this.#isUnused(group);

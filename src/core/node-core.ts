@@ -23,7 +23,7 @@ import { EMPTY_ROSTER } from "../base/roster.ts";
 import { startTicker } from "../base/ticker.ts";
 import { AbandonCommand } from "../cluster/abandon/abandon-command.ts";
 import { CounterMarks } from "../cluster/abandon/counter-marks.ts";
-import { SlotRecovery } from "../cluster/abandon/slot-recovery.ts";
+import { AbandonPolicy } from "../cluster/abandon/abandon-policy.ts";
 import { AddressPolicy } from "../cluster/members/address-policy.ts";
 import { ActivityMeter } from "../cluster/status/activity.ts";
 import { Admin } from "../cluster/admin.ts";
@@ -62,7 +62,7 @@ import type { ReplicaPort } from "../group/ports.ts";
 import { Subscriptions } from "../group/subscriptions.ts";
 import type { Timings } from "../group/timings.ts";
 import { DEFAULT_TIMINGS } from "../group/timings.ts";
-import { UpgradeHold } from "../group/upgrade-hold.ts";
+import { LevelPin } from "../group/level-pin.ts";
 import type { ForeignPart } from "../machine/cluster-map.ts";
 import type { Member } from "../paxos/members.ts";
 import type { AbsentGroup, Ended, RecoveredGroup, ReplicaHooks } from "../replica/options.ts";
@@ -148,7 +148,7 @@ export class NodeCore implements NodeContext {
   readonly hosting: Hosting;
   readonly separation: Separation;
   readonly restartGate: RestartGate;
-  readonly slotRecovery: SlotRecovery;
+  readonly abandonPolicy: AbandonPolicy;
   readonly #abandoned: AbandonedReplicas;
   readonly #counterMarks = new CounterMarks(this, (args, sink) => this.admin.request(args, sink));
   readonly #forwardLoad = new InFlightLimit({
@@ -193,10 +193,10 @@ export class NodeCore implements NodeContext {
         this.history.recordAction(`node ${event.node} has moved to ${event.address}`, "");
       options.onEvent?.(event);
     };
-    const hold = new UpgradeHold(options.heldLevel ?? 0, options.boot === 1, () =>
+    const pin = new LevelPin(options.pinnedLevel ?? 0, options.boot === 1, () =>
       this.#groups.reduce((level, { summary }) => Math.max(level, summary.level), 0),
     );
-    this.outbound = new Outbound(options, hold, (to, messages) => this.#dropped(to, messages));
+    this.outbound = new Outbound(options, pin, (to, messages) => this.#dropped(to, messages));
     this.replica = new Replica(this, options, this.#replicaHooks());
     this.hosted = this.replica.groups;
     this.catalog = this.replica.catalog;
@@ -216,13 +216,13 @@ export class NodeCore implements NodeContext {
       closeSessions: () => options.onSessionsLost?.(),
     });
     const ask: AskNode = (args, sink) => this.admin.request(args, sink);
-    this.slotRecovery = new SlotRecovery(this, ask);
+    this.abandonPolicy = new AbandonPolicy(this, ask);
     this.admin = new Admin(this, {
       leadership: this.#leadership,
       placement: this.#placement,
       balancer: this.balancer,
       drains: this.#drains,
-      abandon: new AbandonCommand(this, ask, this.slotRecovery),
+      abandon: new AbandonCommand(this, ask, this.abandonPolicy),
       survivors: this.#abandoned,
       levels: this.#levels,
       preference: this.#preference,
@@ -513,7 +513,7 @@ export class NodeCore implements NodeContext {
       this.restartGate.tick();
       this.hosting.tick();
       this.#abandoned.tick();
-      this.slotRecovery.tick();
+      this.abandonPolicy.tick();
     }
     this.admin.tick();
     this.activity.tick();

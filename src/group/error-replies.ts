@@ -13,7 +13,7 @@ export {
   BACKUP_SLOTS_MOVING,
   BACKUP_SNAPSHOT_CLOSED,
   RAISING_LEVEL,
-  holdNotLengthened,
+  freezeNotLengthened,
   mustNotStop,
   splitNotReady,
   releaseUnknown,
@@ -30,7 +30,7 @@ export {
   SPLIT_IS_COMMITTED,
   otherSplit,
   releaseTooOld,
-  upgradeHeld,
+  levelPinned,
   unknownZone,
 } from "../admin/errors.ts";
 export { REPLY_TOO_LONG } from "../commands/error-replies.ts";

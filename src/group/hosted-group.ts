@@ -40,8 +40,8 @@ export interface HostedGroup {
   readonly restoreStage: "none" | "awaiting" | "loading" | "finished";
   /** True if the group has served writes without a restore, and so accepts none. */
   readonly isInService: boolean;
-  /** The time until all holds on recovered slots have ended [R1], or 0. A follower counts from its last entry. */
-  readonly holdMs: Millis;
+  /** The time until all write freezes have ended [R1], or 0. A follower counts from its last entry. */
+  readonly freezeMs: Millis;
   /** Starts a leadership transfer. Returns false if `to` cannot take over now. */
   handOver(to: NodeId): boolean;
   /** Sets whether the leader sends proposals to only a majority at first. */

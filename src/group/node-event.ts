@@ -15,8 +15,8 @@ export type NodeEvent =
     }
   /** This node has deleted its replica of a group that now runs on other nodes. */
   | { readonly kind: "dropped"; readonly group: GroupId }
-  /** The recovery of an abandoned group's slots has reached a new stage. */
-  | { readonly kind: "abandoned"; readonly group: GroupId; readonly isRecovered: boolean }
+  /** Abandoning a group has reached a new stage. */
+  | { readonly kind: "abandoned"; readonly group: GroupId; readonly isRestored: boolean }
   /** This node has carried out a split. `cluster` is its own cluster from now on. */
   | { readonly kind: "split"; readonly cluster: string; readonly other: string }
   /** The value of `--replicas` has no effect on the cluster. */

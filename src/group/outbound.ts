@@ -17,7 +17,7 @@ import { encodePeerBody } from "../wire/peer-codec.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import { remoteMessageBytes } from "../wire/remote-codec.ts";
 import { sizeOf } from "../machine/operations/table.ts";
-import type { UpgradeHold } from "./upgrade-hold.ts";
+import type { LevelPin } from "./level-pin.ts";
 
 /** Called with messages that the transport did not accept. */
 export type Dropped = (to: NodeId, messages: readonly PeerMessage[]) => void;
@@ -39,7 +39,7 @@ const MESSAGES_MAX = PEER_BODY_MESSAGES_MAX / 4;
 const BODIES_BYTES = 64 * 1024;
 
 export class Outbound {
-  readonly hold: UpgradeHold;
+  readonly pin: LevelPin;
   readonly #transport: Transport | null;
   readonly #storage: Pick<Storage, "logEnd">;
   readonly #onDropped: Dropped;
@@ -56,10 +56,10 @@ export class Outbound {
 
   constructor(
     ports: { readonly transport: Transport | null; readonly storage: Pick<Storage, "logEnd"> },
-    hold: UpgradeHold,
+    pin: LevelPin,
     onDropped: Dropped,
   ) {
-    this.hold = hold;
+    this.pin = pin;
     this.#transport = ports.transport;
     this.#storage = ports.storage;
     this.#onDropped = onDropped;
@@ -67,7 +67,7 @@ export class Outbound {
 
   /** Returns the highest feature level that may be used with the node: see `feature-level.ts`. */
   featureLevelOf(node: NodeId): number {
-    return this.hold.limit(this.releaseLevelOf(node), this.heldLevelOf(node));
+    return this.pin.limit(this.releaseLevelOf(node), this.pinnedLevelOf(node));
   }
 
   /** Returns the highest feature level of the node's release. Features must use {@link featureLevelOf} instead. */
@@ -76,8 +76,8 @@ export class Outbound {
   }
 
   /** Returns the node's `--hold-feature-level`, or Infinity. */
-  heldLevelOf(node: NodeId): number {
-    return this.#transport?.heldLevelOf?.(node) ?? Infinity;
+  pinnedLevelOf(node: NodeId): number {
+    return this.#transport?.pinnedLevelOf?.(node) ?? Infinity;
   }
 
   isConnected(to: NodeId): boolean {
@@ -177,7 +177,7 @@ export class Outbound {
     outbox.messages = [];
     outbox.bytes = 0;
     const { logEnd } = this.#storage;
-    // An older release ignores what the receiver stores about it, so a held upgrade need not hold this message back.
+    // An older release ignores what the receiver stores about it, so a level pin need not delay this message.
     if (logEnd > 0 && this.releaseLevelOf(to) >= FEATURES.memberDirectories)
       messages.unshift({ kind: "log-end", logEnd });
     const writer = this.#writer;

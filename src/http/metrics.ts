@@ -99,7 +99,7 @@ const ROWS: readonly Row[] = [
     help: "1 while this node's --hold-feature-level holds back an upgrade, otherwise 0",
     read: (server) => {
       const own = server.status().nodes.find(({ node }) => node === server.nodeId);
-      return [[Number(own?.heldLevel !== undefined)]];
+      return [[Number(own?.pinnedLevel !== undefined)]];
     },
   },
   {

@@ -131,7 +131,7 @@ export class Checkpoints {
     keyspace.events.index = appliedIndex;
     keyspace.ownership.restored();
     keyspace.history.restored();
-    keyspace.recovery.restored();
+    keyspace.restoreState.restored();
     if (meta.stateBytesMax > 0) keyspace.limits.setEntryBytesMax(meta.stateBytesMax);
     if (rows.storedRows !== meta.storedRows) {
       return `${meta.storedRows} rows were written, ${rows.storedRows} are there`;

@@ -142,9 +142,9 @@ export interface AbandonedGroup {
   readonly survivorIndex: number;
   /** The highest log index that any reachable node knew to be committed. */
   readonly knownIndex: number;
-  /** How long the recovered slots stay closed [R1]. */
+  /** How long the restored slots stay closed [R1]. */
   readonly holdMs: Millis;
-  /** The counters with which the recovered slots continue [R2]. */
+  /** The counters with which the restored slots continue [R2]. */
   readonly floor: {
     readonly tokenCounter: number;
     readonly nextRow: number;
@@ -180,7 +180,7 @@ export interface ClusterMap {
   /** One part for each split, oldest first. */
   readonly foreign?: readonly ForeignPart[];
   readonly abandoned?: readonly AbandonedGroup[];
-  /** Increases with each attempt to recover the slots of abandoned groups [A3]. */
+  /** Increases with each attempt to restore the slots of abandoned groups [A3]. */
   readonly recoveryRound?: number;
   /** Set in a cluster that a split has created: its id, which overrides that of the data directories, and its first nodes. */
   readonly origin?: { readonly cluster: string; readonly founders: readonly NodeId[] };

@@ -397,7 +397,7 @@ export const SLOTS_LOADING = limitReply(
   "TRYAGAIN the keys are being restored; if paxlock restore was interrupted, run it again",
 );
 
-export function slotsHeld(remainingMs: number): ErrorReply {
+export function slotsFrozen(remainingMs: number): ErrorReply {
   return limitReply(
     `TRYAGAIN the keys were recovered, and are unavailable for another ${remainingMs} ms until all earlier leases have ended`,
   );

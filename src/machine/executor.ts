@@ -30,7 +30,7 @@ import type {
 import type { OperationHost } from "./operations/definition.ts";
 import { NO_TEXTS } from "./operations/fields.ts";
 import { applyOperation, databaseOf, isOverAllKeys, reportRead } from "./operations/table.ts";
-import { closedError } from "./recovery/closed-error.ts";
+import { closedError } from "./restore/closed-error.ts";
 import type { ReplyWindows } from "./reply-window.ts";
 import { escapeScriptReply } from "./result-encoding.ts";
 import { scriptNeeds } from "./results.ts";
@@ -126,7 +126,9 @@ export class Executor implements OperationHost {
   }
 
   #executeMetered(operation: Operation, sent = operation): Reply {
-    const closed = this.keyspace.recovery.isActive ? closedError(this.keyspace, operation) : null;
+    const closed = this.keyspace.restoreState.isActive
+      ? closedError(this.keyspace, operation)
+      : null;
     if (closed !== null) return closed;
     const payer = payerOf(operation);
     if (payer === null) return this.#apply(operation);

@@ -15,7 +15,7 @@
  * A new kind of operation or peer message is a feature too. A node sends it only to peers that support it (see
  * `Outbound.featureLevelOf`), and rejects the client's command until then.
  *
- * An operator may hold back a new level and return to the previous release (`group/upgrade-hold.ts`). Everything that a
+ * An operator may pin the old level and return to the previous release (`group/level-pin.ts`). Everything that a
  * node stores or sends must therefore depend on a level, never only on the release that it runs.
  */
 
@@ -144,9 +144,9 @@ export const FEATURES = {
   // Level 8.
   /** Group 0 assigns IDs to new nodes, see `node-ids.ts`. */
   newNodeIds: 8,
-  /** A copy of a lost cluster can be loaded, with a token floor and a hold on the recovered slots. */
-  recovery: 8,
-  /** PAXOS.UPGRADE exists. The hold that it ends works at any level, see `group/upgrade-hold.ts`. */
+  /** A copy of a lost cluster can be loaded, with a token floor and a freeze on the restored slots. */
+  restore: 8,
+  /** PAXOS.UPGRADE exists. The level pin that it ends works at any level, see `group/level-pin.ts`. */
   upgradeCommand: 8,
   /** The cluster map may name preferred leaders, and a group stays where PAXOS.HANDOVER has put it. */
   leaderPreference: 8,
@@ -166,10 +166,10 @@ export const FEATURES = {
   severalRemovals: 9,
   /** A split records the TLS ports of the nodes, so that TLS clients are redirected to them. */
   splitTlsAddresses: 9,
-  /** A restore needs an unused cluster, can be cancelled, and records the clusters that it replaces. A hold can be lengthened. */
+  /** A restore needs an unused cluster, can be cancelled, and records the clusters that it replaces. A freeze can be lengthened. */
   guardedRestore: 9,
-  /** The record of an abandoned group lists its recovered slots, so that their hold can be lengthened. */
-  longerAbandonHold: 9,
+  /** The record of an abandoned group lists its restored slots, so that their freeze can be lengthened. */
+  longerAbandonFreeze: 9,
 
   // Level 10.
   /** TENANT CALL exists: a script that calls it gets "not allowed" instead of "unknown command". */
@@ -192,7 +192,7 @@ export const FEATURE_LEVEL: number = Math.max(...Object.values(FEATURES));
 /** The level that every connected peer supports, because the handshake rejects older nodes. */
 export const LEAST_FEATURE_LEVEL = 1;
 
-/** The level of version 0.4.0. A held upgrade cannot be rolled back to an earlier release. */
+/** The level of version 0.4.0. An upgrade with a level pin cannot be rolled back to an earlier release. */
 export const ROLLBACK_LEVEL_MIN = 7;
 
 /**

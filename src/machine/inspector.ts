@@ -20,9 +20,9 @@ import type { OwnerVisitor, WaiterVisitor } from "./locks/deadlocks/wait-parties
 import { visitFronts, visitWaiting } from "./locks/deadlocks/wait-parties.ts";
 import type { MachineState } from "./machine-state.ts";
 import type { Ownership } from "./moves/ownership.ts";
-import type { CounterFloor } from "./recovery/fields.ts";
-import type { RecoveryState } from "./recovery/recovery-state.ts";
-import { isUnused } from "./recovery/steps.ts";
+import type { CounterFloor } from "./restore/fields.ts";
+import type { RestoreState } from "./restore/restore-state.ts";
+import { isUnused } from "./restore/steps.ts";
 import type { TenantRecord } from "./tenants.ts";
 import { findTenant, tenantNames } from "./tenants.ts";
 import type { UserRecord } from "./users.ts";
@@ -130,18 +130,18 @@ export class Inspector {
   nextDeadlineMs(): Millis | null {
     const keyspace = this.#keyspace;
     const deadlineMs = keyspace.nextDeadlineMs();
-    if (!keyspace.recovery.isActive) return deadlineMs;
-    const earliestMs = Math.min(deadlineMs ?? Infinity, keyspace.recovery.nextDeadlineMs);
+    if (!keyspace.restoreState.isActive) return deadlineMs;
+    const earliestMs = Math.min(deadlineMs ?? Infinity, keyspace.restoreState.nextDeadlineMs);
     return earliestMs === Infinity ? null : earliestMs;
   }
 
-  get recovery(): RecoveryState {
-    return this.#keyspace.recovery;
+  get restoreState(): RestoreState {
+    return this.#keyspace.restoreState;
   }
 
   /** True if the group has served writes without a restore, and so accepts none [R3]. */
   get isInService(): boolean {
-    return this.recovery.restoreStage === "none" && !isUnused(this.#keyspace);
+    return this.restoreState.restoreStage === "none" && !isUnused(this.#keyspace);
   }
 
   get counters(): CounterFloor {

@@ -132,7 +132,7 @@ export class Machine {
       return [];
     }
     this.#begin(entry);
-    this.#keyspace.recovery.expire();
+    this.#keyspace.restoreState.expire();
     expireDue(this.#keyspace, this.#expiredPerEntryMax);
     this.#serveWaiters();
     const { operations, origins } = entry;

@@ -20,7 +20,7 @@ import type { EvalOperation, Operation } from "./operation.ts";
 import type { OperationHost } from "./operations/definition.ts";
 import { applyOperation, isWrite, operationKeys, reportRead } from "./operations/table.ts";
 import type { MessageBudget } from "./message-budget.ts";
-import { closedError } from "./recovery/closed-error.ts";
+import { closedError } from "./restore/closed-error.ts";
 import { EVERY_SLOT } from "./results.ts";
 import type { DirectCommands, ScriptHost } from "./script/port.ts";
 import { isAffordableInDebt } from "./tenant-work.ts";
@@ -43,7 +43,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
   foreignSlot: KeySlot | null = null;
   /** The first limit error that one of the script's commands returned, even if the script caught it. */
   limitError: ErrorReply | null = null;
-  /** Set if the script accessed a slot that a recovery has closed [R1]. The script must then be rolled back. */
+  /** Set if the script accessed a slot that a restore or abandon has closed [R1]. The script must then be rolled back. */
   closedError: ErrorReply | null = null;
 
   constructor(
@@ -189,9 +189,10 @@ export class RunningScript implements ScriptHost, DirectCommands {
 
   #owns(key: string): boolean {
     const isAllowed = this.#allowedSlots?.has(keySlot(this.#db, key)) !== false;
-    const { ownership, recovery } = this.#keyspace;
+    const { ownership, restoreState } = this.#keyspace;
     if (isAllowed && ownership.owns(this.#db, key)) {
-      if (recovery.isActive) this.closedError ??= recovery.slotsError([keySlot(this.#db, key)]);
+      if (restoreState.isActive)
+        this.closedError ??= restoreState.slotsError([keySlot(this.#db, key)]);
       return this.closedError === null;
     }
     this.foreignSlot ??= keySlot(this.#db, key);
@@ -206,8 +207,8 @@ export class RunningScript implements ScriptHost, DirectCommands {
   #run(operation: Operation): Reply {
     const keys = operationKeys(operation);
     for (const key of keys) if (!this.#owns(key)) return FOREIGN_KEY;
-    const { work, recovery } = this.#keyspace;
-    if (recovery.isActive) this.closedError ??= closedError(this.#keyspace, operation);
+    const { work, restoreState } = this.#keyspace;
+    if (restoreState.isActive) this.closedError ??= closedError(this.#keyspace, operation);
     if (this.closedError !== null) return this.closedError;
     if (work.isForDebtor && !isAffordableInDebt(this.#keyspace, this.#db, { operation, keys })) {
       work.cutShort();

@@ -75,7 +75,7 @@ export function createTransport(parts: {
       release: VERSION,
       featureLevel: FEATURE_LEVEL,
       isEmpty: bootstrap.isEmpty,
-      ...(configuration.heldLevel === 0 ? {} : { heldLevel: configuration.heldLevel }),
+      ...(configuration.pinnedLevel === 0 ? {} : { pinnedLevel: configuration.pinnedLevel }),
       address: configuration.peers.find(({ id }) => id === meta.nodeId)?.address ?? "",
       site: `${hostname()} ${formatEndpoint(listener.endpoint)}`,
     },
@@ -172,7 +172,7 @@ export function logEvent(log: Logger, event: NodeEvent): void {
     case "abandoned":
       log.warn(
         { group: event.group },
-        event.isRecovered
+        event.isRestored
           ? "the hash slots of an abandoned group have been recovered; they open when their hold ends"
           : "a group has been abandoned; its hash slots are unavailable until they are recovered",
       );

@@ -114,7 +114,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       newGroup: (seed) => newGroup(groupParts, seed),
       zone: configuration.zone,
       replicas: configuration.replicas,
-      heldLevel: configuration.heldLevel,
+      pinnedLevel: configuration.pinnedLevel,
       ties: configuration.ties,
       awaitsRestore: configuration.awaitsRestore && !configuration.join,
       startedEmpty: bootstrap.isEmpty,

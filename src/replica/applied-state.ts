@@ -5,12 +5,12 @@ import { EMPTY_ROSTER } from "../base/roster.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { GroupCounts, GroupSummary } from "../group/summary.ts";
 import type { GroupQueries } from "../group/queries.ts";
-import type { UpgradeHold } from "../group/upgrade-hold.ts";
+import type { LevelPin } from "../group/level-pin.ts";
 import { countFronts, findSuspects } from "../group/wait-suspects.ts";
 import type { Machine } from "../machine/machine.ts";
 import { decodeDirectories } from "../machine/member-directories.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
-import { decodeRecovery } from "../machine/recovery/recovery-state.ts";
+import { decodeRestoreState } from "../machine/restore/restore-state.ts";
 import type { Member } from "../paxos/members.ts";
 import type { GroupState } from "./group-state.ts";
 import { sampleStored } from "./load-meter.ts";
@@ -155,8 +155,8 @@ export function localQueries(group: GroupState): GroupQueries {
 }
 
 /** `first` returns the state machine of group 0. */
-export function localCatalog(first: () => Machine, hold: () => UpgradeHold): Catalog {
-  let decoded = { directories: "", recovery: "", roster: EMPTY_ROSTER };
+export function localCatalog(first: () => Machine, pin: () => LevelPin): Catalog {
+  let decoded = { directories: "", restoreState: "", roster: EMPTY_ROSTER };
   return {
     user: (name) => first().inspect.user(name),
     userNames: () => first().inspect.userNames(),
@@ -176,11 +176,11 @@ export function localCatalog(first: () => Machine, hold: () => UpgradeHold): Cat
     },
     get roster() {
       const directories = first().inspect.document("member-directories");
-      const recovery = first().inspect.document("recovery");
-      if (directories !== decoded.directories || recovery !== decoded.recovery) {
-        const { replaces } = decodeRecovery(recovery);
+      const restoreState = first().inspect.document("recovery");
+      if (directories !== decoded.directories || restoreState !== decoded.restoreState) {
+        const { replaces } = decodeRestoreState(restoreState);
         const roster = { directories: decodeDirectories(directories), replaces };
-        decoded = { directories, recovery, roster };
+        decoded = { directories, restoreState, roster };
       }
       return decoded.roster;
     },
@@ -191,7 +191,7 @@ export function localCatalog(first: () => Machine, hold: () => UpgradeHold): Cat
       return first().inspect.ownership.foundingGroups;
     },
     get supportedLevel() {
-      return hold().limit(first().featureLevel);
+      return pin().limit(first().featureLevel);
     },
     get releaseLevel() {
       return first().featureLevel;

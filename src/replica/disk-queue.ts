@@ -160,7 +160,7 @@ export class DiskQueue {
       const failedBefore = this.failure !== null;
       if (failure === null) {
         this.#dropFailures.delete(mark);
-        this.#reportRecovery(failedBefore);
+        this.#reportRestore(failedBefore);
         done();
         return;
       }
@@ -195,7 +195,7 @@ export class DiskQueue {
         this.#committing = false;
         const failedBefore = this.failure !== null;
         this.#commitFailure = null;
-        this.#reportRecovery(failedBefore);
+        this.#reportRestore(failedBefore);
         this.#events.stored(commit.marks);
         return;
       }
@@ -215,7 +215,7 @@ export class DiskQueue {
         this.#checkpointing = false;
         const failedBefore = this.failure !== null;
         this.#checkpointFailure = null;
-        this.#reportRecovery(failedBefore);
+        this.#reportRestore(failedBefore);
         this.#events.checkpointed(write);
         return;
       }
@@ -228,7 +228,7 @@ export class DiskQueue {
     });
   }
 
-  #reportRecovery(failedBefore: boolean): void {
+  #reportRestore(failedBefore: boolean): void {
     if (failedBefore && this.failure === null) this.#events.recovered();
   }
 

@@ -210,16 +210,16 @@ export class GroupReplica implements ReplicaPort, GroupState {
   }
 
   get restoreStage(): "none" | "awaiting" | "loading" | "finished" {
-    return this.machine.inspect.recovery.restoreStage;
+    return this.machine.inspect.restoreState.restoreStage;
   }
 
   get isInService(): boolean {
     return this.machine.inspect.isInService;
   }
 
-  get holdMs(): Millis {
+  get freezeMs(): Millis {
     const { machine, time } = this;
-    return machine.inspect.recovery.remainingMs(time.running ? time.nowMs() : machine.nowMs);
+    return machine.inspect.restoreState.remainingMs(time.running ? time.nowMs() : machine.nowMs);
   }
 
   get logBytes(): number {

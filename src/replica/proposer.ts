@@ -107,7 +107,7 @@ export class Proposer {
     // With placement, also require the nodes outside the group, which forward to it and may host it later [G3].
     // `placedLevel` is a lower bound, so that a new group can work while a node is down.
     const floor = this.#hooks.placedLevel();
-    let level = outbound.hold.limit(machine.featureLevel);
+    let level = outbound.pin.limit(machine.featureLevel);
     for (const { id } of floor === 0 ? members : [...members, ...this.#context.members]) {
       if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));
     }

@@ -61,7 +61,7 @@ export class Replica implements GroupHost {
   readonly groups: readonly GroupReplica[] = this.#groups;
   readonly catalog: Catalog = localCatalog(
     () => this.group(0).machine,
-    () => this.context.outbound.hold,
+    () => this.context.outbound.pin,
   );
   readonly disk: DiskQueue;
   /** The wall time of the last durable checkpoint, or of the start if there has been none. */

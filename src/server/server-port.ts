@@ -4,7 +4,7 @@ import { encodeClient } from "../base/client-identity.ts";
 import type { NodeId } from "../base/ids.ts";
 import { DATABASES } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
-import { incompleteRestore, recoveryStatus } from "../cluster/status/recovery-status.ts";
+import { incompleteRestore, restoreStatus } from "../cluster/status/restore-status.ts";
 import { clusterIdOf } from "../cluster/status/status.ts";
 import { Voting } from "../cluster/members/voting.ts";
 import { AclLog } from "../commands/access/acl-log.ts";
@@ -122,7 +122,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     desiredNodes: () => node.balancer.desiredNodes,
     history: () => node.history.status(),
     status: () => node.status(),
-    recovery: () => recoveryStatus(node),
+    recovery: () => restoreStatus(node),
     incompleteRestore: () => incompleteRestore(node),
     statistics: () => {
       const storage = options.storage.statistics();

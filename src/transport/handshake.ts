@@ -58,7 +58,7 @@ export interface Identity {
   /** Set until a node with an empty data directory has passed its check. Older releases skip it. */
   readonly isEmpty?: boolean;
   /** Its `--hold-feature-level`, if set. Older releases skip it. */
-  readonly heldLevel?: number;
+  readonly pinnedLevel?: number;
   /** The node's own entry in its `--peers`. Releases before 0.5.0 send none of the remaining fields. */
   readonly address?: string;
   /** The host name of the machine, and the address on which the process listens. */
@@ -242,10 +242,10 @@ function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.number(identity.leaseMs);
   writer.text(identity.release);
   writer.varint(identity.featureLevel);
-  const { isEmpty = false, heldLevel, address, site = "", isServing = false } = identity;
-  const hasMore = heldLevel !== undefined || address !== undefined;
+  const { isEmpty = false, pinnedLevel, address, site = "", isServing = false } = identity;
+  const hasMore = pinnedLevel !== undefined || address !== undefined;
   if (isEmpty || hasMore) writer.u8(isEmpty ? EMPTY_MARK : 0);
-  if (hasMore) writer.varint(heldLevel ?? 0);
+  if (hasMore) writer.varint(pinnedLevel ?? 0);
   if (address === undefined) return;
   writer.text(address);
   writer.text(site);
@@ -266,14 +266,14 @@ function readIdentity(reader: ByteReader): Identity {
     release: printable(reader.text()),
     featureLevel: reader.varint(),
     ...(reader.remaining > 0 && reader.u8() === EMPTY_MARK ? { isEmpty: true } : {}),
-    ...(reader.remaining > 0 ? readHold(reader) : {}),
+    ...(reader.remaining > 0 ? readPin(reader) : {}),
     ...readLocation(new ByteReader(reader.bytes(reader.remaining))),
   };
 }
 
-function readHold(reader: ByteReader): Pick<Identity, "heldLevel"> {
-  const heldLevel = reader.varint();
-  return heldLevel === 0 ? {} : { heldLevel };
+function readPin(reader: ByteReader): Pick<Identity, "pinnedLevel"> {
+  const pinnedLevel = reader.varint();
+  return pinnedLevel === 0 ? {} : { pinnedLevel };
 }
 
 function readLocation(

@@ -102,7 +102,7 @@ export class PeerTransport implements Transport {
   readonly #seceded = new Set<NodeId>();
   #lineage: Lineage | null = null;
   /** Feature levels that nodes named when they were linked last. */
-  readonly #featureLevels = new Map<NodeId, Pick<Identity, "featureLevel" | "heldLevel">>();
+  readonly #featureLevels = new Map<NodeId, Pick<Identity, "featureLevel" | "pinnedLevel">>();
   /** Calls in the handshake, and refused ones until their connection is gone. */
   readonly #answers = new Set<Answer>();
   readonly #probes = new Set<Dial>();
@@ -199,8 +199,8 @@ export class PeerTransport implements Transport {
     return this.#featureLevels.get(node)?.featureLevel;
   }
 
-  heldLevelOf(node: NodeId): number | undefined {
-    return this.#featureLevels.get(node)?.heldLevel;
+  pinnedLevelOf(node: NodeId): number | undefined {
+    return this.#featureLevels.get(node)?.pinnedLevel;
   }
 
   problemOf(node: NodeId): LinkProblem | null {

@@ -14,7 +14,7 @@ const RELEASED: readonly (readonly [ErrorReply, string])[] = [
   [errors.BACKUP_SLOTS_MOVING, "TRYAGAIN hash slots are in transit between groups"],
   [errors.BACKUP_SNAPSHOT_CLOSED, "TRYAGAIN the snapshot is closed: its node has restarted, it was not read for five minutes, or too many backups are running"],
   [errors.RAISING_LEVEL, "TRYAGAIN group 0 is raising its feature level"],
-  [errors.holdNotLengthened(7), "TRYAGAIN group 7 has not accepted the longer hold; repeat the command when it has a leader or has been abandoned"],
+  [errors.freezeNotLengthened(7), "TRYAGAIN group 7 has not accepted the longer hold; repeat the command when it has a leader or has been abandoned"],
   [errors.mustNotStop("X"), "TRYAGAIN X"],
   [errors.splitNotReady("X"), "TRYAGAIN the split must wait: X"],
   [errors.releaseUnknown("X", 4), "TRYAGAIN X needs the release of node 4, which cannot be reached; start that node or remove it first"],
@@ -31,7 +31,7 @@ const RELEASED: readonly (readonly [ErrorReply, string])[] = [
   [errors.SPLIT_IS_COMMITTED, "ERR the split has passed the point of no return and cannot be cancelled"],
   [errors.otherSplit("X"), "ERR another split is in progress, of X; complete it or cancel it first"],
   [errors.releaseTooOld("X", 4, 7), "ERR X needs feature level 7, which the release of node 4 does not support; upgrade all nodes first"],
-  [errors.upgradeHeld("X", 7), "ERR X needs feature level 7, but the upgrade awaits confirmation; run PAXOS.UPGRADE CONFIRM first"],
+  [errors.levelPinned("X", 7), "ERR X needs feature level 7, but the upgrade awaits confirmation; run PAXOS.UPGRADE CONFIRM first"],
   [errors.unknownZone(["a", "b"]), "ERR no known node is in such a zone; the zones are a, b"],
 ];
 

@@ -10,7 +10,7 @@ import { NO_OP } from "../../src/group/no-op.ts";
 import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, MOVES_PAUSE_MS } from "../../src/base/limits.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { BackupFailure } from "../../src/cli/backup/download.ts";
-import { incompleteRestore } from "../../src/cluster/status/recovery-status.ts";
+import { incompleteRestore } from "../../src/cluster/status/restore-status.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";

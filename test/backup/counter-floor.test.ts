@@ -1,7 +1,7 @@
 /** Checks the token floor of a recovery at fixed dates. */
 import * as assert from "uvu/assert";
 import { floorFor, headroomYears, leadMs } from "../../src/backup/counter-floor.ts";
-import type { CounterFloor } from "../../src/machine/recovery/fields.ts";
+import type { CounterFloor } from "../../src/machine/restore/fields.ts";
 import { suite } from "../support/suite.ts";
 
 const NOW_MS = Date.UTC(2027, 0, 1);

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { buildCopy } from "../../src/backup/build-copy.ts";
 import type { ClusterCopy } from "../../src/backup/copy.ts";
 import { floorFor, floorToken } from "../../src/backup/counter-floor.ts";
-import { holdFor, longestKnownLease } from "../../src/backup/hold-time.ts";
+import { freezeFor, longestKnownLease } from "../../src/backup/freeze-time.ts";
 import type { RestorePort } from "../../src/backup/restore-driver.ts";
 import { runSteps } from "../../src/backup/restore-driver.ts";
 import type { RestoreFacts, RestoreOrder, RestorePlan } from "../../src/backup/restore-plan.ts";
@@ -20,8 +20,8 @@ import { sha1Hex } from "../../src/base/sha1.ts";
 import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { writeOperation } from "../../src/machine/operations/table.ts";
-import type { CounterFloor, LoadedRecord } from "../../src/machine/recovery/fields.ts";
-import type { RecoveryReport } from "../../src/machine/recovery/steps.ts";
+import type { CounterFloor, LoadedRecord } from "../../src/machine/restore/fields.ts";
+import type { RestoreReport } from "../../src/machine/restore/steps.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { fakeServer, fakeSession, plan } from "../commands/fakes.ts";
 import {
@@ -136,10 +136,10 @@ function planOf(
   groups: readonly Group[],
   changes: Partial<RestoreOrder & RestoreFacts["target"] & Omit<RestoreFacts, "target">> = {},
 ): RestorePlan {
-  const read = (group: Group): RecoveryReport =>
-    JSON.parse(group.read({ kind: "recovery-read" }) as string) as RecoveryReport;
+  const read = (group: Group): RestoreReport =>
+    JSON.parse(group.read({ kind: "recovery-read" }) as string) as RestoreReport;
   const all = {
-    ...{ holdMs: HOLD_MS, tokensAbove: null, force: false, forceHold: false, forceTokens: false },
+    ...{ holdMs: HOLD_MS, tokensAbove: null, force: false, forceFreeze: false, forceTokens: false },
     ...{ oldClusterStopped: false, cluster: "new", isGuarded: true, isClosed: false, probes: [] },
     ...{ reports: groups.map(read), operatorMs: NOW_MS, clocksMs: [NOW_MS], ...changes },
   };
@@ -211,7 +211,7 @@ suite("backup/restore", (test) => {
     assert.is(machine.digest(), fresh.machine.digest());
     assert.match(textOf(machine.read(get("k"), fresh)), HELD);
     assert.is(machine.inspect.nextDeadlineMs(), fresh.nowMs + HOLD_MS);
-    assert.is(fresh.after(HOLD_MS + 1).machine.inspect.recovery.isActive, false);
+    assert.is(fresh.after(HOLD_MS + 1).machine.inspect.restoreState.isActive, false);
   });
 
   test("[R1] [R2] the hold and the floor travel with moved slots", () => {
@@ -349,7 +349,7 @@ suite("backup/restore", (test) => {
         return;
       }
       const [first] = groups as [Group];
-      assert.is(first.after(60_000).machine.inspect.recovery.restoreStage, "loading");
+      assert.is(first.after(60_000).machine.inspect.restoreState.restoreStage, "loading");
       assert.is(first.leave(new Group(2)), null);
 
       assert.is(restore(copy, groups, { holdMs: 2 * HOLD_MS }).kind, "restored");
@@ -404,7 +404,7 @@ suite("backup/restore", (test) => {
     assert.match(reasonOf(restore(copyOf(old), [small])), /^OOM/);
     assert.ok(small.machine.inspect.stateBytes <= 50_000);
 
-    const id = small.machine.inspect.recovery.loading?.id ?? "";
+    const id = small.machine.inspect.restoreState.loading?.id ?? "";
     const invalid: LoadedRecord[] = [
       { type: "collection", db: 0, key: "h", content: "hash", texts: ["odd"], ttlMs: 0 },
       { type: "holders", db: 0, key: "s", mode: "permits", limit: 0, holders: [] },
@@ -439,7 +439,7 @@ suite("backup/restore", (test) => {
     assert.is(restore(copyOf(single()), [fresh]).kind, "restored");
     fresh.after(HOLD_MS + 1).apply(awaiting);
     assert.equal(fresh.apply(lock("k", "x", 100)), OK);
-    assert.is(fresh.machine.inspect.recovery.isActive, false);
+    assert.is(fresh.machine.inspect.restoreState.isActive, false);
   });
 
   test("the data of a cluster whose restore has not completed is not a copy", () => {
@@ -463,11 +463,11 @@ suite("backup/restore", (test) => {
     ]);
     const limited = { tenants, users, longestLeaseMs: 9_000, longestDelayMs: 0 };
     const hold = (changes: Partial<typeof limited>): string =>
-      String(holdFor({ ...limited, ...changes }, null));
+      String(freezeFor({ ...limited, ...changes }, null));
 
     assert.is(hold({}), "30000");
     assert.is(hold({ longestDelayMs: 5_000 }), "35000");
-    assert.is(holdFor(limited, 7), 7);
+    assert.is(freezeFor(limited, 7), 7);
     assert.match(hold({ users: new Map() }), /user default may take locks.*--hold 30s/);
     assert.match(hold({ tenants: new Map([["t", record({})]]) }), /t has no LEASE.*--hold 9s/);
     assert.match(hold({ tenants: new Map(), longestLeaseMs: 0 }), /no lease to go by/);
@@ -535,7 +535,7 @@ suite("backup/restore", (test) => {
       assert.ok(first.machine.inspect.user("admin"));
       for (const group of groups) {
         assert.is(group.machine.inspect.counts(0).keys, 0);
-        assert.is(group.machine.inspect.recovery.restoreStage, "none");
+        assert.is(group.machine.inspect.restoreState.restoreStage, "none");
         const disk = new Disk();
         disk.write(group.machine);
         assert.is(disk.restore(group.options).digest(), group.machine.digest());
@@ -556,7 +556,7 @@ suite("backup/restore", (test) => {
 
     run([fresh], cancelSteps());
 
-    assert.is(fresh.machine.inspect.recovery.restoreStage, "awaiting");
+    assert.is(fresh.machine.inspect.restoreState.restoreStage, "awaiting");
   });
 
   test("[R1] a hold can be lengthened, also after it has ended, and then grants no waiter", () => {
@@ -585,7 +585,7 @@ suite("backup/restore", (test) => {
     const replacedBy = (changes: Parameters<typeof planOf>[2]): readonly string[] => {
       const fresh = single();
       const planned = planOf(second, [fresh], {
-        forceHold: true,
+        forceFreeze: true,
         clocksMs: [NOW_MS + 1],
         ...changes,
       });
@@ -593,7 +593,7 @@ suite("backup/restore", (test) => {
       run([fresh], restoreSteps(second, planned));
       const disk = new Disk();
       disk.write(fresh.machine);
-      return disk.restore(fresh.options).inspect.recovery.replaces;
+      return disk.restore(fresh.options).inspect.restoreState.replaces;
     };
     const probes = (state: "running" | "unknown"): RestoreFacts["probes"] => [
       { address: "a:1", state, detail: "" },
@@ -617,10 +617,10 @@ suite("backup/restore", (test) => {
     const old = single();
     old.acquire("k", "x", { ttlMs: HOLD_MS });
     const copy = copyOf(old);
-    const flags = { force: true, forceHold: true, forceTokens: true, oldClusterStopped: true };
+    const flags = { force: true, forceFreeze: true, forceTokens: true, oldClusterStopped: true };
     const probe = { address: "a:1", detail: "" };
     const cases: [Parameters<typeof planOf>[2], Partial<RestoreOrder> | null, RegExp][] = [
-      [{ holdMs: HOLD_MS - 1 }, { forceHold: false }, /^hold: .*--hold 5s/],
+      [{ holdMs: HOLD_MS - 1 }, { forceFreeze: false }, /^hold: .*--hold 5s/],
       [{ tokensAbove: 89n * 10n ** 14n }, { forceTokens: false }, /^tokens: .*floor for today/],
       [{ probes: [{ ...probe, state: "running" }] }, { force: false }, /^old-running/],
       [

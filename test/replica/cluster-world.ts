@@ -400,7 +400,7 @@ export class TestNode {
       newGroup: (seed) => newGroup(parts, seed),
       zone: options.zones?.[this.id] ?? "",
       replicas: options.replicas?.[this.id] ?? 0,
-      heldLevel: options.heldLevels?.[this.id] ?? 0,
+      pinnedLevel: options.heldLevels?.[this.id] ?? 0,
       ties: options.ties ?? true,
       awaitsRestore: options.awaitsRestore?.(this.id, this.boot) ?? false,
       startedEmpty: isEmptyDirectory(recovery, 0),
@@ -658,7 +658,7 @@ export class ClusterWorld {
         return true;
       },
       featureLevelOf: (id) => this.featureLevelOf(id),
-      heldLevelOf: (id) => this.options.heldLevels?.[id],
+      pinnedLevelOf: (id) => this.options.heldLevels?.[id],
       directoryOf: (id) => {
         const isKnown = id === from.id || this.#links.has(pair(from.id, id));
         return this.options.hasDirectories === true && isKnown ? `directory ${id}` : null;

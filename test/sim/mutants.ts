@@ -1101,7 +1101,7 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ABANDON,
   },
   {
-    title: "the slots of an abandoned group get no write hold",
+    title: "the slots of an abandoned group get no write freeze",
     file: "machine/abandon/steps.ts",
     find: "    holds: [{ slots: load.slots, untilMs: nowMs + load.holdMs }],\n",
     replace: "",
@@ -1162,7 +1162,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the token floor does not rise with time",
-    file: "machine/recovery/clock-floor.ts",
+    file: "machine/restore/clock-floor.ts",
     find: "const TOKENS_PER_MS = 200;",
     replace: "const TOKENS_PER_MS = 0;",
     known: "mutant-9",
@@ -1187,7 +1187,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a restore takes over a serving cluster that holds no key",
-    file: "machine/recovery/steps.ts",
+    file: "machine/restore/steps.ts",
     find: "isGuarded(keyspace) ? isUnused(keyspace) : isEmpty(keyspace)",
     replace: "isEmpty(keyspace)",
     known: "mutant-13",
@@ -1206,7 +1206,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a restore accepts a hold that is known to be too short",
     file: "backup/restore-plan.ts",
-    find: "holdMs < leaseMs && !order.forceHold",
+    find: "holdMs < leaseMs && !order.forceFreeze",
     replace: "false",
     known: "mutant-5",
     flags: RESTORE,
@@ -1221,10 +1221,10 @@ export const MUTANTS: readonly Mutant[] = [
     flags: RESTORE,
   },
   {
-    title: "a restored cluster gets no write hold",
-    file: "machine/recovery/recovery-state.ts",
-    find: "    this.hold(KeySlots.ALL, finished.holdMs);\n",
-    replace: "    this.hold(KeySlots.ALL, 0);\n",
+    title: "a restored cluster gets no write freeze",
+    file: "machine/restore/restore-state.ts",
+    find: "    this.freeze(KeySlots.ALL, finished.holdMs);\n",
+    replace: "    this.freeze(KeySlots.ALL, 0);\n",
     known: "mutant-1",
     flags: RESTORE,
   },

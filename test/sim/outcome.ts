@@ -4,7 +4,7 @@ import { Violation } from "./checkers/checker.ts";
 import { Livelock } from "./event-queue.ts";
 import type { Fault } from "./faults.ts";
 import { ClientRun } from "./real-clients/client-run.ts";
-import { RecoveryRun } from "./recovery/recovery-run.ts";
+import { DisasterRun } from "./disaster/disaster-run.ts";
 import type { RunOptions } from "./simulation.ts";
 import { NotAlive, Simulation } from "./simulation.ts";
 import type { FaultKind, Swarm } from "./swarm.ts";
@@ -43,8 +43,8 @@ export interface Failed {
 export type Outcome = Passed | Failed;
 
 export function runOnce(options: RunOptions): Outcome {
-  const hasRecovery = (options.given.recovery ?? "off") !== "off";
-  const simulation = hasRecovery ? new RecoveryRun(options) : new Simulation(options);
+  const hasDisaster = (options.given.recovery ?? "off") !== "off";
+  const simulation = hasDisaster ? new DisasterRun(options) : new Simulation(options);
   const { swarm, trace } = simulation;
   try {
     const tally = simulation.run();
@@ -66,7 +66,7 @@ export async function runAny(options: RunOptions): Promise<Outcome> {
   }
 }
 
-function failureOf(run: Simulation | RecoveryRun | ClientRun, thrown: unknown): Failed {
+function failureOf(run: Simulation | DisasterRun | ClientRun, thrown: unknown): Failed {
   if (!(thrown instanceof Error)) throw thrown;
   const atMs = run.events.nowMs;
   return {

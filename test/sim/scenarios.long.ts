@@ -8,8 +8,8 @@ import { COMMIT_LAG_GROUPS_MIN } from "../../src/base/limits.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { runOnce } from "./outcome.ts";
 import { SteadyCluster } from "./placement/steady-cluster.ts";
-import { RecoveryRun } from "./recovery/recovery-run.ts";
-import { SimCluster } from "./recovery/sim-cluster.ts";
+import { DisasterRun } from "./disaster/disaster-run.ts";
+import { SimCluster } from "./disaster/sim-cluster.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { Swarm } from "./swarm.ts";
 import { SMALL_NODE_BYTES, SMALL_NODE_CAPACITY } from "./swarm.ts";
@@ -209,7 +209,7 @@ suite(
 
     // The operator waited for the drain before it added the node that the drain needed.
     test("a node is drained although another one loses its disk meanwhile", () => {
-      const run = new RecoveryRun({
+      const run = new DisasterRun({
         ...{ seed: "drain", without: new Set<number>(), trace: "off", write: () => undefined },
         given: { recovery: "mishaps", placement: "bootstrap", nodes: 4, groups: 2, faults: [] },
       });

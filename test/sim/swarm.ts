@@ -41,7 +41,7 @@ export interface Swarm {
   readonly placeEveryMs: number;
   /** Three nodes split off with a tenant, see `split/split-run.ts`. */
   readonly split: boolean;
-  /** Nodes are destroyed and their locks recovered, see `recovery/recovery-run.ts`. */
+  /** Nodes are destroyed and their locks recovered, see `disaster/disaster-run.ts`. */
   readonly recovery: "off" | "abandon" | "restore" | "mishaps" | "any";
   /** Programs use `paxlock/client`, see `real-clients/client-run.ts`. */
   readonly realClients?: true;

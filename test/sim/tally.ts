@@ -1,7 +1,7 @@
 /** What happened in a run, counted: a run in which nothing happened proves nothing. */
 
 /** These occur only with `--recovery`. */
-export const OF_RECOVERIES = [
+export const OF_DISASTERS = [
   "groups loaded from a survivor",
   "groups abandoned empty",
   "groups lost during a move",
@@ -197,7 +197,7 @@ const KINDS = [
   "events compared",
   "keys judged",
   "keys left unjudged",
-  ...OF_RECOVERIES,
+  ...OF_DISASTERS,
   ...OF_REAL_CLIENTS,
 ] as const;
 
@@ -232,7 +232,7 @@ export const OF_SPLITS: readonly Count[] = [
 /** The counts that may stay zero. */
 const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_SPLITS,
-  ...OF_RECOVERIES,
+  ...OF_DISASTERS,
   ...OF_REAL_CLIENTS,
   "address changes",
   "SET NX granted in turn",

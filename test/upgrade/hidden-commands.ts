@@ -27,7 +27,7 @@ import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { SplitEdit } from "../../src/machine/split/steps.ts";
 import { splitOperation } from "../../src/machine/split/steps.ts";
-import type { RecoveryStep } from "../../src/machine/recovery/steps.ts";
+import type { RestoreStep } from "../../src/machine/restore/steps.ts";
 import { plan } from "../commands/fakes.ts";
 import {
   asking,
@@ -463,7 +463,7 @@ function recovery(log: Recorder): void {
 }
 
 function guardedRestore(log: Recorder): void {
-  const step = (id: string, one: RecoveryStep): void =>
+  const step = (id: string, one: RestoreStep): void =>
     void log.run({ kind: "recovery-step", id, step: one });
   const floor = { tokenCounter: 2 ** 47, nextRow: 2 ** 40, lockVersion: 2 ** 47 };
   for (const operation of recoveryEntry.operations.slice(0, 2)) log.run(operation);
@@ -485,7 +485,7 @@ function abandon(log: Recorder): void {
   log.run(asking("a", "a", asker(1)));
 }
 
-function longerAbandonHold(log: Recorder): void {
+function longerAbandonFreeze(log: Recorder): void {
   const hosts = [4, 5, 6].map((id) => ({ id, address: `host:${id}` }));
   log.run(placementOperation({ kind: "replicas", count: 3, hosts: [[1, 2, 3]] }));
   log.run(placementOperation({ kind: "open", hosts }));
@@ -589,7 +589,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "recovery", level: 8, run: recovery },
   { name: "guarded-restore", level: 9, run: guardedRestore },
   { name: "abandon", level: 8, run: abandon },
-  { name: "longer-abandon-hold", level: 9, run: longerAbandonHold },
+  { name: "longer-abandon-hold", level: 9, run: longerAbandonFreeze },
   { name: "leader-preference", level: 8, run: leaderPreference },
   { name: "numbered-requests", level: 9, run: numberedRequests },
   { name: "places", level: 10, run: places },

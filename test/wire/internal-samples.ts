@@ -8,7 +8,7 @@ import { changeMapOperation, placementOperation } from "../../src/machine/moves/
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { SplitEdit } from "../../src/machine/split/steps.ts";
 import { splitOperation } from "../../src/machine/split/steps.ts";
-import type { LoadedRecord } from "../../src/machine/recovery/fields.ts";
+import type { LoadedRecord } from "../../src/machine/restore/fields.ts";
 
 const request = { session: "session", node: 2, boot: 3, request: 300 };
 const asker = { ...request, address: "10.0.0.1:4000" };

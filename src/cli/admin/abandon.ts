@@ -1,7 +1,7 @@
-/** `paxlock abandon`: shows the cluster's plan for a lost group, has it carried out, and follows the recovery. */
+/** `paxlock abandon`: shows the cluster's plan for a lost group, has it carried out, and follows the abandon. */
 import { GROUPS_MAX } from "../../base/limits.ts";
 import { SYNTAX_ERROR } from "../../commands/error-replies.ts";
-import { HOLD_MS_MAX } from "../../commands/paxos/paxos-abandon.ts";
+import { FREEZE_MS_MAX } from "../../commands/paxos/paxos-abandon.ts";
 import { showDuration } from "../../config/quantities.ts";
 import { quote } from "../../config/values.ts";
 import type { ClientReply } from "../../resp/reply-parser.ts";
@@ -45,7 +45,7 @@ export async function abandon(argv: readonly string[]): Promise<void> {
       if (!own.has("yes") && !(await mayProceed(question))) return;
       if ((await request(client, words)) === undefined) return;
     }
-    await followRecovery(client, plan);
+    await followAbandon(client, plan);
   } catch (thrown) {
     if (!(thrown instanceof NodeUnreachable)) throw thrown;
     complain(thrown.message, EXIT.unavailable);
@@ -63,10 +63,10 @@ function requestOf(group: string, own: ReadonlyMap<string, string>): readonly st
   if (!/^\d{1,20}$/.test(above)) {
     throw new UsageError(`--tokens-above: ${quote(above)} is not a fencing token`);
   }
-  // A plain number would mean milliseconds, and a hold that is a thousand times too short is unsafe.
+  // A plain number would mean milliseconds, and a freeze that is a thousand times too short is unsafe.
   const hold = own.get("hold") ?? "";
   if (/^\d+$/.test(hold)) throw new UsageError(`--hold needs a unit, as in --hold ${hold}s`);
-  const holdMs = ownDuration(own, { name: "hold", min: 1, max: HOLD_MS_MAX, otherwise: 0 });
+  const holdMs = ownDuration(own, { name: "hold", min: 1, max: FREEZE_MS_MAX, otherwise: 0 });
   const values = new Map([
     ["hold", [String(holdMs)]],
     ["tokens-above", [above]],
@@ -113,7 +113,7 @@ async function request(
   return reply;
 }
 
-async function followRecovery(client: PatientClient, plan: PlannedAbandonment): Promise<void> {
+async function followAbandon(client: PatientClient, plan: PlannedAbandonment): Promise<void> {
   let shown = "";
   let shownMs = performance.now();
   await follow(async () => {
@@ -126,7 +126,7 @@ async function followRecovery(client: PatientClient, plan: PlannedAbandonment): 
       print(...resultLines(plan, holdMs));
       return true;
     }
-    // A recovery that is stuck alternates between its first step and the problem.
+    // An abandon that is stuck alternates between its first step and the problem.
     if (detail !== "" && !shown.includes(`${detail}\n`)) {
       print(`Recovering: ${detail}`);
       [shown, shownMs] = [`${shown.slice(-1_000)}${detail}\n`, performance.now()];

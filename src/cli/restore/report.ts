@@ -1,7 +1,7 @@
 /** The texts that tell an operator what a restore will do, what it has done, and what may be lost. */
 import type { ClusterCopy } from "../../backup/copy.ts";
 import { catchUpMs, floorToken, headroomYears } from "../../backup/counter-floor.ts";
-import { longestKnownLease } from "../../backup/hold-time.ts";
+import { longestKnownLease } from "../../backup/freeze-time.ts";
 import type { LoadPlan, RestoreTarget } from "../../backup/restore-plan.ts";
 import type { Millis } from "../../base/ids.ts";
 import { showDuration } from "../../config/quantities.ts";
@@ -27,7 +27,7 @@ export function planText(
     `Plan: restore cluster ${copy.clusterId} into cluster ${target.cluster} at ${target.address}.`,
     `Cluster ${copy.clusterId} ${OLD_CLUSTER[oldCluster]}.`,
     `Hold: all keys will be unavailable for ${duration(holdMs)}.`,
-    ...holdWarning(copy, holdMs),
+    ...freezeWarning(copy, holdMs),
     `Token floor: ${floorToken(floor)}, which leaves ${headroom} of headroom below 2^53.`,
     ...(target.clocksMs.length === 0 ? ["warning: could not check the clocks of the nodes."] : []),
     ...leadWarning(plan),
@@ -61,7 +61,7 @@ export function restoreReport(
   ]);
 }
 
-export function holdWarning(copy: ClusterCopy, holdMs: Millis): string[] {
+export function freezeWarning(copy: ClusterCopy, holdMs: Millis): string[] {
   const leaseMs = longestKnownLease(copy);
   if (holdMs >= leaseMs) return [];
   return [

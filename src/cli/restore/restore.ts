@@ -29,9 +29,9 @@ import { addressOf } from "../connection/target.ts";
 import { stopSignal } from "../unless-stopped.ts";
 import { ClusterPort } from "./cluster-port.ts";
 import { probeOldCluster } from "./old-cluster.ts";
-import { duration, holdWarning, lines, planText, restoreReport } from "./report.ts";
+import { duration, freezeWarning, lines, planText, restoreReport } from "./report.ts";
 
-const HOLD_MS_MAX = 365 * 24 * 3_600_000;
+const FREEZE_MS_MAX = 365 * 24 * 3_600_000;
 
 const NOT_COMPLETE =
   "The cluster serves no keys until the same command has completed, or you run paxlock restore --cancel";
@@ -78,15 +78,15 @@ function orderOf(own: ReadonlyMap<string, string>): RestoreOrder {
   if (above !== undefined && !/^\d{1,20}$/.test(above)) {
     throw new UsageError(`--tokens-above: ${quote(above)} is not a fencing token`);
   }
-  // A plain number would mean milliseconds, and a hold that is a thousand times too short is unsafe.
+  // A plain number would mean milliseconds, and a freeze that is a thousand times too short is unsafe.
   const hold = own.get("hold") ?? "";
   if (/^\d+$/.test(hold)) throw new UsageError(`--hold needs a unit, as in --hold ${hold}s`);
-  const holdMs = ownDuration(own, { name: "hold", min: 1, max: HOLD_MS_MAX, otherwise: 0 });
+  const holdMs = ownDuration(own, { name: "hold", min: 1, max: FREEZE_MS_MAX, otherwise: 0 });
   return {
     holdMs: holdMs === 0 ? null : holdMs,
     tokensAbove: above === undefined ? null : BigInt(above),
     force: own.has("force"),
-    forceHold: own.has("force-hold"),
+    forceFreeze: own.has("force-hold"),
     forceTokens: own.has("force-tokens"),
     oldClusterStopped: own.has("old-cluster-stopped"),
   };
@@ -182,7 +182,7 @@ class RestoreCommand {
     const plan = [
       `Plan: lengthen ${change}. All keys will be unavailable for ${left}.`,
       "Locks that it has granted already cannot be renewed or released during that time.",
-      ...holdWarning(copy, holdMs),
+      ...freezeWarning(copy, holdMs),
     ];
     if (!(await this.#approve(lines(plan)))) return;
     await this.#run(lengthenSteps(remainingMs), RUN_AGAIN);
@@ -248,6 +248,6 @@ function isGuarded({ groups, nodes }: NodeStatus): boolean {
   const level = FEATURES.guardedRestore;
   return (
     (groups[0]?.featureLevel ?? 0) >= level ||
-    nodes.every(({ featureLevel, heldLevel = featureLevel }) => heldLevel >= level)
+    nodes.every(({ featureLevel, pinnedLevel = featureLevel }) => pinnedLevel >= level)
   );
 }

@@ -13,12 +13,12 @@ import { abandonedRecord, abandonError, isStricter } from "../../machine/abandon
 import type { AbandonedGroup } from "../../machine/cluster-map.ts";
 import { foundedGroups } from "../../machine/cluster-map.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
-import type { CounterFloor } from "../../machine/recovery/fields.ts";
+import type { CounterFloor } from "../../machine/restore/fields.ts";
 import { ownGroups } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { AskNode } from "../split/survey.ts";
 import type { Findings } from "./abandon-plan.ts";
-import { holdLeftMs, planAbandon } from "./abandon-plan.ts";
+import { freezeLeftMs, planAbandon } from "./abandon-plan.ts";
 import { readCounters } from "./counter-marks.ts";
 import type { SurvivorReport } from "./survivors.ts";
 import { askSurvivor } from "./survivors.ts";
@@ -29,12 +29,12 @@ const PATIENCE_SHARE = 0.4;
 export class AbandonCommand {
   readonly #context: NodeContext;
   readonly #ask: AskNode;
-  readonly #recovery: { readonly detail: string };
+  readonly #policy: { readonly detail: string };
 
-  constructor(context: NodeContext, ask: AskNode, recovery: { readonly detail: string }) {
+  constructor(context: NodeContext, ask: AskNode, policy: { readonly detail: string }) {
     this.#context = context;
     this.#ask = ask;
-    this.#recovery = recovery;
+    this.#policy = policy;
   }
 
   /**
@@ -58,7 +58,7 @@ export class AbandonCommand {
   run(request: AbandonRequest, sink: ReplySink): void {
     const { group, isDryRun } = request;
     const { map } = this.#context.routes;
-    // The client may have missed the first reply, or may want a longer hold.
+    // The client may have missed the first reply, or may want a longer freeze.
     const error = abandonedRecord(map, group)?.stage === "done" ? null : abandonError(map, group);
     if (error !== null) return sink.resolve(errorReply(`ERR ${error}`));
     this.#examine(group, (findings) => {
@@ -107,7 +107,7 @@ export class AbandonCommand {
       sink.resolve(record === undefined ? errors.CHANGE_UNFINISHED : this.#describe(record));
     };
     const terms = { group, survivor, survivorIndex, knownIndex, holdMs, floor };
-    // The recovery may finish at any moment, and then rejects the edit.
+    // The abandon may finish at any moment, and then rejects the edit.
     const failed = (error: Reply): void => {
       const record = abandonedRecord(this.#context.routes.map, group);
       if (record?.stage === "done" && !isStricter(planned, record)) reply();
@@ -118,7 +118,7 @@ export class AbandonCommand {
   }
 
   /**
-   * [A5] The slots may have moved, or be in transit, so every group holds them. The record changes last, so an
+   * [A5] The slots may have moved, or be in transit, so every group freezes them. The record changes last, so an
    * interrupted command starts again when it is repeated.
    */
   #lengthen(record: AbandonedGroup, sink: ReplySink, next: () => void): void {
@@ -134,7 +134,7 @@ export class AbandonCommand {
         pending -= 1;
         if (pending > 0) return;
         const [silent] = waiting;
-        if (silent !== undefined) sink.resolve(errors.holdNotLengthened(silent));
+        if (silent !== undefined) sink.resolve(errors.freezeNotLengthened(silent));
         else this.#edit({ kind: "hold", group, holdMs, groups: foundedGroups(map) }, sink, next);
       };
       live.write({ kind: "recovery-step", id: "", step }, { resolve });
@@ -148,9 +148,9 @@ export class AbandonCommand {
 
   #describe(record: AbandonedGroup): Reply {
     return abandonReply(record, {
-      detail: record.stage === "done" ? "" : this.#recovery.detail,
+      detail: record.stage === "done" ? "" : this.#policy.detail,
       tokensAbove: floorToken(record.floor),
-      holdLeftMs: holdLeftMs(this.#context, record),
+      freezeLeftMs: freezeLeftMs(this.#context, record),
     });
   }
 

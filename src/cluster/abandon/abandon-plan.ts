@@ -6,7 +6,7 @@ import {
   floorToken,
   leadMs,
 } from "../../backup/counter-floor.ts";
-import { holdFor, longestKnownLease } from "../../backup/hold-time.ts";
+import { freezeFor, longestKnownLease } from "../../backup/freeze-time.ts";
 import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
 import type { AbandonPlan, AbandonRequest } from "../../commands/paxos/paxos-abandon.ts";
 import { findGroup } from "../../group/group.ts";
@@ -16,13 +16,13 @@ import type { AbandonedGroup } from "../../machine/cluster-map.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { hostsOf } from "../../machine/placement.ts";
 import type { ClusterRecord } from "../../machine/records.ts";
-import type { CounterFloor } from "../../machine/recovery/fields.ts";
-import { MERGED_HOLD_MS } from "../../machine/recovery/fields.ts";
+import type { CounterFloor } from "../../machine/restore/fields.ts";
+import { MERGED_FREEZE_MS } from "../../machine/restore/fields.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { best, durationText, nodesText } from "../balance/cluster-state.ts";
 import { clusterIdOf } from "../status/status.ts";
 import { agreedOffset } from "./clocks.ts";
-import { targetAmong } from "./recovery-round.ts";
+import { targetAmong } from "./abandon-round.ts";
 import type { SurvivorReport } from "./survivors.ts";
 
 const GIVE_TOKEN =
@@ -43,12 +43,12 @@ export function planAbandon(
   return new Planner(context, request, findings).plan();
 }
 
-/** Estimates the rest of a hold from wall clocks. The groups measure it exactly. */
-export function holdLeftMs({ clock }: NodeContext, record: AbandonedGroup): Millis {
+/** Estimates the rest of a freeze from wall clocks. The groups measure it exactly. */
+export function freezeLeftMs({ clock }: NodeContext, record: AbandonedGroup): Millis {
   const { stage, holdMs, endedMs } = record;
   if (stage !== "done") return holdMs;
   const sinceMs = Math.max(0, clock.wallMs() - endedMs);
-  return Math.max(0, Math.ceil(holdMs + MERGED_HOLD_MS - sinceMs));
+  return Math.max(0, Math.ceil(holdMs + MERGED_FREEZE_MS - sinceMs));
 }
 
 class Planner {
@@ -77,7 +77,7 @@ class Planner {
     if (error !== null) return error;
     const source = this.#source();
     if (typeof source === "string") return source;
-    const holdMs = this.#hold();
+    const holdMs = this.#freezeMs();
     if (typeof holdMs === "string") return holdMs;
     const floor = this.#floor();
     if (typeof floor === "string") return floor;
@@ -148,11 +148,11 @@ class Planner {
     };
   }
 
-  #hold(): Millis | string {
+  #freezeMs(): Millis | string {
     const { catalog } = this.#context;
-    const { group, holdMs: givenMs, forcesHold } = this.#request;
+    const { group, holdMs: givenMs, forcesFreeze } = this.#request;
     const { reports } = this.#findings;
-    if (this.#before !== undefined) return this.#repeatedHold(this.#before);
+    if (this.#before !== undefined) return this.#repeatedFreeze(this.#before);
     const leases = {
       tenants: byName(catalog.tenantNames(), (name) => catalog.tenant(name)),
       users: byName(catalog.userNames(), (name) => catalog.user(name)),
@@ -160,14 +160,14 @@ class Planner {
       longestDelayMs: 0,
     };
     const knownMs = longestKnownLease(leases);
-    const holdMs = holdFor(leases, givenMs);
+    const holdMs = freezeFor(leases, givenMs);
     if (typeof holdMs === "string") {
       const hint = knownMs === 0 ? "" : `. Leases of up to ${knownMs} ms are known`;
       return `not every client has a lease limit, so the longest lease is unknown; add HOLD with the longest lease that any client uses, in milliseconds${hint}`;
     }
     if (holdMs < knownMs) {
       const risk = `clients use leases of up to ${knownMs} ms, so a lock could be granted twice after a hold of ${holdMs} ms`;
-      if (!forcesHold) {
+      if (!forcesFreeze) {
         return `the hold is too short: ${risk}; use HOLD ${knownMs} or more, or add FORCEHOLD if no client can still hold such a lock in group ${group}`;
       }
       this.#warnings.push(`The hold is forced: ${risk}.`);
@@ -175,33 +175,33 @@ class Planner {
     if (!reports.some(({ lastIndex, leaseMs }) => lastIndex > 0 && leaseMs !== undefined)) {
       this.#warnings.push(`Could not check the hold against the leases in group ${group}.`);
     }
-    return forcesHold && givenMs !== null ? holdMs : Math.max(holdMs, this.#earlierHoldMs());
+    return forcesFreeze && givenMs !== null ? holdMs : Math.max(holdMs, this.#earlierFreezeMs());
   }
 
-  /** The slots may still be held after an earlier recovery, whose operator knew of longer leases. */
-  #earlierHoldMs(): Millis {
+  /** The slots may still be frozen after an earlier abandon, whose operator knew of longer leases. */
+  #earlierFreezeMs(): Millis {
     const { hosted, routes } = this.#context;
     const ofRecords = (routes.map.abandoned ?? []).map((record) =>
-      Math.min(record.holdMs, holdLeftMs(this.#context, record)),
+      Math.min(record.holdMs, freezeLeftMs(this.#context, record)),
     );
-    return Math.ceil(Math.max(...hosted.map(({ holdMs }) => holdMs), ...ofRecords));
+    return Math.ceil(Math.max(...hosted.map(({ freezeMs }) => freezeMs), ...ofRecords));
   }
 
-  #repeatedHold(before: AbandonedGroup): Millis | string {
+  #repeatedFreeze(before: AbandonedGroup): Millis | string {
     const { group, stage, holdMs, slots } = before;
     const wantedMs = Math.max(holdMs, this.#request.holdMs ?? 0);
     if (wantedMs === holdMs || stage === "surveying") return wantedMs;
-    // This node's clock may be wrong, so the command must not succeed without the hold that it asks for.
-    const isOver = holdLeftMs(this.#context, { ...before, holdMs: wantedMs }) === 0;
-    if (isOver && !this.#request.forcesHold) {
+    // This node's clock may be wrong, so the command must not succeed without the freeze that it asks for.
+    const isOver = freezeLeftMs(this.#context, { ...before, holdMs: wantedMs }) === 0;
+    if (isOver && !this.#request.forcesFreeze) {
       return `group ${group} was recovered more than ${wantedMs} ms ago by this node's clock, so a longer hold would close healthy hash slots; check the group number, or add FORCEHOLD if the clock is wrong`;
     }
     const loaded = `hash slots of group ${group} have already been loaded with HOLD ${holdMs}`;
-    if (this.#context.group(0).summary.level < FEATURES.longerAbandonHold) {
-      return `${loaded}, which cannot be raised below feature level ${FEATURES.longerAbandonHold}; if it is too low, stop the clients that use those slots`;
+    if (this.#context.group(0).summary.level < FEATURES.longerAbandonFreeze) {
+      return `${loaded}, which cannot be raised below feature level ${FEATURES.longerAbandonFreeze}; if it is too low, stop the clients that use those slots`;
     }
     if (slots === undefined) {
-      if (!this.#request.forcesHold) {
+      if (!this.#request.forcesFreeze) {
         return `${loaded} by a release that did not record them; add FORCEHOLD to close all hash slots of the cluster for the longer hold`;
       }
       this.#warnings.push(

@@ -5,7 +5,7 @@ import { hasLeader } from "../../group/group.ts";
 import { IGNORE_REPLY } from "../../group/request.ts";
 import { decodeCounterMark, highestCounters } from "../../machine/abandon/counter-mark.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
-import type { CounterFloor } from "../../machine/recovery/fields.ts";
+import type { CounterFloor } from "../../machine/restore/fields.ts";
 import { ownGroups } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { AskNode } from "../split/survey.ts";

@@ -1,4 +1,4 @@
-/** Selects the keys that a recovery loads from a packet. */
+/** Selects the keys that an abandon loads from a packet. */
 import { recordsOf } from "../../backup/loaded-records.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { KeySlots } from "../../base/key-slots.ts";
@@ -6,7 +6,7 @@ import { keySlot } from "../../base/key-slots.ts";
 import type { Catalog } from "../../group/catalog.ts";
 import { decodePacket } from "../../machine/moves/packet.ts";
 import { isTenantDatabase } from "../../machine/namespace.ts";
-import type { LoadedKey } from "../../machine/recovery/fields.ts";
+import type { LoadedKey } from "../../machine/restore/fields.ts";
 import { databaseOf } from "../../machine/tenants.ts";
 
 export function packetRecords(

@@ -5,7 +5,7 @@ import type { Reply } from "../../base/reply.ts";
 import { findGroup, hasLeader } from "../../group/group.ts";
 import type { SlotCopy } from "../../machine/abandon/slot-copy.ts";
 import type { OwnershipFacts } from "../../machine/moves/ownership.ts";
-import type { CounterFloor } from "../../machine/recovery/fields.ts";
+import type { CounterFloor } from "../../machine/restore/fields.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { AskNode } from "../split/survey.ts";
 
@@ -15,7 +15,7 @@ export const SURVIVOR = "paxos.survivor";
 export interface SurvivingReplica {
   /** False while the replica still runs, so that its state may change. */
   readonly isStopped: boolean;
-  /** The last log index that recovery would get from this replica. */
+  /** The last log index that an abandon would get from this replica. */
   readonly lastIndex: LogIndex;
   readonly state: {
     readonly counters: CounterFloor;

@@ -15,7 +15,7 @@ import * as errors from "../../group/error-replies.ts";
 import type { Group } from "../../group/group.ts";
 import { hasLeader } from "../../group/group.ts";
 import { IGNORE_REPLY } from "../../group/request.ts";
-import { unrecoveredGroups } from "../../machine/abandon/records.ts";
+import { pendingAbandons } from "../../machine/abandon/records.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { moveOperation } from "../../machine/moves/move-steps.ts";
 import { ownSlots } from "../../machine/split/sides.ts";
@@ -133,7 +133,7 @@ export class BeginBackup {
 
   /** Slots between two live groups are in no snapshot either, but they arrive while moves are paused. */
   #areLost(missing: KeySlots): boolean {
-    const hasLoss = this.#lost.length + unrecoveredGroups(this.#context.routes.map).length > 0;
+    const hasLoss = this.#lost.length + pendingAbandons(this.#context.routes.map).length > 0;
     const groups = this.#groups;
     const isAtRest = groups.every(({ summary }) =>
       groups.every(({ id }) => id !== summary.ownership.outgoing?.to),

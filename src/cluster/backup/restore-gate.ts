@@ -9,7 +9,7 @@ import { hasLeader } from "../../group/group.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { FeatureLevels } from "../feature-levels.ts";
-import { ignoresRestoreOption, isBootstrapping } from "../status/recovery-status.ts";
+import { ignoresRestoreOption, isBootstrapping } from "../status/restore-status.ts";
 
 export class RestoreGate {
   readonly #context: NodeContext;
@@ -42,8 +42,8 @@ export class RestoreGate {
 
   #record(group: Group): void {
     if (this.#sent.has(group.id) || !hasLeader(group)) return;
-    if (this.#levels.levelError("a restore", FEATURES.recovery) !== null) return;
-    if (!this.#levels.raise([group], FEATURES.recovery)) return;
+    if (this.#levels.levelError("a restore", FEATURES.restore) !== null) return;
+    if (!this.#levels.raise([group], FEATURES.restore)) return;
     this.#sent.add(group.id);
     group.write(
       { kind: "recovery-step", id: "", step: { name: "await" } },

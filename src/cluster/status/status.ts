@@ -15,7 +15,7 @@ import type { Group } from "../../group/group.ts";
 import type { Balancer } from "../balance/balancer.ts";
 import { marksOf } from "../history/marks.ts";
 import type { Outages } from "./outages.ts";
-import { recoveryStatus } from "./recovery-status.ts";
+import { restoreStatus } from "./restore-status.ts";
 
 /** A split changes the id of the leaving nodes while they run. */
 export function clusterIdOf({ routes, options }: NodeContext): string {
@@ -44,7 +44,7 @@ export function nodeStatus(
     ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
   }));
   const certificates = options.certificates?.() ?? [];
-  const recovery = recoveryStatus(context);
+  const recovery = restoreStatus(context);
   const [{ sinks }, history] = [exporter.status(), exporter.health()];
   const sinkErrors = sinks.flatMap(({ name, error }) =>
     error === null || error === "" ? [] : [{ sink: ascii(name), error: ascii(error) }],
@@ -86,12 +86,12 @@ function linkProblem({ outbound }: NodeContext, node: NodeId): Pick<MemberNode, 
 function levelsOf(
   { self, catalog, outbound }: NodeContext,
   node: NodeId,
-): Pick<MemberNode, "featureLevel" | "heldLevel"> {
+): Pick<MemberNode, "featureLevel" | "pinnedLevel"> {
   if (node !== self && !outbound.isConnected(node)) return { featureLevel: 0 };
   const featureLevel = node === self ? catalog.releaseLevel : outbound.releaseLevelOf(node);
-  const hold = node === self ? outbound.hold.level : outbound.heldLevelOf(node);
-  const heldLevel = outbound.hold.levelUnder(hold, featureLevel);
-  return heldLevel < featureLevel ? { featureLevel, heldLevel } : { featureLevel };
+  const pin = node === self ? outbound.pin.level : outbound.pinnedLevelOf(node);
+  const pinnedLevel = outbound.pin.levelUnder(pin, featureLevel);
+  return pinnedLevel < featureLevel ? { featureLevel, pinnedLevel } : { featureLevel };
 }
 
 function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group): GroupStatus {

@@ -8,7 +8,7 @@ import type { GroupId, NodeId } from "../../base/ids.ts";
 import { CERTIFICATE_OPTIONS, type CertificateStatus } from "../../base/tls-settings.ts";
 import { ROLLBACK_LEVEL_MIN } from "../../machine/feature-level.ts";
 import type { GroupStatus, NodeStatus, Outage, SinkError } from "./paxos-status.ts";
-import { recoveryWarnings, type RecoveryStatus } from "./recovery-status.ts";
+import { restoreWarnings, type RestoreStatus } from "./restore-status.ts";
 import { isBehind, lostGroupProblems, toleranceOf, type Tolerance } from "./tolerance.ts";
 
 export interface ViewNode extends Outage {
@@ -34,8 +34,8 @@ export interface ViewNode extends Outage {
   readonly certificates?: readonly CertificateStatus[];
   /** Absent unless a history sink is failing on this node. */
   readonly sinkErrors?: readonly SinkError[];
-  /** Absent unless a recovery keeps the node from serving some keys. */
-  readonly recovery?: RecoveryStatus;
+  /** Absent unless a restore or abandon keeps the node from serving some keys. */
+  readonly recovery?: RestoreStatus;
   /** Set if the node is stopping, or if `paxlock status --before-stop` has permitted it to stop. */
   readonly stopping?: boolean;
 }
@@ -133,7 +133,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...(status?.isStopping === true ? { stopping: true } : {}),
     };
   });
-  const upgrade = heldUpgrade(statuses, nodes);
+  const upgrade = pendingUpgrade(statuses, nodes);
   const lastBackupMs = Math.max(...statuses.map((status) => status.lastBackupMs ?? 0));
   return {
     cluster: asked.cluster,
@@ -157,7 +157,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
         ),
       ...certificateWarnings(nodes),
       ...(asked.isSplitOff === true && lastBackupMs === 0 ? [NO_BACKUP_SINCE_SPLIT] : []),
-      ...recoveryWarnings(statuses),
+      ...restoreWarnings(statuses),
       ...(upgrade === null ? [] : [upgradeWarning(upgrade, nodes, statuses)]),
       ...nodes
         .filter(({ stopping }) => stopping)
@@ -173,15 +173,15 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
   };
 }
 
-type HeldUpgrade = NonNullable<ClusterView["upgrade"]>;
+type PendingUpgrade = NonNullable<ClusterView["upgrade"]>;
 
-function heldUpgrade(
+function pendingUpgrade(
   statuses: readonly NodeStatus[],
   nodes: readonly ViewNode[],
-): HeldUpgrade | null {
+): PendingUpgrade | null {
   const heldBy = statuses
     .filter((status) =>
-      status.nodes.some((each) => each.node === status.node && each.heldLevel !== undefined),
+      status.nodes.some((each) => each.node === status.node && each.pinnedLevel !== undefined),
     )
     .map(({ node }) => node)
     .sort((a, b) => a - b);
@@ -190,7 +190,7 @@ function heldUpgrade(
 }
 
 function upgradeWarning(
-  { heldBy, supportedLevel }: HeldUpgrade,
+  { heldBy, supportedLevel }: PendingUpgrade,
   nodes: readonly ViewNode[],
   statuses: readonly NodeStatus[],
 ): string {

@@ -10,8 +10,8 @@ import { answer } from "../plans.ts";
 import type { CommandSpec } from "../spec.ts";
 import { token } from "../spec.ts";
 
-/** A hold cannot be shortened, so a longer one is taken for a mistake in the unit. */
-export const HOLD_MS_MAX = 30 * 24 * 3_600_000;
+/** A freeze cannot be shortened, so a longer one is taken for a mistake in the unit. */
+export const FREEZE_MS_MAX = 30 * 24 * 3_600_000;
 
 export interface AbandonRequest {
   readonly kind: "abandon";
@@ -20,8 +20,8 @@ export interface AbandonRequest {
   readonly isEmpty: boolean;
   readonly holdMs: Millis | null;
   readonly tokensAbove: bigint | null;
-  /** Accepts a hold that is known to be too short. */
-  readonly forcesHold: boolean;
+  /** Accepts a freeze that is known to be too short. */
+  readonly forcesFreeze: boolean;
   /** Accepts a token that is ahead of the clock. */
   readonly forcesTokens: boolean;
   readonly isDryRun: boolean;
@@ -34,7 +34,7 @@ export interface AbandonPlan {
   readonly record: AbandonedGroup;
   /** False if the group has been abandoned before. */
   readonly isNew: boolean;
-  /** True if slots that have been loaded get a longer hold. */
+  /** True if slots that have been loaded get a longer freeze. */
   readonly lengthens: boolean;
   /** The voters of the group. Empty unless {@link isNew}. */
   readonly hosts: readonly NodeId[];
@@ -61,18 +61,18 @@ export function parseAbandon(args: readonly string[]): AbandonRequest | ErrorRep
   ]);
   if ("kind" in given) return given;
   const [hold, above] = [given.get("hold"), given.get("tokensabove")];
-  const holdMs = hold === undefined ? null : parseBounded(hold, "HOLD", [0, HOLD_MS_MAX]);
+  const holdMs = hold === undefined ? null : parseBounded(hold, "HOLD", [0, FREEZE_MS_MAX]);
   if (holdMs !== null && typeof holdMs !== "number") return holdMs;
   if (above !== undefined && !/^\d{1,20}$/.test(above)) return errors.NOT_AN_INTEGER;
   const tokensAbove = above === undefined ? null : BigInt(above);
   return {
     ...{ kind: "abandon", group, isEmpty: given.has("empty"), holdMs, tokensAbove },
-    ...{ forcesHold: given.has("forcehold"), forcesTokens: given.has("forcetokens") },
+    ...{ forcesFreeze: given.has("forcehold"), forcesTokens: given.has("forcetokens") },
     isDryRun: given.has("dryrun"),
   };
 }
 
-/** `years` is the time for which later recoveries can keep tokens below 2^53. */
+/** `years` is the time for which later restores can keep tokens below 2^53. */
 export function abandonPlanReply(
   { cluster, record, isNew, lengthens, hosts, unreachable, target, warnings }: AbandonPlan,
   { tokensAbove, years }: { readonly tokensAbove: string; readonly years: number },
@@ -100,19 +100,23 @@ export function abandonPlanReply(
 
 export function abandonReply(
   record: AbandonedGroup,
-  progress: { readonly detail: string; readonly tokensAbove: string; readonly holdLeftMs: Millis },
+  progress: {
+    readonly detail: string;
+    readonly tokensAbove: string;
+    readonly freezeLeftMs: Millis;
+  },
 ): MapReply {
   const { group, stage, survivor } = record;
-  const { detail, tokensAbove, holdLeftMs } = progress;
+  const { detail, tokensAbove, freezeLeftMs } = progress;
   return {
     kind: "map",
     entries: [
       ["group", group],
-      ["state", stage !== "done" ? "recovering" : holdLeftMs > 0 ? "held" : "recovered"],
+      ["state", stage !== "done" ? "recovering" : freezeLeftMs > 0 ? "held" : "recovered"],
       ["survivor", survivor === 0 ? null : survivor],
-      ["hold-ms", holdLeftMs],
+      ["hold-ms", freezeLeftMs],
       ["tokens-above", tokensAbove],
-      ["lost", `${lossText(record)}. ${holdWarning(record)}`],
+      ["lost", `${lossText(record)}. ${freezeWarning(record)}`],
       ["detail", detail],
     ],
   };
@@ -126,8 +130,8 @@ function lossText({ survivor, survivorIndex, knownIndex }: AbandonedGroup): stri
   return `writes that node ${survivor} had not received${entries}, so counters may go back; also ${always}`;
 }
 
-/** Names the hold with its unit, because `HOLD 60` may have been meant as seconds. */
-function holdWarning({ holdMs }: AbandonedGroup): string {
+/** Names the freeze with its unit, because `HOLD 60` may have been meant as seconds. */
+function freezeWarning({ holdMs }: AbandonedGroup): string {
   return `A lost lock can be granted twice if its lease is longer than the hold of ${holdMs} milliseconds: lengthen the hold, or stop the owners of such locks`;
 }
 

@@ -7,8 +7,8 @@ import { overLimit } from "../../machine/error-replies.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { OperationOf } from "../../machine/operation.ts";
 import { levelOf, readOperation } from "../../machine/operations/table.ts";
-import { clockFloor, ORIGIN_COUNTER } from "../../machine/recovery/clock-floor.ts";
-import { FLOOR_MAX } from "../../machine/recovery/fields.ts";
+import { clockFloor, ORIGIN_COUNTER } from "../../machine/restore/clock-floor.ts";
+import { FLOOR_MAX } from "../../machine/restore/fields.ts";
 import { parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import type { Plan } from "../plan.ts";
@@ -23,8 +23,10 @@ function planRestore([, groupText, step, ...rest]: readonly string[], server: Se
   // The level in use rises only with a write, which a new cluster may not have had since its last node connected.
   const supports = (level: number): boolean =>
     server.featureLevel() >= level ||
-    server.status().nodes.every(({ featureLevel, heldLevel = featureLevel }) => heldLevel >= level);
-  if (!supports(FEATURES.recovery)) return answer(errors.NO_RESTORE_YET);
+    server
+      .status()
+      .nodes.every(({ featureLevel, pinnedLevel = featureLevel }) => pinnedLevel >= level);
+  if (!supports(FEATURES.restore)) return answer(errors.NO_RESTORE_YET);
   if (groupText === undefined) {
     const merge = (replies: readonly Reply[]): Reply => replies.find(isError) ?? replies;
     return { kind: "every-group", operation: { kind: "recovery-read" }, merge };
@@ -44,7 +46,7 @@ function planRestore([, groupText, step, ...rest]: readonly string[], server: Se
 }
 
 /**
- * [R2] Raises a floor that release 0.5 has computed, which is below the tokens of any recovery by a later release. A
+ * [R2] Raises a floor that release 0.5 has computed, which is below the tokens of any restore by a later release. A
  * higher floor is kept, because its sender has compared several clocks, and this node's may be fast.
  */
 function withClockFloor(
@@ -75,7 +77,7 @@ export const restoreSpec: CommandSpec = {
   group: "paxos",
   since: "0.5.0",
   complexity: "O(N) in the size of the step",
-  level: FEATURES.recovery,
+  level: FEATURES.restore,
   summary:
     "Used by paxlock restore to apply one encoded step in a group. Without arguments, returns the restore state and the remaining hold of every group as JSON",
   arguments: [

@@ -12,8 +12,8 @@ import type { CertificateStatus } from "../../base/tls-settings.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../../base/tls-settings.ts";
 import type { LeaderPreference } from "../../machine/cluster-map.ts";
 import type { HistoryHealth, HistoryLoss } from "./history-health.ts";
-import type { RecoveryStatus } from "./recovery-status.ts";
-import { RECOVERY_STATES } from "./recovery-status.ts";
+import type { RestoreStatus } from "./restore-status.ts";
+import { RESTORE_STATES } from "./restore-status.ts";
 
 /** The cluster as one node sees it. */
 export interface NodeStatus {
@@ -41,8 +41,8 @@ export interface NodeStatus {
   readonly lastBackupMs?: number;
   /** Set in a cluster that a split has created. */
   readonly isSplitOff?: boolean;
-  /** Absent unless a recovery keeps some keys from being served. */
-  readonly recovery?: RecoveryStatus;
+  /** Absent unless a restore or abandon keeps some keys from being served. */
+  readonly recovery?: RestoreStatus;
   /** Absent if the node does not use TLS. */
   readonly certificates?: readonly CertificateStatus[];
   /** The history sinks whose last use by this node failed. Absent if there are none. */
@@ -90,7 +90,7 @@ export interface MemberNode extends Outage {
   /** The highest feature level that the member supports; 0 without a link, and in replies of version 0.1.0. */
   readonly featureLevel: number;
   /** The lower level at which the member holds the cluster until an upgrade is confirmed. */
-  readonly heldLevel?: number;
+  readonly pinnedLevel?: number;
 }
 
 /** One group as one node sees it. */
@@ -185,7 +185,7 @@ function certificateReply(certificate: CertificateStatus): Reply {
 }
 
 function nodeReply(member: MemberNode): Reply {
-  const { node, address, connected, voter, featureLevel, heldLevel, zone, problem } = member;
+  const { node, address, connected, voter, featureLevel, pinnedLevel, zone, problem } = member;
   return map([
     ["node", node],
     ["address", address],
@@ -193,7 +193,7 @@ function nodeReply(member: MemberNode): Reply {
     ["voter", voter ? 1 : 0],
     ["feature-level", featureLevel],
     ...optional("zone", zone),
-    ...optional("held-level", heldLevel),
+    ...optional("held-level", pinnedLevel),
     ...optional("rejected", problem && Number(problem.rejected)),
     ...optional("rejection-code", problem?.code),
     ...optional("reason", problem?.reason),
@@ -257,7 +257,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
   const certificates = itemsOf(fields.get("certificates"), readCertificate);
   const sinkErrors = itemsOf(fields.get("sink-errors"), readSinkError);
   const history = fieldsOf(fields.get("history"));
-  const state = RECOVERY_STATES.find((known) => known === fields.get("recovery"));
+  const state = RESTORE_STATES.find((known) => known === fields.get("recovery"));
   const node = fields.get("node");
   if (nodes === null || groups === null || !isCount(node)) return null;
   return {
@@ -353,7 +353,7 @@ function readNode(reply: unknown): MemberNode | null {
     voter: fields.get("voter") === 1,
     featureLevel: count(fields.get("feature-level")),
     ...(fields.has("zone") ? { zone: text(fields.get("zone")) } : {}),
-    ...(fields.has("held-level") ? { heldLevel: count(fields.get("held-level")) } : {}),
+    ...(fields.has("held-level") ? { pinnedLevel: count(fields.get("held-level")) } : {}),
     ...(fields.has("rejected") ? { problem } : {}),
     ...(fields.has("down-ms") ? { downMs: count(fields.get("down-ms")) } : {}),
     ...(fields.has("replace-in-ms") ? { replaceInMs: count(fields.get("replace-in-ms")) } : {}),

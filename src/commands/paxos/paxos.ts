@@ -15,7 +15,7 @@ import { newIdSpec } from "./paxos-new-id.ts";
 import { preferSpec } from "./paxos-prefer.ts";
 import type { Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
-import { healthyReply } from "./recovery-status.ts";
+import { healthyReply } from "./restore-status.ts";
 import { requiredGroups } from "../redis/server-state.ts";
 import type { CommandSpec } from "../spec.ts";
 import { oneOf, token } from "../spec.ts";

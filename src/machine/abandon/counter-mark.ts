@@ -7,7 +7,7 @@ import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { OperationOf } from "../operation.ts";
-import type { CounterFloor } from "../recovery/fields.ts";
+import type { CounterFloor } from "../restore/fields.ts";
 
 interface CounterMark {
   readonly counters: CounterFloor;

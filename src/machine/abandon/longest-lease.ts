@@ -1,4 +1,4 @@
-/** Finds the longest lease in a replica, as evidence for how long recovered slots must stay closed [R1]. */
+/** Finds the longest lease in a replica, as evidence for how long restored slots must stay closed [R1]. */
 import type { Millis } from "../../base/ids.ts";
 import { STATE_DATABASES } from "../../base/limits.ts";
 import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";

@@ -32,8 +32,8 @@ export function abandonedRecord(map: ClusterMap, group: GroupId): AbandonedGroup
   return map.abandoned?.find((record) => record.group === group);
 }
 
-/** Returns the abandoned groups whose slots have not all been recovered yet. */
-export function unrecoveredGroups({ abandoned = [] }: ClusterMap): readonly AbandonedGroup[] {
+/** Returns the abandoned groups whose slots have not all been restored yet. */
+export function pendingAbandons({ abandoned = [] }: ClusterMap): readonly AbandonedGroup[] {
   return abandoned.filter(({ stage }) => stage !== "done");
 }
 
@@ -46,8 +46,8 @@ export function abandonError(map: ClusterMap, group: GroupId): string | null {
     return "without placement all groups run on the same nodes; if they have lost their majority, build a new cluster with paxlock restore";
   }
   if (map.split !== undefined) return SPLIT_IN_PROGRESS;
-  const isUnrecovered = unrecoveredGroups(map).some((record) => record.group === group);
-  return isUnrecovered || ownGroups(map).includes(group) ? null : `there is no group ${group}`;
+  const isAbandonPending = pendingAbandons(map).some((record) => record.group === group);
+  return isAbandonPending || ownGroups(map).includes(group) ? null : `there is no group ${group}`;
 }
 
 /** Applies an edit in group 0. Returns the current round, or an error. */
@@ -64,7 +64,7 @@ function edited(keyspace: Keyspace, map: ClusterMap, edit: AbandonEdit): Cluster
   if (edit.kind === "start") return abandonError(map, edit.group) ?? started(keyspace, map, edit);
   if (edit.kind === "round") return { ...map, recoveryRound: recoveryRound + 1 };
   if (edit.kind === "hold") {
-    // A new group may have received slots before their hold was lengthened.
+    // A new group may have received slots before their freeze was lengthened.
     if (edit.groups !== foundedGroups(map)) return `${GROUP_CREATED}; repeat the command`;
     return { ...map, abandoned: abandoned.map((record) => lengthened(record, edit, keyspace)) };
   }
@@ -73,7 +73,7 @@ function edited(keyspace: Keyspace, map: ClusterMap, edit: AbandonEdit): Cluster
   if (edit.kind !== "finish" && edit.groups !== foundedGroups(map)) return GROUP_CREATED;
   // Not earlier: the floor of a second group that was lost at the same time would then jump twice as far [R2].
   if (edit.kind !== "finish") {
-    raiseCounterMark(keyspace, highestCounters(unrecoveredGroups(map).map(({ floor }) => floor)));
+    raiseCounterMark(keyspace, highestCounters(pendingAbandons(map).map(({ floor }) => floor)));
   }
   const change: Partial<AbandonedGroup> =
     edit.kind !== "finish" ? { stage: "loading" } : { stage: "done", endedMs: keyspace.wallMs };
@@ -104,7 +104,7 @@ export function isStricter({ holdMs, floor }: Terms, before: Terms): boolean {
   return holdMs > before.holdMs || floor.tokenCounter > before.floor.tokenCounter;
 }
 
-/** A repeated start changes the survivor, but never lowers the hold or the floor. It also ends the current round. */
+/** A repeated start changes the survivor, but never lowers the freeze or the floor. It also ends the current round. */
 function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap | string {
   const { group, survivor, survivorIndex, knownIndex } = edit;
   const { wallMs, history } = keyspace;
@@ -115,7 +115,7 @@ function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap |
   const before = abandonedRecord(map, group);
   // Slots keep the terms that they were loaded with, so the record must not claim stricter ones.
   const isTooLate = before?.stage === "loading" && isStricter(edit, before);
-  if (isTooLate && keyspace.level >= FEATURES.longerAbandonHold) {
+  if (isTooLate && keyspace.level >= FEATURES.longerAbandonFreeze) {
     return "another command has begun to load the hash slots; repeat this one";
   }
   const record: AbandonedGroup = {
@@ -139,7 +139,7 @@ function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap |
   };
 }
 
-/** A move into the abandoned group fails. A move out of it continues from the group that recovers the slots. */
+/** A move into the abandoned group fails. A move out of it continues from the group that restores the slots. */
 function withoutDestination(move: Move, group: GroupId, wallMs: WallMillis): Move {
   const { state, to } = move;
   if (state !== "moving" || ("group" in to ? to.group !== group : to.spread <= group)) return move;

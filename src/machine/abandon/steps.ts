@@ -3,7 +3,7 @@
  *
  * [A2] A sealed group exchanges no slots with an abandoned group. A packet on its way there stays until it is loaded.
  * [A3] A group takes lost slots only in the round of its latest seal, so a replaced driver cannot give them a second owner.
- * [A4] Lost slots get their owner, their rows, the token floor [R2] and the write hold [R1] in one log entry.
+ * [A4] Lost slots get their owner, their rows, the token floor [R2] and the write freeze [R1] in one log entry.
  */
 import type { GroupId } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
@@ -13,8 +13,8 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import { importPacket } from "../moves/put-in.ts";
 import type { OperationOf } from "../operation.ts";
 import type { OperationHost } from "../operations/definition.ts";
-import { loadedRecord } from "../recovery/fields.ts";
-import { loadRecords } from "../recovery/load.ts";
+import { loadedRecord } from "../restore/fields.ts";
+import { loadRecords } from "../restore/load.ts";
 import { bytesOf } from "../state-bytes.ts";
 
 /** A load must not run out of memory halfway, and the size of a record is only an estimate of the memory it takes. */
@@ -86,7 +86,7 @@ export function loadLostSlots(keyspace: Keyspace, load: Load, host: OperationHos
     ownership.change(level, { outgoing: null });
   }
   keyspace.raiseCounters(load.floor);
-  // The slots arrive like those of a move, in a packet that has a hold instead of rows.
+  // The slots arrive like those of a move, in a packet that has a freeze instead of rows.
   importPacket(keyspace, {
     ...{ slots: load.slots, groups, nowMs, bytes: 0, rows: [] },
     ...{ nextRow: 0, tokenEpoch: 0, tokenCounter: 0, lockVersion: 0 },

@@ -32,8 +32,8 @@ import type { RecordedTenant } from "../history/event-bytes.ts";
 import { Outbox } from "../history/outbox.ts";
 import { Ownership } from "../moves/ownership.ts";
 import { ticketId } from "../locks/tickets/ticket-id.ts";
-import type { CounterFloor } from "../recovery/fields.ts";
-import { RecoveryState } from "../recovery/recovery-state.ts";
+import type { CounterFloor } from "../restore/fields.ts";
+import { RestoreState } from "../restore/restore-state.ts";
 import { COPY } from "../row-fields.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { markOf, NOT_STORED } from "../row-ledger.ts";
@@ -114,7 +114,7 @@ export class Keyspace implements KeyspacePort {
   readonly ownership: Ownership;
   readonly limits: WriteLimits;
   readonly votes: VoteTally = new VoteTally(this);
-  readonly recovery: RecoveryState = new RecoveryState(this);
+  readonly restoreState: RestoreState = new RestoreState(this);
   readonly #rows: RowLedger;
   /** The total size of all databases, kept as a running sum because every write checks it. */
   readonly #total = { bytes: 0 };

@@ -157,10 +157,10 @@ function isFree(keyspace: Keyspace, lock: Lock, waiter: Waiter): boolean {
   return fits(item, lock, { owner, mode, permits, limit: limitOf(lock) });
 }
 
-/** [R1] A waiter may have been queued in recovered slots before their hold, which had ended, was lengthened. */
-function heldError({ recovery, level }: Keyspace, locks: readonly Lock[]): ErrorReply | null {
-  if (!recovery.isActive || level < FEATURES.guardedRestore) return null;
-  return recovery.slotsError(locks.map(({ db, key }) => keySlot(db, key)));
+/** [R1] A waiter may have been queued in restored slots before their freeze, which had ended, was lengthened. */
+function freezeError({ restoreState, level }: Keyspace, locks: readonly Lock[]): ErrorReply | null {
+  if (!restoreState.isActive || level < FEATURES.guardedRestore) return null;
+  return restoreState.slotsError(locks.map(({ db, key }) => keySlot(db, key)));
 }
 
 function grant(keyspace: Keyspace, waiter: Waiter): void {
@@ -168,7 +168,7 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   const { owner, async, claimMs } = waiter;
   const keys = locksOf(waiter);
   // The tenant's limits are checked now, because a free lock counts against them only once it is granted.
-  const refusal = heldError(keyspace, keys) ?? checkTenantGrant(keyspace, keys, waiter);
+  const refusal = freezeError(keyspace, keys) ?? checkTenantGrant(keyspace, keys, waiter);
   if (refusal !== null) {
     endWaitUngranted(keyspace, waiter, refusal, "lost");
     return;

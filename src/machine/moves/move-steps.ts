@@ -152,7 +152,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
   const { version, sent, outgoing, pausedUntilMs } = ownership.facts;
   if (outgoing !== null || nowMs < pausedUntilMs || to === ownership.group) return null;
   if (isStale(ownership, step.view)) return null;
-  if (keyspace.recovery.isIncomplete) return null;
+  if (keyspace.restoreState.isIncomplete) return null;
   // [X2]
   if (ownership.facts.seal?.closed.includes(to) === true) return null;
   if (isAbandoned(ownership, to)) return null;
@@ -173,7 +173,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
     voteFence: fenceForPacket(keyspace),
     redlockQuorum: keyspace.votes.quorum || undefined,
     history: keyspace.history.version === 0 ? undefined : keyspace.history.settings,
-    holds: keyspace.recovery.holdsOf(slots),
+    holds: keyspace.restoreState.freezesOf(slots),
     tenants: tenantNames(keyspace).map(
       (name) => [name, [...(findTenant(keyspace, name) ?? [])]] as const,
     ),

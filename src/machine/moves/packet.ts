@@ -5,7 +5,7 @@
 import type { Millis } from "../../base/ids.ts";
 import type { EncodedSlots } from "../../base/key-slots.ts";
 import type { HistorySettings } from "../history/settings.ts";
-import type { MovedHold } from "../recovery/recovery-state.ts";
+import type { MovedFreeze } from "../restore/restore-state.ts";
 import type { RowFields, RowFormat } from "../row-fields.ts";
 import type { StateRow } from "../state.ts";
 import { ROW_FORMATS } from "../state.ts";
@@ -46,8 +46,8 @@ export interface PacketHead {
   readonly redlockQuorum?: number | undefined;
   /** Absent if history was never on. A new group must record the moved locks before its leader has configured it. */
   readonly history?: HistorySettings | undefined;
-  /** Absent unless some of the slots are held after a recovery [R1]. */
-  readonly holds?: readonly MovedHold[] | undefined;
+  /** Absent unless some of the slots are frozen after a restore or abandon [R1]. */
+  readonly holds?: readonly MovedFreeze[] | undefined;
   /** The names and fields of all tenants. A group without slots may have missed changes to them. */
   readonly tenants: readonly (readonly [string, readonly (readonly [string, string])[]])[];
 }

@@ -28,7 +28,7 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
   if (votes.quorum === 0) votes.setQuorum(packet.redlockQuorum ?? 0);
   if (packet.history !== undefined) keyspace.history.configure(packet.history);
   const shiftMs = keyspace.nowMs - packet.nowMs + ROUNDING_MS;
-  if (packet.holds !== undefined) keyspace.recovery.arrived(packet.holds, shiftMs);
+  if (packet.holds !== undefined) keyspace.restoreState.arrived(packet.holds, shiftMs);
   const rows = [...packet.rows].sort((a, b) => a.row - b.row);
   const firstVoteRow = rows.find(isVote)?.row ?? Infinity;
   const sessions = mergeSessions(keyspace, rows, shiftMs);

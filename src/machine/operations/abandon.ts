@@ -1,9 +1,9 @@
-/** The operations that abandon a group and recover its slots, see `machine/abandon/`. */
+/** The operations that abandon a group and restore its slots, see `machine/abandon/`. */
 import { countersOf, setCounterMark } from "../abandon/counter-mark.ts";
 import { changeAbandoned } from "../abandon/records.ts";
 import { loadLostSlots, sealAgainst } from "../abandon/steps.ts";
 import { FEATURES } from "../feature-level.ts";
-import { counterFloor, loadedRecord } from "../recovery/fields.ts";
+import { counterFloor, loadedRecord } from "../restore/fields.ts";
 import { defineOperation } from "./definition.ts";
 import { listOf, number, oneOf, text, varint } from "./fields.ts";
 import { recordOf, unionOf } from "./record.ts";
@@ -13,7 +13,7 @@ const level = FEATURES.abandon;
 /** The conditions under which lost slots are served again. See `AbandonedGroup`. */
 const TERMS = { holdMs: varint, floor: counterFloor };
 
-/** Changes the records of abandoned groups in group 0. Returns the current round of the recovery, or an error. */
+/** Changes the records of abandoned groups in group 0. Returns the current round of the abandon, or an error. */
 export const ABANDON_CHANGE = defineOperation({
   kind: "abandon-change",
   code: 126,
@@ -29,13 +29,13 @@ export const ABANDON_CHANGE = defineOperation({
       finish: { round: varint },
       /** Like `load`, and also records the slots that are lost. */
       lost: { round: varint, groups: varint, slots: text },
-      /** Records a longer hold, which the first `groups` groups have accepted. */
+      /** Records a longer freeze, which the first `groups` groups have accepted. */
       hold: { group: varint, holdMs: varint, groups: varint },
     }),
   },
 }).implement({
   level: ({ edit }) =>
-    edit.kind === "lost" || edit.kind === "hold" ? FEATURES.longerAbandonHold : level,
+    edit.kind === "lost" || edit.kind === "hold" ? FEATURES.longerAbandonFreeze : level,
   isWrite: true,
   apply: (keyspace, { edit }) => changeAbandoned(keyspace, edit),
 });

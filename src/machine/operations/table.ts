@@ -36,7 +36,7 @@ import * as lockReads from "./lock-reads.ts";
 import * as locks from "./locks.ts";
 import * as nodeIds from "./node-ids.ts";
 import { oneOfProperties, recordOf } from "./record.ts";
-import * as recovery from "./recovery.ts";
+import * as restore from "./restore.ts";
 import * as scripts from "./scripts.ts";
 import * as split from "./split.ts";
 import * as strings from "./strings.ts";
@@ -134,7 +134,7 @@ const TABLE = {
   ...history,
   ...backup,
   ...abandon,
-  ...recovery,
+  ...restore,
   TRANSACTION,
   GUARD,
 };

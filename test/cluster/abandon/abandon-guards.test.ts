@@ -4,7 +4,7 @@ import { floorFor, floorToken } from "../../../src/backup/counter-floor.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { OK } from "../../../src/base/reply.ts";
 import { agreedOffset } from "../../../src/cluster/abandon/clocks.ts";
-import type { CounterFloor } from "../../../src/machine/recovery/fields.ts";
+import type { CounterFloor } from "../../../src/machine/restore/fields.ts";
 import { textOf } from "../../replica/cluster-world.ts";
 import { acquire } from "../../replica/lock-world.ts";
 import { get, setNx } from "../../replica/world.ts";

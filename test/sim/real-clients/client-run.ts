@@ -13,7 +13,7 @@ import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { EventQueue } from "../event-queue.ts";
 import { LASTING, planFaults, type Fault } from "../faults.ts";
 import { SimProcess } from "../host/process.ts";
-import { SimCluster } from "../recovery/sim-cluster.ts";
+import { SimCluster } from "../disaster/sim-cluster.ts";
 import { NotAlive, type RunOptions } from "../simulation.ts";
 import { drawSwarm, type Swarm } from "../swarm.ts";
 import { Tally } from "../tally.ts";
@@ -70,9 +70,9 @@ export class ClientRun implements LinkWorld, ProgramWorld {
       ({ id, name }) => !options.without.has(id) && !LASTING.has(name) && !name.startsWith("stall"),
     );
     this.#cluster = new SimCluster(this, this.swarm, root.split("cluster"), { keys: KEYS });
-    const heldLevel = this.scenario.isNumbered ? 0 : FEATURES.numberedRequests - 1;
+    const pinnedLevel = this.scenario.isNumbered ? 0 : FEATURES.numberedRequests - 1;
     this.#cluster.frontEnd = (node) => {
-      const frontEnd = new FrontEnd(node, this.swarm, heldLevel);
+      const frontEnd = new FrontEnd(node, this.swarm, pinnedLevel);
       this.#frontEnds.set(node.id, frontEnd);
       frontEnd.onServe = (core) => {
         core.events.subscribe({ kinds: HOLD_END_KINDS }, (events) => {

@@ -46,8 +46,8 @@ export class FrontEnd implements NodeFrontEnd {
   #port: ServerPort | null = null;
   #isStopping = false;
 
-  /** `heldLevel` is the value of `--hold-feature-level`, or 0. */
-  constructor(node: SimNode, swarm: Swarm, heldLevel: number) {
+  /** `pinnedLevel` is the value of `--hold-feature-level`, or 0. */
+  constructor(node: SimNode, swarm: Swarm, pinnedLevel: number) {
     assert(loaded.ok, "the default configuration is valid");
     const { clock } = node;
     this.process = present(node.process, "the node is starting");
@@ -64,7 +64,7 @@ export class FrontEnd implements NodeFrontEnd {
       tell: () => node.core?.reportDemand(),
     });
     this.coreOptions = {
-      heldLevel,
+      pinnedLevel,
       onAnswered: () => server.flush(),
       tenantDemand: () => this.#rates.report(),
       onSessionsLost: () => {

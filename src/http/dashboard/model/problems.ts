@@ -2,7 +2,7 @@
 import type { HistoryAnswer } from "../../../base/history-query.ts";
 import type { HistoryStatus } from "../../../base/history-sink.ts";
 import type { ClusterView } from "../../../commands/paxos/cluster-view.ts";
-import { recoveryWarnings } from "../../../commands/paxos/recovery-status.ts";
+import { restoreWarnings } from "../../../commands/paxos/restore-status.ts";
 import { toleranceOf } from "../../../commands/paxos/tolerance.ts";
 import { bytes, clock, count, day, duration, plural, sentence } from "./format.ts";
 import { outageText } from "./outage.ts";
@@ -60,7 +60,7 @@ export function clusterProblems(cluster: ClusterView, atMs = Date.now()): Proble
       };
     });
   // A recovery is planned, so `paxlock status` only warns. Clients get no locks meanwhile.
-  const recovery = recoveryWarnings(cluster.nodes);
+  const recovery = restoreWarnings(cluster.nodes);
   return [
     ...each("critical", [...cluster.problems, ...recovery]),
     ...toleranceProblems(cluster),

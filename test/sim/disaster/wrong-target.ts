@@ -13,7 +13,7 @@ import type { Operation } from "../../../src/machine/operation.ts";
 import { lock, one } from "../../machine/machine-fixture.ts";
 import { Violation } from "../checkers/checker.ts";
 import type { Swarm } from "../swarm.ts";
-import { RECOVERY_KEYS } from "./lease-clients.ts";
+import { DISASTER_KEYS } from "./lease-clients.ts";
 import { CAREFUL_ORDER, DUPLICATE_MS_MAX, runCommand, TRUE_WALL_MS } from "./restore-command.ts";
 import type { SharedParts } from "./sim-cluster.ts";
 import { SimCluster } from "./sim-cluster.ts";
@@ -41,7 +41,7 @@ export class WrongTarget {
 
   start(): void {
     this.#cluster.start();
-    const key = this.#random.pick(RECOVERY_KEYS);
+    const key = this.#random.pick(DISASTER_KEYS);
     if (this.#random.chance(1, 2)) this.#use(key, () => this.#restore((send) => send()));
     else this.#restore((send) => (this.#hasServed ? send() : this.#use(key, send)));
   }
@@ -53,7 +53,7 @@ export class WrongTarget {
     runCommand({ cluster, random, interruptAt, beforeWrite }, this.#command(), (outcome) => {
       if (outcome?.kind === "restored") throw new Violation(RULE, "the restore has completed");
       // After a refusal, the cluster must serve without the operator's help.
-      if (outcome?.kind === "refused") this.#checkServing(RECOVERY_KEYS);
+      if (outcome?.kind === "refused") this.#checkServing(DISASTER_KEYS);
       else this.#after(2 * REQUEST_TIMEOUT_MS + DUPLICATE_MS_MAX, () => this.#cancel());
     });
   }
@@ -69,7 +69,7 @@ export class WrongTarget {
 
   #cancel(): void {
     runCommand({ cluster: this.#cluster, random: this.#random }, cancelSteps(), (outcome) => {
-      if (outcome?.kind === "cancelled") this.#checkServing(RECOVERY_KEYS);
+      if (outcome?.kind === "cancelled") this.#checkServing(DISASTER_KEYS);
       else this.#cancel();
     });
   }

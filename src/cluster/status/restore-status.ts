@@ -1,5 +1,5 @@
-/** Reports whether a recovery keeps this node from serving keys. */
-import type { RecoveryStatus } from "../../commands/paxos/recovery-status.ts";
+/** Reports whether a restore or abandon keeps this node from serving keys. */
+import type { RestoreStatus } from "../../commands/paxos/restore-status.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 
 /**
@@ -30,8 +30,8 @@ export function isBootstrapping({ options, boot }: NodeContext): boolean {
   return boot === 1 || options.startedEmpty === true;
 }
 
-export function recoveryStatus(context: NodeContext): RecoveryStatus | null {
-  const holdMs = Math.max(0, ...context.hosted.map((group) => group.holdMs));
+export function restoreStatus(context: NodeContext): RestoreStatus | null {
+  const holdMs = Math.max(0, ...context.hosted.map((group) => group.freezeMs));
   const state = incompleteRestore(context) ?? (holdMs > 0 ? "held" : null);
   return state === null ? null : { state, holdMs };
 }

@@ -1,8 +1,8 @@
 /**
  * Applies the steps of a restore in one group. Every step is idempotent.
  *
- *     await ──▶ begin ──▶ load … load ──▶ finish ──▶ (the hold ends)
- *               └─────── loading ────────┘└── held ──┘
+ *     await ──▶ begin ──▶ load … load ──▶ finish ──▶ (the freeze ends)
+ *               └─────── loading ────────┘└─ frozen ─┘
  *
  * `await` is optional. It records `--bootstrap restore`, and closes the slots too. `cancel` returns to the state before
  * `begin`. `hold` is independent of the other steps, and also serves abandoned groups.
@@ -26,10 +26,10 @@ import { findUser, removeUser, userNames } from "../users.ts";
 import type { CounterFloor, LoadedRecord } from "./fields.ts";
 import { loadRecords } from "./load.ts";
 
-export type RecoveryStep = OperationOf<"recovery-step">["step"];
+export type RestoreStep = OperationOf<"recovery-step">["step"];
 
 /** The reply to `recovery-read`, which is sent as JSON. */
-export interface RecoveryReport {
+export interface RestoreReport {
   readonly group: GroupId;
   /** The slots that the group owns, see `KeySlots.text`. */
   readonly slots: string;
@@ -37,13 +37,13 @@ export interface RecoveryReport {
   readonly loading: string;
   /** The id of the last finished load, or an empty string. */
   readonly finished: string;
-  /** The remaining time of the hold. */
+  /** The remaining time of the freeze. */
   readonly holdMs: Millis;
   /** True if a restore may begin [R3]. Releases before 0.6.0 report only whether the group has no data at the moment. */
   readonly isEmpty: boolean;
   /** At least this much time has passed since the last load finished. Absent below level 9, or if it is unknown. */
   readonly elapsedMs?: Millis | undefined;
-  /** The remaining time of the holds that cover all slots. Present with `elapsedMs`. */
+  /** The remaining time of the freezes that cover all slots. Present with `elapsedMs`. */
   readonly fullHoldMs?: Millis | undefined;
   /** True if the group has changed since the last load finished, which then cannot be cancelled. Absent below level 9. */
   readonly hasChanged?: boolean | undefined;
@@ -53,11 +53,11 @@ export interface RecoveryReport {
   readonly cancelled?: readonly string[] | undefined;
 }
 
-export function reportRecovery(keyspace: Keyspace): string {
-  const { ownership, recovery, nowMs } = keyspace;
-  const { loading, finished, cancelled } = recovery;
-  const holdMs = recovery.remainingMs(nowMs);
-  const report: RecoveryReport = {
+export function reportRestore(keyspace: Keyspace): string {
+  const { ownership, restoreState, nowMs } = keyspace;
+  const { loading, finished, cancelled } = restoreState;
+  const holdMs = restoreState.remainingMs(nowMs);
+  const report: RestoreReport = {
     group: ownership.group,
     slots: ownership.slots.text,
     loading: loading?.id ?? "",
@@ -69,8 +69,8 @@ export function reportRecovery(keyspace: Keyspace): string {
   };
   if (finished === null || !isGuarded(keyspace)) return JSON.stringify(report);
   const hasChanged = finished.tokenCounter !== keyspace.tokenCounter;
-  const fullHoldMs = recovery.fullHoldMs(nowMs);
-  // A load that finished below level 9 can be dated only by its hold.
+  const fullHoldMs = restoreState.fullFreezeMs(nowMs);
+  // A load that finished below level 9 can be dated only by its freeze.
   if (finished.atMs === undefined && fullHoldMs === 0)
     return JSON.stringify({ ...report, hasChanged });
   const sinceMs =
@@ -79,22 +79,22 @@ export function reportRecovery(keyspace: Keyspace): string {
   return JSON.stringify({ ...report, hasChanged, fullHoldMs, elapsedMs });
 }
 
-export function executeRecoveryStep(
+export function executeRestoreStep(
   keyspace: Keyspace,
   { id, step }: OperationOf<"recovery-step">,
   host: OperationHost,
 ): Reply {
-  const { recovery } = keyspace;
-  const { loading, finished } = recovery;
+  const { restoreState } = keyspace;
+  const { loading, finished } = restoreState;
   if (step.name === "await") {
-    if (recovery.restoreStage === "none" && mayBegin(keyspace)) recovery.awaitRestore();
+    if (restoreState.restoreStage === "none" && mayBegin(keyspace)) restoreState.awaitRestore();
     return OK;
   }
   if (step.name === "hold") {
-    recovery.hold(new KeySlots(step.slots), step.holdMs);
+    restoreState.freeze(new KeySlots(step.slots), step.holdMs);
     return OK;
   }
-  if (recovery.cancelled.ids.includes(id)) {
+  if (restoreState.cancelled.ids.includes(id)) {
     return step.name === "cancel" ? OK : errors.RESTORE_CANCELLED;
   }
   if (step.name === "cancel") return cancel(keyspace, id);
@@ -105,22 +105,22 @@ export function executeRecoveryStep(
     const isUntouched = finished.tokenCounter === keyspace.tokenCounter;
     keyspace.raiseCounters(step.floor);
     // A higher floor is not a client's write, which would prevent a cancellation.
-    if (isUntouched) recovery.setFinished({ ...finished, tokenCounter: keyspace.tokenCounter });
+    if (isUntouched) restoreState.setFinished({ ...finished, tokenCounter: keyspace.tokenCounter });
     return OK;
   }
   if (isFinished) {
-    // An interrupted restore may be repeated with a longer hold, which must then apply to every group.
+    // An interrupted restore may be repeated with a longer freeze, which must then apply to every group.
     if (step.name !== "load" && step.holdMs > finished.holdMs) {
       // Below level 9, the document is written twice, and its version is part of the state.
-      if (!isGuarded(keyspace)) recovery.setLoad({ id, slots: KeySlots.ALL });
-      recovery.finishLoad({ ...finished, holdMs: step.holdMs });
+      if (!isGuarded(keyspace)) restoreState.setLoad({ id, slots: KeySlots.ALL });
+      restoreState.finishLoad({ ...finished, holdMs: step.holdMs });
     }
     return OK;
   }
   const reply = load(keyspace, step.records, host);
   if (step.name === "load" || isError(reply)) return reply;
   const { nowMs: atMs, tokenCounter } = keyspace;
-  recovery.finishLoad(
+  restoreState.finishLoad(
     { id, holdMs: step.holdMs, ...(isGuarded(keyspace) ? { atMs, tokenCounter } : {}) },
     step.name === "complete" ? step.replaces : [],
   );
@@ -129,40 +129,40 @@ export function executeRecoveryStep(
 }
 
 function begin(keyspace: Keyspace, id: string, floor: CounterFloor): Reply {
-  const { recovery } = keyspace;
-  const { loading } = recovery;
+  const { restoreState } = keyspace;
+  const { loading } = restoreState;
   if (loading === null) {
     if (!mayBegin(keyspace)) {
       return isGuarded(keyspace) ? errors.GROUP_IN_USE : errors.GROUP_NOT_EMPTY;
     }
     // This includes slots that arrive later, in a packet that is already in transit.
-    recovery.setLoad({ id, slots: KeySlots.ALL, ...(isGuarded(keyspace) ? { floor } : {}) });
+    restoreState.setLoad({ id, slots: KeySlots.ALL, ...(isGuarded(keyspace) ? { floor } : {}) });
   } else if (loading.floor !== undefined) {
-    recovery.setLoad({ ...loading, floor: highestCounters([loading.floor, floor]) });
+    restoreState.setLoad({ ...loading, floor: highestCounters([loading.floor, floor]) });
   }
-  if (recovery.loading?.floor === undefined) keyspace.raiseCounters(floor);
+  if (restoreState.loading?.floor === undefined) keyspace.raiseCounters(floor);
   return OK;
 }
 
 function load(keyspace: Keyspace, records: readonly LoadedRecord[], host: OperationHost): Reply {
-  const { recovery } = keyspace;
-  const { loading } = recovery;
+  const { restoreState } = keyspace;
+  const { loading } = restoreState;
   if (loading === null) return errors.RESTORE_NOT_BEGUN;
   if (loading.floor !== undefined) {
     keyspace.raiseCounters(loading.floor);
     const created = records.flatMap((record) =>
       record.type === "user" && findUser(keyspace, record.name) === null ? [record.name] : [],
     );
-    recovery.setLoad({ ...loading, users: [...(loading.users ?? []), ...created] });
+    restoreState.setLoad({ ...loading, users: [...(loading.users ?? []), ...created] });
   }
   return loadRecords(keyspace, records, host);
 }
 
 /** Removes what a load has written, except for cached scripts. A group that the load has not reached only rejects it. */
 function cancel(keyspace: Keyspace, id: string): Reply {
-  const { recovery, ownership, tokenCounter } = keyspace;
-  const loading = recovery.loading?.id === id ? recovery.loading : null;
-  const finished = recovery.finished?.id === id ? recovery.finished : null;
+  const { restoreState, ownership, tokenCounter } = keyspace;
+  const loading = restoreState.loading?.id === id ? restoreState.loading : null;
+  const finished = restoreState.finished?.id === id ? restoreState.finished : null;
   // The entry of group 0 completes a restore, and another group must not lose a lock that it has granted since its own.
   if (finished !== null && (ownership.group === 0 || finished.tokenCounter !== tokenCounter)) {
     return errors.RESTORE_NOT_CANCELLABLE;
@@ -172,7 +172,7 @@ function cancel(keyspace: Keyspace, id: string): Reply {
     return errors.RESTORE_NOT_CANCELLABLE;
   }
   if (finished === null && loading?.users === undefined) {
-    recovery.cancelLoad(id, recovery.cancelled.tokens);
+    restoreState.cancelLoad(id, restoreState.cancelled.tokens);
     return OK;
   }
   for (let db = 0; db < STATE_DATABASES; db += 1) {
@@ -180,7 +180,7 @@ function cancel(keyspace: Keyspace, id: string): Reply {
   }
   for (const name of tenantNames(keyspace)) removeTenant(keyspace, name);
   for (const name of loading?.users ?? []) removeUser(keyspace, name);
-  recovery.cancelLoad(id, tokenCounter - userNames(keyspace).length);
+  restoreState.cancelLoad(id, tokenCounter - userNames(keyspace).length);
   return OK;
 }
 
@@ -197,10 +197,10 @@ function mayBegin(keyspace: Keyspace): boolean {
  * user is allowed, so that the operator can set a password first.
  */
 export function isUnused(keyspace: Keyspace): boolean {
-  const { recovery, tokenCounter } = keyspace;
-  if (recovery.finished !== null || !isEmpty(keyspace)) return false;
-  if (recovery.restoreStage === "awaiting") return true;
-  return tokenCounter <= recovery.cancelled.tokens + userNames(keyspace).length;
+  const { restoreState, tokenCounter } = keyspace;
+  if (restoreState.finished !== null || !isEmpty(keyspace)) return false;
+  if (restoreState.restoreStage === "awaiting") return true;
+  return tokenCounter <= restoreState.cancelled.tokens + userNames(keyspace).length;
 }
 
 function isEmpty(keyspace: Keyspace): boolean {

@@ -23,7 +23,7 @@ import { groupsMaxOf } from "../swarm.ts";
 import type { Tally } from "../tally.ts";
 import type { Trace, TraceKind } from "../trace.ts";
 import { NONE } from "../trace.ts";
-import { RECOVERY_KEYS } from "./lease-clients.ts";
+import { DISASTER_KEYS } from "./lease-clients.ts";
 
 export interface SharedParts {
   readonly events: EventQueue;
@@ -63,7 +63,7 @@ export class SimCluster implements World, FaultyWorld {
     { events, tally, trace }: SharedParts,
     swarm: Swarm,
     random: Prng,
-    { keys = RECOVERY_KEYS, name = "sim-0" }: { keys?: readonly string[]; name?: string } = {},
+    { keys = DISASTER_KEYS, name = "sim-0" }: { keys?: readonly string[]; name?: string } = {},
   ) {
     this.swarm = swarm;
     this.events = events;

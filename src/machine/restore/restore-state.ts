@@ -1,8 +1,8 @@
 /**
- * Tracks the slots of a group that are closed because of a recovery. Slots are *loading* while their keys arrive, and
- * then *held* for a fixed span of group time.
+ * Tracks the slots of a group that are closed because of a restore or abandon. Slots are *loading* while their keys arrive, and
+ * then *frozen* for a fixed span of group time.
  *
- * [R1] Recovered slots grant no lock until all leases of the lost cluster have ended. The recovered keys may be
+ * [R1] Restored slots grant no lock until all leases of the lost cluster have ended. The restored keys may be
  * stale, so reads and renewals are rejected too: they could confirm a lock that has since had another owner.
  */
 import type { Millis } from "../../base/ids.ts";
@@ -10,9 +10,9 @@ import type { KeySlot } from "../../base/key-slots.ts";
 import { KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import type { Documents } from "../documents.ts";
-import { SLOTS_LOADING, slotsHeld } from "../error-replies.ts";
+import { SLOTS_LOADING, slotsFrozen } from "../error-replies.ts";
 import type { CounterFloor } from "./fields.ts";
-import { MERGED_HOLD_MS } from "./fields.ts";
+import { MERGED_FREEZE_MS } from "./fields.ts";
 
 interface Load<Slots = KeySlots> {
   /** Identifies the copy that is being loaded. */
@@ -24,14 +24,14 @@ interface Load<Slots = KeySlots> {
   readonly users?: readonly string[];
 }
 
-interface Hold<Slots = KeySlots> {
+interface Freeze<Slots = KeySlots> {
   readonly slots: Slots;
-  /** The hold ends when group time is later than this. */
+  /** The freeze ends when group time is later than this. */
   readonly untilMs: Millis;
 }
 
-/** A hold as a packet carries it. `untilMs` is in the group time of the source. */
-export type MovedHold = Hold<string>;
+/** A freeze as a packet carries it. `untilMs` is in the group time of the source. */
+export type MovedFreeze = Freeze<string>;
 
 interface FinishedLoad {
   readonly id: string;
@@ -48,34 +48,36 @@ interface Cancellations {
   readonly tokens: number;
 }
 
-/** The document `recovery`, which every later release must be able to read. */
-interface StoredRecovery {
+/** The document `recovery`, which every later release must be able to read. Its field names call a freeze a "hold". */
+interface StoredRestoreState {
   /** Absent unless the cluster was bootstrapped for a restore. */
   readonly isAwaited?: true | undefined;
   readonly loading: Load<string> | null;
   readonly finished: FinishedLoad | null;
-  readonly holds: readonly MovedHold[];
+  readonly holds: readonly MovedFreeze[];
   readonly cancelled?: Cancellations | undefined;
   /** In group 0, the clusters that this one has replaced through restores, see `Roster.replaces`. */
   readonly replaces?: readonly string[] | undefined;
 }
 
-export function decodeRecovery(text: string): StoredRecovery & { replaces: readonly string[] } {
+export function decodeRestoreState(
+  text: string,
+): StoredRestoreState & { replaces: readonly string[] } {
   if (text === "") return { loading: null, finished: null, holds: [], replaces: [] };
-  const stored = JSON.parse(text) as StoredRecovery;
+  const stored = JSON.parse(text) as StoredRestoreState;
   return { ...stored, replaces: stored.replaces ?? [] };
 }
 
 type RestoreStage = "none" | "awaiting" | "loading" | "finished";
 
-export class RecoveryState {
+export class RestoreState {
   /** False unless some slots are closed. Check it first, because it is the cheapest test. */
   isActive = false;
   readonly #host: { readonly nowMs: Millis; readonly documents: Documents };
   #isAwaited = false;
   #loading: Load | null = null;
   #finished: FinishedLoad | null = null;
-  #holds: readonly Hold[] = [];
+  #freezes: readonly Freeze[] = [];
   #cancelled: Cancellations | undefined;
   #replaces: readonly string[] = [];
 
@@ -96,7 +98,7 @@ export class RecoveryState {
     return this.#cancelled ?? { ids: [], tokens: 0 };
   }
 
-  /** See {@link StoredRecovery.replaces}. */
+  /** See {@link StoredRestoreState.replaces}. */
   get replaces(): readonly string[] {
     return this.#replaces;
   }
@@ -113,19 +115,19 @@ export class RecoveryState {
     return this.#loading !== null || this.restoreStage === "awaiting";
   }
 
-  /** The earliest group time at which a hold ends, or Infinity. */
+  /** The earliest group time at which a freeze ends, or Infinity. */
   get nextDeadlineMs(): Millis {
-    return this.isActive ? Math.min(...this.#holds.map(({ untilMs }) => untilMs)) : Infinity;
+    return this.isActive ? Math.min(...this.#freezes.map(({ untilMs }) => untilMs)) : Infinity;
   }
 
-  /** The time until the last hold has ended. */
+  /** The time until the last freeze has ended. */
   remainingMs(nowMs: Millis): Millis {
-    return Math.max(0, ...this.#holds.map(({ untilMs }) => untilMs + 1 - nowMs));
+    return Math.max(0, ...this.#freezes.map(({ untilMs }) => untilMs + 1 - nowMs));
   }
 
-  /** The time until the last hold on all slots has ended. */
-  fullHoldMs(nowMs: Millis): Millis {
-    const full = this.#holds.filter(({ slots }) => slots.size === KeySlots.ALL.size);
+  /** The time until the last freeze on all slots has ended. */
+  fullFreezeMs(nowMs: Millis): Millis {
+    const full = this.#freezes.filter(({ slots }) => slots.size === KeySlots.ALL.size);
     return Math.max(0, ...full.map(({ untilMs }) => untilMs + 1 - nowMs));
   }
 
@@ -151,12 +153,12 @@ export class RecoveryState {
     this.#store();
   }
 
-  /** Turns the loading slots into held slots. */
+  /** Turns the loading slots into frozen slots. */
   finishLoad(finished: FinishedLoad, replaces = this.#replaces): void {
     this.#loading = null;
     this.#finished = finished;
     this.#replaces = replaces;
-    this.hold(KeySlots.ALL, finished.holdMs);
+    this.freeze(KeySlots.ALL, finished.holdMs);
   }
 
   /** Updates the record of the finished load. */
@@ -173,34 +175,34 @@ export class RecoveryState {
     this.#store();
   }
 
-  /** Closes slots for `durationMs`. It never shortens an earlier hold. */
-  hold(slots: KeySlots, durationMs: Millis): void {
-    this.#holds = [...this.#holds, { slots, untilMs: this.#host.nowMs + durationMs }];
+  /** Closes slots for `durationMs`. It never shortens an earlier freeze. */
+  freeze(slots: KeySlots, durationMs: Millis): void {
+    this.#freezes = [...this.#freezes, { slots, untilMs: this.#host.nowMs + durationMs }];
     this.#store();
   }
 
-  /** Removes the holds that have ended. Call it at the start of an entry. */
+  /** Removes the freezes that have ended. Call it at the start of an entry. */
   expire(): void {
     if (this.#host.nowMs <= this.nextDeadlineMs) return;
-    this.#holds = this.#holds.filter(({ untilMs }) => this.#host.nowMs <= untilMs);
+    this.#freezes = this.#freezes.filter(({ untilMs }) => this.#host.nowMs <= untilMs);
     this.#store();
   }
 
-  /** Returns the holds for a packet with these slots, or undefined if none of them is held. */
-  holdsOf(slots: KeySlots): readonly MovedHold[] | undefined {
-    const holds = this.#holds
-      .map((hold) => ({ slots: hold.slots.intersection(slots).text, untilMs: hold.untilMs }))
-      .filter((hold) => hold.slots !== "");
-    return holds.length === 0 ? undefined : holds;
+  /** Returns the freezes for a packet with these slots, or undefined if none of them is frozen. */
+  freezesOf(slots: KeySlots): readonly MovedFreeze[] | undefined {
+    const freezes = this.#freezes
+      .map((freeze) => ({ slots: freeze.slots.intersection(slots).text, untilMs: freeze.untilMs }))
+      .filter((freeze) => freeze.slots !== "");
+    return freezes.length === 0 ? undefined : freezes;
   }
 
-  /** Takes over the holds of a packet. `shiftMs` converts the source's group time. */
-  arrived(holds: readonly MovedHold[], shiftMs: Millis): void {
-    for (const moved of holds) {
-      const untilMs = Math.ceil((moved.untilMs + shiftMs) / MERGED_HOLD_MS) * MERGED_HOLD_MS;
-      const same = this.#holds.find((hold) => hold.untilMs === untilMs);
+  /** Takes over the freezes of a packet. `shiftMs` converts the source's group time. */
+  arrived(freezes: readonly MovedFreeze[], shiftMs: Millis): void {
+    for (const moved of freezes) {
+      const untilMs = Math.ceil((moved.untilMs + shiftMs) / MERGED_FREEZE_MS) * MERGED_FREEZE_MS;
+      const same = this.#freezes.find((freeze) => freeze.untilMs === untilMs);
       const slots = new KeySlots(moved.slots).union(same?.slots ?? KeySlots.NONE);
-      this.#holds = [...this.#holds.filter((hold) => hold !== same), { slots, untilMs }];
+      this.#freezes = [...this.#freezes.filter((freeze) => freeze !== same), { slots, untilMs }];
     }
     this.#store();
   }
@@ -208,32 +210,32 @@ export class RecoveryState {
   /** Call this when all rows of a checkpoint have been restored. */
   restored(): void {
     const text = this.#host.documents.get("recovery");
-    const { isAwaited, loading, finished, holds, cancelled, replaces } = decodeRecovery(text);
+    const { isAwaited, loading, finished, holds, cancelled, replaces } = decodeRestoreState(text);
     this.#isAwaited = isAwaited === true;
     this.#loading = loading && { ...loading, slots: new KeySlots(loading.slots) };
     this.#cancelled = cancelled;
     this.#replaces = replaces;
     this.#finished = finished;
-    this.#holds = holds.map(({ slots, untilMs }) => ({ slots: new KeySlots(slots), untilMs }));
+    this.#freezes = holds.map(({ slots, untilMs }) => ({ slots: new KeySlots(slots), untilMs }));
     this.#updateActive();
   }
 
   #error(isAffected: (closed: KeySlots) => boolean): ErrorReply | null {
     if (this.isIncomplete && isAffected(this.#loading?.slots ?? KeySlots.ALL)) return SLOTS_LOADING;
     let remainingMs = 0;
-    for (const { slots, untilMs } of this.#holds) {
+    for (const { slots, untilMs } of this.#freezes) {
       if (isAffected(slots)) remainingMs = Math.max(remainingMs, untilMs + 1 - this.#host.nowMs);
     }
-    return remainingMs > 0 ? slotsHeld(remainingMs) : null;
+    return remainingMs > 0 ? slotsFrozen(remainingMs) : null;
   }
 
   #store(): void {
     const loading = this.#loading;
-    const stored: StoredRecovery = {
+    const stored: StoredRestoreState = {
       isAwaited: this.#isAwaited || undefined,
       loading: loading && { ...loading, slots: loading.slots.text },
       finished: this.#finished,
-      holds: this.#holds.map(({ slots, untilMs }) => ({ slots: slots.text, untilMs })),
+      holds: this.#freezes.map(({ slots, untilMs }) => ({ slots: slots.text, untilMs })),
       cancelled: this.#cancelled,
       replaces: this.#replaces.length === 0 ? undefined : this.#replaces,
     };
@@ -242,6 +244,6 @@ export class RecoveryState {
   }
 
   #updateActive(): void {
-    this.isActive = this.isIncomplete || this.#holds.length > 0;
+    this.isActive = this.isIncomplete || this.#freezes.length > 0;
   }
 }

@@ -1,4 +1,4 @@
-/** The values that the operations of a recovery carry. These encodings are part of the log format. */
+/** The values that the operations of a restore carry. These encodings are part of the log format. */
 import { LOCK_MODES, LOCK_POLICIES } from "../locks/lock-operation.ts";
 import { db, key, listOf, oneOf, script, texts, value, varint } from "../operations/fields.ts";
 import { recordOf, unionOf } from "../operations/record.ts";
@@ -27,8 +27,8 @@ export function isValidFloor({ tokenCounter, nextRow, lockVersion }: CounterFloo
   );
 }
 
-/** The end of a moved hold is rounded up to this, so that the many packets of a move share a few holds. */
-export const MERGED_HOLD_MS = 1_000;
+/** The end of a moved freeze is rounded up to this, so that the many packets of a move share a few freezes. */
+export const MERGED_FREEZE_MS = 1_000;
 
 /** Keeps the sum of a duration and group time a safe integer. It is more than 100,000 years. */
 export const TTL_MS_MAX = 2 ** 52;

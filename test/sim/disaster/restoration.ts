@@ -10,13 +10,13 @@ import type { Prng } from "../../../src/base/prng.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
 import { newMachine } from "../../../src/node/recovery.ts";
-import type { RecoveredLocks } from "../checkers/recovered-locks.ts";
+import type { RestoredLocks } from "../checkers/restored-locks.ts";
 import { Operator } from "../operator.ts";
 import { SimProcess } from "../host/process.ts";
 import { nativeScripts } from "../script-engine.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Disaster } from "./disaster.ts";
-import { RECOVERY_KEYS } from "./lease-clients.ts";
+import { DISASTER_KEYS } from "./lease-clients.ts";
 import { OldCluster } from "./old-cluster.ts";
 import { TRUE_WALL_MS } from "./restore-command.ts";
 import { RestoreOperator } from "./restore-operator.ts";
@@ -29,7 +29,7 @@ export class Restoration implements Disaster {
   struckMs = Infinity;
   readonly #shared: SharedParts;
   readonly #random: Prng;
-  readonly #locks: RecoveredLocks;
+  readonly #locks: RestoredLocks;
   #disastersLeft: number;
   #backup: ClusterCopy | null = null;
   /** The copies of all clusters so far. */
@@ -41,7 +41,7 @@ export class Restoration implements Disaster {
   /** True while the new cluster accepts no clients yet. */
   #isClosed = false;
 
-  constructor(shared: SharedParts, cluster: SimCluster, random: Prng, locks: RecoveredLocks) {
+  constructor(shared: SharedParts, cluster: SimCluster, random: Prng, locks: RestoredLocks) {
     this.cluster = cluster;
     this.#shared = shared;
     this.#random = random;
@@ -68,7 +68,7 @@ export class Restoration implements Disaster {
   }
 
   #scheduleAfterGrant(): void {
-    const isGranted = RECOVERY_KEYS.some((key) => this.#locks.wasGranted(key, this.struckMs));
+    const isGranted = DISASTER_KEYS.some((key) => this.#locks.wasGranted(key, this.struckMs));
     if (isGranted) this.#schedule(this.#random.between(100, 400));
     else this.#after(50, () => this.#scheduleAfterGrant());
   }

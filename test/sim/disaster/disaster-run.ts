@@ -5,7 +5,7 @@
 import { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
-import { RecoveredLocks } from "../checkers/recovered-locks.ts";
+import { RestoredLocks } from "../checkers/restored-locks.ts";
 import { EventQueue } from "../event-queue.ts";
 import type { Fault } from "../faults.ts";
 import { LASTING, planFaults } from "../faults.ts";
@@ -18,20 +18,20 @@ import { Tally } from "../tally.ts";
 import { Trace } from "../trace.ts";
 import { Abandonment } from "./abandonment.ts";
 import type { Disaster } from "./disaster.ts";
-import { LeaseClient, RECOVERY_KEYS } from "./lease-clients.ts";
+import { LeaseClient, DISASTER_KEYS } from "./lease-clients.ts";
 import { Mishaps } from "./mishaps.ts";
 import { Restoration } from "./restoration.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
 const POLL_MS = 50;
 
-export class RecoveryRun {
+export class DisasterRun {
   readonly swarm: Swarm;
   readonly events = new EventQueue();
   readonly tally = new Tally();
   readonly trace: Trace;
   readonly faults: readonly Fault[];
-  readonly locks = new RecoveredLocks();
+  readonly locks = new RestoredLocks();
   isEnding = false;
   readonly #root: Prng;
   readonly #disaster: Disaster;
@@ -79,7 +79,7 @@ export class RecoveryRun {
     this.#await(() => disaster.unrest());
     this.isEnding = true;
     this.#await(() => {
-      const key = RECOVERY_KEYS.find((one) => !this.locks.wasGranted(one, disaster.struckMs));
+      const key = DISASTER_KEYS.find((one) => !this.locks.wasGranted(one, disaster.struckMs));
       return key === undefined ? null : `${key} has not been granted since the disaster`;
     });
     for (const node of disaster.servers) this.#awaitKeyCount(node);

@@ -5,10 +5,10 @@
 import type { GroupId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { REMOVE_SEVERAL } from "../../../src/commands/paxos/paxos.ts";
-import { unrecoveredGroups } from "../../../src/machine/abandon/records.ts";
+import { pendingAbandons } from "../../../src/machine/abandon/records.ts";
 import { hostsOf } from "../../../src/machine/placement.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
-import type { RecoveredLocks } from "../checkers/recovered-locks.ts";
+import type { RestoredLocks } from "../checkers/restored-locks.ts";
 import { Operator } from "../operator.ts";
 import type { SimNode } from "../sim-node.ts";
 import { AbandonOperator } from "./abandon-operator.ts";
@@ -27,14 +27,14 @@ export class Abandonment implements Disaster {
   readonly cluster: SimCluster;
   struckMs = Infinity;
   readonly #random: Prng;
-  readonly #locks: RecoveredLocks;
+  readonly #locks: RestoredLocks;
   readonly #operator: AbandonOperator;
   readonly #lost = new Set<GroupId>();
   #isCleaningUp = false;
   /** True once the clients have stopped trying the nodes that came back. */
   #isOver = false;
 
-  constructor(cluster: SimCluster, random: Prng, locks: RecoveredLocks) {
+  constructor(cluster: SimCluster, random: Prng, locks: RestoredLocks) {
     this.cluster = cluster;
     this.#random = random;
     this.#locks = locks;
@@ -61,7 +61,7 @@ export class Abandonment implements Disaster {
     if (this.struckMs === Infinity) return "no group could be destroyed";
     this.#operator.checkRecords(this.#lost);
     if (!this.#isCleaningUp) {
-      const replies = living.map(({ core }) => core?.slotRecovery.detail ?? "");
+      const replies = living.map(({ core }) => core?.abandonPolicy.detail ?? "");
       return `the slots are not recovered: ${this.#operator.error}; ${replies.join("")}`;
     }
     if (!this.#isOver) return "the lost nodes are still in use";
@@ -152,7 +152,7 @@ export class Abandonment implements Disaster {
       return;
     }
     // A second disaster may hit the survivor, or the group that takes the slots.
-    if (unrecoveredGroups(map).length > 0 && this.#random.chance(1, 3)) {
+    if (pendingAbandons(map).length > 0 && this.#random.chance(1, 3)) {
       if (this.#strike(ownGroups(map))) tally.add("groups lost during a recovery");
     }
     for (const group of open) this.#operator.abandon(group);

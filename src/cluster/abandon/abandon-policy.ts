@@ -1,21 +1,21 @@
 /**
- * Recovers the slots of abandoned groups, on the leader of group 0. It repeats `RecoveryRound` until one succeeds. The
+ * Restores the slots of abandoned groups, on the leader of group 0. It repeats `AbandonRound` until one succeeds. The
  * records in the cluster map are the only state, so a new leader continues by itself.
  */
 import type { Millis } from "../../base/ids.ts";
 import { hasLeader } from "../../group/group.ts";
-import { unrecoveredGroups } from "../../machine/abandon/records.ts";
+import { pendingAbandons } from "../../machine/abandon/records.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { AskNode } from "../split/survey.ts";
-import { RecoveryRound } from "./recovery-round.ts";
+import { AbandonRound } from "./abandon-round.ts";
 
 /** A round pauses moves for a moment, so the delay doubles after each failure, up to this limit. */
 const RETRY_MAX_MS: Millis = 5_000;
 
-export class SlotRecovery {
+export class AbandonPolicy {
   readonly #context: NodeContext;
   readonly #ask: AskNode;
-  #round: RecoveryRound | null = null;
+  #round: AbandonRound | null = null;
   /** The reason why no round is running. */
   #problem = "";
   #retryMs: Millis = 0;
@@ -38,7 +38,7 @@ export class SlotRecovery {
     const { routes, groups, tick, timings } = this.#context;
     if (routes.abandoned.length === 0 || this.#round !== null) return;
     const { map } = routes;
-    if (this.#context.group(0).hosted?.leads !== true || unrecoveredGroups(map).length === 0) {
+    if (this.#context.group(0).hosted?.leads !== true || pendingAbandons(map).length === 0) {
       this.#problem = "";
       return;
     }
@@ -49,7 +49,7 @@ export class SlotRecovery {
       this.#problem = `waiting for a leader of group ${leaderless.id}; if it is lost too, abandon it as well`;
       return;
     }
-    this.#round = new RecoveryRound(this.#context, this.#ask, (problem) => {
+    this.#round = new AbandonRound(this.#context, this.#ask, (problem) => {
       this.#round = null;
       this.#problem = problem ?? "";
       this.#failedRound = routes.map.recoveryRound ?? 0;

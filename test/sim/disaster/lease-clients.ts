@@ -5,7 +5,7 @@ import { lockAcquireAllSpec } from "../../../src/commands/lock/lock-acquire-all.
 import { lockAcquireSpec } from "../../../src/commands/lock/lock-acquire.ts";
 import type { Session } from "../../../src/commands/session.ts";
 import type { ServerPort } from "../../../src/commands/server-port.ts";
-import type { Belief, RecoveredLocks } from "../checkers/recovered-locks.ts";
+import type { Belief, RestoredLocks } from "../checkers/restored-locks.ts";
 import type { EventQueue } from "../event-queue.ts";
 import type { SimConnection } from "../clients/lock-connection.ts";
 import type { LockAsk } from "../lock-history.ts";
@@ -13,7 +13,7 @@ import type { SimNode } from "../sim-node.ts";
 import type { Swarm } from "../swarm.ts";
 import type { Tally } from "../tally.ts";
 
-export const RECOVERY_KEYS = Array.from({ length: 6 }, (_, index) => `lock-${index}`);
+export const DISASTER_KEYS = Array.from({ length: 6 }, (_, index) => `lock-${index}`);
 
 /** Longer than a recovery takes, so that only the hold keeps the locks exclusive. */
 export const LEASE_MS_MAX = 800;
@@ -24,7 +24,7 @@ export interface ClientWorld {
   readonly swarm: Swarm;
   readonly events: EventQueue;
   readonly tally: Tally;
-  readonly locks: RecoveredLocks;
+  readonly locks: RestoredLocks;
   /** True once the run only waits for every lock to be granted again. */
   readonly isEnding: boolean;
   /** The nodes that accept clients now. */
@@ -68,7 +68,7 @@ export class LeaseClient {
       this.#disconnect();
     this.#requests += 1;
     const owner = `client-${this.#id}-${this.#requests}`;
-    const keys = [...new Set([random.pick(RECOVERY_KEYS), random.pick(RECOVERY_KEYS)])];
+    const keys = [...new Set([random.pick(DISASTER_KEYS), random.pick(DISASTER_KEYS)])];
     if (!swarm.moves || random.chance(3, 4)) keys.length = 1;
     // Without pings, a client cannot tell that a fault or a partition has ended its session.
     const isCalm = swarm.faults.length === 0 && swarm.recovery !== "mishaps";

@@ -12,12 +12,12 @@ import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import { abandonedRecord } from "../../../src/machine/abandon/records.ts";
-import { FLOOR_MAX } from "../../../src/machine/recovery/fields.ts";
+import { FLOOR_MAX } from "../../../src/machine/restore/fields.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
 import { Violation } from "../checkers/checker.ts";
-import type { RecoveredLocks } from "../checkers/recovered-locks.ts";
+import type { RestoredLocks } from "../checkers/restored-locks.ts";
 import { WALL_START_MS } from "../sim-node.ts";
-import { LEASE_MS_MAX, RECOVERY_KEYS } from "./lease-clients.ts";
+import { LEASE_MS_MAX, DISASTER_KEYS } from "./lease-clients.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
 const SHORT_HOLD_MS = 1;
@@ -36,7 +36,7 @@ interface Case {
   token: bigint | null;
   forcesTokens: boolean;
   /** True once a node has doubted, by its clock, that a longer hold is still useful. */
-  forcesHold: boolean;
+  forcesFreeze: boolean;
   shortHoldsLeft: number;
   /** The forced commands that have not been rejected. */
   forced: number;
@@ -52,11 +52,11 @@ export class AbandonOperator {
   error = "";
   readonly #cluster: SimCluster;
   readonly #random: Prng;
-  readonly #locks: RecoveredLocks;
+  readonly #locks: RestoredLocks;
   readonly #cases = new Map<GroupId, Case>();
   #interruptions = 0;
 
-  constructor(cluster: SimCluster, random: Prng, locks: RecoveredLocks) {
+  constructor(cluster: SimCluster, random: Prng, locks: RestoredLocks) {
     this.#cluster = cluster;
     this.#random = random;
     this.#locks = locks;
@@ -88,7 +88,7 @@ export class AbandonOperator {
     const hasSource = record?.survivor === 0 || living.some(({ id }) => id === record?.survivor);
     if (hasSource && !known.isShort && this.#random.chance(2, 3)) return;
     if (record !== undefined && record.holdMs < LEASE_MS_MAX) known.lengthenedMs ??= events.nowMs;
-    const forced = known.forcesHold ? ["FORCEHOLD"] : [];
+    const forced = known.forcesFreeze ? ["FORCEHOLD"] : [];
     this.#send(group, [...this.#terms(group, LEASE_MS_MAX), ...forced], (reply) => {
       if (isError(reply)) this.error = reply.text;
       else if (known.isShort) this.#resumeClients(group);
@@ -144,7 +144,7 @@ export class AbandonOperator {
     const known = this.#cases.get(group) ?? {
       ...{ isEmpty: this.#random.chance(1, 6), token: null, forcesTokens: false, forced: 0 },
       ...{ shortHoldsLeft: this.#random.pick([0, 0, 1, 3]), isShort: false, lengthenedMs: null },
-      forcesHold: false,
+      forcesFreeze: false,
     };
     this.#cases.set(group, known);
     return known;
@@ -202,7 +202,7 @@ export class AbandonOperator {
     if (known.lengthenedMs === null) return;
     tally.add("holds of abandoned groups lengthened");
     const { slots } = this.#cluster.newestOf(group);
-    const keys = RECOVERY_KEYS.filter((key) => slots.has(keySlot(0, key)));
+    const keys = DISASTER_KEYS.filter((key) => slots.has(keySlot(0, key)));
     // The margin covers the drift of the clocks.
     const leftMs = Math.floor(known.lengthenedMs + 0.9 * LEASE_MS_MAX - confirmedMs);
     events.in(Math.max(0, leftMs) * 1000, () => {
@@ -243,7 +243,7 @@ export class AbandonOperator {
 
 function learn(known: Case, error: string): void {
   known.isEmpty ||= error.includes("add EMPTY");
-  known.forcesHold ||= error.includes("if the clock is wrong");
+  known.forcesFreeze ||= error.includes("if the clock is wrong");
   known.forcesTokens ||= error.includes("FORCETOKENS");
   if (error.includes("TOKENSABOVE"))
     known.token = BigInt(/have reached (\d+)/.exec(error)?.[1] ?? known.token ?? 0);

@@ -1,19 +1,19 @@
-/** The operations of a restore, see `machine/recovery/`. */
+/** The operations of a restore, see `machine/restore/`. */
 import { FEATURES } from "../feature-level.ts";
-import { counterFloor, isValidFloor, loadedRecord, TTL_MS_MAX } from "../recovery/fields.ts";
-import { executeRecoveryStep, reportRecovery } from "../recovery/steps.ts";
+import { counterFloor, isValidFloor, loadedRecord, TTL_MS_MAX } from "../restore/fields.ts";
+import { executeRestoreStep, reportRestore } from "../restore/steps.ts";
 import { defineOperation } from "./definition.ts";
 import { listOf, text, varint } from "./fields.ts";
 import { unionOf } from "./record.ts";
 
-const level = FEATURES.recovery;
+const level = FEATURES.restore;
 
 const GUARDED_STEPS = ["hold", "complete", "cancel"];
 
 const records = listOf(loadedRecord);
 
 /** One step of a restore in one group. `id` identifies the copy. Returns OK or an error. */
-export const RECOVERY_STEP = defineOperation({
+export const RESTORE_STEP = defineOperation({
   kind: "recovery-step",
   code: 116,
   fields: {
@@ -37,12 +37,12 @@ export const RECOVERY_STEP = defineOperation({
     step.name === "begin"
       ? isValidFloor(step.floor)
       : !("holdMs" in step) || step.holdMs <= TTL_MS_MAX,
-  apply: (keyspace, operation, host) => executeRecoveryStep(keyspace, operation, host),
+  apply: (keyspace, operation, host) => executeRestoreStep(keyspace, operation, host),
 });
 
-/** Returns a `RecoveryReport`. */
-export const RECOVERY_READ = defineOperation({
+/** Returns a `RestoreReport`. */
+export const RESTORE_READ = defineOperation({
   kind: "recovery-read",
   code: 117,
   fields: {},
-}).implement({ level, isWrite: false, apply: (keyspace) => reportRecovery(keyspace) });
+}).implement({ level, isWrite: false, apply: (keyspace) => reportRestore(keyspace) });

@@ -45,7 +45,7 @@ function status(world: ClusterWorld): string {
   return statusText(viewCluster(first, others));
 }
 
-suite("cluster/upgrade-hold", (test) => {
+suite("cluster/level-pin", (test) => {
   test("one node's hold keeps every group at its level, whichever node leads", () => {
     const world = ClusterWorld.ready({ heldLevels: { 3: OLD } });
     for (const leader of [1, 2, 3]) {

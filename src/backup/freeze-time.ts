@@ -1,4 +1,4 @@
-/** Determines how long recovered slots must stay closed [R1]. */
+/** Determines how long restored slots must stay closed [R1]. */
 import type { Millis } from "../base/ids.ts";
 import { DEFAULT_USER, userOf } from "../commands/access/acl-user.ts";
 import type { ClusterCopy } from "./copy.ts";
@@ -9,7 +9,7 @@ type Leases = Pick<ClusterCopy, "tenants" | "users" | "longestLeaseMs" | "longes
 const WRITABLE_KEYS = /(?:^| )(?:%R?W)?~/;
 
 /** Returns the operator's time if there is one, and otherwise the longest possible lease or an error message. */
-export function holdFor(copy: Leases, givenMs: Millis | null): Millis | string {
+export function freezeFor(copy: Leases, givenMs: Millis | null): Millis | string {
   if (givenMs !== null) return givenMs;
   const reason = whyUnlimited(copy);
   if (reason === null) return longestKnownLease(copy);

@@ -17,7 +17,7 @@ import { isError } from "../../base/reply.ts";
 import type { Group } from "../../group/group.ts";
 import { highestCounters } from "../../machine/abandon/counter-mark.ts";
 import type { AbandonEdit } from "../../machine/abandon/records.ts";
-import { unrecoveredGroups } from "../../machine/abandon/records.ts";
+import { pendingAbandons } from "../../machine/abandon/records.ts";
 import type { SurveyReport } from "../../machine/abandon/steps.ts";
 import { surveyReportOf } from "../../machine/abandon/steps.ts";
 import type { ClusterMap } from "../../machine/cluster-map.ts";
@@ -60,7 +60,7 @@ export function targetAmong(groups: readonly Group[], map: ClusterMap): Group | 
   return best(open, ({ id, summary }) => [Number(id === 0), summary.stateBytes]);
 }
 
-export class RecoveryRound {
+export class AbandonRound {
   /** The current step, in words for an operator. */
   detail = "finding the hash slots that no live group owns";
   readonly #context: NodeContext;
@@ -78,7 +78,7 @@ export class RecoveryRound {
   #target: GroupId | undefined;
   readonly #reports: SurvivorReport[] = [];
 
-  /** `done` receives null if the recovery is complete, and otherwise the reason why another round is needed. */
+  /** `done` receives null if the abandon is complete, and otherwise the reason why another round is needed. */
   constructor(context: NodeContext, ask: AskNode, done: (problem: string | null) => void) {
     this.#context = context;
     this.#ask = ask;
@@ -98,7 +98,7 @@ export class RecoveryRound {
   }
 
   get #survivors(): readonly Survivor[] {
-    const records = unrecoveredGroups(this.#map).filter(({ survivor }) => survivor !== 0);
+    const records = pendingAbandons(this.#map).filter(({ survivor }) => survivor !== 0);
     return records.map(({ group, survivor }) => ({ group, node: survivor }));
   }
 
@@ -160,7 +160,7 @@ export class RecoveryRound {
     this.#lost = ownSlots(this.#map).without(owned);
     const load = { round: this.#round, groups: foundedGroups(this.#map) };
     const edit: AbandonEdit =
-      this.#context.group(0).summary.level >= FEATURES.longerAbandonHold
+      this.#context.group(0).summary.level >= FEATURES.longerAbandonFreeze
         ? { kind: "lost", ...load, slots: this.#lost.text }
         : { kind: "load", ...load };
     this.#write(0, { kind: "abandon-change", edit }, () => this.#settlePackets([...survey]));
@@ -240,9 +240,9 @@ export class RecoveryRound {
       fields: [...(catalog.tenant(name) ?? [])].map(([field, value]) => ({ field, value })),
     }));
     // It is not known which of several abandoned groups had a slot last, so the strictest terms apply.
-    const unrecovered = unrecoveredGroups(map);
-    const holdMs = Math.max(...unrecovered.map((record) => record.holdMs));
-    const floor = highestCounters(unrecovered.map((record) => record.floor));
+    const pending = pendingAbandons(map);
+    const holdMs = Math.max(...pending.map((record) => record.holdMs));
+    const floor = highestCounters(pending.map((record) => record.floor));
     const records = packet === "" ? [] : packetRecords(packet, slots, { catalog, holdMs });
     const operation: Operation = {
       ...{ kind: "abandon-load", round: this.#round, slots: slots.text, records, replacesPacket },

@@ -1,8 +1,8 @@
-/** The token counter at which a recovery starts on a given date [R2]. Never use it while applying an entry. */
+/** The token counter at which a restore starts on a given date [R2]. Never use it while applying an entry. */
 import type { WallMillis } from "../../base/ids.ts";
 
 /**
- * About four times the highest measured write rate. It must exceed only a group's average since the last recovery. A
+ * About four times the highest measured write rate. It must exceed only a group's average since the last restore. A
  * higher rate would use up the range sooner: at this one, the clock floor reaches `FLOOR_MAX` in 2045.
  */
 export const TOKENS_PER_MS = 200;

@@ -1,29 +1,27 @@
-/** How a node reports that a recovery keeps it from serving keys. */
+/** How a node reports that a restore or abandon keeps it from serving keys. */
 import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK, status } from "../../base/reply.ts";
 
-/** The states in which a cluster rejects commands on keys because of a recovery. */
-export const RECOVERY_STATES = ["awaiting", "loading", "held"] as const;
+/** The states in which a cluster rejects commands on keys because of a restore or abandon. */
+export const RESTORE_STATES = ["awaiting", "loading", "held"] as const;
 
-export interface RecoveryStatus {
+export interface RestoreStatus {
   /** `awaiting` means that the node runs with `--bootstrap restore`, and no restore has begun. */
-  readonly state: (typeof RECOVERY_STATES)[number];
-  /** The longest remaining hold of the node's groups. A follower may report up to five seconds too much. */
+  readonly state: (typeof RESTORE_STATES)[number];
+  /** The longest remaining freeze of the node's groups. A follower may report up to five seconds too much. */
   readonly holdMs: Millis;
 }
 
-/** A recovery does not fail the health check, because the operator must be able to reach the cluster. */
-export function healthyReply(recovery: RecoveryStatus | null): Reply {
+/** A restore does not fail the health check, because the operator must be able to reach the cluster. */
+export function healthyReply(recovery: RestoreStatus | null): Reply {
   if (recovery === null) return OK;
   const { state, holdMs } = recovery;
   return status(state === "held" ? `OK held for ${holdMs} ms` : `OK restore ${state}`);
 }
 
-/** Describes a recovery for `paxlock status`. With placement, only some nodes may host a held group. */
-export function recoveryWarnings(
-  nodes: readonly { readonly recovery?: RecoveryStatus }[],
-): string[] {
+/** Describes a restore for `paxlock status`. With placement, only some nodes may host a frozen group. */
+export function restoreWarnings(nodes: readonly { readonly recovery?: RestoreStatus }[]): string[] {
   const all = nodes.flatMap(({ recovery }) => recovery ?? []);
   if (all.length === 0) return [];
   if (all.some(({ state }) => state === "loading")) {

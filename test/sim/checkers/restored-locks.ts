@@ -15,7 +15,7 @@ export interface Belief {
   untilMs: number;
 }
 
-export class RecoveredLocks {
+export class RestoredLocks {
   readonly #byKey = new Map<string, Belief[]>();
   /** The highest token that any client has received. */
   highestToken = 0n;

@@ -21,7 +21,7 @@ export const TRUE_WALL_MS = WALL_START_MS + 50_000;
 
 export const CAREFUL_ORDER: RestoreOrder = {
   ...{ holdMs: LEASE_MS_MAX, tokensAbove: null },
-  ...{ force: false, forceHold: false, forceTokens: false, oldClusterStopped: false },
+  ...{ force: false, forceFreeze: false, forceTokens: false, oldClusterStopped: false },
 };
 
 export interface CommandOptions {

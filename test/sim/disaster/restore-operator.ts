@@ -9,7 +9,7 @@
  */
 import type { ClusterCopy } from "../../../src/backup/copy.ts";
 import { leadMs } from "../../../src/backup/counter-floor.ts";
-import { longestKnownLease } from "../../../src/backup/hold-time.ts";
+import { longestKnownLease } from "../../../src/backup/freeze-time.ts";
 import type { Probe, Refusal, RestoreOrder } from "../../../src/backup/restore-plan.ts";
 import { planRestore } from "../../../src/backup/restore-plan.ts";
 import type { Steps } from "../../../src/backup/restore-steps.ts";
@@ -20,7 +20,7 @@ import {
   restoreSteps,
 } from "../../../src/backup/restore-steps.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { RecoveredLocks } from "../checkers/recovered-locks.ts";
+import type { RestoredLocks } from "../checkers/restored-locks.ts";
 import { LEASE_MS_MAX } from "./lease-clients.ts";
 import { CAREFUL_ORDER, runCommand, TRUE_WALL_MS } from "./restore-command.ts";
 import type { SimCluster } from "./sim-cluster.ts";
@@ -46,7 +46,7 @@ export class RestoreOperator {
   /** The reason why the current restore has not ended. */
   progress = "";
   readonly #random: Prng;
-  readonly #locks: RecoveredLocks;
+  readonly #locks: RestoredLocks;
   #order = CAREFUL_ORDER;
   #errorsMs = { operator: 0, nodes: 0 };
   #probes: readonly Probe[] = [];
@@ -54,7 +54,7 @@ export class RestoreOperator {
   /** Until this true time, the floor of some plan is ahead of the clock. */
   #aheadUntilMs = 0;
 
-  constructor(random: Prng, locks: RecoveredLocks) {
+  constructor(random: Prng, locks: RestoredLocks) {
     this.#random = random;
     this.#locks = locks;
   }
@@ -71,7 +71,7 @@ export class RestoreOperator {
     this.#order = {
       ...CAREFUL_ORDER,
       holdMs: random.pick([SHORT_HOLD_MS, LEASE_MS_MAX]),
-      forceHold: random.chance(1, 3),
+      forceFreeze: random.chance(1, 3),
       tokensAbove: isAhead ? this.#locks.highestToken : null,
     };
     this.#commands = 0;
@@ -139,7 +139,7 @@ export class RestoreOperator {
 
   #completed(target: Target, copy: ClusterCopy): void {
     const isShort = (this.#order.holdMs ?? 0) < LEASE_MS_MAX;
-    if (isShort && (this.#order.forceHold || longestKnownLease(copy) < LEASE_MS_MAX)) {
+    if (isShort && (this.#order.forceFreeze || longestKnownLease(copy) < LEASE_MS_MAX)) {
       this.#order = { ...this.#order, holdMs: LEASE_MS_MAX };
       this.#run(target, copy);
     } else if (this.#random.chance(1, 4)) this.#run(target, copy);

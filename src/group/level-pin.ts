@@ -1,0 +1,47 @@
+/**
+ * `--hold-feature-level`: keeps the cluster at the previous release's level until the operator confirms an upgrade.
+ *
+ * A node announces its pin in the handshake, and the other nodes then treat it like a node of the older release. The
+ * pin applies where levels are looked up (`Outbound.featureLevelOf`, `Catalog.supportedLevel`), so a feature needs no
+ * code for it.
+ *
+ * A pin keeps the level in use, whatever the option says: a higher level would lock out the previous release. Only a
+ * new cluster rises to the option's level. A confirmation is therefore just a log entry with the new level, which ends
+ * the pin on every node that applies it, also after a restart with the same option.
+ */
+import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
+
+export class LevelPin {
+  /** This node's option, or Infinity. */
+  readonly level: number;
+  readonly #startedEmpty: boolean;
+  readonly #levelInUse: () => number;
+  /** The highest level that is known to be in use or confirmed. */
+  #released = 0;
+
+  /** `option` is 0 for no pin. `levelInUse` returns the highest level of any group. */
+  constructor(option: number, startedEmpty: boolean, levelInUse: () => number) {
+    this.#startedEmpty = startedEmpty;
+    this.level = option === 0 ? Infinity : option;
+    this.#levelInUse = levelInUse;
+  }
+
+  /** Returns the level that may be used, given what a release supports, this node's pin and that of a peer. */
+  limit(releaseLevel: number, peerPin = Infinity): number {
+    return this.levelUnder(Math.min(this.level, peerPin), releaseLevel);
+  }
+
+  /** Returns the level that one pin allows. */
+  levelUnder(pin: number, releaseLevel: number): number {
+    if (pin === Infinity || releaseLevel <= this.#released) return releaseLevel;
+    this.release(this.#levelInUse());
+    // A new cluster uses the least level until all of its nodes have connected.
+    const isNew = this.#startedEmpty && this.#released <= LEAST_FEATURE_LEVEL;
+    return Math.min(releaseLevel, isNew ? pin : Math.max(LEAST_FEATURE_LEVEL, this.#released));
+  }
+
+  /** Lets this node's next log entries carry `level`, whatever any node has pinned. */
+  release(level: number): void {
+    this.#released = Math.max(this.#released, level);
+  }
+}
