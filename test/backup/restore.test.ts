@@ -442,6 +442,16 @@ suite("backup/restore", (test) => {
     assert.is(fresh.machine.inspect.restoreState.isActive, false);
   });
 
+  test("a group that awaits a restore stores the released field isAwaited", () => {
+    const fresh = single();
+    fresh.apply({ kind: "recovery-step", id: "", step: { name: "await" } });
+
+    assert.is(
+      fresh.machine.inspect.document("recovery"),
+      '{"isAwaited":true,"loading":null,"finished":null,"holds":[]}',
+    );
+  });
+
   test("the data of a cluster whose restore has not completed is not a copy", () => {
     const [awaiting, loading] = [single(), single()];
     awaiting.apply({ kind: "recovery-step", id: "", step: { name: "await" } });

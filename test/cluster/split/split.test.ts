@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import { KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
 import { OK } from "../../../src/base/reply.ts";
+import type { Reply } from "../../../src/base/reply.ts";
 import type { MapChange } from "../../../src/machine/cluster-map.ts";
 import { changeMapOperation } from "../../../src/machine/moves/map-operations.ts";
 import { departureOf, moveOperation } from "../../../src/machine/moves/move-steps.ts";
@@ -279,6 +280,33 @@ suite("cluster/split", (test) => {
     world.pass(1_000);
     assert.ok(leave());
     rig.assertServes([1, 4], ["", "a", "b"]);
+  });
+
+  test("a commit needs both rounds of seals, and the second round must find every slot in place [X2]", () => {
+    const rig = new SplitWorld();
+    rig.prepare(1);
+    const group = rig.world.leader(0).core.group(1);
+    const write = group.write.bind(group);
+    /** Replaces one field in the report of group 1. */
+    const commitWith = (round: number, field: number, value: Reply): string => {
+      let seals = 0;
+      group.write = (operation, sink) => {
+        if (operation.kind !== "split-seal" || (seals += 1) !== round)
+          return write(operation, sink);
+        const resolve = (reply: Reply): void =>
+          sink.resolve((reply as Reply[]).map((old, index) => (index === field ? value : old)));
+        write(operation, { resolve });
+      };
+      return rig.split(1, "commit");
+    };
+    const [version, since, slots, isCrossing] = [0, 1, 2, 3];
+
+    assert.match(commitWith(1, version, 99), "group 1 has not confirmed its seal");
+    assert.match(commitWith(2, version, 99), "group 1 has not confirmed its seal");
+    assert.match(commitWith(2, since, 1e9), "not known to be on one side yet");
+    assert.match(commitWith(2, slots, ""), "hash slots are still moving");
+    assert.match(commitWith(2, isCrossing, 1), "group 1 is still sending hash slots");
+    assert.is(commitWith(1, slots, ""), "OK");
   });
 
   test("connections on the wrong side are listed, and only FORCE goes on without them", () => {
