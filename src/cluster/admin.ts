@@ -11,7 +11,7 @@ import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
 import { parseAbandon } from "../commands/paxos/paxos-abandon.ts";
-import { balanceReply } from "../commands/paxos/paxos-balance.ts";
+import { BALANCE } from "../admin/replies.ts";
 import { parsePrefer } from "../commands/paxos/paxos-prefer.ts";
 import { parseSplit } from "../commands/paxos/paxos-split.ts";
 import { REMOVE_SEVERAL } from "../commands/paxos/paxos.ts";
@@ -345,7 +345,7 @@ export class Admin {
     if (this.#context.routes.map.placement === undefined) return errors.NO_PLACEMENT;
     if (word === "") {
       const status = this.#balancer.status();
-      return status === null ? WAIT : balanceReply(status);
+      return status === null ? WAIT : BALANCE.encode(status);
     }
     task.isStarted = true;
     group.write(placementOperation({ kind: "balancing", on: word === "on" }), {

@@ -2,7 +2,7 @@
 import { HISTORY_WARNINGS } from "../base/history-query.ts";
 import { HISTORY_KINDS } from "../base/history-sink.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
-import { RESTORE_STATES } from "../commands/paxos/restore-status.ts";
+import { RESTORE_STATES } from "../admin/status.ts";
 import { PLACE_PHASES, TICKET_STATES } from "../machine/locks/lock-records.ts";
 
 type Schema = Readonly<Record<string, unknown>>;

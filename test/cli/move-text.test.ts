@@ -28,14 +28,23 @@ function viewOf(groups: number): ClusterView {
   };
 }
 
-function slotsOf(group: number, state: string, more: Partial<GroupSlots> = {}): GroupSlots {
+function slotsOf(
+  group: number,
+  state: GroupSlots["state"],
+  more: Partial<GroupSlots> = {},
+): GroupSlots {
   return { group, state, slots: 0, ranges: [], tenantSlots: {}, ...more };
 }
 
 suite("cli/move-text", (test) => {
   test("the status shows the balancer's work, its reasons and its warnings", () => {
     const actions = [{ ageMs: 180_000, action: "open group 2", reason: "node 4 is idle" }];
-    const balance = { state: "working", detail: "draining node 3", desiredNodes: 6, actions };
+    const balance = {
+      state: "working" as const,
+      detail: "draining node 3",
+      desiredNodes: 6,
+      actions,
+    };
     const layout = { groups: [], moves: [], balance: { ...balance, warnings: ["use hash tags"] } };
     const text = statusText(viewOf(1), layout);
 

@@ -6,7 +6,7 @@ import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
 import { namespaceOf } from "../../base/key-slots.ts";
 import { DEFAULT_NODE_CAPACITY } from "../../base/limits.ts";
 import { isError } from "../../base/reply.ts";
-import type { BalanceStatus } from "../../commands/paxos/paxos-balance.ts";
+import type { BalanceStatus } from "../../admin/replies.ts";
 import type { Outage } from "../../commands/paxos/paxos-status.ts";
 import { hasLeader } from "../../group/group.ts";
 import type { LoadReport } from "../../group/load-report.ts";

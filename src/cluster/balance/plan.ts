@@ -10,7 +10,7 @@
  * 5. Empty group 0 and the groups that the cluster no longer needs.
  * 6. Move slots from overloaded nodes, or to underused nodes.
  */
-import type { BalanceState } from "../../commands/paxos/paxos-balance.ts";
+import type { BalanceState } from "../../admin/replies.ts";
 import { foundedGroups, openMoves } from "../../machine/cluster-map.ts";
 import { hostsOf, isBalancing } from "../../machine/placement.ts";
 import { ownGroups, ownSlots } from "../../machine/split/sides.ts";

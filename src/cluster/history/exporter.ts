@@ -2,7 +2,7 @@
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { HistoryPort, HistoryStatus, SinkStatus } from "../../base/history-sink.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
-import type { HistoryHealth } from "../../commands/paxos/history-health.ts";
+import type { HistoryHealth } from "../../admin/status.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import { IGNORE_REPLY } from "../../group/request.ts";
 import { FEATURES } from "../../machine/feature-level.ts";

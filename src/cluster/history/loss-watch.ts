@@ -1,7 +1,7 @@
 /** Reports lost history events in the node's log and in its status [H1]. */
 import type { SinkProgress } from "../../base/history-sink.ts";
 import type { GroupId, Millis, WallMillis } from "../../base/ids.ts";
-import type { HistoryLoss } from "../../commands/paxos/history-health.ts";
+import type { HistoryLoss } from "../../admin/status.ts";
 import { countOrphaned } from "../../machine/history/progress.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { SinkLink } from "./sink-link.ts";

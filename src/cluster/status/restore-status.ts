@@ -1,5 +1,5 @@
 /** Reports whether a restore or abandon keeps this node from serving keys. */
-import type { RestoreStatus } from "../../commands/paxos/restore-status.ts";
+import type { RestoreStatus } from "../../admin/status.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 
 /**

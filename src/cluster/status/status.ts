@@ -1,7 +1,7 @@
 /** Builds the reply to PAXOS.STATUS from this node's view of the cluster. */
 import type { HistoryStatus } from "../../base/history-sink.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
-import type { HistoryHealth } from "../../commands/paxos/history-health.ts";
+import type { HistoryHealth } from "../../admin/status.ts";
 import type {
   GroupStatus,
   MemberNode,

@@ -1,32 +1,12 @@
-/** The state of the history in PAXOS.STATUS, and the findings that `paxlock status` derives from it. */
+/** The findings about the history that `paxlock status` derives from PAXOS.STATUS. */
+import type { NodeStatus } from "../../admin/status.ts";
 import { groupBy } from "../../base/group-by.ts";
-import type { Millis, NodeId } from "../../base/ids.ts";
+import type { NodeId } from "../../base/ids.ts";
 
 /** Lost events never return, so a warning without an end would hide later ones. */
 const LOSS_WARNING_MS = 86_400_000;
 
-export interface HistoryHealth {
-  /** The reason why events are not recorded or not exported, or an empty string. */
-  readonly failure: string;
-  /** The node's `--history-owners`. Empty if it names no sink. */
-  readonly owners: string;
-  readonly losses: readonly HistoryLoss[];
-}
-
-export interface HistoryLoss {
-  readonly sink: string;
-  /** The group or node that keeps the count. All replicas of a group report it. */
-  readonly source: string;
-  readonly events: number;
-  /** The time since the count last rose. */
-  readonly ageMs: Millis;
-}
-
-interface Report {
-  readonly node: NodeId;
-  readonly history?: HistoryHealth;
-  readonly sinkErrors?: readonly { readonly sink: string; readonly error: string }[];
-}
+type Report = Pick<NodeStatus, "node" | "history" | "sinkErrors">;
 
 /** Returns one sentence for each reason why events are not being stored now. */
 export function historyProblems(reports: readonly Report[]): string[] {

@@ -1,7 +1,8 @@
 /** PAXOS.ABANDON and its reply. `cluster/abandon/` executes the command on the leader of group 0. */
+import { ABANDON_PLAN, ABANDON_STATUS } from "../../admin/replies.ts";
 import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
 import { GROUPS_MAX } from "../../base/limits.ts";
-import type { ErrorReply, MapReply } from "../../base/reply.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { AbandonedGroup } from "../../machine/cluster-map.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import * as errors from "../error-replies.ts";
@@ -76,26 +77,23 @@ export function parseAbandon(args: readonly string[]): AbandonRequest | ErrorRep
 export function abandonPlanReply(
   { cluster, record, isNew, lengthens, hosts, unreachable, target, warnings }: AbandonPlan,
   { tokensAbove, years }: { readonly tokensAbove: string; readonly years: number },
-): MapReply {
+): Reply {
   const { group, stage, survivor, holdMs } = record;
   const repeated = lengthens ? "lengthen" : stage === "done" ? "none" : "continue";
-  return {
-    kind: "map",
-    entries: [
-      ["group", group],
-      ["action", isNew ? "abandon" : repeated],
-      ["cluster", cluster],
-      ["hosts", hosts],
-      ["unreachable", unreachable],
-      ["survivor", survivor === 0 ? null : survivor],
-      ["target", stage === "done" ? null : target],
-      ["hold-ms", holdMs],
-      ["tokens-above", tokensAbove],
-      ["headroom-years", years],
-      ["lost", lossText(record)],
-      ["warnings", warnings],
-    ],
-  };
+  return ABANDON_PLAN.encode({
+    group,
+    action: isNew ? "abandon" : repeated,
+    cluster,
+    hosts,
+    unreachable,
+    survivor: survivor === 0 ? null : survivor,
+    target: stage === "done" ? null : target,
+    holdMs,
+    tokensAbove,
+    headroomYears: years,
+    lost: lossText(record),
+    warnings,
+  });
 }
 
 export function abandonReply(
@@ -105,21 +103,18 @@ export function abandonReply(
     readonly tokensAbove: string;
     readonly freezeLeftMs: Millis;
   },
-): MapReply {
+): Reply {
   const { group, stage, survivor } = record;
   const { detail, tokensAbove, freezeLeftMs } = progress;
-  return {
-    kind: "map",
-    entries: [
-      ["group", group],
-      ["state", stage !== "done" ? "recovering" : freezeLeftMs > 0 ? "held" : "recovered"],
-      ["survivor", survivor === 0 ? null : survivor],
-      ["hold-ms", freezeLeftMs],
-      ["tokens-above", tokensAbove],
-      ["lost", `${lossText(record)}. ${freezeWarning(record)}`],
-      ["detail", detail],
-    ],
-  };
+  return ABANDON_STATUS.encode({
+    group,
+    state: stage !== "done" ? "recovering" : freezeLeftMs > 0 ? "held" : "recovered",
+    survivor: survivor === 0 ? null : survivor,
+    holdMs: freezeLeftMs,
+    tokensAbove,
+    lost: `${lossText(record)}. ${freezeWarning(record)}`,
+    detail,
+  });
 }
 
 function lossText({ survivor, survivorIndex, knownIndex }: AbandonedGroup): string {

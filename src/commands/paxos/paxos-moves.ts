@@ -2,11 +2,13 @@
  * PAXOS.GROUPS, PAXOS.MOVE, PAXOS.MOVES and PAXOS.CANCEL. These commands only read or change the cluster map. The
  * group leaders then carry out the changes, see `cluster/README.md`.
  */
+import type { GroupLayout, MoveProgress } from "../../admin/replies.ts";
+import { GROUPS, MOVES } from "../../admin/replies.ts";
 import { HASH_SLOTS, hashSlot } from "../../base/hash-slot.ts";
 import type { GroupId } from "../../base/ids.ts";
 import { KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import { GROUPS_MAX, MOVE_PARTS_MAX } from "../../base/limits.ts";
-import type { ErrorReply, MapReply, Reply } from "../../base/reply.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import type { ClusterMap, MapChange, Move, MoveRequest } from "../../machine/cluster-map.ts";
 import { foundedGroups, leftFor } from "../../machine/cluster-map.ts";
@@ -65,7 +67,7 @@ function inUse(server: ServerPort): KeySlots {
 
 function planGroups(args: readonly string[], server: ServerPort): Plan {
   const [, text, option, ...rest] = args;
-  if (text === undefined) return show((map) => groupsReply(map, server));
+  if (text === undefined) return show((map) => GROUPS.encode(layoutOf(map, server)));
   const count = numberIn(text, 1, GROUPS_MAX);
   if (count === null) return answer(errors.outOfBounds("the number of groups", 1, GROUPS_MAX));
   if (option === undefined) return change({ kind: "groups", count, spread: null }, () => OK);
@@ -79,28 +81,25 @@ function planGroups(args: readonly string[], server: ServerPort): Plan {
   return change({ kind: "groups", count, spread }, (id) => id);
 }
 
-function groupsReply(map: ClusterMap, server: ServerPort): Reply {
+function layoutOf(map: ClusterMap, server: ServerPort): GroupLayout[] {
   const tenants = [...server.slots.tenantDatabases()];
   const length = Math.max(map.openGroups, foundedGroups(map));
   const ids = Array.from({ length }, (_, group) => group);
   return ids
     .filter((group) => !isRetiredGroup(map, group))
-    .map((group): MapReply => {
+    .map((group): GroupLayout => {
       const owned = server.slots.ownedBy(group);
       const shared = owned.inNamespace(0);
       const ofTenants = tenants.map(([name, db]) => [name, owned.sizeIn(namespaceOf(db))] as const);
       const opened = group < server.groups ? "serving" : "founding";
       const closed = owned.size > 0 ? "emptying" : "closed";
       return {
-        kind: "map",
-        entries: [
-          ["group", group],
-          ["state", group < map.openGroups ? opened : closed],
-          ["slots", shared.size],
-          ["ranges", [...shared.ranges()].map(([first, end]) => [first, end - 1])],
-          ["tenant-slots", { kind: "map", entries: ofTenants.filter(([, slots]) => slots > 0) }],
-          ...(map.placement === undefined ? [] : [["hosts", hostsOf(map, group)] as const]),
-        ],
+        group,
+        state: group < map.openGroups ? opened : closed,
+        slots: shared.size,
+        ranges: [...shared.ranges()].map(([first, end]) => [first, end - 1]),
+        tenantSlots: new Map(ofTenants.filter(([, slots]) => slots > 0)),
+        ...(map.placement === undefined ? {} : { hosts: hostsOf(map, group) }),
       };
     });
 }
@@ -216,29 +215,26 @@ function sourcesOf(move: Move, server: ServerPort): GroupId[] {
   );
 }
 
-function moveReply(move: Move, nowMs: number, from: readonly GroupId[]): MapReply {
+function progressOf(move: Move, nowMs: number, from: readonly GroupId[]): MoveProgress {
   const { id, subject, to, state, counted, arrived, beganMs, endedMs } = move;
   return {
-    kind: "map",
-    entries: [
-      ["id", id],
-      ["subject", subject],
-      ["from", from],
-      ["to", "group" in to ? to.group : null],
-      ["state", state],
-      ["slots", new KeySlots(counted).size],
-      ["arrived", arrived],
-      ["elapsed-ms", Math.max(0, Math.round((endedMs === 0 ? nowMs : endedMs) - beganMs))],
-      ["longest-pause-ms", move.longestPauseMs],
-      ["reason", move.reason],
-    ],
+    id,
+    subject,
+    from,
+    to: "group" in to ? to.group : null,
+    state,
+    slots: new KeySlots(counted).size,
+    arrived,
+    elapsedMs: Math.max(0, Math.round((endedMs === 0 ? nowMs : endedMs) - beganMs)),
+    longestPauseMs: move.longestPauseMs,
+    reason: move.reason,
   };
 }
 
 function planMoves(server: ServerPort): Plan {
   return show(({ moves }) => {
     const nowMs = Number(server.wallMicroseconds() / 1000n);
-    return moves.map((move) => moveReply(move, nowMs, sourcesOf(move, server)));
+    return MOVES.encode(moves.map((move) => progressOf(move, nowMs, sourcesOf(move, server))));
   });
 }
 

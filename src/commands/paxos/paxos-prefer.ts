@@ -1,7 +1,8 @@
 /** PAXOS.PREFER: its arguments and its reply. `cluster/leaders/preference-policy.ts` executes it. */
+import { PREFERENCE } from "../../admin/replies.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { NODE_ID_MAX } from "../../base/limits.ts";
-import type { ErrorReply, MapReply } from "../../base/reply.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { LeaderPreference } from "../../machine/cluster-map.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { isWord, parseInteger } from "../arguments.ts";
@@ -28,8 +29,8 @@ export function parsePrefer([, word, ...names]: readonly string[]): PreferReques
   return invalid === undefined ? { kind: "set", nodes, zones: [] } : errors.notANodeId(invalid);
 }
 
-export function preferenceReply({ nodes, zones }: LeaderPreference): MapReply {
-  return { kind: "map", entries: Object.entries({ nodes, zones }) };
+export function preferenceReply(preference: LeaderPreference): Reply {
+  return PREFERENCE.encode(preference);
 }
 
 export const preferSpec: CommandSpec = {

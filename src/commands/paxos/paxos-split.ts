@@ -1,7 +1,9 @@
 /** PAXOS.SPLIT and its reply. `cluster/split/` executes the command on the leader of group 0. */
+import type { SplitProgress } from "../../admin/replies.ts";
+import { SPLIT } from "../../admin/replies.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { NODE_ID_MAX, TENANTS_MAX } from "../../base/limits.ts";
-import type { ErrorReply, MapReply, Reply } from "../../base/reply.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { ForeignPart } from "../../machine/cluster-map.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { isWord, parseInteger } from "../arguments.ts";
@@ -25,27 +27,9 @@ export type SplitOrder =
   | ({ readonly kind: "check" } & SplitRequest);
 
 /** A client connection to a node that will not serve its keys after the split. */
-export interface WrongSideConnection {
-  readonly node: NodeId;
-  readonly address: string;
-  readonly user: string;
-  /** The name from CLIENT SETNAME, or an empty string. */
-  readonly name: string;
-}
+export type WrongSideConnection = SplitProgress["connections"][number];
 
-export interface SplitStatus extends SplitRequest {
-  /** `planned` and `done` occur only in the reply to CHECK, and `none` only without it. */
-  readonly stage: "none" | "planned" | "preparing" | "ready" | "committed" | "done";
-  /** The current step, or the reason for waiting. */
-  readonly detail: string;
-  /** The id of the cluster that replies. */
-  readonly cluster: string;
-  /** The number of connections on the wrong side. `connections` lists some of them for each node. */
-  readonly wrongSide: number;
-  readonly connections: readonly WrongSideConnection[];
-  /** The nodes whose connections are unknown. */
-  readonly silent: readonly NodeId[];
-  /** The clusters on the other side of earlier splits. */
+export interface SplitStatus extends Omit<SplitProgress, "others"> {
   readonly others: readonly Omit<ForeignPart, "groups" | "users">[];
 }
 
@@ -81,22 +65,11 @@ function parseNode(text: string): NodeId | ErrorReply {
 }
 
 export function splitReply(status: SplitStatus): Reply {
-  const { stage, detail, nodes, tenants, cluster, wrongSide, silent } = status;
-  return map({
-    ...{ stage, detail, nodes, tenants, cluster, "wrong-side": wrongSide, silent },
-    connections: status.connections.map((connection) => map({ ...connection })),
-    others: status.others.map((other) =>
-      map({
-        ...{ cluster: other.cluster, nodes: other.nodes, addresses: other.addresses },
-        ...{ tenants: other.tenants, "default-databases": Number(other.namespaces.includes(0)) },
-        ...(other.tlsAddresses && { "tls-addresses": other.tlsAddresses }),
-      }),
-    ),
-  });
-}
-
-function map(fields: Readonly<Record<string, Reply>>): MapReply {
-  return { kind: "map", entries: Object.entries(fields) };
+  const others = status.others.map((other) => ({
+    ...other,
+    hasDefaultDatabases: other.namespaces.includes(0),
+  }));
+  return SPLIT.encode({ ...status, others });
 }
 
 export const splitSpec: CommandSpec = {

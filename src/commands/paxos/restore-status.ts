@@ -1,17 +1,7 @@
 /** How a node reports that a restore or abandon keeps it from serving keys. */
-import type { Millis } from "../../base/ids.ts";
+import type { RestoreStatus } from "../../admin/status.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK, status } from "../../base/reply.ts";
-
-/** The states in which a cluster rejects commands on keys because of a restore or abandon. */
-export const RESTORE_STATES = ["awaiting", "loading", "held"] as const;
-
-export interface RestoreStatus {
-  /** `awaiting` means that the node runs with `--bootstrap restore`, and no restore has begun. */
-  readonly state: (typeof RESTORE_STATES)[number];
-  /** The longest remaining freeze of the node's groups. A follower may report up to five seconds too much. */
-  readonly holdMs: Millis;
-}
 
 /** A restore does not fail the health check, because the operator must be able to reach the cluster. */
 export function healthyReply(recovery: RestoreStatus | null): Reply {

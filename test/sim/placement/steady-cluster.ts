@@ -7,7 +7,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
 import { IMBALANCE } from "../../../src/cluster/balance/slot-moves.ts";
-import type { BalanceStatus } from "../../../src/commands/paxos/paxos-balance.ts";
+import type { BalanceStatus } from "../../../src/admin/replies.ts";
 import { DEFAULT_TIMINGS } from "../../../src/group/timings.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { hostsOf, placementVersion } from "../../../src/machine/placement.ts";
