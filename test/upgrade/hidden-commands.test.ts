@@ -37,7 +37,7 @@ const JSON_WRITERS = [
   "machine/locks/pops/elements.ts",
   "machine/member-directories.ts",
   ...["map-operations", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),
-  ...["recovery-state", "steps"].map((name) => `machine/restore/${name}.ts`),
+  ...["restore-state", "steps"].map((name) => `machine/restore/${name}.ts`),
   ...["seed", "steps"].map((name) => `machine/split/${name}.ts`),
 ];
 
