@@ -1125,14 +1125,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "abandoning a group gives the slots of live groups a second owner",
-    file: "cluster/abandon/recovery-round.ts",
+    file: "cluster/abandon/abandon-round.ts",
     find: "ownSlots(this.#map).without(owned)",
     replace: "ownSlots(this.#map)",
     scenario: { file: "cluster/abandon/abandon.test.ts", title: "stays with its new owner" },
   },
   {
     title: "abandoning a group prefers an old packet to the survivor's state",
-    file: "cluster/abandon/recovery-round.ts",
+    file: "cluster/abandon/abandon-round.ts",
     find: "report?.taken[from] === number",
     replace: "false",
     scenario: {
