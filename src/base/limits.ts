@@ -30,13 +30,22 @@ export const WINDOW_ENTRIES = 8;
  */
 export const RELAY_INTERVAL_MS = 4;
 
+/** Under continuous load, those followers lag by this interval instead. Waking a node costs more than a small entry. */
+export const BUSY_RELAY_INTERVAL_MS = 20;
+
 /**
  * A smaller batch waits while another entry is in flight and not overdue. An entry costs the cluster as much CPU time
- * as about forty operations.
+ * as about eighty operations.
  */
-export const GATHERED_OPERATIONS = 64;
+export const GATHERED_OPERATIONS = 512;
 
-/** Batches wait for more operations only if the best commit time is within this limit, which caps the added latency. */
+/**
+ * Batches also wait behind an entry with this many operations, whatever the best commit time. A shortage of CPU time
+ * slows commits down, and sending smaller entries would make it worse.
+ */
+export const BUSY_ENTRY_OPERATIONS = 16;
+
+/** Under light load, batches wait only if the best commit time is within this limit, which caps the added latency. */
 export const GATHERING_ENTRY_MS_MAX = 1.5;
 
 /** From this many groups on, followers apply small entries in batches: see `replica/commit-lag.ts`. */

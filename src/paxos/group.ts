@@ -379,10 +379,10 @@ export class PaxosGroup {
 
   /**
    * Sends the next batch to the followers that a thrifty leader skips: all chosen entries, and entries that have
-   * been pending since the previous call.
+   * been pending since the previous call. With `mayDefer`, a busy leader sends nothing unless an entry is overdue.
    */
-  relay(): void {
-    if (this.#state.kind === "leader") this.#state.leadership.relay();
+  relay(mayDefer = false): void {
+    if (this.#state.kind === "leader") this.#state.leadership.relay(mayDefer);
   }
 
   /** Reports that all `persist` effects up to `mark` are durable. */

@@ -148,10 +148,15 @@ export class Leadership {
     return this.#isThrifty && this.#relayedIndex < this.#nextIndex - 1;
   }
 
-  /** Sends the spared members all chosen entries, and all entries that have been pending since the previous call. */
-  relay(): void {
-    this.#relayedIndex = Math.max(this.#log.chosen, this.#seenIndex);
+  /**
+   * Sends the spared members all chosen entries, and all entries that have been pending since the previous call. With
+   * `mayDefer`, nothing is sent while new proposals keep arriving and none is overdue.
+   */
+  relay(mayDefer: boolean): void {
+    const seenBefore = this.#seenIndex;
     this.#seenIndex = this.#nextIndex - 1;
+    if (mayDefer && this.#seenIndex > seenBefore && this.#log.chosen >= seenBefore) return;
+    this.#relayedIndex = Math.max(this.#log.chosen, seenBefore);
     for (const member of this.#spared.keys()) this.#sendThrough(member, this.#relayedIndex);
   }
 

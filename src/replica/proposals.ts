@@ -15,6 +15,7 @@
 import { present } from "../base/assert.ts";
 import type { Millis, LogIndex, WallMillis } from "../base/ids.ts";
 import {
+  BUSY_ENTRY_OPERATIONS,
   ENTRY_BYTES_MAX,
   ENTRY_OPERATIONS_MAX,
   GATHERED_OPERATIONS,
@@ -97,11 +98,13 @@ export class Proposals {
   }
 
   /**
-   * True if the waiting batch should keep filling until the entry in flight commits: it is small and commits are fast.
+   * True if the waiting batch should keep filling until the entry in flight commits: it is small, and commits are fast
+   * or the load is high.
    */
   get shouldGather(): boolean {
     const operations = this.#waiting[0]?.operations.length ?? 0;
     if (this.#waiting.length > 1 || operations >= GATHERED_OPERATIONS) return false;
+    if ((this.#inFlight[0]?.batch.operations.length ?? 0) >= BUSY_ENTRY_OPERATIONS) return true;
     return this.#fastestMs <= GATHERING_ENTRY_MS_MAX;
   }
 

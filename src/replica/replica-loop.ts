@@ -9,7 +9,7 @@
  * The disk commit starts before entries are applied, so the disk and the CPU work in parallel.
  */
 import { present, unreachable } from "../base/assert.ts";
-import { RELAY_INTERVAL_MS } from "../base/limits.ts";
+import { BUSY_RELAY_INTERVAL_MS, RELAY_INTERVAL_MS } from "../base/limits.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { CheckpointSchedule } from "./checkpoint-schedule.ts";
 import type { DiskQueue, Marks } from "./disk-queue.ts";
@@ -41,6 +41,8 @@ export class ReplicaLoop {
   readonly #awaited = new Set<GroupReplica>();
   /** The groups with entries that were sent to only a majority. A timer relays them to the remaining followers. */
   readonly #relaying = new Set<GroupReplica>();
+  /** When all groups last had to relay their entries. */
+  #relayedMs = -Infinity;
   #scheduled = false;
 
   constructor(context: PeerContext, parts: TurnParts) {
@@ -118,8 +120,11 @@ export class ReplicaLoop {
     this.#relaying.add(group);
     if (!isFirst) return;
     this.#context.scheduler.after(RELAY_INTERVAL_MS, () => {
+      const nowMs = this.#context.clock.monotonicMs();
+      const mayDefer = nowMs - this.#relayedMs < BUSY_RELAY_INTERVAL_MS;
+      if (!mayDefer) this.#relayedMs = nowMs;
       for (const each of this.#relaying) {
-        each.paxos.relay();
+        each.paxos.relay(mayDefer);
         this.list(each);
       }
       this.#relaying.clear();

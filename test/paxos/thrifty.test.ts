@@ -46,6 +46,32 @@ suite("paxos/thrifty", (test) => {
     assert.not.ok(node.mustRelay);
   });
 
+  test("a busy leader defers relaying until its proposals pause", () => {
+    const node = sparing3();
+    for (const index of [2, 3]) {
+      node.propose(value("b"));
+      node.relay(true);
+      assert.equal(accepts(node), [`${index}→2`]);
+      votes(node, 2, index);
+      assert.ok(node.mustRelay);
+    }
+
+    node.relay(true);
+
+    assert.equal(accepts(node), ["2→3!", "3→3!"]);
+    assert.not.ok(node.mustRelay);
+  });
+
+  test("a busy leader does not defer relaying an overdue proposal", () => {
+    const node = sparing3();
+    for (const text of ["b", "c"]) {
+      node.propose(value(text));
+      node.relay(true);
+    }
+
+    assert.equal(accepts(node), ["2→2", "3→2", "2→3"]);
+  });
+
   test("an overdue proposal goes to all followers, and the one that commits it gets later proposals", () => {
     const node = sparing3();
     node.propose(value("b"));

@@ -1,7 +1,12 @@
 /** Several open entries of one group: how many, and what becomes of those whose predecessor was lost. */
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import { GATHERED_OPERATIONS, RELAY_INTERVAL_MS, WINDOW_ENTRIES } from "../../src/base/limits.ts";
+import {
+  BUSY_ENTRY_OPERATIONS,
+  GATHERED_OPERATIONS,
+  RELAY_INTERVAL_MS,
+  WINDOW_ENTRIES,
+} from "../../src/base/limits.ts";
 import type { Proposal } from "../../src/machine/entry.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
@@ -100,6 +105,25 @@ suite("replica/pipelining", (test) => {
     assert.equal(openWith(1, 1), [1, 2, 3, 4]);
     assert.equal(openWith(0, 2), [1, 1, 1, 2]);
     assert.equal(openWith(1, 150), [1, 2, 3, 4]);
+  });
+
+  test("on slow links, a write waits behind a large entry only until that entry is overdue", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    world.pass(1_000);
+    world.linkMs = 10;
+    const leader = world.leader(0);
+    const { paxos } = leader.group(0);
+    world.answered(leader.write(0, append("x")));
+    const first = paxos.nextIndex;
+
+    for (const count of [BUSY_ENTRY_OPERATIONS, 1]) {
+      for (let done = 0; done < count; done += 1) leader.write(0, append("x"));
+      world.scheduler.settle();
+    }
+
+    assert.is(paxos.nextIndex, first + 1);
+    world.pass(2 * RELAY_INTERVAL_MS);
+    assert.equal([paxos.chosenIndex, paxos.nextIndex], [first - 1, first + 2]);
   });
 
   for (const fault of ["dies", "has a disk that hangs"]) {
