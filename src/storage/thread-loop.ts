@@ -7,6 +7,7 @@ import {
   CLOSE,
   IDLE,
   LENGTH_WORD,
+  NEW_BUFFER_WORD,
   REQUEST_WORD,
   WRITE,
   type ThreadData,
@@ -44,9 +45,8 @@ export function serveRequests(work: Work): void {
     const request = Atomics.exchange(control, REQUEST_WORD, IDLE);
     if (request === CLOSE) break;
     if (request !== WRITE) continue;
-    for (;;) {
-      const received = receiveMessageOnPort(buffers);
-      if (received === undefined) break;
+    if (Atomics.exchange(control, NEW_BUFFER_WORD, 0) === 1) {
+      const received = present(receiveMessageOnPort(buffers), "the new buffer was sent");
       shared = received.message as Uint8Array<ArrayBuffer>;
     }
     const length = Atomics.load(control, LENGTH_WORD);

@@ -15,7 +15,9 @@ export const SEGMENT_WORD = 2;
 export const POSITION_WORD = 3;
 /** 1 while the thread is working. At process exit, `WorkThread` waits until it is 0. */
 export const BUSY_WORD = 4;
-export const CONTROL_WORDS = 5;
+/** 1 if a new shared buffer is waiting in `ThreadData.buffers`. */
+export const NEW_BUFFER_WORD = 5;
+export const CONTROL_WORDS = 6;
 
 /** Values of the request word. */
 export const IDLE = 0;

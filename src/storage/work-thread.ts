@@ -10,6 +10,7 @@ import {
   CLOSE,
   CONTROL_WORDS,
   LENGTH_WORD,
+  NEW_BUFFER_WORD,
   POSITION_WORD,
   REQUEST_WORD,
   SEGMENT_WORD,
@@ -117,6 +118,7 @@ export class WorkThread {
     const buffer = this.bytes.buffer();
     if (buffer.buffer !== this.#sentBuffer) {
       buffers.postMessage(buffer);
+      Atomics.store(this.#control, NEW_BUFFER_WORD, 1);
       this.#sentBuffer = buffer.buffer;
     }
     Atomics.store(this.#control, LENGTH_WORD, this.bytes.length);
