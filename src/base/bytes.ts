@@ -241,6 +241,8 @@ export class ByteReader {
   #position = 0;
   #end: number;
   #failed = false;
+  /** The last result of {@link repeatedText} and its position, indexed by the low bits of its length. */
+  #recent: ({ readonly start: number; readonly text: string } | undefined)[] | null = null;
 
   /** `toText` may be a faster way to do what {@link latin1} does. */
   constructor(bytes: Uint8Array, toText: typeof latin1 = latin1) {
@@ -358,6 +360,36 @@ export class ByteReader {
     return this.#latin1(this.#bytes, start, start + length);
   }
 
+  /**
+   * Like {@link text}, for a value that tends to recur in one input, such as a script's SHA-1. Reusing the earlier
+   * string saves creating and hashing a new one.
+   */
+  repeatedText(): string {
+    const length = this.varint();
+    if (length === 0 || !this.#has(length)) return "";
+    const start = this.#position;
+    this.#position = start + length;
+    const recent = (this.#recent ??= new Array<undefined>(RECENT_TEXTS));
+    const known = recent[length % RECENT_TEXTS];
+    if (known?.text.length === length && this.#isSame(known.start, start, length))
+      return known.text;
+    const text = this.#latin1(this.#bytes, start, start + length);
+    recent[length % RECENT_TEXTS] = { start, text };
+    return text;
+  }
+
+  #isSame(first: number, second: number, length: number): boolean {
+    const view = this.#view;
+    let at = 0;
+    for (; at + 4 <= length; at += 4) {
+      if (view.getInt32(first + at, true) !== view.getInt32(second + at, true)) return false;
+    }
+    for (; at < length; at += 1) {
+      if (view.getUint8(first + at) !== view.getUint8(second + at)) return false;
+    }
+    return true;
+  }
+
   /** The next `length` bytes as a view into the input, without a copy. */
   bytes(length: number): Uint8Array {
     if (!this.#has(length)) return EMPTY;
@@ -383,6 +415,8 @@ export class ByteReader {
     return false;
   }
 }
+
+const RECENT_TEXTS = 16;
 
 const EMPTY = new Uint8Array(0);
 

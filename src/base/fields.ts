@@ -43,7 +43,7 @@ export function readFlag(reader: ByteReader): boolean {
 export function writeFlags(writer: ByteWriter, flags: readonly boolean[]): void {
   assert(flags.length <= 8, "flags fit into a byte");
   let bits = 0;
-  for (const [index, flag] of flags.entries()) if (flag) bits |= 1 << index;
+  for (let index = 0; index < flags.length; index++) if (flags[index] === true) bits |= 1 << index;
   writer.u8(bits);
 }
 

@@ -125,7 +125,7 @@ const ROWS: {
       const operation = readOperation(reader, reader.u8());
       if (operation === null || floor < 0 || deadlineMs < 0) reader.fail();
       if (operation === null || (read && isWrite(operation))) reader.fail();
-      const client = purpose === "client-write" ? reader.text() : undefined;
+      const client = purpose === "client-write" ? reader.repeatedText() : undefined;
       if (operation === null || reader.failed()) return null;
       const kind = "forward";
       // Two literals, because a spread is slow.

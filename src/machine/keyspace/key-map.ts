@@ -2,7 +2,7 @@
  * A hash map from keys to items that grows without long pauses and produces little garbage.
  *
  * A JavaScript `Map` rehashes all keys at once, which takes 74 ms at a million keys and recurs under high
- * turnover (see `base/sequence-map.ts`). This map is split into shards that grow independently. Each shard
+ * turnover (see `base/sequence-map.ts`). A large map is split into parts that grow independently. Each part
  * uses linear probing:
  *
  *     table    hash entry │ 0 · │ hash entry │ …      only numbers, so the garbage collector skips it
@@ -15,11 +15,17 @@
 const PART_BITS = 6;
 const PARTS = 1 << PART_BITS;
 
+/** A smaller map has one part. With 64 parts, almost every lookup misses the CPU cache several times. */
+const SPLIT_KEYS = 8_192;
+
 /** The hash of a free place. */
 const FREE = 0;
 
 /** A power of two. */
 const PLACES_MIN = 8;
+
+/** A part of this size never shrinks, so that a batch of short-lived locks does not resize it twice. */
+const KEPT_PLACES = 1_024;
 
 /** The end of the list of gaps. */
 const NO_GAP = -1;
@@ -33,8 +39,8 @@ export function seedKeyMaps(seed: number): void {
 
 export class KeyMap<V> {
   readonly #seed = nextSeed;
-  /** None until the first key comes: most databases of most groups stay empty. */
-  #parts: (Part<V> | undefined)[] = [];
+  /** Empty until the first key is added, because most databases of most groups are never used. */
+  #parts: Part<V>[] = [];
   #size = 0;
   /** The key that was asked for last, or came last: one operation asks for the same up to nine times. */
   #lastKey: string | null = null;
@@ -53,7 +59,10 @@ export class KeyMap<V> {
 
   /** Adds a key that is not in the map. */
   add(key: string, value: V): void {
-    if (this.#parts.length === 0) this.#parts = new Array<undefined>(PARTS).fill(undefined);
+    if (this.#parts.length === 0) this.#parts = [new Part()];
+    else if (this.#size === SPLIT_KEYS && this.#parts.length === 1) {
+      this.#parts = this.#partOf(key).split();
+    }
     this.#partOf(key).add(this.#lastHash, key, value);
     this.#size += 1;
     this.#lastValue = value;
@@ -72,7 +81,7 @@ export class KeyMap<V> {
       this.#lastKey = key;
       this.#lastHash = hashOf(key, this.#seed);
     }
-    return (this.#parts[this.#lastHash & (PARTS - 1)] ??= new Part());
+    return this.#parts[this.#lastHash & (this.#parts.length - 1)] as Part<V>;
   }
 }
 
@@ -123,7 +132,20 @@ class Part<V> {
     }
     table[free * 2] = FREE;
     this.#size -= 1;
-    if (mask > 16 * PLACES_MIN && this.#size * 8 <= mask) this.#shrink();
+    if (mask > KEPT_PLACES && this.#size * 8 <= mask) this.#shrink();
+  }
+
+  /** Distributes the keys over {@link PARTS} new parts. */
+  split(): Part<V>[] {
+    const parts = Array.from({ length: PARTS }, () => new Part<V>());
+    for (let at = 0; at < this.#table.length; at += 2) {
+      const hash = this.#table[at] as number;
+      if (hash === FREE) continue;
+      const entry = this.#table[at + 1] as number;
+      const part = parts[hash & (PARTS - 1)] as Part<V>;
+      part.add(hash, this.#entries[entry] as string, this.#entries[entry + 1] as V);
+    }
+    return parts;
   }
 
   /** The place of a key, or a free one. */

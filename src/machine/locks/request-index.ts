@@ -1,22 +1,34 @@
 /**
- * Indexes holders or waiters by request number, so that a node can look up or withdraw its requests. The index is
- * sharded like `KeyMap`, because growing a Map with a million entries causes a long pause.
+ * Indexes holders or waiters by request number, so that a node can look up or withdraw its requests.
+ *
+ * Most records are short-lived and never leave a small ring, which is much faster than a Map. Older records move to
+ * Maps that are sharded, because growing one Map with a million entries causes a long pause.
  */
 interface HasRequest {
   readonly row: number;
   readonly request: number;
 }
 
-/** Must be a power of two. */
+/** Both must be powers of two. */
 const SHARDS = 64;
+const RING_SIZE = 512;
 
 type Entry<T> = T | readonly T[];
 
 export class RequestIndex<T extends HasRequest> {
+  #ring: (T | undefined)[] | null = null;
   readonly #shards: Map<number, Entry<T>>[] = [];
 
   /** Several records can have the same number: the holders of one LOCK.ACQUIREALL, or requests of different nodes. */
   add(item: T): void {
+    const ring = (this.#ring ??= new Array<T | undefined>(RING_SIZE).fill(undefined));
+    const position = item.request & (RING_SIZE - 1);
+    const displaced = ring[position];
+    ring[position] = item;
+    if (displaced !== undefined) this.#addToShard(displaced);
+  }
+
+  #addToShard(item: T): void {
     while (this.#shards.length < SHARDS) this.#shards.push(new Map());
     const shard = this.#shards[item.request & (SHARDS - 1)] as Map<number, Entry<T>>;
     const known = shard.get(item.request);
@@ -26,6 +38,12 @@ export class RequestIndex<T extends HasRequest> {
 
   /** The record must be in the index. */
   remove(item: T): void {
+    const position = item.request & (RING_SIZE - 1);
+    if (this.#ring?.[position] === item) this.#ring[position] = undefined;
+    else this.#removeFromShard(item);
+  }
+
+  #removeFromShard(item: T): void {
     const shard = this.#shards[item.request & (SHARDS - 1)] as Map<number, Entry<T>>;
     const known = shard.get(item.request);
     if (known === item) {
@@ -40,8 +58,10 @@ export class RequestIndex<T extends HasRequest> {
 
   /** Returns all records with this request number, ordered by row id. */
   of(request: number): T[] {
-    const known = this.#shards[request & (SHARDS - 1)]?.get(request);
-    return listOf(known).sort((a, b) => a.row - b.row);
+    const found = listOf(this.#shards[request & (SHARDS - 1)]?.get(request));
+    const recent = this.#ring?.[request & (RING_SIZE - 1)];
+    if (recent?.request === request) found.push(recent);
+    return found.sort((a, b) => a.row - b.row);
   }
 }
 

@@ -94,6 +94,9 @@ export const text: Field<string> = {
   read: (reader) => reader.text(),
 };
 
+/** Like {@link text}, for a value that many operations of one log entry share. */
+const repeatedText: Field<string> = { ...text, read: (reader) => reader.repeatedText() };
+
 /** A string of at most `bytesMax` bytes. `name` describes the string in the LIMIT error. */
 export function limitedText(name: string, bytesMax: number): Field<string> {
   return {
@@ -210,7 +213,7 @@ export function listOf<Item>(field: Field<Item>): Field<readonly Item[]> {
 /** Identifies a client request across the cluster. The outcome of a wait is sent to its node. */
 export const ASKER = {
   /** A connection gets a session id with its first request that needs one. */
-  session: text,
+  session: repeatedText,
   /** The client's node. It is 0 in a script, because a script never waits. */
   node,
   /** The node's boot counter. */
@@ -218,5 +221,5 @@ export const ASKER = {
   /** The number of the request. It increases within one boot of the node. */
   request: varint,
   /** The client's address. If the log entry names the client, its whole identity replaces this field: see `askerIn`. */
-  address: text,
+  address: repeatedText,
 };

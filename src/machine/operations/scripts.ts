@@ -62,7 +62,7 @@ export const EVAL = defineOperation({
     },
     read(reader) {
       const index = db.read(reader);
-      const sha = reader.text();
+      const sha = reader.repeatedText();
       const body = scriptOrNull.read(reader);
       const names = texts.read(reader);
       const args = texts.read(reader);

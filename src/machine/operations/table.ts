@@ -159,8 +159,14 @@ for (const definition of Object.values<Definition<Operation>>(TABLE)) {
   }
 }
 
+/** Each request looks its definition up several times in a row. */
+let lastDefinition: Definition<Operation> = GUARD;
+
 export function definitionOf({ kind }: Operation): Definition<Operation> {
-  return present(BY_KIND.get(kind), "every kind of operation has a definition");
+  if (lastDefinition.kind !== kind) {
+    lastDefinition = present(BY_KIND.get(kind), "every kind of operation has a definition");
+  }
+  return lastDefinition;
 }
 
 /** Runs an operation at the current time of the keyspace. */
