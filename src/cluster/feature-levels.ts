@@ -1,10 +1,15 @@
 /** Raises the groups to a feature level on request. An idle group would otherwise wait for its next log entry. */
 import type { GroupId } from "../base/ids.ts";
-import type { ErrorReply } from "../base/reply.ts";
+import type { ErrorReply, Reply } from "../base/reply.ts";
+import { OK } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
 import type { Group } from "../group/group.ts";
 import { NO_OP } from "../group/no-op.ts";
 import type { NodeContext } from "../router/node-context.ts";
+import type { AdminRequest } from "./admin-request.ts";
+import { forwardToLeader, isMember, markStarted } from "./admin-request.ts";
+import type { Task } from "./task.ts";
+import { nextTick } from "./task.ts";
 
 export class FeatureLevels {
   readonly #context: NodeContext;
@@ -37,11 +42,26 @@ export class FeatureLevels {
     );
   }
 
-  /** Returns the reason why the upgrade to this node's release cannot be confirmed now, or null. */
-  confirmationError(): ErrorReply | null {
-    const level = this.#context.catalog.releaseLevel;
-    if (this.#context.group(0).summary.level >= level) return null;
-    return this.#releaseError("PAXOS.UPGRADE", level);
+  /** Runs PAXOS.UPGRADE. The leader of group 0 logs the new level there, which lets the other groups follow. */
+  *confirmUpgrade(request: AdminRequest): Task<Reply> {
+    const context = this.#context;
+    const { groups, outbound } = context;
+    const { releaseLevel } = context.catalog;
+    const group = context.group(0);
+    for (; ; yield* nextTick()) {
+      if (!isMember(context, context.self)) return errors.NO_MEMBER;
+      if (group.summary.level < releaseLevel) {
+        const error = request.isStarted ? null : this.#releaseError("PAXOS.UPGRADE", releaseLevel);
+        if (error !== null) return error;
+        if (group.hosted?.isLeader !== true) {
+          forwardToLeader(context, request, group);
+          continue;
+        }
+        outbound.pin.release(releaseLevel);
+      }
+      if (this.raise(groups, releaseLevel)) return OK;
+      markStarted(context, request, group);
+    }
   }
 
   #releaseError(subject: string, level: number): ErrorReply | null {

@@ -24,6 +24,7 @@ import { startTicker } from "../base/ticker.ts";
 import { AbandonCommand } from "../cluster/abandon/abandon-command.ts";
 import { CounterMarks } from "../cluster/abandon/counter-marks.ts";
 import { AbandonPolicy } from "../cluster/abandon/abandon-policy.ts";
+import type { AskNode } from "../cluster/admin-request.ts";
 import { AddressPolicy } from "../cluster/members/address-policy.ts";
 import { ActivityMeter } from "../cluster/status/activity.ts";
 import { Admin } from "../cluster/admin.ts";
@@ -45,7 +46,6 @@ import { PreferencePolicy } from "../cluster/leaders/preference-policy.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
 import { RestoreGate } from "../cluster/backup/restore-gate.ts";
 import { RosterPolicy } from "../cluster/members/roster-policy.ts";
-import type { AskNode } from "../cluster/split/survey.ts";
 import { SplitPolicy } from "../cluster/split/split-policy.ts";
 import { nodeStatus } from "../cluster/status/status.ts";
 import type { NodeStatus } from "../commands/paxos/paxos-status.ts";
@@ -150,14 +150,14 @@ export class NodeCore implements NodeContext {
   readonly restartGate: RestartGate;
   readonly abandonPolicy: AbandonPolicy;
   readonly #abandoned: AbandonedReplicas;
-  readonly #counterMarks = new CounterMarks(this, (args, sink) => this.admin.request(args, sink));
+  readonly #counterMarks = new CounterMarks(this, (args) => this.admin.ask(args));
   readonly #forwardLoad = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,
   });
   readonly #leadership: LeadershipPolicy;
   readonly #memberships: MembershipPolicy;
-  readonly #addresses = new AddressPolicy(this, (args, sink) => this.admin.request(args, sink));
+  readonly #addresses = new AddressPolicy(this, (args) => this.admin.ask(args));
   readonly #bareMajority = new BareMajority(this);
   readonly #placement: PlacementPolicy;
   readonly #levels = new FeatureLevels(this);
@@ -215,7 +215,7 @@ export class NodeCore implements NodeContext {
       },
       closeSessions: () => options.onSessionsLost?.(),
     });
-    const ask: AskNode = (args, sink) => this.admin.request(args, sink);
+    const ask: AskNode = (args) => this.admin.ask(args);
     this.abandonPolicy = new AbandonPolicy(this, ask);
     this.admin = new Admin(this, {
       leadership: this.#leadership,

@@ -2,6 +2,7 @@
 import type { GroupMarks } from "../base/history-sink.ts";
 import { collectMarks } from "../cluster/history/marks.ts";
 import { clusterIdOf } from "../cluster/status/status.ts";
+import { run } from "../cluster/task.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { ExportProgress } from "../history/answers.ts";
@@ -33,7 +34,7 @@ function sharedProgress(core: NodeCore): () => Promise<ExportProgress> {
       next = null;
       const [nowMs, isRecording] = [systemClock.wallMs(), core.history.isOn];
       const groups = await new Promise<GroupMarks>((resolve) => {
-        collectMarks(core, (args, sink) => core.admin.request(args, sink), resolve);
+        run(collectMarks(core, core.admin.ask), resolve);
       });
       return { nowMs, isRecording, groups };
     });

@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import type { ProbeResult } from "../../src/base/ports.ts";
 import { AddressPolicy } from "../../src/cluster/members/address-policy.ts";
+import { wait } from "../../src/cluster/task.ts";
 import type { NodeContext } from "../../src/router/node-context.ts";
 import { suite } from "../support/suite.ts";
 
@@ -30,9 +31,9 @@ class Leader {
         },
       },
     };
-    this.#policy = new AddressPolicy(context as unknown as NodeContext, (args) => {
-      this.requests.push(args.join(" "));
-    });
+    this.#policy = new AddressPolicy(context as unknown as NodeContext, (args) =>
+      wait(() => this.requests.push(args.join(" "))),
+    );
   }
 
   /** Runs the policy a minute later, and returns all requests so far. */

@@ -1192,7 +1192,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a dry run abandons the group",
     file: "cluster/abandon/abandon-command.ts",
-    find: "      else if (isDryRun) sink.resolve(this.#describePlan(plan));\n",
+    find: "    if (isDryRun) return this.#describePlan(plan);\n",
     replace: "",
     flags: ABANDON,
   },

@@ -2,12 +2,16 @@
 import { floorToken, headroomYears } from "../../backup/counter-floor.ts";
 import type { GroupId } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
-import type { Reply } from "../../base/reply.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { errorReply, isError } from "../../base/reply.ts";
 import type { AbandonPlan, AbandonRequest } from "../../commands/paxos/paxos-abandon.ts";
-import { abandonPlanReply, abandonReply } from "../../commands/paxos/paxos-abandon.ts";
+import {
+  abandonPlanReply,
+  abandonReply,
+  parseAbandon,
+} from "../../commands/paxos/paxos-abandon.ts";
 import * as errors from "../../group/error-replies.ts";
-import type { ReplySink } from "../../group/request.ts";
+import { findGroup } from "../../group/group.ts";
 import type { AbandonEdit } from "../../machine/abandon/records.ts";
 import { abandonedRecord, abandonError, isStricter } from "../../machine/abandon/records.ts";
 import type { AbandonedGroup } from "../../machine/cluster-map.ts";
@@ -16,7 +20,10 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import type { CounterFloor } from "../../machine/restore/fields.ts";
 import { ownGroups } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import type { AskNode } from "../split/survey.ts";
+import type { AdminRequest, AskNode } from "../admin-request.ts";
+import { isMember, leadOrForward, reject } from "../admin-request.ts";
+import type { Task } from "../task.ts";
+import { all, nextTick, write } from "../task.ts";
 import type { Findings } from "./abandon-plan.ts";
 import { freezeLeftMs, planAbandon } from "./abandon-plan.ts";
 import { readCounters } from "./counter-marks.ts";
@@ -37,11 +44,27 @@ export class AbandonCommand {
     this.#policy = policy;
   }
 
+  *run(request: AdminRequest): Task<Reply> {
+    const context = this.#context;
+    const order = parseAbandon(request.args);
+    if (order?.kind === "error") return order;
+    for (; ; yield* nextTick()) {
+      if (!isMember(context, context.self)) return errors.NO_MEMBER;
+      const early = this.#localReply(order);
+      if (early !== undefined) return early;
+      if (leadOrForward(context, request) !== null) break;
+    }
+    if (order === null)
+      return (context.routes.map.abandoned ?? []).map((record) => this.#describe(record));
+    request.isStarted = true;
+    return yield* this.#abandon(order);
+  }
+
   /**
    * Returns the reply if any node can give it, or undefined. Group 0 may have no leader when an operator names it, and
    * a leader below the feature level may not know the command.
    */
-  localReply(request: AbandonRequest | null): Reply | undefined {
+  #localReply(request: AbandonRequest | null): Reply | undefined {
     const { map } = this.#context.routes;
     const isSupported = this.#context.group(0).summary.level >= FEATURES.abandon;
     if (request === null) return isSupported ? undefined : [];
@@ -50,100 +73,65 @@ export class AbandonCommand {
     return isSupported ? undefined : errors.abandonUnsupported(FEATURES.abandon);
   }
 
-  /** Returns the reply to the command without arguments. */
-  list(): Reply {
-    return (this.#context.routes.map.abandoned ?? []).map((record) => this.#describe(record));
-  }
-
-  run(request: AbandonRequest, sink: ReplySink): void {
+  *#abandon(request: AbandonRequest): Task<Reply> {
     const { group, isDryRun } = request;
     const { map } = this.#context.routes;
     // The client may have missed the first reply, or may want a longer freeze.
     const error = abandonedRecord(map, group)?.stage === "done" ? null : abandonError(map, group);
-    if (error !== null) return sink.resolve(errorReply(`ERR ${error}`));
-    this.#examine(group, (findings) => {
-      const plan = planAbandon(this.#context, request, findings);
-      if (typeof plan === "string") sink.resolve(errorReply(`ERR ${plan}`));
-      else if (isDryRun) sink.resolve(this.#describePlan(plan));
-      else if (plan.lengthens)
-        this.#lengthen(plan.record, sink, () => this.#start(plan.record, sink));
-      else this.#start(plan.record, sink);
-    });
+    if (error !== null) return reject(error);
+    const plan = planAbandon(this.#context, request, yield* this.#examine(group));
+    if (typeof plan === "string") return reject(plan);
+    if (isDryRun) return this.#describePlan(plan);
+    const failure = plan.lengthens ? yield* this.#lengthen(plan.record) : null;
+    return failure ?? (yield* this.#start(plan.record));
   }
 
-  #examine(group: GroupId, done: (findings: Findings) => void): void {
+  *#examine(group: GroupId): Task<Findings> {
     const { members, groups, scheduler, timings } = this.#context;
-    const findings = { reports: [] as SurvivorReport[], counters: [] as CounterFloor[] };
-    let pending = members.length + groups.length;
-    const finish = (): void => {
-      pending = 0;
-      cancel();
-      done(findings);
-    };
-    const cancel = scheduler.after(PATIENCE_SHARE * timings.adminTimeoutMs, finish);
-    const replied = (): void => {
-      pending -= 1;
-      if (pending === 0) finish();
-    };
-    for (const { id: node } of members) {
-      askSurvivor(this.#context, this.#ask, { node, group }, (report) => {
-        if (report !== null) findings.reports.push(report);
-        replied();
-      });
-    }
-    // One group that does not reply must not hide the counters of the others, which may be far above the mark.
-    for (const one of groups) {
-      readCounters([one], (counters) => {
-        findings.counters.push(...counters.values());
-        replied();
-      });
-    }
+    const reports: SurvivorReport[] = [];
+    const counters: CounterFloor[] = [];
+    const requests = [
+      ...members.map(({ id: node }) =>
+        collect(reports, askSurvivor(this.#context, this.#ask, { node, group })),
+      ),
+      // One group that does not reply must not hide the counters of the others, which may be far above the mark.
+      ...groups.map((live) => collect(counters, readCounters(live))),
+    ];
+    yield* all(requests, { scheduler, ms: PATIENCE_SHARE * timings.adminTimeoutMs });
+    return { reports, counters };
   }
 
-  #start(planned: AbandonedGroup, sink: ReplySink): void {
+  *#start(planned: AbandonedGroup): Task<Reply> {
     const { group, survivor, survivorIndex, knownIndex, holdMs, floor } = planned;
-    const reply = (): void => {
-      const record = abandonedRecord(this.#context.routes.map, group);
-      sink.resolve(record === undefined ? errors.CHANGE_UNFINISHED : this.#describe(record));
-    };
     const terms = { group, survivor, survivorIndex, knownIndex, holdMs, floor };
-    // The abandon may finish at any moment, and then rejects the edit.
-    const failed = (error: Reply): void => {
-      const record = abandonedRecord(this.#context.routes.map, group);
-      if (record?.stage === "done" && !isStricter(planned, record)) reply();
-      else sink.resolve(error);
-    };
-    if (planned.stage === "done") reply();
-    else this.#edit({ kind: "start", ...terms }, { resolve: failed }, reply);
+    const error = planned.stage === "done" ? null : yield* this.#edit({ kind: "start", ...terms });
+    const record = abandonedRecord(this.#context.routes.map, group);
+    // The last round may finish at any moment, and group 0 then rejects the edit.
+    if (error !== null && (record?.stage !== "done" || isStricter(planned, record))) return error;
+    return record === undefined ? errors.CHANGE_UNFINISHED : this.#describe(record);
   }
 
   /**
    * [A5] The slots may have moved, or be in transit, so every group freezes them. The record changes last, so an
    * interrupted command starts again when it is repeated.
    */
-  #lengthen(record: AbandonedGroup, sink: ReplySink, next: () => void): void {
+  *#lengthen(record: AbandonedGroup): Task<ErrorReply | null> {
     const { group, holdMs, slots = KeySlots.ALL.text } = record;
     const { map } = this.#context.routes;
-    const waiting = new Set(ownGroups(map));
     const groups = [...this.#context.groups];
     const step = { name: "hold", slots, holdMs } as const;
-    let pending = groups.length;
-    for (const live of groups) {
-      const resolve = (reply: Reply): void => {
-        if (!isError(reply)) waiting.delete(live.id);
-        pending -= 1;
-        if (pending > 0) return;
-        const [silent] = waiting;
-        if (silent !== undefined) sink.resolve(errors.freezeNotLengthened(silent));
-        else this.#edit({ kind: "hold", group, holdMs, groups: foundedGroups(map) }, sink, next);
-      };
-      live.write({ kind: "recovery-step", id: "", step }, { resolve });
-    }
+    const replies = yield* all(
+      groups.map((live) => write(live, { kind: "recovery-step", id: "", step })),
+    );
+    const accepted = groups.filter((_, index) => !isError(replies[index] ?? null));
+    const silent = ownGroups(map).find((id) => findGroup(accepted, id) === undefined);
+    if (silent !== undefined) return errors.freezeNotLengthened(silent);
+    return yield* this.#edit({ kind: "hold", group, holdMs, groups: foundedGroups(map) });
   }
 
-  #edit(edit: AbandonEdit, sink: ReplySink, next: () => void): void {
-    const resolve = (reply: Reply): void => (isError(reply) ? sink.resolve(reply) : next());
-    this.#context.group(0).write({ kind: "abandon-change", edit }, { resolve });
+  *#edit(edit: AbandonEdit): Task<ErrorReply | null> {
+    const reply = yield* write(this.#context.group(0), { kind: "abandon-change", edit });
+    return isError(reply) ? reply : null;
   }
 
   #describe(record: AbandonedGroup): Reply {
@@ -158,4 +146,10 @@ export class AbandonCommand {
     const { floor } = plan.record;
     return abandonPlanReply(plan, { tokensAbove: floorToken(floor), years: headroomYears(floor) });
   }
+}
+
+/** Adds a task's result to a list, which is therefore in order of arrival. */
+function* collect<Result>(list: Result[], task: Task<Result | null>): Task {
+  const result = yield* task;
+  if (result !== null) list.push(result);
 }

@@ -6,7 +6,8 @@ import type { Millis } from "../../base/ids.ts";
 import { hasLeader } from "../../group/group.ts";
 import { pendingAbandons } from "../../machine/abandon/records.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import type { AskNode } from "../split/survey.ts";
+import type { AskNode } from "../admin-request.ts";
+import { run } from "../task.ts";
 import { AbandonRound } from "./abandon-round.ts";
 
 /** A round pauses moves for a moment, so the delay doubles after each failure, up to this limit. */
@@ -49,13 +50,13 @@ export class AbandonPolicy {
       this.#problem = `waiting for a leader of group ${leaderless.id}; if it is lost too, abandon it as well`;
       return;
     }
-    this.#round = new AbandonRound(this.#context, this.#ask, (problem) => {
+    this.#round = new AbandonRound(this.#context, this.#ask);
+    run(this.#round.run(), (problem) => {
       this.#round = null;
       this.#problem = problem ?? "";
       this.#failedRound = routes.map.recoveryRound ?? 0;
       this.#retryMs = Math.min(Math.max(2 * this.#retryMs, timings.tickMs), RETRY_MAX_MS);
       this.#retryTick = this.#context.tick + this.#retryMs / timings.tickMs;
     });
-    this.#round.start();
   }
 }

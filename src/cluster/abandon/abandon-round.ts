@@ -27,8 +27,10 @@ import type { Operation } from "../../machine/operation.ts";
 import { destinationError } from "../../machine/split/rules.ts";
 import { ownGroups, ownSlots } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { AskNode } from "../admin-request.ts";
 import { best } from "../balance/cluster-state.ts";
-import type { AskNode } from "../split/survey.ts";
+import type { Task } from "../task.ts";
+import { all, read, sleep, write } from "../task.ts";
 import { packetRecords } from "./packet-records.ts";
 import type { SurvivorReport } from "./survivors.ts";
 import { askSurvivor, readSurvivor } from "./survivors.ts";
@@ -60,12 +62,14 @@ export function targetAmong(groups: readonly Group[], map: ClusterMap): Group | 
   return best(open, ({ id, summary }) => [Number(id === 0), summary.stateBytes]);
 }
 
+/** Ends a round. The message is for the operator. */
+class RoundFailed extends Error {}
+
 export class AbandonRound {
   /** The current step, in words for an operator. */
   detail = "finding the hash slots that no live group owns";
   readonly #context: NodeContext;
   readonly #ask: AskNode;
-  readonly #done: (problem: string | null) => void;
   #round = 0;
   /** The map and the live groups at the beginning of the round. */
   #map: ClusterMap;
@@ -78,23 +82,43 @@ export class AbandonRound {
   #target: GroupId | undefined;
   readonly #reports: SurvivorReport[] = [];
 
-  /** `done` receives null if the abandon is complete, and otherwise the reason why another round is needed. */
-  constructor(context: NodeContext, ask: AskNode, done: (problem: string | null) => void) {
+  constructor(context: NodeContext, ask: AskNode) {
     this.#context = context;
     this.#ask = ask;
-    this.#done = done;
     this.#map = context.routes.map;
   }
 
-  start(): void {
-    this.#write(0, { kind: "abandon-change", edit: { kind: "round" } }, (round) => {
-      this.#round = Number(round);
-      this.#map = this.#context.routes.map;
-      this.#groups = [...this.#context.groups];
-      const isCurrent = this.#groups.map(({ id }) => id).join() === ownGroups(this.#map).join();
-      if (this.#map.recoveryRound === round && isCurrent) this.#examine(this.#survivors);
-      else this.#done("the groups have changed");
-    });
+  /** Returns null if every slot has an owner again, and otherwise the reason why another round is needed. */
+  *run(): Task<string | null> {
+    try {
+      yield* this.#begin();
+      for (const survivor of this.#survivors) yield* this.#examine(survivor);
+      const survey = yield* this.#survey();
+      yield* this.#beginLoading(survey);
+      for (const [from, report] of survey) yield* this.#settlePacket(from, report);
+      for (const survivor of this.#survivors) yield* this.#loadSurvivor(survivor);
+      if (this.#wanted.size > 0) yield* this.#load({ slots: this.#wanted, packet: "" });
+      yield* this.#finish();
+      return null;
+    } catch (thrown) {
+      if (thrown instanceof RoundFailed) return thrown.message;
+      throw thrown;
+    }
+  }
+
+  *#begin(): Task {
+    const round = yield* this.#write(0, { kind: "abandon-change", edit: { kind: "round" } });
+    this.#round = Number(round);
+    this.#map = this.#context.routes.map;
+    this.#groups = [...this.#context.groups];
+    const isCurrent = this.#groups.map(({ id }) => id).join() === ownGroups(this.#map).join();
+    if (this.#map.recoveryRound !== round || !isCurrent)
+      throw new RoundFailed("the groups have changed");
+  }
+
+  /** The lost slots that can still be loaded. */
+  get #wanted(): KeySlots {
+    return this.#lost.without(this.#tooLarge);
   }
 
   get #survivors(): readonly Survivor[] {
@@ -103,137 +127,104 @@ export class AbandonRound {
   }
 
   /** This comes first, so that a missing survivor does not cause seals, which delay multi-key commands. */
-  #examine([survivor, ...others]: readonly Survivor[]): void {
-    if (survivor === undefined) {
-      this.#survey(null, 1);
-      return;
-    }
-    askSurvivor(this.#context, this.#ask, survivor, (report) => {
-      if (report?.replica === "stopped") {
-        this.#reports.push(report);
-        this.#examine(others);
-      } else if (report?.replica === "running") {
-        this.#done(`waiting for node ${survivor.node} to stop its replica`);
-      } else this.#done(unreadable(survivor));
-    });
+  *#examine(survivor: Survivor): Task {
+    const report = yield* askSurvivor(this.#context, this.#ask, survivor);
+    if (report?.replica === "running")
+      throw new RoundFailed(`waiting for node ${survivor.node} to stop its replica`);
+    if (report?.replica !== "stopped") throw new RoundFailed(unreadable(survivor));
+    this.#reports.push(report);
   }
 
-  #survey(previous: Survey | null, pass: number): void {
+  *#sealAll(): Task<Survey> {
     const groups = (this.#map.abandoned ?? []).map(({ group }) => group);
-    const seal = { kind: "abandon-seal", round: this.#round, groups } as const;
+    const operation = { kind: "abandon-seal", round: this.#round, groups } as const;
     const survey = new Map<GroupId, SurveyReport>();
-    let pending = this.#groups.length;
-    for (const group of this.#groups) {
-      const resolve = (reply: Reply): void => {
-        const report = surveyReportOf(reply);
-        if (report !== null) survey.set(group.id, report);
-        pending -= 1;
-        if (pending === 0) this.#surveyed(survey, previous, pass);
-      };
-      group.write(seal, { resolve });
+    function* seal(group: Group): Task {
+      const report = surveyReportOf(yield* write(group, operation));
+      if (report !== null) survey.set(group.id, report);
     }
-  }
-
-  #surveyed(survey: Survey, previous: Survey | null, pass: number): void {
+    yield* all(this.#groups.map(seal));
     const silent = this.#groups.find(({ id }) => !survey.has(id));
-    if (silent !== undefined) {
-      this.#done(`group ${silent.id} does not accept writes`);
-      return;
-    }
-    const isAtRest = [...survey.values()].every(
-      ({ outgoing, level }) =>
-        level >= FEATURES.abandon && (outgoing === null || !survey.has(outgoing.to)),
-    );
-    const isSame = [...survey].every(([id, { version }]) => previous?.get(id)?.version === version);
-    // A packet to a group that was created during the round also counts as being at rest. The `load` step fails then.
-    if (isAtRest && isSame) this.#beginLoading(survey);
-    else if (pass === SURVEY_PASSES_MAX)
-      this.#done("hash slots are in transit between live groups");
-    else {
-      const { scheduler, timings } = this.#context;
-      scheduler.after(timings.tickMs, () => this.#survey(isAtRest ? survey : null, pass + 1));
+    if (silent !== undefined) throw new RoundFailed(`group ${silent.id} does not accept writes`);
+    return survey;
+  }
+
+  *#survey(): Task<Survey> {
+    const { scheduler, timings } = this.#context;
+    let previous: Survey | null = null;
+    for (let pass = 1; ; pass += 1) {
+      const survey = yield* this.#sealAll();
+      const isAtRest = [...survey.values()].every(
+        ({ outgoing, level }) =>
+          level >= FEATURES.abandon && (outgoing === null || !survey.has(outgoing.to)),
+      );
+      const isSame = [...survey].every(
+        ([id, { version }]) => previous?.get(id)?.version === version,
+      );
+      // A packet to a group that was created during the round also counts as being at rest. The `load` step fails then.
+      if (isAtRest && isSame) return survey;
+      if (pass === SURVEY_PASSES_MAX)
+        throw new RoundFailed("hash slots are in transit between live groups");
+      previous = isAtRest ? survey : null;
+      yield* sleep(scheduler, timings.tickMs);
     }
   }
 
-  #beginLoading(survey: Survey): void {
-    const owned = [...survey.values()].reduce((all, { slots }) => all.union(slots), KeySlots.NONE);
+  *#beginLoading(survey: Survey): Task {
+    const owned = [...survey.values()].reduce((sum, { slots }) => sum.union(slots), KeySlots.NONE);
     this.#lost = ownSlots(this.#map).without(owned);
     const load = { round: this.#round, groups: foundedGroups(this.#map) };
     const edit: AbandonEdit =
       this.#context.group(0).summary.level >= FEATURES.longerAbandonFreeze
         ? { kind: "lost", ...load, slots: this.#lost.text }
         : { kind: "load", ...load };
-    this.#write(0, { kind: "abandon-change", edit }, () => this.#settlePackets([...survey]));
+    yield* this.#write(0, { kind: "abandon-change", edit });
   }
 
   /**
    * The abandoned group may have accepted a packet, granted its locks and even sent its slots on. So the source takes
    * back only the slots that are lost, as lost slots, and none if a survivor has a later state of them.
    */
-  #settlePackets([next, ...others]: readonly (readonly [GroupId, SurveyReport])[]): void {
-    if (next === undefined) {
-      this.#loadSurvivors(this.#survivors);
-      return;
-    }
-    const [from, { outgoing }] = next;
-    if (outgoing === null) {
-      this.#settlePackets(others);
-      return;
-    }
+  *#settlePacket(from: GroupId, { outgoing }: SurveyReport): Task {
+    if (outgoing === null) return;
     const { to, number } = outgoing;
     const report = this.#reports[this.#survivors.findIndex(({ group }) => group === to)];
     const slots =
       report?.taken[from] === number ? KeySlots.NONE : outgoing.slots.intersection(this.#lost);
-    this.#context.group(from).read(READ_PACKET, {
-      resolve: (packet) => {
-        const load = { into: from, slots, replacesPacket: number };
-        if (typeof packet !== "string") this.#done(`group ${from} does not reply`);
-        else this.#load({ ...load, packet }, () => this.#settlePackets(others));
-      },
-    });
+    const packet = yield* read(this.#context.group(from), READ_PACKET);
+    if (typeof packet !== "string") throw new RoundFailed(`group ${from} does not reply`);
+    yield* this.#load({ into: from, slots, packet, replacesPacket: number });
   }
 
-  #loadSurvivors(survivors: readonly Survivor[]): void {
-    const [survivor, ...others] = survivors;
-    const wanted = this.#lost.without(this.#tooLarge);
-    if (wanted.size === 0) this.#finish();
-    else if (survivor === undefined)
-      this.#load({ slots: wanted, packet: "" }, () => this.#finish());
-    else {
+  *#loadSurvivor(survivor: Survivor): Task {
+    while (this.#wanted.size > 0) {
       this.detail = `loading from node ${survivor.node}, ${this.#packets} batches done`;
-      readSurvivor(this.#ask, survivor, wanted, (copy) => {
-        if (copy === null) {
-          this.#done(unreadable(survivor));
-          return;
-        }
-        const { slots, tooLarge, packet } = copy;
-        this.#tooLarge = this.#tooLarge.union(tooLarge);
-        const next = (): void => this.#loadSurvivors(survivors);
-        if (slots.size > 0) this.#load({ slots, packet }, next);
-        else this.#loadSurvivors(tooLarge.size > 0 ? survivors : others);
-      });
+      const copy = yield* readSurvivor(this.#ask, survivor, this.#wanted);
+      if (copy === null) throw new RoundFailed(unreadable(survivor));
+      const { slots, tooLarge, packet } = copy;
+      this.#tooLarge = this.#tooLarge.union(tooLarge);
+      if (slots.size > 0) yield* this.#load({ slots, packet });
+      else if (tooLarge.size === 0) return;
     }
   }
 
-  #finish(): void {
+  *#finish(): Task {
     const { first } = this.#tooLarge;
     if (first !== undefined) {
-      this.#done(
+      throw new RoundFailed(
         `hash slot ${first % HASH_SLOTS} has more keys than a packet takes; to give up its keys, repeat paxlock abandon with --empty`,
       );
-      return;
     }
     const edit = { kind: "finish", round: this.#round } as const;
-    this.#write(0, { kind: "abandon-change", edit }, () => this.#done(null));
+    yield* this.#write(0, { kind: "abandon-change", edit });
   }
 
-  #load({ into, slots, packet, replacesPacket = 0 }: Load, next: () => void): void {
+  *#load({ into, slots, packet, replacesPacket = 0 }: Load): Task {
     const { catalog } = this.#context;
     const map = this.#map;
     const target = into ?? this.#chooseTarget();
     if (target === undefined) {
-      this.#done("no group can take the hash slots; add one with PAXOS.GROUPS");
-      return;
+      throw new RoundFailed("no group can take the hash slots; add one with PAXOS.GROUPS");
     }
     const tenants = catalog.tenantNames().map((name) => ({
       name,
@@ -248,11 +239,9 @@ export class AbandonRound {
       ...{ kind: "abandon-load", round: this.#round, slots: slots.text, records, replacesPacket },
       ...{ groups: map.openGroups, tenants, holdMs, floor },
     };
-    this.#write(target, operation, () => {
-      this.#lost = this.#lost.without(slots);
-      this.#packets += 1;
-      next();
-    });
+    yield* this.#write(target, operation);
+    this.#lost = this.#lost.without(slots);
+    this.#packets += 1;
   }
 
   /** A round keeps its target, so that keys that were in one group stay together. */
@@ -260,13 +249,10 @@ export class AbandonRound {
     return (this.#target ??= targetAmong(this.#groups, this.#map)?.id);
   }
 
-  #write(group: GroupId, operation: Operation, next: (reply: Reply) => void): void {
-    this.#context.group(group).write(operation, {
-      resolve: (reply) => {
-        if (isError(reply)) this.#done(reply.text.replace(/^[A-Z]+ /, ""));
-        else next(reply);
-      },
-    });
+  *#write(group: GroupId, operation: Operation): Task<Reply> {
+    const reply = yield* write(this.#context.group(group), operation);
+    if (isError(reply)) throw new RoundFailed(reply.text.replace(/^[A-Z]+ /, ""));
+    return reply;
   }
 }
 

@@ -1,14 +1,15 @@
 /** Records the counter mark periodically, on the leader of group 0. See `machine/abandon/counter-mark.ts`. */
-import type { GroupId, WallMillis } from "../../base/ids.ts";
+import type { WallMillis } from "../../base/ids.ts";
 import type { Group } from "../../group/group.ts";
 import { hasLeader } from "../../group/group.ts";
-import { IGNORE_REPLY } from "../../group/request.ts";
 import { decodeCounterMark, highestCounters } from "../../machine/abandon/counter-mark.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { CounterFloor } from "../../machine/restore/fields.ts";
 import { ownGroups } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import type { AskNode } from "../split/survey.ts";
+import type { AskNode } from "../admin-request.ts";
+import type { Task } from "../task.ts";
+import { all, read, write, run } from "../task.ts";
 import { agreedOffset } from "./clocks.ts";
 import { askSurvivor } from "./survivors.ts";
 
@@ -18,26 +19,13 @@ import { askSurvivor } from "./survivors.ts";
  */
 const FIRST_MARK_FRACTION = 1 / 256;
 
-/** Reads the counters of the groups. The result lacks the groups that have no leader or do not reply. */
-export function readCounters(
-  groups: readonly Group[],
-  done: (counters: ReadonlyMap<GroupId, CounterFloor>) => void,
-): void {
-  const counters = new Map<GroupId, CounterFloor>();
-  const asked = groups.filter(hasLeader);
-  let pending = asked.length;
-  if (pending === 0) done(counters);
-  for (const group of asked) {
-    const resolve = (reply: unknown): void => {
-      if (Array.isArray(reply)) {
-        const [tokenCounter, nextRow, lockVersion] = reply as [number, number, number];
-        counters.set(group.id, { tokenCounter, nextRow, lockVersion });
-      }
-      pending -= 1;
-      if (pending === 0) done(counters);
-    };
-    group.read({ kind: "abandon-read", subject: "counters" }, { resolve });
-  }
+/** Returns null if the group has no leader or does not reply. */
+export function* readCounters(group: Group): Task<CounterFloor | null> {
+  if (!hasLeader(group)) return null;
+  const reply = yield* read(group, { kind: "abandon-read", subject: "counters" });
+  if (!Array.isArray(reply)) return null;
+  const [tokenCounter, nextRow, lockVersion] = reply as [number, number, number];
+  return { tokenCounter, nextRow, lockVersion };
 }
 
 export class CounterMarks {
@@ -65,38 +53,31 @@ export class CounterMarks {
     this.#next ??= after(FIRST_MARK_FRACTION);
     if (tick < this.#next.tick) return;
     this.#next = after(Math.min(1, 2 * this.#next.fraction));
-    this.#readTime((wallMs) => this.#mark(wallMs));
+    run(this.#mark());
   }
 
   /** If the voters of group 0 disagree, the mark keeps its time. Counters only rise, so an earlier time is safe. */
-  #readTime(done: (wallMs: WallMillis) => void): void {
+  *#readTime(): Task<WallMillis> {
     const { clock, catalog } = this.#context;
     const voters = this.#context.group(0).summary.members.filter(({ voter }) => voter);
-    const offsetsMs: number[] = [];
-    let pending = voters.length;
-    for (const { id: node } of voters) {
-      askSurvivor(this.#context, this.#ask, { node, group: 0 }, (report) => {
-        // A node of an older release reports no time, and is taken to agree.
-        if (report !== null) offsetsMs.push(report.clockOffsetMs ?? 0);
-        pending -= 1;
-        if (pending > 0) return;
-        const offsetMs = offsetsMs.length < 2 ? null : agreedOffset(offsetsMs);
-        done(
-          offsetMs === null
-            ? decodeCounterMark(catalog.counterMark).wallMs
-            : clock.wallMs() + offsetMs,
-        );
-      });
-    }
+    const reports = yield* all(
+      voters.map(({ id: node }) => askSurvivor(this.#context, this.#ask, { node, group: 0 })),
+    );
+    // A node of an older release reports no time, and is taken to agree.
+    const offsetsMs = reports.filter((one) => one !== null).map((one) => one.clockOffsetMs ?? 0);
+    const offsetMs = offsetsMs.length < 2 ? null : agreedOffset(offsetsMs);
+    return offsetMs === null
+      ? decodeCounterMark(catalog.counterMark).wallMs
+      : clock.wallMs() + offsetMs;
   }
 
-  #mark(wallMs: WallMillis): void {
-    const { routes, groups } = this.#context;
-    const first = this.#context.group(0);
-    readCounters(groups, (counters) => {
-      const silent = ownGroups(routes.map).filter((group) => !counters.has(group));
-      const highest = highestCounters([...counters.values()]);
-      first.write({ kind: "counter-mark", counters: highest, wallMs, silent }, IGNORE_REPLY);
-    });
+  *#mark(): Task {
+    const wallMs = yield* this.#readTime();
+    const groups = [...this.#context.groups];
+    const results = yield* all(groups.map(readCounters));
+    const heard = groups.filter((_, index) => results[index] !== null).map(({ id }) => id);
+    const silent = ownGroups(this.#context.routes.map).filter((id) => !heard.includes(id));
+    const counters = highestCounters(results.filter((one) => one !== null));
+    yield* write(this.#context.group(0), { kind: "counter-mark", counters, wallMs, silent });
   }
 }

@@ -7,7 +7,8 @@ import type { SlotCopy } from "../../machine/abandon/slot-copy.ts";
 import type { OwnershipFacts } from "../../machine/moves/ownership.ts";
 import type { CounterFloor } from "../../machine/restore/fields.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import type { AskNode } from "../split/survey.ts";
+import type { AskNode } from "../admin-request.ts";
+import type { Task } from "../task.ts";
 
 /** The admin command `paxos.survivor node group [slots]`. With slots it returns their rows, and otherwise a report. */
 export const SURVIVOR = "paxos.survivor";
@@ -100,34 +101,26 @@ function longestLeaseAt(
   );
 }
 
-/** `done` receives null if the node does not reply. */
-export function askSurvivor(
+/** Returns null if the node does not reply. */
+export function* askSurvivor(
   { clock }: NodeContext,
   ask: AskNode,
   { node, group }: { readonly node: NodeId; readonly group: GroupId },
-  done: (report: SurvivorReport | null) => void,
-): void {
-  ask([SURVIVOR, String(node), String(group)], {
-    resolve: (reply) => {
-      const report = typeof reply === "string" ? (JSON.parse(reply) as SurvivorReport) : null;
-      if (report?.wallMs === undefined) done(report);
-      else done({ ...report, clockOffsetMs: report.wallMs - clock.wallMs() });
-    },
-  });
+): Task<SurvivorReport | null> {
+  const reply = yield* ask([SURVIVOR, String(node), String(group)]);
+  const report = typeof reply === "string" ? (JSON.parse(reply) as SurvivorReport) : null;
+  if (report?.wallMs === undefined) return report;
+  return { ...report, clockOffsetMs: report.wallMs - clock.wallMs() };
 }
 
-/** Reads the first of the `wanted` slots. `done` receives null if the node does not reply or has no stopped replica. */
-export function readSurvivor(
+/** Reads the first of the `wanted` slots. Returns null if the node does not reply or has no stopped replica. */
+export function* readSurvivor(
   ask: AskNode,
   { node, group }: { readonly node: NodeId; readonly group: GroupId },
   wanted: KeySlots,
-  done: (copy: SlotCopy | null) => void,
-): void {
-  ask([SURVIVOR, String(node), String(group), wanted.text], {
-    resolve: (reply) => {
-      const [slots, tooLarge = "", packet = ""] = Array.isArray(reply) ? (reply as string[]) : [];
-      if (slots === undefined) done(null);
-      else done({ slots: new KeySlots(slots), tooLarge: new KeySlots(tooLarge), packet });
-    },
-  });
+): Task<SlotCopy | null> {
+  const reply = yield* ask([SURVIVOR, String(node), String(group), wanted.text]);
+  const [slots, tooLarge = "", packet = ""] = Array.isArray(reply) ? (reply as string[]) : [];
+  if (slots === undefined) return null;
+  return { slots: new KeySlots(slots), tooLarge: new KeySlots(tooLarge), packet };
 }

@@ -1,4 +1,4 @@
-/** Runs the steps of PAXOS.BACKUP. `Admin` forwards each step to the node that {@link Backups.nodeFor} names. */
+/** Runs each subcommand of PAXOS.BACKUP on the node that has its snapshot. */
 import type { NodeId } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
@@ -7,8 +7,11 @@ import * as errors from "../../group/error-replies.ts";
 import { findGroup } from "../../group/group.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { AdminRequest, AskNode } from "../admin-request.ts";
+import { forward } from "../admin-request.ts";
 import type { FeatureLevels } from "../feature-levels.ts";
-import type { AskNode } from "../split/survey.ts";
+import type { Task } from "../task.ts";
+import { nextTick, wait, write } from "../task.ts";
 import { BeginBackup, OPEN_SNAPSHOT } from "./begin-backup.ts";
 import { OpenSnapshots } from "./open-snapshots.ts";
 
@@ -25,40 +28,56 @@ export class Backups {
     this.#snapshots = new OpenSnapshots(context);
   }
 
+  *command(request: AdminRequest): Task<Reply> {
+    const context = this.#context;
+    for (; ; yield* nextTick()) {
+      const node = this.#nodeFor(request.args);
+      if (node === 0) continue;
+      if (node !== context.self) {
+        if (!context.outbound.isConnected(node)) return errors.linkBroke(node);
+        forward(context, request, node);
+        continue;
+      }
+      const { tick } = context;
+      const { sinceTick } = request;
+      // Each subcommand has a timeout of its own.
+      request.sinceTick = Infinity;
+      const reply = yield* this.#runHere(request.args);
+      if (reply !== errors.ASK_ANOTHER) return reply;
+      // The next attempt goes to the new leader. An attempt that failed at once does not restart the timeout.
+      request.sinceTick = context.tick === tick ? sinceTick : context.tick;
+    }
+  }
+
   /** Returns 0 if the command needs a leader and none is known. */
-  nodeFor(args: readonly string[]): NodeId {
+  #nodeFor(args: readonly string[]): NodeId {
     const { self, groups } = this.#context;
     if (args[0] === OPEN_SNAPSHOT) return findGroup(groups, Number(args[1]))?.summary.leader ?? 0;
     const request = parseBackup(args);
     return "node" in request ? request.node : self;
   }
 
-  /** Always calls `done`, at the latest after a timeout of its own. */
-  run(args: readonly string[], done: (reply: Reply) => void): void {
-    if (args[0] === OPEN_SNAPSHOT) {
-      this.#snapshots.open(Number(args[1]), done);
-      return;
-    }
-    const request = parseBackup(args);
-    if (request.kind === "begin") new BeginBackup(this.#context, this.#ask, done).start(request);
-    else if (request.kind === "read") done(this.#snapshots.read(request.snapshot, request.block));
-    else if (request.kind === "done") this.#record(request.wallMs, done);
-    else if (request.kind === "error") done(request);
-    else {
-      this.#snapshots.close(request.snapshot);
-      done(OK);
-    }
+  *#runHere(args: readonly string[]): Task<Reply> {
+    if (args[0] === OPEN_SNAPSHOT)
+      return yield* wait<Reply>((done) => this.#snapshots.open(Number(args[1]), done));
+    const order = parseBackup(args);
+    if (order.kind === "error") return order;
+    if (order.kind === "begin") return yield* new BeginBackup(this.#context, this.#ask).run(order);
+    if (order.kind === "read") return this.#snapshots.read(order.snapshot, order.block);
+    if (order.kind === "done") return yield* this.#record(order.wallMs);
+    this.#snapshots.close(order.snapshot);
+    return OK;
   }
 
   tick(): void {
     this.#snapshots.expire();
   }
 
-  #record(wallMs: number, done: (reply: Reply) => void): void {
+  *#record(wallMs: number): Task<Reply> {
     const group = this.#context.group(0);
     const error = this.#levels.levelError("recording a backup", FEATURES.backup);
-    if (error !== null) done(error);
-    else if (!this.#levels.raise([group], FEATURES.backup)) done(errors.RAISING_LEVEL);
-    else group.write({ kind: "backup-done", wallMs }, { resolve: done });
+    if (error !== null) return error;
+    if (!this.#levels.raise([group], FEATURES.backup)) return errors.RAISING_LEVEL;
+    return yield* write(group, { kind: "backup-done", wallMs });
   }
 }

@@ -20,8 +20,10 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import { moveOperation } from "../../machine/moves/move-steps.ts";
 import { ownSlots } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import type { AskNode } from "../split/survey.ts";
+import type { AskNode } from "../admin-request.ts";
 import { clusterIdOf } from "../status/status.ts";
+import type { RunningTask, Task } from "../task.ts";
+import { all, sleep, run } from "../task.ts";
 import type { OpenReply } from "./open-snapshots.ts";
 
 /** The admin command with which one node asks a group's leader for a snapshot: `paxos.snapshot group`. */
@@ -32,29 +34,48 @@ const REQUESTS_IN_FLIGHT_MAX = 32;
 
 const RENEW_PAUSE_MS: Millis = MOVES_PAUSE_MS / 4;
 
+interface Attempt {
+  readonly opened: OpenReply[];
+  failure: ErrorReply | null;
+}
+
 export class BeginBackup {
   readonly #context: NodeContext;
   readonly #ask: AskNode;
-  readonly #done: (reply: Reply) => void;
-  #deadlineMs: Millis;
-  #allowsPartial = false;
   #lost: readonly GroupId[] = [];
-  /** The slots that were in no snapshot of the previous attempt. */
-  #missedBefore: KeySlots | null = null;
-  #isPausing = false;
-  #isFinished = false;
 
-  constructor(context: NodeContext, ask: AskNode, done: (reply: Reply) => void) {
+  constructor(context: NodeContext, ask: AskNode) {
     this.#context = context;
     this.#ask = ask;
-    this.#done = done;
-    this.#deadlineMs = context.clock.monotonicMs() + context.timings.adminTimeoutMs;
   }
 
-  start({ allowsPartial }: { readonly allowsPartial: boolean }): void {
-    this.#allowsPartial = allowsPartial;
-    if (allowsPartial) this.#awaitLeaders(this.#context.groups.filter(({ id }) => id !== 0));
-    else this.#attempt();
+  *run({ allowsPartial }: { readonly allowsPartial: boolean }): Task<Reply> {
+    const { routes, clock, scheduler, timings } = this.#context;
+    if (allowsPartial) this.#lost = yield* this.#findLostGroups();
+    const deadlineMs = clock.monotonicMs() + timings.adminTimeoutMs;
+    let missedBefore: KeySlots | null = null;
+    let pause: RunningTask | undefined;
+    try {
+      for (;;) {
+        const { opened, failure } = yield* this.#openSnapshots();
+        const missing = failure === null ? missingSlots(opened, ownSlots(routes.map)) : null;
+        if (
+          missing !== null &&
+          (missing.size === 0 || (allowsPartial && this.#areLost(missing, missedBefore)))
+        )
+          return this.#reply(opened, missing);
+        missedBefore = missing;
+        for (const [[, snapshot]] of opened) run(this.#ask(["paxos.backup", "close", snapshot]));
+        if (failure !== null && failure !== errors.BACKUP_SLOTS_MOVING) return failure;
+        if (this.#context.isStopping || clock.monotonicMs() > deadlineMs)
+          return errors.BACKUP_SLOTS_MOVING;
+        pause ??= run(this.#pauseMoves());
+        // The delay lets the packets that are in transit arrive.
+        yield* sleep(scheduler, RENEW_PAUSE_MS);
+      }
+    } finally {
+      pause?.cancel();
+    }
   }
 
   get #groups(): readonly Group[] {
@@ -62,38 +83,36 @@ export class BeginBackup {
   }
 
   /** A group that is only electing a leader must not be left out. */
-  #awaitLeaders(suspects: readonly Group[]): void {
-    const { clock, scheduler, timings, isStopping } = this.#context;
-    const leaderless = suspects.filter((group) => !hasLeader(group));
-    if (leaderless.length > 0 && clock.monotonicMs() < this.#deadlineMs && !isStopping) {
-      scheduler.after(RENEW_PAUSE_MS, () => this.#awaitLeaders(leaderless));
-      return;
+  *#findLostGroups(): Task<GroupId[]> {
+    const { groups, clock, scheduler, timings } = this.#context;
+    const deadlineMs = clock.monotonicMs() + timings.adminTimeoutMs;
+    let leaderless = groups.filter((group) => group.id !== 0 && !hasLeader(group));
+    while (leaderless.length > 0 && clock.monotonicMs() < deadlineMs && !this.#context.isStopping) {
+      yield* sleep(scheduler, RENEW_PAUSE_MS);
+      leaderless = leaderless.filter((group) => !hasLeader(group));
     }
-    this.#lost = leaderless.map(({ id }) => id);
-    this.#deadlineMs = clock.monotonicMs() + timings.adminTimeoutMs;
-    this.#attempt();
+    return leaderless.map(({ id }) => id);
   }
 
-  #attempt(): void {
+  *#openSnapshots(): Task<Attempt> {
     const waiting = this.#groups.map(({ id }) => id);
-    const opened: OpenReply[] = [];
-    let failure: ErrorReply | null = null;
-    let inFlight = REQUESTS_IN_FLIGHT_MAX;
-    const askNext = (): void => {
-      const group = failure === null ? waiting.shift() : undefined;
-      if (group === undefined) {
-        if (--inFlight === 0) this.#conclude(opened, failure);
-        return;
+    const attempt: Attempt = { opened: [], failure: null };
+    yield* all(
+      Array.from({ length: REQUESTS_IN_FLIGHT_MAX }, () => this.#openInTurn(waiting, attempt)),
+    );
+    return attempt;
+  }
+
+  /** Takes groups from a shared queue, until it is empty or any request has failed. */
+  *#openInTurn(waiting: GroupId[], attempt: Attempt): Task {
+    for (let group = waiting.shift(); group !== undefined; group = waiting.shift()) {
+      const reply = yield* this.#ask([OPEN_SNAPSHOT, String(group)]);
+      if (Array.isArray(reply)) attempt.opened.push(reply as unknown as OpenReply);
+      else {
+        attempt.failure ??= this.#failureOf(group, reply);
+        waiting.length = 0;
       }
-      this.#ask([OPEN_SNAPSHOT, String(group)], {
-        resolve: (reply) => {
-          if (Array.isArray(reply)) opened.push(reply as unknown as OpenReply);
-          else failure ??= this.#failureOf(group, reply);
-          askNext();
-        },
-      });
-    };
-    for (let lane = 0; lane < REQUESTS_IN_FLIGHT_MAX; lane += 1) askNext();
+    }
   }
 
   /** `reply` is an `OpenResult`, or an error if the request did not reach a leader that knows it. */
@@ -107,51 +126,25 @@ export class BeginBackup {
     return errors.cannotBackUp(group, `node ${self} gets no reply from a leader`);
   }
 
-  #conclude(opened: readonly OpenReply[], failure: ErrorReply | null): void {
-    const { routes, clock, scheduler, isStopping } = this.#context;
-    const missing = failure === null ? missingSlots(opened, ownSlots(routes.map)) : null;
-    if (missing !== null && (missing.size === 0 || this.#areLost(missing))) {
-      this.#finish(this.#reply(opened, missing));
-      return;
-    }
-    this.#missedBefore = missing;
-    const error = failure ?? errors.BACKUP_SLOTS_MOVING;
-    for (const [[, snapshot]] of opened)
-      this.#ask(["paxos.backup", "close", snapshot], IGNORE_REPLY);
-    if (
-      error !== errors.BACKUP_SLOTS_MOVING ||
-      isStopping ||
-      clock.monotonicMs() > this.#deadlineMs
-    ) {
-      this.#finish(error);
-      return;
-    }
-    if (!this.#isPausing) this.#pauseMoves();
-    // The delay lets the packets that are in transit arrive.
-    scheduler.after(RENEW_PAUSE_MS, () => this.#attempt());
-  }
-
   /** Slots between two live groups are in no snapshot either, but they arrive while moves are paused. */
-  #areLost(missing: KeySlots): boolean {
+  #areLost(missing: KeySlots, missedBefore: KeySlots | null): boolean {
     const hasLoss = this.#lost.length + pendingAbandons(this.#context.routes.map).length > 0;
     const groups = this.#groups;
     const isAtRest = groups.every(({ summary }) =>
       groups.every(({ id }) => id !== summary.ownership.outgoing?.to),
     );
-    const wasMissing =
-      this.#missedBefore !== null && missing.without(this.#missedBefore).size === 0;
-    return this.#allowsPartial && hasLoss && isAtRest && wasMissing;
+    const wasMissing = missedBefore !== null && missing.without(missedBefore).size === 0;
+    return hasLoss && isAtRest && wasMissing;
   }
 
-  #pauseMoves(): void {
-    const { scheduler, isStopping } = this.#context;
-    if (this.#isFinished || isStopping) return;
-    this.#isPausing = true;
-    for (const group of this.#groups) {
-      if (group.summary.level < FEATURES.moves) continue;
-      group.write(moveOperation({ step: "pause" }), IGNORE_REPLY);
+  *#pauseMoves(): Task {
+    while (!this.#context.isStopping) {
+      for (const group of this.#groups) {
+        if (group.summary.level < FEATURES.moves) continue;
+        group.write(moveOperation({ step: "pause" }), IGNORE_REPLY);
+      }
+      yield* sleep(this.#context.scheduler, RENEW_PAUSE_MS);
     }
-    scheduler.after(RENEW_PAUSE_MS, () => this.#pauseMoves());
   }
 
   #reply(opened: readonly OpenReply[], missing: KeySlots): BeginReply {
@@ -160,11 +153,6 @@ export class BeginBackup {
     const snapshots = opened.map(([snapshot]) => snapshot).sort(([a], [b]) => a - b);
     const reply = [clusterIdOf(this.#context), catalog.foundingGroups, level, snapshots] as const;
     return this.#lost.length + missing.size === 0 ? reply : [...reply, [this.#lost, missing.text]];
-  }
-
-  #finish(reply: Reply): void {
-    this.#isFinished = true;
-    this.#done(reply);
   }
 }
 

@@ -1,10 +1,12 @@
 /** Lets a query find out up to which time a database has the events of each group. See `src/history/README.md`. */
 import type { GroupMarks, StreamMark } from "../../base/history-sink.ts";
-import type { GroupId, Millis } from "../../base/ids.ts";
+import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
 import { readStatus } from "../../commands/paxos/paxos-status.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import type { AskNode } from "../split/survey.ts";
+import type { AskNode } from "../admin-request.ts";
+import type { Task } from "../task.ts";
+import { all } from "../task.ts";
 
 /** How long to wait for the leaders. A healthy node replies much sooner. */
 const TIMEOUT_MS: Millis = 500;
@@ -28,29 +30,16 @@ export function marksOf(hosted: HostedGroup): StreamMark[] {
   ];
 }
 
-/** Asks the leaders of all groups for their marks, and calls `done` once. */
-export function collectMarks(
-  { groups, scheduler }: NodeContext,
-  ask: AskNode,
-  done: (marks: GroupMarks) => void,
-): void {
+/** Asks the leaders of all groups for their marks. */
+export function* collectMarks({ groups, scheduler }: NodeContext, ask: AskNode): Task<GroupMarks> {
   const marks = new Map<GroupId, readonly StreamMark[]>(groups.map(({ id }) => [id, []]));
-  const awaited = new Set(groups.map(({ summary }) => summary.leader));
-  const cancel = scheduler.after(TIMEOUT_MS, () => {
-    awaited.clear();
-    done(marks);
-  });
-  for (const node of [...awaited]) {
-    ask(["paxos.status", String(node)], {
-      resolve: (reply) => {
-        if (!awaited.delete(node)) return;
-        for (const { group, historyMarks } of readStatus(reply)?.groups ?? []) {
-          if (historyMarks !== undefined) marks.set(group, historyMarks);
-        }
-        if (awaited.size > 0) return;
-        cancel();
-        done(marks);
-      },
-    });
+  function* collect(node: NodeId): Task {
+    const status = readStatus(yield* ask(["paxos.status", String(node)]));
+    for (const { group, historyMarks } of status?.groups ?? []) {
+      if (historyMarks !== undefined) marks.set(group, historyMarks);
+    }
   }
+  const leaders = new Set(groups.map(({ summary }) => summary.leader));
+  yield* all([...leaders].map(collect), { scheduler, ms: TIMEOUT_MS });
+  return marks;
 }

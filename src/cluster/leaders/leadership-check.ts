@@ -1,4 +1,4 @@
-/** Lets a polled task wait until its node's state is known to include everything acknowledged before the task began. */
+/** Lets a task wait until its node's state is known to include everything acknowledged before the task began. */
 import type { Ballot } from "../../base/ids.ts";
 import { isError } from "../../base/reply.ts";
 import type { Group } from "../../group/group.ts";

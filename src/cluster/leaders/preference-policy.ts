@@ -5,19 +5,22 @@
  * the nodes could disagree about a node that is down, and would then pass a group back and forth.
  */
 import type { NodeId } from "../../base/ids.ts";
-import type { ErrorReply } from "../../base/reply.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import type { PreferRequest } from "../../commands/paxos/paxos-prefer.ts";
-import { preferenceReply } from "../../commands/paxos/paxos-prefer.ts";
+import { parsePrefer, preferenceReply } from "../../commands/paxos/paxos-prefer.ts";
 import * as errors from "../../group/error-replies.ts";
-import type { ReplySink } from "../../group/request.ts";
-import { wrapSink } from "../../group/request.ts";
+import { onBehalfOf } from "../../group/request.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { preferenceOf } from "../../machine/leader-preference.ts";
 import { mapOfReply, READ_MAP } from "../../machine/moves/map-operations.ts";
 import { zoneOf } from "../../machine/placement.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { AdminRequest } from "../admin-request.ts";
+import { isMember } from "../admin-request.ts";
 import type { FeatureLevels } from "../feature-levels.ts";
+import type { Task } from "../task.ts";
+import { nextTick, read, write } from "../task.ts";
 
 export class PreferencePolicy {
   readonly #context: NodeContext;
@@ -52,34 +55,32 @@ export class PreferencePolicy {
       );
   }
 
-  /** Returns false, and never resolves `sink`, if the cluster is not ready yet and the caller must try again. */
-  request(request: PreferRequest, sink: ReplySink): boolean {
-    const group = this.#context.group(0);
-    if (request.kind === "show") {
-      group.read(
-        READ_MAP,
-        wrapSink(sink, (reply) => {
-          const map = mapOfReply(reply);
-          sink.resolve(map === null ? reply : preferenceReply(preferenceOf(map)));
-        }),
-      );
-      return true;
+  /** Runs PAXOS.PREFER, on any node. */
+  *command(request: AdminRequest): Task<Reply> {
+    const context = this.#context;
+    const group = context.group(0);
+    const order = parsePrefer(request.args);
+    for (; ; yield* nextTick()) {
+      if (!isMember(context, context.self)) return errors.NO_MEMBER;
+      if (order.kind === "error") return order;
+      if (order.kind === "show") {
+        request.isStarted = true;
+        const reply = yield* read(group, READ_MAP);
+        const map = mapOfReply(reply);
+        return map === null ? reply : preferenceReply(preferenceOf(map));
+      }
+      const error =
+        this.#levels.levelError("PAXOS.PREFER", FEATURES.leaderPreference) ??
+        this.#nameError(order);
+      if (error !== null) return error;
+      if (this.#levels.raise([group], FEATURES.leaderPreference)) break;
     }
-    const { zones } = request;
-    const error =
-      this.#levels.levelError("PAXOS.PREFER", FEATURES.leaderPreference) ??
-      this.#nameError(request);
-    if (error !== null) {
-      sink.resolve(error);
-      return true;
-    }
-    if (!this.#levels.raise([group], FEATURES.leaderPreference)) return false;
-    const nodes = [...request.nodes, ...zones.flatMap((zone) => this.#nodesIn(zone))];
-    group.write(
-      { kind: "leader-preference", expected: null, nodes, zones },
-      wrapSink(sink, (reply) => sink.resolve(isError(reply) ? reply : OK)),
-    );
-    return true;
+    request.isStarted = true;
+    const { zones } = order;
+    const nodes = [...order.nodes, ...zones.flatMap((zone) => this.#nodesIn(zone))];
+    const operation = { kind: "leader-preference", expected: null, nodes, zones } as const;
+    const reply = yield* write(group, operation, onBehalfOf(request.sink));
+    return isError(reply) ? reply : OK;
   }
 
   #nameError({ nodes, zones }: Extract<PreferRequest, { kind: "set" }>): ErrorReply | null {

@@ -9,17 +9,18 @@
  * list a private address behind a proxy, and a later outage of the proxy must not replace the address that others need.
  */
 import type { Millis, NodeId } from "../../base/ids.ts";
+import type { ProbeResult } from "../../base/ports.ts";
 import { isError } from "../../base/reply.ts";
-import type { ReplySink } from "../../group/request.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { AskNode } from "../admin-request.ts";
+import type { Task } from "../task.ts";
+import { wait, run } from "../task.ts";
 
 /** The wait before a failed attempt is repeated. */
 const RETRY_MS: Millis = 1_000;
 
 /** The reply if another node's request came first. Only that node reports the move, so the history has it once. */
 export const ALREADY_RECORDED = 0;
-
-type Request = (args: readonly string[], sink: ReplySink) => void;
 
 interface Attempt {
   readonly recorded: string;
@@ -32,12 +33,12 @@ interface Attempt {
 
 export class AddressPolicy {
   readonly #context: NodeContext;
-  readonly #request: Request;
+  readonly #ask: AskNode;
   readonly #attempts = new Map<NodeId, Attempt>();
 
-  constructor(context: NodeContext, request: Request) {
+  constructor(context: NodeContext, ask: AskNode) {
     this.#context = context;
-    this.#request = request;
+    this.#ask = ask;
   }
 
   /** Call this periodically. The leader of group 0 checks the other nodes, and they check the leader. */
@@ -57,11 +58,11 @@ export class AddressPolicy {
         attempt = { recorded, announced, dueMs: -Infinity, problem: "" };
         this.#attempts.set(id, attempt);
       }
-      if (clock.monotonicMs() >= attempt.dueMs) this.#start(id, attempt);
+      if (clock.monotonicMs() >= attempt.dueMs) run(this.#verifyAndRecord(id, attempt));
     }
   }
 
-  #start(node: NodeId, attempt: Attempt): void {
+  *#verifyAndRecord(node: NodeId, attempt: Attempt): Task {
     const { outbound, clock, onEvent } = this.#context;
     const { recorded, announced: address } = attempt;
     const postpone = (waitMs: Millis, problem: string): void => {
@@ -69,31 +70,21 @@ export class AddressPolicy {
       if (problem !== attempt.problem) onEvent({ kind: "address", node, address, problem });
       attempt.problem = problem;
     };
-    const record = (): void => {
-      this.#request(["paxos.updatenode", String(node), address, recorded], {
-        resolve: (reply) => {
-          if (isError(reply)) postpone(RETRY_MS, `the address is not recorded yet: ${reply.text}`);
-          else {
-            attempt.dueMs = clock.monotonicMs() + RETRY_MS;
-            if (reply !== ALREADY_RECORDED)
-              onEvent({ kind: "address", node, address, problem: "" });
-          }
-        },
-      });
-    };
+    const probe = (at: string) =>
+      wait<ProbeResult | null>((done) => outbound.probe(node, at, done));
     attempt.dueMs = Infinity;
-    outbound.probe(node, recorded, (atRecorded) => {
-      if (atRecorded?.kind === "reached") {
-        postpone(
-          Infinity,
-          `it still answers at ${recorded}, which the cluster keeps; to switch, run paxlock member update ${node} ${address}`,
-        );
-        return;
-      }
-      outbound.probe(node, address, (result) => {
-        if (result?.kind === "reached") record();
-        else postpone(RETRY_MS, `it cannot be reached there: ${result?.reason ?? "no reply"}`);
-      });
-    });
+    if ((yield* probe(recorded))?.kind === "reached") {
+      return postpone(
+        Infinity,
+        `it still answers at ${recorded}, which the cluster keeps; to switch, run paxlock member update ${node} ${address}`,
+      );
+    }
+    const result = yield* probe(address);
+    if (result?.kind !== "reached")
+      return postpone(RETRY_MS, `it cannot be reached there: ${result?.reason ?? "no reply"}`);
+    const reply = yield* this.#ask(["paxos.updatenode", String(node), address, recorded]);
+    if (isError(reply)) return postpone(RETRY_MS, `the address is not recorded yet: ${reply.text}`);
+    attempt.dueMs = clock.monotonicMs() + RETRY_MS;
+    if (reply !== ALREADY_RECORDED) onEvent({ kind: "address", node, address, problem: "" });
   }
 }

@@ -1,4 +1,4 @@
-/** The steps of PAXOS.ADDNODE, PAXOS.UPDATENODE and PAXOS.REMOVENODE. `admin.ts` repeats a step until it has a reply. */
+/** The tasks of PAXOS.ADDNODE, PAXOS.UPDATENODE and PAXOS.REMOVENODE. */
 import type { NodeId } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { causeOf, OK } from "../../base/reply.ts";
@@ -11,26 +11,20 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import { isDraining } from "../../machine/placement.ts";
 import { SPLIT_IN_PROGRESS } from "../../machine/split/rules.ts";
 import { partOfNode } from "../../machine/split/sides.ts";
-import type { MemberChange } from "../../paxos/members.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { AdminRequest } from "../admin-request.ts";
+import { awaitChange, hasWaitedEnough, isMember, leadOrForward, reject } from "../admin-request.ts";
+import type { Task } from "../task.ts";
+import { nextTick } from "../task.ts";
 import { additionError, AddressProbe, updateError } from "./address-checks.ts";
 import { ALREADY_RECORDED } from "./address-policy.ts";
-import type { Step, Task } from "../admin-task.ts";
-import {
-  forwardToLeader,
-  isMember,
-  markStarted,
-  reject,
-  rejectIfLasting,
-  WAIT,
-} from "../admin-task.ts";
 import type { Drains } from "./drains.ts";
 import { LeadershipCheck } from "../leaders/leadership-check.ts";
 import type { LeadershipPolicy } from "../leaders/leadership-policy.ts";
 import { RecentRemovals } from "./recent-removals.ts";
 import { majorityError } from "./removals.ts";
 import { isFormerMember, isRosterBehind } from "./roster-policy.ts";
-import { seedLossError } from "../split/split-policy.ts";
+import { removeLeavingNode, seedLossError } from "../split/split-policy.ts";
 
 export class MemberCommands {
   readonly #context: NodeContext;
@@ -50,185 +44,187 @@ export class MemberCommands {
   }
 
   /** Marks a PAXOS.REMOVENODE whose drain has appeared in the cluster map. Ignores other commands. */
-  noteDrain(task: Task): void {
-    const { name, args } = task;
+  noteDrain(request: AdminRequest): void {
+    const { name, args } = request;
     if (name !== "paxos.removenode" || !isDraining(this.#context.routes.map, Number(args[1])))
       return;
-    task.hasSeenDrain = true;
-    task.mayHaveRun = true;
+    request.hasSeenDrain = true;
+    request.mayHaveRun = true;
   }
 
-  addNode(task: Task, node: NodeId, address: string): Step {
-    const group = this.#context.group(0);
-    const { hosted } = group;
-    if (!isMember(this.#context, this.#context.self)) return errors.NO_MEMBER;
-    if (task.isStarted) return isMember(this.#context, node) ? okWhenDurable([group]) : WAIT;
-    if (isFormerMember(this.#context, node)) {
-      return reject(
-        `node ${node} has been removed, and its id cannot be used again; start the node with an empty data directory, a new --node-id and --join yes`,
-      );
+  *addNode(request: AdminRequest, node: NodeId, address: string): Task<Reply> {
+    const context = this.#context;
+    let probe: AddressProbe | undefined;
+    for (; ; yield* nextTick()) {
+      if (!isMember(context, context.self)) return errors.NO_MEMBER;
+      if (isFormerMember(context, node)) {
+        return reject(
+          `node ${node} has been removed, and its id cannot be used again; start the node with an empty data directory, a new --node-id and --join yes`,
+        );
+      }
+      if (this.#removals.mayResend(node)) {
+        request.sinceTick = context.tick;
+        continue;
+      }
+      const hosted = leadOrForward(context, request);
+      if (hosted === null || isBusy(hosted)) continue;
+      const { map } = context.routes;
+      if (map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
+      const part = partOfNode(map, node);
+      if (part !== undefined) {
+        return reject(`a split has taken node ${node} to cluster ${part.cluster}; use another id`);
+      }
+      const known = context.group(0).summary.members.find(({ id }) => id === node);
+      if (isDraining(map, node)) {
+        if (known !== undefined && known.address !== address)
+          return reject(`node ${node} is being removed`);
+        this.#drains.cancel(node, onBehalfOf(request.sink));
+        continue;
+      }
+      // Adding a node is idempotent, because the client may have missed the first reply.
+      if (known?.address === address) break;
+      if (known !== undefined)
+        return reject(`node ${node} is already a member; PAXOS.UPDATENODE changes its address`);
+      probe ??= new AddressProbe(context, node, address);
+      if (probe.isRunning || isRosterBehind(context)) continue;
+      const error =
+        additionError(context, probe) ?? hosted.changeMembers({ kind: "add", id: node, address });
+      if (error !== null) return reject(error);
+      break;
     }
-    if (this.#removals.mayResend(node)) {
-      task.sinceTick = this.#context.tick;
-      return WAIT;
-    }
-    if (hosted?.isLeader !== true) return forwardToLeader(this.#context, task, group);
-    if (!canChangeMembers(hosted)) return WAIT;
-    if (this.#context.routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
-    const part = partOfNode(this.#context.routes.map, node);
-    if (part !== undefined) {
-      return reject(`a split has taken node ${node} to cluster ${part.cluster}; use another id`);
-    }
-    if (isDraining(this.#context.routes.map, node)) {
-      const member = group.summary.members.find(({ id }) => id === node);
-      if (member !== undefined && member.address !== address)
-        return reject(`node ${node} is being removed`);
-      this.#drains.cancel(node, onBehalfOf(task.sink));
-      return WAIT;
-    }
-    // Adding a node is idempotent, because the client may have missed the first reply.
-    const known = group.summary.members.find(({ id }) => id === node);
-    if (known !== undefined && known.address === address)
-      return markStarted(this.#context, task, group);
-    if (known !== undefined)
-      return reject(`node ${node} is already a member; PAXOS.UPDATENODE changes its address`);
-    task.probe ??= new AddressProbe(this.#context, node, address);
-    if (task.probe.isRunning || isRosterBehind(this.#context)) return WAIT;
-    const error =
-      additionError(this.#context, task.probe) ??
-      hosted.changeMembers({ kind: "add", id: node, address });
-    return error === null ? markStarted(this.#context, task, group) : reject(error);
+    return yield* this.#awaitDurable(request, () => isMember(context, node));
   }
 
   /** `AddressPolicy` has probed the address already, and appends the address that it expects to replace. */
-  updateNode(task: Task, node: NodeId, address: string): Step {
-    const { self, members, outbound, routes } = this.#context;
-    const group = this.#context.group(0);
-    const { hosted, summary } = group;
-    const current = members.find(({ id }) => id === node)?.address;
-    if (!isMember(this.#context, self)) return errors.NO_MEMBER;
-    if (task.isStarted) return current === address ? okWhenDurable([group]) : WAIT;
-    if (hosted?.isLeader !== true) {
-      const { leader } = summary;
+  *updateNode(request: AdminRequest, node: NodeId, address: string): Task<Reply> {
+    const context = this.#context;
+    const { outbound, routes } = context;
+    const group = context.group(0);
+    const [, , , replaced] = request.args;
+    const recorded = () => context.members.find(({ id }) => id === node)?.address;
+    const leadership = new LeadershipCheck();
+    let probe: AddressProbe | undefined;
+    for (; ; yield* nextTick()) {
+      if (!isMember(context, context.self)) return errors.NO_MEMBER;
+      const { leader } = group.summary;
       const isOld = outbound.releaseLevelOf(leader) < FEATURES.addressChanges;
-      if (!isOld || !outbound.isConnected(leader))
-        return forwardToLeader(this.#context, task, group);
-      return reject(`node ${leader} leads group 0 and cannot change addresses; upgrade it first`);
+      if (group.hosted?.isLeader !== true && isOld && outbound.isConnected(leader))
+        return reject(`node ${leader} leads group 0 and cannot change addresses; upgrade it first`);
+      const hosted = leadOrForward(context, request);
+      if (hosted === null || isBusy(hosted)) continue;
+      const current = recorded();
+      if (current === undefined) {
+        if (leadership.hasPassed(group)) return errors.notAMember(node);
+        continue;
+      }
+      if (current === address && replaced !== undefined) return ALREADY_RECORDED;
+      if (current === address) break;
+      if (routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
+      if (replaced === undefined) {
+        probe ??= new AddressProbe(context, node, address);
+        if (probe.isRunning) continue;
+        const error = updateError(context, probe);
+        if (error !== null) return reject(error);
+      } else if (replaced !== current)
+        return reject(`the address of node ${node} has just changed`);
+      const obstacle = hosted.changeMembers({ kind: "address", id: node, address });
+      if (obstacle === null) break;
+      if (hasWaitedEnough(context, request)) return reject(obstacle);
     }
-    if (!canChangeMembers(hosted)) return WAIT;
-    if (current === undefined) return this.#notAMember(task, node);
-    const [, , , replaced] = task.args;
-    if (current === address) {
-      return replaced === undefined ? markStarted(this.#context, task, group) : ALREADY_RECORDED;
-    }
-    if (routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
-    if (replaced === undefined) {
-      task.probe ??= new AddressProbe(this.#context, node, address);
-      if (task.probe.isRunning) return WAIT;
-      const error = updateError(this.#context, task.probe);
-      if (error !== null) return reject(error);
-    } else if (replaced !== current) return reject(`the address of node ${node} has just changed`);
-    return this.#start(task, hosted, { kind: "address", id: node, address });
+    return yield* this.#awaitDurable(request, () => recorded() === address);
   }
 
-  removeNode(task: Task, node: NodeId): Step {
-    return this.#context.routes.map.placement === undefined
-      ? this.#removeFromGroups(task, node)
-      : this.#drainNode(task, node);
-  }
-
-  /** On the leader of group 0, removes a leaving node that has not switched. It has no replicas on this side. */
-  abandonLeavingNode(node: NodeId): Step {
-    const group = this.#context.group(0);
-    if (partOfNode(this.#context.routes.map, node) === undefined)
-      return reject(`no committed split takes node ${node} to another cluster`);
-    if (!isMember(this.#context, node)) return okWhenDurable([group]);
-    if (group.hosted?.changeMembers({ kind: "remove", id: node }) === null) this.#context.wake(0);
-    return WAIT;
-  }
-
-  /** PAXOS.REMOVENODE without placement. */
-  #removeFromGroups(task: Task, node: NodeId): Step {
-    const { groups } = this.#context;
-    const group = this.#context.group(0);
-    const { hosted } = group;
-    const isInGroups = groups.some(({ summary }) => summary.members.some(({ id }) => id === node));
-    // Reply only when the node has left every group. Until then, a group may need it for a majority.
-    if (task.isStarted) return isInGroups ? WAIT : okWhenDurable(groups);
-    if (!isMember(this.#context, this.#context.self)) return errors.NO_MEMBER;
-    if (hosted?.isLeader !== true) return forwardToLeader(this.#context, task, group);
-    if (!canChangeMembers(hosted) || isRosterBehind(this.#context)) return WAIT;
-    if (!isMember(this.#context, node)) {
-      return isInGroups || task.mayHaveRun
-        ? markStarted(this.#context, task, group)
-        : this.#notAMember(task, node);
-    }
-    const error = this.#pendingChangeError(group, node) ?? majorityError(this.#context, [node]);
-    if (error !== null) return reject(error);
-    if (node === this.#context.self) {
-      // A leader cannot remove itself. It transfers leadership, and the command is forwarded to the new leader.
-      this.#leadership.giveUp(hosted);
-      return WAIT;
-    }
-    return this.#start(task, hosted, { kind: "remove", id: node });
-  }
-
-  /** Starts a change in group 0 that needs recent replies from a majority. */
-  #start(task: Task, hosted: HostedGroup, change: MemberChange): Step {
-    const error = hosted.changeMembers(change);
-    return error === null
-      ? markStarted(this.#context, task, this.#context.group(0))
-      : rejectIfLasting(this.#context, task, error);
-  }
-
-  /** PAXOS.REMOVENODE with placement. The leadership may change during a drain, so each attempt starts from the map. */
-  #drainNode(task: Task, node: NodeId): Step {
-    const { self, groups, routes } = this.#context;
-    const group = this.#context.group(0);
-    const { hosted } = group;
-    this.noteDrain(task);
-    // A removed leader leaves the reply to the node that has the client.
-    if (task.isFromPeer && hosted?.isLeader !== true) return errors.ASK_ANOTHER;
-    if (!isMember(this.#context, self) || this.#context.outbound.isRemoved) {
-      return node === self && task.mayHaveRun ? OK : errors.NO_MEMBER;
-    }
-    if (hosted?.isLeader !== true) return forwardToLeader(this.#context, task, group);
-    if (!hosted.leads) return WAIT;
-    if (!isMember(this.#context, node)) {
-      // Until a group has logged the new node list, it still runs the node's requests [G3].
-      const isListed = groups.some(
-        ({ summary }) => !summary.leaderless && summary.clusterNodes.includes(node),
-      );
-      if (isListed) task.mayHaveRun = true;
-      if (!task.mayHaveRun) return this.#notAMember(task, node);
-      return isListed ? WAIT : okWhenDurable([group]);
-    }
-    if (isDraining(routes.map, node)) return WAIT;
-    if (routes.map.split !== undefined) {
-      if (partOfNode(routes.map, node) === undefined) return reject(SPLIT_IN_PROGRESS);
-      // The check needs a member list that includes all earlier removals.
-      const isApplied = group.summary.appliedIndex >= hosted.progress.chosenAt(self);
-      if (!canChangeMembers(hosted) || !isApplied) return WAIT;
-      const loss = seedLossError(this.#context, routes.map.split, node);
-      if (loss !== null) return reject(loss);
-      task.mayHaveRun = true;
-      return this.abandonLeavingNode(node);
-    }
-    if (task.hasSeenDrain) return reject(`PAXOS.ADDNODE has cancelled the removal of node ${node}`);
-    const error = this.#drains.start([node], onBehalfOf(task.sink));
-    if (error !== null)
-      return groups.every(hasLeader) ? reject(error) : rejectIfLasting(this.#context, task, error);
-    task.isStarted = true;
-    return WAIT;
+  *#awaitDurable(request: AdminRequest, isApplied: () => boolean): Task<Reply> {
+    const context = this.#context;
+    const hasLeft = (): boolean => !isMember(context, context.self);
+    yield* awaitChange(
+      context,
+      request,
+      () => hasLeft() || (isApplied() && isDurable(context.group(0))),
+    );
+    return hasLeft() ? errors.NO_MEMBER : OK;
   }
 
   /**
-   * Operators take this error as proof that a node may be stopped. A deposed leader may have missed PAXOS.ADDNODE, so
-   * the error must be confirmed like a read.
+   * Operators take `notAMember` as proof that a node may be stopped. A deposed leader may have missed PAXOS.ADDNODE, so
+   * that error must be confirmed like a read.
    */
-  #notAMember(task: Task, node: NodeId): Step {
-    task.leadership ??= new LeadershipCheck();
-    return task.leadership.hasPassed(this.#context.group(0)) ? errors.notAMember(node) : WAIT;
+  *removeNode(request: AdminRequest, node: NodeId): Task<Reply> {
+    const context = this.#context;
+    const { self, groups, routes } = context;
+    const group = context.group(0);
+    const isInGroups = (): boolean =>
+      groups.some(({ summary }) => summary.members.some(({ id }) => id === node));
+    const leadership = new LeadershipCheck();
+    for (; ; yield* nextTick()) {
+      if (routes.map.placement !== undefined)
+        return yield* this.#drainNode(request, node, leadership);
+      if (!isMember(context, self)) return errors.NO_MEMBER;
+      const hosted = leadOrForward(context, request);
+      if (hosted === null || isBusy(hosted) || isRosterBehind(context)) continue;
+      if (!isMember(context, node)) {
+        if (isInGroups() || request.mayHaveRun) break;
+        if (leadership.hasPassed(group)) return errors.notAMember(node);
+        continue;
+      }
+      const error = this.#pendingChangeError(group, node) ?? majorityError(context, [node]);
+      if (error !== null) return reject(error);
+      if (node === self) {
+        // A leader cannot remove itself. It transfers leadership, and the command is forwarded to the new leader.
+        this.#leadership.giveUp(hosted);
+        continue;
+      }
+      const obstacle = hosted.changeMembers({ kind: "remove", id: node });
+      if (obstacle === null) break;
+      if (hasWaitedEnough(context, request)) return reject(obstacle);
+    }
+    // Reply only when the node has left every group. Until then, a group may need it for a majority.
+    yield* awaitChange(context, request, () => !isInGroups() && groups.every(isDurable));
+    return OK;
+  }
+
+  /** PAXOS.REMOVENODE with placement. The leadership may change during a drain, so each attempt starts from the map. */
+  *#drainNode(request: AdminRequest, node: NodeId, leadership: LeadershipCheck): Task<Reply> {
+    const context = this.#context;
+    const { self, groups, routes, outbound } = context;
+    const group = context.group(0);
+    for (; ; yield* nextTick()) {
+      this.noteDrain(request);
+      // A removed leader leaves the reply to the node that has the client.
+      if (request.isFromPeer && group.hosted?.isLeader !== true) return errors.ASK_ANOTHER;
+      if (!isMember(context, self) || outbound.isRemoved) {
+        return node === self && request.mayHaveRun ? OK : errors.NO_MEMBER;
+      }
+      const hosted = leadOrForward(context, request);
+      if (hosted === null) continue;
+      if (!isMember(context, node)) {
+        // Until a group has logged the new node list, it still runs the node's requests [G3].
+        const isListed = groups.some(
+          ({ summary }) => !summary.leaderless && summary.clusterNodes.includes(node),
+        );
+        if (isListed) request.mayHaveRun = true;
+        else if (request.mayHaveRun && isDurable(group)) return OK;
+        else if (!request.mayHaveRun && leadership.hasPassed(group)) return errors.notAMember(node);
+        continue;
+      }
+      if (isDraining(routes.map, node)) continue;
+      if (routes.map.split !== undefined) {
+        if (partOfNode(routes.map, node) === undefined) return reject(SPLIT_IN_PROGRESS);
+        // The check needs a member list that includes all earlier removals.
+        const isApplied = group.summary.appliedIndex >= hosted.progress.chosenAt(self);
+        if (isBusy(hosted) || !isApplied) continue;
+        const loss = seedLossError(context, routes.map.split, node);
+        if (loss !== null) return reject(loss);
+        request.mayHaveRun = true;
+        removeLeavingNode(context, hosted, node);
+        continue;
+      }
+      if (request.hasSeenDrain)
+        return reject(`PAXOS.ADDNODE has cancelled the removal of node ${node}`);
+      const error = this.#drains.start([node], onBehalfOf(request.sink));
+      if (error === null) request.isStarted = true;
+      else if (groups.every(hasLeader) || hasWaitedEnough(context, request)) return reject(error);
+    }
   }
 
   /**
@@ -260,20 +256,17 @@ export class MemberCommands {
  * The cluster transfers leadership and promotes learners on its own at any time. Either takes about one round trip, so
  * a command waits for it instead of failing.
  */
-function canChangeMembers({ leads, progress }: HostedGroup): boolean {
-  return leads && !progress.isReconfiguring;
+function isBusy({ progress }: HostedGroup): boolean {
+  return progress.isReconfiguring;
 }
 
-/**
- * Replies OK once the membership change is checkpointed, because this node may be the only one that knows of the
- * change.
- */
-function okWhenDurable(groups: readonly Group[]): Step {
-  return groups.every(({ hosted }) => hosted?.membersAreDurable ?? true) ? OK : WAIT;
+/** A command replies only once its change is checkpointed, because this node may be the only one that knows of it. */
+function isDurable({ hosted }: Group): boolean {
+  return hosted?.membersAreDurable ?? true;
 }
 
 /** True if a retried PAXOS.REMOVENODE failed only because the first attempt had already removed the node. */
-export function isRepeatedRemoval({ name, mayHaveRun }: Task, reply: Reply): boolean {
+export function isRepeatedRemoval({ name, mayHaveRun }: AdminRequest, reply: Reply): boolean {
   if (!mayHaveRun || name !== "paxos.removenode") return false;
   return causeOf(reply)?.type === "not-a-member";
 }

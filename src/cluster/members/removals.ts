@@ -4,50 +4,54 @@
  */
 import type { NodeId } from "../../base/ids.ts";
 import { OK } from "../../base/reply.ts";
+import type { Reply } from "../../base/reply.ts";
 import * as errors from "../../group/error-replies.ts";
 import { hasLeader } from "../../group/group.ts";
 import { onBehalfOf } from "../../group/request.ts";
 import { isDraining } from "../../machine/placement.ts";
 import { SPLIT_IN_PROGRESS } from "../../machine/split/rules.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import type { Step, Task } from "../admin-task.ts";
-import { forwardToLeader, isMember, reject, rejectIfLasting, WAIT } from "../admin-task.ts";
+import type { AdminRequest } from "../admin-request.ts";
+import { hasWaitedEnough, isMember, leadOrForward, reject } from "../admin-request.ts";
 import type { Balancer } from "../balance/balancer.ts";
 import { nodesText } from "../balance/cluster-state.ts";
+import type { Task } from "../task.ts";
+import { nextTick } from "../task.ts";
 import type { Drains } from "./drains.ts";
 import { removalError } from "./drains.ts";
 
-export function removeSeveral(
+export function* removeSeveral(
   context: NodeContext,
-  task: Task,
+  request: AdminRequest,
   { balancer, drains }: { readonly balancer: Balancer; readonly drains: Drains },
-): Step {
-  const group = context.group(0);
-  const { map } = context.routes;
-  const [, word, ...ids] = task.args;
-  if (!isMember(context, context.self)) return errors.NO_MEMBER;
-  if (group.hosted?.isLeader !== true) return forwardToLeader(context, task, group);
-  if (!group.hosted.leads) return WAIT;
-  const nodes = context.members
-    .map(({ id }) => id)
-    .filter((id) => ids.map(Number).includes(id) && !isDraining(map, id));
-  if (map.placement === undefined) {
-    if (word === "drain") return errors.NO_PLACEMENT;
-    const error = majorityError(context, nodes);
-    return error === null ? OK : reject(error);
+): Task<Reply> {
+  const [, word, ...ids] = request.args;
+  for (; ; yield* nextTick()) {
+    if (!isMember(context, context.self)) return errors.NO_MEMBER;
+    if (leadOrForward(context, request) === null) continue;
+    const { map } = context.routes;
+    const nodes = context.members
+      .map(({ id }) => id)
+      .filter((id) => ids.map(Number).includes(id) && !isDraining(map, id));
+    if (map.placement === undefined) {
+      if (word === "drain") return errors.NO_PLACEMENT;
+      const error = majorityError(context, nodes);
+      return error === null ? OK : reject(error);
+    }
+    if (nodes.length === 0) return OK;
+    if (map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
+    const cluster = balancer.clusterState();
+    if (cluster === null) continue;
+    const error = removalError(cluster, nodes);
+    if (error !== null) {
+      if (context.groups.every(hasLeader) || hasWaitedEnough(context, request))
+        return reject(error);
+      continue;
+    }
+    if (word === "check") return OK;
+    request.mayHaveRun = true;
+    drains.start(nodes, onBehalfOf(request.sink));
   }
-  if (nodes.length === 0) return OK;
-  if (map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
-  const cluster = balancer.clusterState();
-  if (cluster === null) return WAIT;
-  const error = removalError(cluster, nodes);
-  if (error !== null) {
-    return context.groups.every(hasLeader) ? reject(error) : rejectIfLasting(context, task, error);
-  }
-  if (word === "check") return OK;
-  task.mayHaveRun = true;
-  drains.start(nodes, onBehalfOf(task.sink));
-  return WAIT;
 }
 
 /** Returns an error message if removing `nodes` would leave a group without a reachable majority, or null. */

@@ -7,17 +7,18 @@
  *
  * The mark is not replicated. It needs no leader and no feature level, and it disappears when the node restarts.
  */
-import type { Millis, NodeId } from "../../base/ids.ts";
+import type { Millis } from "../../base/ids.ts";
 import { STOP_PERMIT_MS } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import { viewCluster } from "../../commands/paxos/cluster-view.ts";
-import type { NodeStatus } from "../../commands/paxos/paxos-status.ts";
 import { readStatus } from "../../commands/paxos/paxos-status.ts";
 import { stopObstacle } from "../../commands/paxos/stop-check.ts";
 import { mustNotStop } from "../../group/error-replies.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import type { AskNode } from "../split/survey.ts";
+import type { AskNode } from "../admin-request.ts";
+import type { Task } from "../task.ts";
+import { all } from "../task.ts";
 
 /** A healthy node replies much sooner. */
 const REPLY_TIMEOUT_MS: Millis = 1_000;
@@ -39,48 +40,31 @@ export class StopPermit {
     return isStopping || this.#checks > 0 || clock.monotonicMs() < this.#permittedUntilMs;
   }
 
-  /** Replies with OK if this node may stop, and otherwise with TRYAGAIN and the reason. */
-  request(done: (reply: Reply) => void): void {
+  /** Returns OK if this node may stop, and otherwise TRYAGAIN with the reason. */
+  *request(): Task<Reply> {
     this.#checks += 1;
-    this.#askPeers((others, silent) => {
-      // A silent node may be working, so its silence must not pass for a majority that is lost anyway.
-      const obstacle =
-        silent === undefined
-          ? stopObstacle(viewCluster(this.#context.status(), others))
-          : `node ${silent} is connected but does not reply`;
-      if (obstacle === null) {
-        this.#permittedUntilMs = this.#context.clock.monotonicMs() + STOP_PERMIT_MS;
-      }
+    try {
+      const obstacle = yield* this.#findObstacle();
+      if (obstacle !== null) return mustNotStop(obstacle);
+      this.#permittedUntilMs = this.#context.clock.monotonicMs() + STOP_PERMIT_MS;
+      return OK;
+    } finally {
       this.#checks -= 1;
-      done(obstacle === null ? OK : mustNotStop(obstacle));
-    });
+    }
   }
 
-  #askPeers(done: (statuses: readonly NodeStatus[], silent: NodeId | undefined) => void): void {
+  *#findObstacle(): Task<string | null> {
     const { self, members, outbound, scheduler } = this.#context;
     const peers = members
       .map(({ id }) => id)
       .filter((id) => id !== self && outbound.isConnected(id));
-    const replies = new Map<NodeId, NodeStatus | null>();
-    let isDone = false;
-    const finish = (): void => {
-      if (isDone) return;
-      isDone = true;
-      cancel();
-      const statuses = [...replies.values()].filter((status) => status !== null);
-      done(
-        statuses,
-        peers.find((id) => !replies.get(id)),
-      );
-    };
-    const cancel = scheduler.after(REPLY_TIMEOUT_MS, finish);
-    if (peers.length === 0) finish();
-    for (const id of peers) {
-      this.#ask(["paxos.status", String(id)], {
-        resolve: (reply) => {
-          if (replies.set(id, readStatus(reply)).size === peers.length) finish();
-        },
-      });
-    }
+    const requests = peers.map((id) => this.#ask(["paxos.status", String(id)]));
+    const replies = yield* all(requests, { scheduler, ms: REPLY_TIMEOUT_MS });
+    const statuses = replies.map((reply) => readStatus(reply));
+    // A silent node may be working, so its silence must not pass for a majority that is lost anyway.
+    const silent = peers.find((_, index) => statuses[index] === null);
+    if (silent !== undefined) return `node ${silent} is connected but does not reply`;
+    const others = statuses.filter((status) => status !== null);
+    return stopObstacle(viewCluster(this.#context.status(), others));
   }
 }

@@ -4,10 +4,10 @@
  */
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
-import { errorReply, isError, OK } from "../../base/reply.ts";
+import { errorReply } from "../../base/reply.ts";
 import { NO_OP } from "../../group/no-op.ts";
 import type { ReplySink } from "../../group/request.ts";
-import { IGNORE_REPLY, wrapSink } from "../../group/request.ts";
+import { IGNORE_REPLY } from "../../group/request.ts";
 import type { NodeReport } from "../../group/peer-reports.ts";
 import { foundedGroups } from "../../machine/cluster-map.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
@@ -49,19 +49,22 @@ export class PlacementPolicy {
     return reason === null ? null : errorReply(`ERR ${reason}`);
   }
 
-  /**
-   * Sets the replica count, after {@link replicasError} has found no error. Returns false, and never resolves `sink`, if
-   * the cluster is not ready yet and the caller must try again.
-   */
-  setReplicas(count: number, sink: ReplySink): boolean {
+  /** Call this repeatedly, until it returns true because the cluster is ready for {@link setReplicas}. */
+  prepare(): boolean {
     const { groups, members, routes } = this.#context;
     const { map } = routes;
     // An idle group reaches a new feature level only with its next entry.
     const behind = groups.filter(({ summary }) => summary.level < FEATURES.placement);
     for (const { id } of behind) if (!this.#isWriting(id)) this.#write(id, NO_OP);
     if (behind.length > 0 || groups.length < ownGroups(map).length) return false;
-    const isFirstUse = map.placement === undefined;
-    if (isFirstUse && members.some(({ id }) => this.#optionsOf(id) === undefined)) return false;
+    return (
+      map.placement !== undefined || members.every(({ id }) => this.#optionsOf(id) !== undefined)
+    );
+  }
+
+  /** Sets the replica count, after {@link replicasError} has found no error. */
+  setReplicas(count: number, sink: ReplySink): void {
+    const { map } = this.#context.routes;
     const eligible = eligibleHosts(this.#context, count).map(({ id }) => id);
     const hosts: (readonly NodeId[])[] = [];
     for (let id = 0; id < foundedGroups(map); id += 1) {
@@ -77,14 +80,9 @@ export class PlacementPolicy {
     }
     const note = { action: `keep ${count} replicas of each group`, reason: "set by an operator" };
     const options = { expected: placementVersion(map), note };
-    this.#write(
-      0,
-      placementOperation({ kind: "replicas", count, hosts }, options),
-      wrapSink(sink, (reply) => sink.resolve(isError(reply) ? reply : OK)),
-    );
+    this.#write(0, placementOperation({ kind: "replicas", count, hosts }, options), sink);
     // The zones follow immediately, so that the balancer does not act on a map without them.
     this.#updateNodes();
-    return true;
   }
 
   #countError(count: number): string | null {
@@ -123,7 +121,8 @@ export class PlacementPolicy {
   #followOption(): void {
     const { replicas = 0 } = this.#context.options;
     if (replicas === 0 || this.#dissenter() !== undefined) return;
-    if (this.replicasError(replicas) === null) this.setReplicas(replicas, IGNORE_REPLY);
+    if (this.replicasError(replicas) === null && this.prepare())
+      this.setReplicas(replicas, IGNORE_REPLY);
   }
 
   /** Returns a node whose `--replicas` is different from this node's, or not known yet. */

@@ -3,67 +3,101 @@ import { namespaceOf } from "../../base/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import type { SplitOrder, SplitRequest, SplitStatus } from "../../commands/paxos/paxos-split.ts";
-import { splitReply } from "../../commands/paxos/paxos-split.ts";
+import { parseSplit, splitReply } from "../../commands/paxos/paxos-split.ts";
 import * as errors from "../../group/error-replies.ts";
 import type { ClusterMap, Split } from "../../machine/cluster-map.ts";
 import { mapRefusal } from "../../machine/error-replies.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { hostsOf, placementVersion, zoneOf } from "../../machine/placement.ts";
-import { foreignParts, isLeaving, ownGroups } from "../../machine/split/sides.ts";
+import { foreignParts, isLeaving, ownGroups, partOfNode } from "../../machine/split/sides.ts";
 import type { SplitEdit } from "../../machine/split/steps.ts";
 import { splitOperation } from "../../machine/split/steps.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { AdminRequest, AskNode } from "../admin-request.ts";
+import { isMember, leadOrForward, reject } from "../admin-request.ts";
+import type { Balancer } from "../balance/balancer.ts";
 import type { ClusterState } from "../balance/cluster-state.ts";
 import { nodesText, replicaCount, usableNodes } from "../balance/cluster-state.ts";
 import { planSplit, SPLIT_IS_READY } from "../balance/split-plan.ts";
 import { chooseHosts } from "../placement/choose-hosts.ts";
 import { clusterIdOf } from "../status/status.ts";
+import type { Task } from "../task.ts";
+import { nextTick, write } from "../task.ts";
 import { databasesOf, nextClusterId, startError } from "./preconditions.ts";
-import type { AskNode, Survey } from "./survey.ts";
+import { removeLeavingNode, runningNodeError } from "./split-policy.ts";
+import type { Survey } from "./survey.ts";
 import { survey } from "./survey.ts";
 import { verifySeals } from "./verify-seals.ts";
 
 const NO_SURVEY: Survey = { addresses: [], silent: [], count: 0, connections: [] };
 
+export function* splitCommand(
+  context: NodeContext,
+  request: AdminRequest,
+  { balancer, ask }: { readonly balancer: Balancer; readonly ask: AskNode },
+): Task<Reply> {
+  const order = parseSplit(request.args);
+  for (; ; yield* nextTick()) {
+    if (!isMember(context, context.self)) return errors.NO_MEMBER;
+    if (context.group(0).summary.level < FEATURES.placement) return errors.SPLIT_NEEDS_PLACEMENT;
+    const hosted = leadOrForward(context, request);
+    if (hosted === null) continue;
+    const { map } = context.routes;
+    if (map.placement === undefined) return errors.SPLIT_NEEDS_PLACEMENT;
+    if (order.kind === "error") return order;
+    if (order.kind === "abandon") {
+      const { node } = order;
+      if (partOfNode(map, node) === undefined)
+        return reject(`no committed split takes node ${node} to another cluster`);
+      const error = runningNodeError(context, node);
+      if (error !== null) return reject(error);
+      if (isMember(context, node)) removeLeavingNode(context, hosted, node);
+      else if (hosted.membersAreDurable) return OK;
+      continue;
+    }
+    const cluster = balancer.clusterState();
+    if (cluster === null) continue;
+    request.isStarted = true;
+    return yield* new SplitCommand(context, cluster, ask).run(order);
+  }
+}
+
 /** One call of PAXOS.SPLIT. Its writes are rejected if the placement has changed since the call began. */
-export class SplitCommand {
+class SplitCommand {
   readonly #context: NodeContext;
   readonly #cluster: ClusterState;
   readonly #map: ClusterMap;
   readonly #ask: AskNode;
-  readonly #done: (reply: Reply) => void;
 
-  constructor(
-    context: NodeContext,
-    cluster: ClusterState,
-    calls: { readonly ask: AskNode; readonly done: (reply: Reply) => void },
-  ) {
+  constructor(context: NodeContext, cluster: ClusterState, ask: AskNode) {
     this.#context = context;
     this.#cluster = cluster;
     this.#map = cluster.map;
-    this.#ask = calls.ask;
-    this.#done = calls.done;
+    this.#ask = ask;
   }
 
-  run(order: Exclude<SplitOrder, { kind: "abandon" }>): void {
+  *run(order: Exclude<SplitOrder, { kind: "abandon" }>): Task<Reply> {
     const { split } = this.#map;
-    if (order.kind === "start" || order.kind === "check") this.#request(order, order.kind);
-    else if (order.kind === "commit" && split !== undefined) this.#commit(split, order.force);
-    else if (order.kind === "cancel" && split !== undefined) this.#cancel(split);
-    else if (order.kind !== "status") this.#done(errors.NO_SPLIT);
-    else if (split === undefined) this.#report("none", { nodes: [], tenants: [] });
-    else this.#reportProgress(split);
+    if (order.kind === "start" || order.kind === "check")
+      return yield* this.#request(order, order.kind);
+    if (split === undefined) {
+      return order.kind === "status"
+        ? this.#report("none", { nodes: [], tenants: [] })
+        : errors.NO_SPLIT;
+    }
+    if (order.kind === "commit") return yield* this.#commit(split, order.force);
+    if (order.kind === "cancel") return yield* this.#cancel(split);
+    return yield* this.#reportProgress(split);
   }
 
-  #request(request: SplitRequest, kind: "start" | "check"): void {
+  *#request(request: SplitRequest, kind: "start" | "check"): Task<Reply> {
     const { split } = this.#map;
     if (split !== undefined) {
-      if (!isSame(split, request)) this.#done(errors.otherSplit(describe(split)));
-      else if (kind === "start") this.#done(OK);
-      else this.#reportProgress(split);
-    } else if (!this.#isDone(request)) this.#start(request, kind);
-    else if (kind === "start") this.#done(OK);
-    else this.#report("done", request);
+      if (!isSame(split, request)) return errors.otherSplit(describe(split));
+      return kind === "start" ? OK : yield* this.#reportProgress(split);
+    }
+    if (!this.#isDone(request)) return yield* this.#start(request, kind);
+    return kind === "start" ? OK : this.#report("done", request);
   }
 
   /** Either cluster recognises a finished split, so the command may be repeated at any node. */
@@ -74,47 +108,35 @@ export class SplitCommand {
     return foreignParts(this.#map).some((part) => isSame(part, { nodes, tenants }));
   }
 
-  #start({ nodes, tenants }: SplitRequest, kind: "start" | "check"): void {
+  *#start({ nodes, tenants }: SplitRequest, kind: "start" | "check"): Task<Reply> {
     const error = startError(this.#context, this.#cluster, { nodes, tenants });
-    if (error !== null) {
-      this.#done(mapRefusal(error));
-      return;
-    }
+    if (error !== null) return mapRefusal(error);
     const namespaces = databasesOf(this.#context, tenants).map(namespaceOf);
-    survey(this.#context, this.#ask, { nodes, namespaces }, (found) => {
-      const { silent, addresses } = found;
-      if (silent.length > 0) this.#done(errors.splitNotReady(silenceText(found)));
-      else if (kind === "check") this.#report("planned", { nodes, tenants }, "", found);
-      else {
-        const action = `start to split off ${describe({ nodes, tenants })}`;
-        const recordsTls =
-          addresses.some(({ tlsAddress }) => tlsAddress) &&
-          this.#context.group(0).summary.level >= FEATURES.splitTlsAddresses;
-        const start = recordsTls ? "split-start-tls" : "split-start";
-        this.#write({ kind: start, nodes, tenants, addresses }, action);
-      }
-    });
+    const found = yield* survey(this.#context, this.#ask, { nodes, namespaces });
+    const { silent, addresses } = found;
+    if (silent.length > 0) return errors.splitNotReady(silenceText(found));
+    if (kind === "check") return this.#report("planned", { nodes, tenants }, "", found);
+    const action = `start to split off ${describe({ nodes, tenants })}`;
+    const recordsTls =
+      addresses.some(({ tlsAddress }) => tlsAddress) &&
+      this.#context.group(0).summary.level >= FEATURES.splitTlsAddresses;
+    const start = recordsTls ? "split-start-tls" : "split-start";
+    return yield* this.#write({ kind: start, nodes, tenants, addresses }, action);
   }
 
-  #cancel(split: Split): void {
-    if (split.stage === "committed") this.#done(errors.SPLIT_IS_COMMITTED);
-    else this.#write({ kind: "split-cancel" }, "cancel the split");
+  *#cancel(split: Split): Task<Reply> {
+    if (split.stage === "committed") return errors.SPLIT_IS_COMMITTED;
+    return yield* this.#write({ kind: "split-cancel" }, "cancel the split");
   }
 
-  #commit(split: Split, force: boolean): void {
-    const obstacle = split.stage === "committed" ? null : this.#obstacle(split);
-    const proceed = (problem: string | null, next: () => void): void => {
-      if (problem === null) next();
-      else this.#done(errors.splitNotReady(problem));
-    };
-    const verify = (): void => {
-      verifySeals([...this.#context.groups], this.#map, split, (problem) => {
-        proceed(problem, () => this.#write(this.#commitEdit(), `split off ${describe(split)}`));
-      });
-    };
-    if (split.stage === "committed") this.#done(OK);
-    else if (obstacle !== null || force) proceed(obstacle, verify);
-    else survey(this.#context, this.#ask, split, (found) => proceed(clientsText(found), verify));
+  *#commit(split: Split, force: boolean): Task<Reply> {
+    if (split.stage === "committed") return OK;
+    const problem =
+      this.#obstacle(split) ??
+      (force ? null : clientsText(yield* survey(this.#context, this.#ask, split))) ??
+      (yield* verifySeals([...this.#context.groups], this.#map, split));
+    if (problem !== null) return errors.splitNotReady(problem);
+    return yield* this.#write(this.#commitEdit(), `split off ${describe(split)}`);
   }
 
   /** Returns the preparation that is still missing, or null. */
@@ -151,28 +173,22 @@ export class SplitCommand {
     };
   }
 
-  #write(edit: SplitEdit, action: string): void {
+  *#write(edit: SplitEdit, action: string): Task<Reply> {
     const expected = placementVersion(this.#map);
     const operation = splitOperation(edit, expected, { action, reason: "PAXOS.SPLIT" });
-    this.#context.group(0).write(operation, {
-      resolve: (reply) => {
-        const isOvertaken = placementVersion(this.#context.routes.map) !== expected;
-        if (!isError(reply)) this.#done(OK);
-        else if (reply.cause !== undefined || !isOvertaken) this.#done(reply);
-        else this.#done(errors.splitNotReady("the placement was changed at the same time"));
-      },
-    });
+    const reply = yield* write(this.#context.group(0), operation);
+    if (!isError(reply)) return OK;
+    const isOvertaken = placementVersion(this.#context.routes.map) !== expected;
+    if (reply.cause !== undefined || !isOvertaken) return reply;
+    return errors.splitNotReady("the placement was changed at the same time");
   }
 
-  #reportProgress(split: Split): void {
+  *#reportProgress(split: Split): Task<Reply> {
     const obstacle = this.#obstacle(split);
-    if (split.stage === "committed") this.#report("committed", split, obstacle ?? "");
-    else {
-      survey(this.#context, this.#ask, split, (found) => {
-        const detail = obstacle ?? clientsText(found) ?? "";
-        this.#report(obstacle === null ? "ready" : "preparing", split, detail, found);
-      });
-    }
+    if (split.stage === "committed") return this.#report("committed", split, obstacle ?? "");
+    const found = yield* survey(this.#context, this.#ask, split);
+    const detail = obstacle ?? clientsText(found) ?? "";
+    return this.#report(obstacle === null ? "ready" : "preparing", split, detail, found);
   }
 
   #report(
@@ -180,11 +196,11 @@ export class SplitCommand {
     { nodes, tenants }: SplitRequest,
     detail = "",
     { count, connections, silent }: Survey = NO_SURVEY,
-  ): void {
+  ): Reply {
     const others = foreignParts(this.#map);
     const cluster = clusterIdOf(this.#context);
     const status = { stage, detail, nodes, tenants, cluster, others, silent, connections };
-    this.#done(splitReply({ ...status, wrongSide: count }));
+    return splitReply({ ...status, wrongSide: count });
   }
 }
 

@@ -51,9 +51,7 @@ export class SplitPolicy {
     const isAbsent = (node: NodeId): boolean =>
       !outbound.isConnected(node) || reports.diskFailureOf(node) !== "";
     const id = waiting.find((node) => outbound.hasSeceded(node) || (hasMajority && isAbsent(node)));
-    if (id !== undefined && group.changeMembers({ kind: "remove", id }) === null) {
-      this.#context.wake(0);
-    }
+    if (id !== undefined) removeLeavingNode(this.#context, group, id);
   }
 
   #write(group: GroupId, operation: Operation): void {
@@ -65,6 +63,11 @@ export class SplitPolicy {
       },
     });
   }
+}
+
+/** Tries to remove a leaving node from group 0. The node has no other replicas on this side. */
+export function removeLeavingNode(context: NodeContext, first: HostedGroup, id: NodeId): void {
+  if (first.changeMembers({ kind: "remove", id }) === null) context.wake(0);
 }
 
 /**

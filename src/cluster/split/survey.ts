@@ -2,11 +2,12 @@
 import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import { namespaceOf } from "../../base/key-slots.ts";
-import type { Reply } from "../../base/reply.ts";
 import type { WrongSideConnection } from "../../commands/paxos/paxos-split.ts";
-import type { ReplySink } from "../../group/request.ts";
 import type { Split } from "../../machine/cluster-map.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { AskNode } from "../admin-request.ts";
+import type { Task } from "../task.ts";
+import { all } from "../task.ts";
 
 /** The admin command with which one node surveys another: `paxos.survey node leaving-nodes leaving-namespaces`. */
 export const SURVEY = "paxos.survey";
@@ -18,8 +19,6 @@ const SURVEY_TIMEOUT_MS: Millis = 1_000;
 const LISTED_MAX = 20;
 
 export type Sides = Pick<Split, "nodes" | "namespaces">;
-
-export type AskNode = (args: readonly string[], sink: ReplySink) => void;
 
 export interface Survey {
   readonly addresses: Split["addresses"];
@@ -62,40 +61,26 @@ function clientAddress({ self, members, options: { clients } }: NodeContext, por
   return formatEndpoint({ host, port });
 }
 
-export function survey(
+export function* survey(
   { members, scheduler }: NodeContext,
   ask: AskNode,
   { nodes, namespaces }: Sides,
-  done: (survey: Survey) => void,
-): void {
-  const replies = new Map<NodeId, Reply>();
-  let isDone = false;
-  const finish = (): void => {
-    if (isDone) return;
-    isDone = true;
-    cancel();
-    const ids = members.map(({ id }) => id);
-    const heard = ids.filter((node) => Array.isArray(replies.get(node)));
-    const of = (node: NodeId): SurveyReply => replies.get(node) as unknown as SurveyReply;
-    done({
-      addresses: heard.map((node) => ({
-        node,
-        address: of(node)[0],
-        tlsAddress: of(node)[3] ?? "",
-      })),
-      silent: ids.filter((node) => !heard.includes(node)),
-      count: heard.reduce((count, node) => count + of(node)[1], 0),
-      connections: heard.flatMap((node) =>
-        of(node)[2].map(([address, user, name]) => ({ node, address, user, name })),
-      ),
-    });
+): Task<Survey> {
+  const ids = members.map(({ id }) => id);
+  const requests = ids.map((id) => ask([SURVEY, String(id), nodes.join(), namespaces.join()]));
+  const replies = yield* all(requests, { scheduler, ms: SURVEY_TIMEOUT_MS });
+  const of = (node: NodeId): SurveyReply => replies[ids.indexOf(node)] as unknown as SurveyReply;
+  const heard = ids.filter((node) => Array.isArray(of(node)));
+  return {
+    addresses: heard.map((node) => ({
+      node,
+      address: of(node)[0],
+      tlsAddress: of(node)[3] ?? "",
+    })),
+    silent: ids.filter((node) => !heard.includes(node)),
+    count: heard.reduce((count, node) => count + of(node)[1], 0),
+    connections: heard.flatMap((node) =>
+      of(node)[2].map(([address, user, name]) => ({ node, address, user, name })),
+    ),
   };
-  const cancel = scheduler.after(SURVEY_TIMEOUT_MS, finish);
-  for (const { id } of members) {
-    ask([SURVEY, String(id), nodes.join(), namespaces.join()], {
-      resolve: (reply) => {
-        if (replies.set(id, reply).size === members.length) finish();
-      },
-    });
-  }
 }

@@ -12,45 +12,32 @@ import type { ClusterMap, Split } from "../../machine/cluster-map.ts";
 import type { SealReport } from "../../machine/split/seal.ts";
 import { sealOperation, sealReportOf } from "../../machine/split/seal.ts";
 import { isLeaving, ownSlots, slotsOfNamespaces } from "../../machine/split/sides.ts";
+import type { Task } from "../task.ts";
+import { all, write } from "../task.ts";
 
 type Reports = ReadonlyMap<Group, SealReport>;
 
-/** Calls `done` with null, or with the reason why the proof has failed. `groups` must be all groups of the map. */
-export function verifySeals(
+/** Returns the reason why the proof has failed, or null. `groups` must be all groups of the map. */
+export function* verifySeals(
   groups: readonly Group[],
   map: ClusterMap,
   split: Split,
-  done: (problem: string | null) => void,
-): void {
-  sealAll(groups, map, (first) => {
-    if (typeof first === "string") done(first);
-    else {
-      sealAll(groups, map, (second) => {
-        done(typeof second === "string" ? second : problemOf(second, map, split));
-      });
-    }
-  });
+): Task<string | null> {
+  const first = yield* sealAll(groups, map);
+  if (typeof first === "string") return first;
+  const second = yield* sealAll(groups, map);
+  return typeof second === "string" ? second : problemOf(second, map, split);
 }
 
-function sealAll(
-  groups: readonly Group[],
-  map: ClusterMap,
-  done: (result: Reports | string) => void,
-): void {
+function* sealAll(groups: readonly Group[], map: ClusterMap): Task<Reports | string> {
   const reports = new Map<Group, SealReport>();
-  let missing = groups.length;
-  for (const group of groups) {
-    group.write(sealOperation(map, group.id), {
-      resolve: (reply) => {
-        const report = sealReportOf(reply);
-        if (report !== null && report.version === map.sealVersion) reports.set(group, report);
-        missing -= 1;
-        if (missing > 0) return;
-        const failed = groups.find((one) => !reports.has(one));
-        done(failed === undefined ? reports : `group ${failed.id} has not confirmed its seal`);
-      },
-    });
+  function* seal(group: Group): Task {
+    const report = sealReportOf(yield* write(group, sealOperation(map, group.id)));
+    if (report !== null && report.version === map.sealVersion) reports.set(group, report);
   }
+  yield* all(groups.map(seal));
+  const failed = groups.find((group) => !reports.has(group));
+  return failed === undefined ? reports : `group ${failed.id} has not confirmed its seal`;
 }
 
 function problemOf(reports: Reports, map: ClusterMap, split: Split): string | null {

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import type { GroupMarks, HistoryEvent } from "../../../src/base/history-sink.ts";
 import { OK } from "../../../src/base/reply.ts";
 import { collectMarks } from "../../../src/cluster/history/marks.ts";
+import { run } from "../../../src/cluster/task.ts";
 import { historyProblems, historyWarnings } from "../../../src/commands/paxos/history-health.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { ClusterOptions } from "../../replica/cluster-world.ts";
@@ -198,11 +199,7 @@ suite("cluster/history", (test) => {
     const { core } = world.node(1);
     const marksOfGroup = (): unknown => {
       const results: GroupMarks[] = [];
-      collectMarks(
-        core,
-        (args, sink) => core.admin.request(args, sink),
-        (marks) => results.push(marks),
-      );
+      run(collectMarks(core, core.admin.ask), (marks) => results.push(marks));
       world.pass(1_000);
       assert.is(results.length, 1);
       return results[0]?.get(1)?.map(({ sequence, untilMs }) => [sequence, untilMs]);
