@@ -33,7 +33,7 @@ interface Terminal {
   /** Types text, as from a keyboard. */
   readonly type: (text: string) => void;
   /** Waits until the screen has shown the text, or what matches. */
-  readonly shows: (expected: string | RegExp) => Promise<void>;
+  readonly shows: (expected: string | RegExp) => Promise<unknown>;
   readonly ended: () => Promise<void>;
 }
 
@@ -49,7 +49,7 @@ async function onTerminal(
   });
   let screen = "";
   child.stdout.setEncoding("latin1").on("data", (text: string) => (screen += text));
-  const closed = new Promise<true>((resolve) => child.once("close", () => resolve()));
+  const closed = new Promise<void>((resolve) => child.once("close", () => resolve()));
   try {
     await body({
       type: (text) => child.stdin.write(text),

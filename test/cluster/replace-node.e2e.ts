@@ -11,7 +11,6 @@ import { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
-import { until } from "../transport/support.ts";
 
 const LOCKS = 2_000;
 const GROUPS = 8;

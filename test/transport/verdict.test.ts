@@ -18,8 +18,9 @@ const listing = (id: NodeId, directory: string, isRemoved = false): Roster => ({
   replaces: [],
 });
 
-const hears = (node: TestNode, answer: string): Promise<true> =>
-  until(`node ${node.id} hears ${answer}`, () => node.answers.includes(answer));
+async function hears(node: TestNode, answer: string): Promise<void> {
+  await until(`node ${node.id} hears ${answer}`, () => node.answers.includes(answer));
+}
 
 /** Node 1 has the given identity, and dials node 2. */
 function withPair(
@@ -39,8 +40,9 @@ function withPair(
   });
 }
 
-const linked = (one: TestNode, two: TestNode): Promise<true> =>
-  until("the nodes link", () => allLinked([one, two]));
+async function linked(one: TestNode, two: TestNode): Promise<void> {
+  await until("the nodes link", () => allLinked([one, two]));
+}
 
 suite("transport/verdict", (test) => {
   test("only final refusals are verdicts", () => {
