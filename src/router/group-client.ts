@@ -132,7 +132,7 @@ export class GroupClient implements Group {
   }
 
   /**
-   * Rejects an operation that a member's release cannot decode, or that a held upgrade forbids, whatever its command has
+   * Rejects an operation that a member's release cannot decode, or that a level pin forbids, whatever its command has
    * checked. Operations of lower levels have older forms, and checks of their own.
    */
   #levelError(operation: Operation): ErrorReply | null {
