@@ -1,5 +1,4 @@
 /** Raises the groups to a feature level on request. An idle group would otherwise wait for its next log entry. */
-import type { GroupId } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
@@ -10,11 +9,11 @@ import type { AdminRequest } from "./admin-request.ts";
 import { forwardToLeader, isMember, markStarted } from "./admin-request.ts";
 import type { Task } from "./task.ts";
 import { nextTick } from "./task.ts";
+import { WriteGuard } from "./write-guard.ts";
 
 export class FeatureLevels {
   readonly #context: NodeContext;
-  /** The groups whose no-op has no reply yet. */
-  readonly #writing = new Set<GroupId>();
+  readonly #guard = new WriteGuard();
 
   constructor(context: NodeContext) {
     this.#context = context;
@@ -23,10 +22,7 @@ export class FeatureLevels {
   /** Writes a no-op to each group below `level`. Call this repeatedly, until it returns true because none is left. */
   raise(groups: readonly Group[], level: number): boolean {
     const behind = groups.filter(({ summary }) => summary.level < level);
-    for (const group of behind.filter(({ id }) => !this.#writing.has(id))) {
-      this.#writing.add(group.id);
-      group.write(NO_OP, { resolve: () => void this.#writing.delete(group.id) });
-    }
+    for (const group of behind) this.#guard.writeIfIdle(group, NO_OP);
     return behind.length === 0;
   }
 

@@ -1,5 +1,5 @@
 /**
- * Connects the replica, the router and the cluster tasks of one node, and fixes the order in which they start, tick
+ * Connects the replica, the router and the control plane of one node, and fixes the order in which they start, tick
  * and stop. The RESP server, the HTTP server and the simulator all use a node through this class.
  *
  *     clients ─▶ Router ─▶ GroupClient ─┬─▶ Replica          if this node is the leader
@@ -22,31 +22,18 @@ import type { Reply } from "../base/reply.ts";
 import { EMPTY_ROSTER } from "../base/roster.ts";
 import { startTicker } from "../base/ticker.ts";
 import { AbandonCommand } from "../cluster/abandon/abandon-command.ts";
-import { CounterMarks } from "../cluster/abandon/counter-marks.ts";
-import { AbandonPolicy } from "../cluster/abandon/abandon-policy.ts";
 import type { AskNode } from "../cluster/admin-request.ts";
-import { AddressPolicy } from "../cluster/members/address-policy.ts";
+import { Policies } from "../cluster/policies.ts";
 import { ActivityMeter } from "../cluster/status/activity.ts";
 import { Admin } from "../cluster/admin.ts";
-import { Balancer } from "../cluster/balance/balancer.ts";
-import { BareMajority } from "../cluster/placement/bare-majority.ts";
 import { Deadlocks } from "../cluster/deadlocks/deadlocks.ts";
-import { Drains } from "../cluster/members/drains.ts";
-import { FeatureLevels } from "../cluster/feature-levels.ts";
 import { Exporter } from "../cluster/history/exporter.ts";
-import { LeadershipPolicy } from "../cluster/leaders/leadership-policy.ts";
 import { LostNodes } from "../cluster/members/lost-nodes.ts";
-import { MembershipPolicy } from "../cluster/members/membership-policy.ts";
 import { MemoryShares } from "../cluster/memory-limit.ts";
 import { Mover } from "../cluster/mover.ts";
 import { Outages } from "../cluster/status/outages.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import { PlacementPolicy } from "../cluster/placement/placement-policy.ts";
-import { PreferencePolicy } from "../cluster/leaders/preference-policy.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
-import { RestoreGate } from "../cluster/backup/restore-gate.ts";
-import { RosterPolicy } from "../cluster/members/roster-policy.ts";
-import { SplitPolicy } from "../cluster/split/split-policy.ts";
 import { nodeStatus } from "../cluster/status/status.ts";
 import type { NodeStatus } from "../commands/paxos/paxos-status.ts";
 import type { Catalog } from "../group/catalog.ts";
@@ -137,7 +124,8 @@ export class NodeCore implements NodeContext {
   readonly scripts: Scripts;
   readonly admin: Admin;
   readonly activity: ActivityMeter = new ActivityMeter(this);
-  readonly balancer = new Balancer(this);
+  readonly policies: Policies = new Policies(this, (args) => this.admin.ask(args));
+  readonly balancer = this.policies.balancer;
   readonly deadlocks: Deadlocks;
   readonly history: Exporter;
   readonly lostNodes: LostNodes;
@@ -148,24 +136,11 @@ export class NodeCore implements NodeContext {
   readonly hosting: Hosting;
   readonly separation: Separation;
   readonly restartGate: RestartGate;
-  readonly abandonPolicy: AbandonPolicy;
   readonly #abandoned: AbandonedReplicas;
-  readonly #counterMarks = new CounterMarks(this, (args) => this.admin.ask(args));
   readonly #forwardLoad = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,
   });
-  readonly #leadership: LeadershipPolicy;
-  readonly #memberships: MembershipPolicy;
-  readonly #addresses = new AddressPolicy(this, (args) => this.admin.ask(args));
-  readonly #bareMajority = new BareMajority(this);
-  readonly #placement: PlacementPolicy;
-  readonly #levels = new FeatureLevels(this);
-  readonly #restoreGate = new RestoreGate(this, this.#levels);
-  readonly #rosterPolicy = new RosterPolicy(this, this.#levels);
-  readonly #preference = new PreferencePolicy(this, this.#levels);
-  readonly #drains = new Drains(this, this.balancer);
-  readonly #splits = new SplitPolicy(this);
   readonly #mover: Mover;
   readonly #founder: GroupFounder;
   readonly #startedAtMs: number;
@@ -203,9 +178,6 @@ export class NodeCore implements NodeContext {
     this.routes = new Routes(this.#groups, this.catalog);
     this.remote = new RemoteAccess(this, this.#remoteHooks());
     this.scripts = new Scripts(this);
-    this.#leadership = new LeadershipPolicy(this);
-    this.#memberships = new MembershipPolicy(this, this.#leadership);
-    this.#placement = new PlacementPolicy(this);
     this.#abandoned = new AbandonedReplicas(this, this.replica, {
       close: (id) => this.#closeAbandoned(id),
       detach: (id) => {
@@ -216,16 +188,15 @@ export class NodeCore implements NodeContext {
       closeSessions: () => options.onSessionsLost?.(),
     });
     const ask: AskNode = (args) => this.admin.ask(args);
-    this.abandonPolicy = new AbandonPolicy(this, ask);
     this.admin = new Admin(this, {
-      leadership: this.#leadership,
-      placement: this.#placement,
+      leadership: this.policies.leadership,
+      placement: this.policies.placement,
       balancer: this.balancer,
-      drains: this.#drains,
-      abandon: new AbandonCommand(this, ask, this.abandonPolicy),
+      drains: this.policies.drains,
+      abandon: new AbandonCommand(this, ask, this.policies.abandon),
       survivors: this.#abandoned,
-      levels: this.#levels,
-      preference: this.#preference,
+      levels: this.policies.levels,
+      preference: this.policies.preference,
     });
     this.broadcast = new Broadcast(this, options.onPublished ?? (() => undefined));
     this.subscriptions = new SubscriptionQueries(
@@ -377,7 +348,12 @@ export class NodeCore implements NodeContext {
   }
 
   status(): NodeStatus {
-    return nodeStatus(this, this.#startedAtMs, this.#leadership.handedOverGroups(), this.history);
+    return nodeStatus(
+      this,
+      this.#startedAtMs,
+      this.policies.leadership.handedOverGroups(),
+      this.history,
+    );
   }
 
   // ── start and stop ────────────────────────────────────────────────────────────────────────────
@@ -418,7 +394,7 @@ export class NodeCore implements NodeContext {
 
   #handOverBeforeStop(): void {
     if (this.#handoverSinceTick === null) return;
-    const stillLeads = this.#leadership.giveUpAll();
+    const stillLeads = this.policies.leadership.giveUpAll();
     const waitedMs = (this.tick - this.#handoverSinceTick) * this.timings.tickMs;
     if (stillLeads && waitedMs < this.timings.stopHandoverMs) return;
     this.#handoverSinceTick = null;
@@ -437,7 +413,7 @@ export class NodeCore implements NodeContext {
   }
 
   connected(peer: NodeId): void {
-    this.#leadership.connected(peer);
+    this.policies.leadership.connected(peer);
     this.remote.connected(peer);
     this.#report();
     for (const { id, forwards } of this.#groups) {
@@ -450,7 +426,7 @@ export class NodeCore implements NodeContext {
   }
 
   disconnected(peer: NodeId): void {
-    this.#leadership.disconnected(peer);
+    this.policies.leadership.disconnected(peer);
     this.reports.disconnected(peer);
     this.replica.disconnected(peer);
     this.admin.disconnected(peer);
@@ -513,7 +489,7 @@ export class NodeCore implements NodeContext {
       this.restartGate.tick();
       this.hosting.tick();
       this.#abandoned.tick();
-      this.abandonPolicy.tick();
+      this.policies.tick();
     }
     this.admin.tick();
     this.activity.tick();
@@ -550,25 +526,14 @@ export class NodeCore implements NodeContext {
     if (disk.isUnhealthy || this.tick % (POLICY_RUNS_PER_REPORT * this.#policyTicks) === 0)
       this.#report();
     if (disk.isUnhealthy) {
-      this.#leadership.giveUpForDisk();
+      this.policies.leadership.giveUpForDisk();
       return;
     }
     if (this.separation.isSeceding) {
       this.separation.run();
       return;
     }
-    this.#rosterPolicy.run();
-    this.#placement.run();
-    this.#splits.run();
-    this.balancer.run();
-    this.#drains.run();
-    this.#counterMarks.run();
-    this.#restoreGate.run();
-    this.#bareMajority.run();
-    this.#memberships.run();
-    this.#preference.run();
-    this.#addresses.run();
-    this.#leadership.giveBack();
+    this.policies.run();
   }
 
   #replicaHooks(): ReplicaHooks {

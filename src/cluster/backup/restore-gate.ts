@@ -4,18 +4,20 @@
  */
 import type { GroupId } from "../../base/ids.ts";
 import { isError } from "../../base/reply.ts";
+import type { Reply } from "../../base/reply.ts";
 import type { Group } from "../../group/group.ts";
 import { hasLeader } from "../../group/group.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { FeatureLevels } from "../feature-levels.ts";
 import { ignoresRestoreOption, isBootstrapping } from "../status/restore-status.ts";
+import { WriteGuard } from "../write-guard.ts";
 
 export class RestoreGate {
   readonly #context: NodeContext;
   readonly #levels: FeatureLevels;
-  /** The groups whose record is written or on its way. */
-  readonly #sent = new Set<GroupId>();
+  readonly #guard = new WriteGuard();
+  readonly #recorded = new Set<GroupId>();
   #hasWarned = false;
 
   constructor(context: NodeContext, levels: FeatureLevels) {
@@ -41,13 +43,13 @@ export class RestoreGate {
   }
 
   #record(group: Group): void {
-    if (this.#sent.has(group.id) || !hasLeader(group)) return;
+    if (this.#recorded.has(group.id) || !hasLeader(group)) return;
     if (this.#levels.levelError("a restore", FEATURES.restore) !== null) return;
     if (!this.#levels.raise([group], FEATURES.restore)) return;
-    this.#sent.add(group.id);
-    group.write(
-      { kind: "recovery-step", id: "", step: { name: "await" } },
-      { resolve: (reply) => void (isError(reply) && this.#sent.delete(group.id)) },
-    );
+    const operation = { kind: "recovery-step", id: "", step: { name: "await" } } as const;
+    const resolve = (reply: Reply): void => {
+      if (!isError(reply)) this.#recorded.add(group.id);
+    };
+    this.#guard.writeIfIdle(group, operation, { sink: { resolve } });
   }
 }

@@ -6,9 +6,11 @@
  */
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import { isError } from "../../base/reply.ts";
+import type { Reply } from "../../base/reply.ts";
 import { hasLeader } from "../../group/group.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import { WriteGuard } from "../write-guard.ts";
 
 /** How long a cluster that has a leader waits for history. */
 const WAIT_MS = 10_000;
@@ -22,7 +24,7 @@ export class StartGate {
   /** Set from the time at which the gate opens without history, until the gap is logged. */
   #unrecordedSinceMs: WallMillis | null = null;
   #isOverdue = false;
-  #isLogging = false;
+  readonly #guard = new WriteGuard();
 
   constructor(context: NodeContext, hasSinks: boolean) {
     this.#context = context;
@@ -63,16 +65,11 @@ export class StartGate {
     const isInUse = this.#context.hosted.some(({ isInService }) => isInService);
     if (!this.#isOverdue || !isInUse || group.summary.level < FEATURES.historyLosses)
       this.#unrecordedSinceMs = null;
-    if (this.#unrecordedSinceMs === null || this.#isLogging) return;
-    this.#isLogging = true;
-    group.write(
-      { kind: "history-late-start", fromMs: this.#unrecordedSinceMs },
-      {
-        resolve: (reply) => {
-          this.#isLogging = false;
-          if (!isError(reply)) this.#unrecordedSinceMs = null;
-        },
-      },
-    );
+    if (this.#unrecordedSinceMs === null) return;
+    const operation = { kind: "history-late-start", fromMs: this.#unrecordedSinceMs } as const;
+    const resolve = (reply: Reply): void => {
+      if (!isError(reply)) this.#unrecordedSinceMs = null;
+    };
+    this.#guard.writeIfIdle(group, operation, { sink: { resolve } });
   }
 }

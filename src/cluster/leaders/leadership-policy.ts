@@ -149,7 +149,7 @@ export class LeadershipPolicy {
   }
 
   /** Returns at most one group to its preferred leader. Call this only while the disk works. */
-  giveBack(): void {
+  run(): void {
     const { handbackIntervalMs } = this.#context.timings;
     this.#diskFailedTick = null;
     this.#proofIndexes.clear();

@@ -21,11 +21,12 @@ import { isMember } from "../admin-request.ts";
 import type { FeatureLevels } from "../feature-levels.ts";
 import type { Task } from "../task.ts";
 import { nextTick, read, write } from "../task.ts";
+import { WriteGuard } from "../write-guard.ts";
 
 export class PreferencePolicy {
   readonly #context: NodeContext;
   readonly #levels: FeatureLevels;
-  #isWriting = false;
+  readonly #guard = new WriteGuard();
 
   constructor(context: NodeContext, levels: FeatureLevels) {
     this.#context = context;
@@ -36,7 +37,7 @@ export class PreferencePolicy {
   run(): void {
     const { routes, members, hosted } = this.#context;
     const { leaders } = routes.map;
-    if (leaders === undefined || hosted[0]?.leads !== true || this.#isWriting) return;
+    if (leaders === undefined || hosted[0]?.leads !== true) return;
     const { version: expected, zones } = leaders;
     const nodes = members
       .map(({ id }) => id)
@@ -46,13 +47,8 @@ export class PreferencePolicy {
       });
     if (nodes.length === leaders.nodes.length && nodes.every((id) => leaders.nodes.includes(id)))
       return;
-    this.#isWriting = true;
-    this.#context
-      .group(0)
-      .write(
-        { kind: "leader-preference", expected, nodes, zones },
-        { resolve: () => void (this.#isWriting = false) },
-      );
+    const operation = { kind: "leader-preference", expected, nodes, zones } as const;
+    this.#guard.writeIfIdle(this.#context.group(0), operation);
   }
 
   /** Runs PAXOS.PREFER, on any node. */

@@ -8,6 +8,7 @@
  */
 import type { NodeId } from "../../base/ids.ts";
 import type { RequestContext } from "../../group/request.ts";
+import { IGNORE_REPLY } from "../../group/request.ts";
 import { placementOperation } from "../../machine/moves/map-operations.ts";
 import { hostsOf, isDraining, placementVersion } from "../../machine/placement.ts";
 import { ownGroups } from "../../machine/split/sides.ts";
@@ -16,12 +17,12 @@ import type { Balancer } from "../balance/balancer.ts";
 import type { ClusterState } from "../balance/cluster-state.ts";
 import { nodesText, replicaCount, sum } from "../balance/cluster-state.ts";
 import { substitute } from "../balance/repairs.ts";
+import { WriteGuard } from "../write-guard.ts";
 
 export class Drains {
   readonly #context: NodeContext;
   readonly #balancer: Balancer;
-  /** The number of marks whose write has no reply yet. */
-  #writes = 0;
+  readonly #guard = new WriteGuard();
   /** The node whose removal this leader has proposed, or 0. */
   #removing: NodeId = 0;
 
@@ -55,7 +56,7 @@ export class Drains {
     if (hosted?.leads !== true || !members.some(({ id }) => id === this.#removing))
       this.#removing = 0;
     // The operator may stop a removed node at once, so no voter of group 0 may still count on its vote [G1].
-    if (hosted?.leads !== true || this.#writes > 0 || !hosted.membersAreSettled) return;
+    if (hosted?.leads !== true || this.#guard.isBusy(0) || !hosted.membersAreSettled) return;
     const node = members.find(({ id }) => isDraining(routes.map, id) && this.#isDrained(id))?.id;
     if (node === undefined || hosted.changeMembers({ kind: "remove", id: node }) !== null) return;
     this.#removing = node;
@@ -81,8 +82,8 @@ export class Drains {
    * take consecutive versions, so the balancer cannot act between them.
    */
   #mark(nodes: readonly NodeId[], draining: boolean, context: RequestContext): void {
-    if (this.#writes > 0) return;
-    this.#writes = nodes.length;
+    if (this.#guard.isBusy(0)) return;
+    const sink = { ...IGNORE_REPLY, context };
     const version = placementVersion(this.#context.routes.map);
     for (const [index, node] of nodes.entries()) {
       const note = draining
@@ -90,12 +91,7 @@ export class Drains {
         : { action: `stop draining node ${node}`, reason: "PAXOS.ADDNODE" };
       const expected = version + index;
       const operation = placementOperation({ kind: "drain", node, draining }, { expected, note });
-      this.#context.group(0).write(operation, {
-        context,
-        resolve: () => {
-          this.#writes -= 1;
-        },
-      });
+      this.#guard.write(this.#context.group(0), operation, { sink });
     }
   }
 }

@@ -12,12 +12,12 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import { partOfNode } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { FeatureLevels } from "../feature-levels.ts";
+import { WriteGuard } from "../write-guard.ts";
 
 export class RosterPolicy {
   readonly #context: NodeContext;
   readonly #levels: FeatureLevels;
-  /** The nodes whose record has no reply yet. */
-  readonly #writing = new Set<NodeId>();
+  readonly #guard = new WriteGuard();
   /** The tick since which no group has needed a former member. */
   readonly #unneededSince = new Map<NodeId, number>();
 
@@ -38,10 +38,9 @@ export class RosterPolicy {
     const level = FEATURES.memberDirectories;
     if (this.#levels.levelError("the roster", level) !== null) return;
     if (!this.#levels.raise([first], level)) return;
-    for (const [node, directory] of changes.filter(([id]) => !this.#writing.has(id))) {
-      this.#writing.add(node);
-      const resolve = (): void => void this.#writing.delete(node);
-      first.write({ kind: "member-directory", node, ...directory }, { resolve });
+    for (const [node, directory] of changes) {
+      const operation = { kind: "member-directory", node, ...directory } as const;
+      this.#guard.writeIfIdle(first, operation, { key: node });
     }
   }
 

@@ -16,14 +16,14 @@ import type { Operation } from "../../machine/operation.ts";
 import { hostsOf, isDraining, placementVersion, zoneOf } from "../../machine/placement.ts";
 import { isRetiredGroup, ownGroups, partOfNode } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import { WriteGuard } from "../write-guard.ts";
 import { chooseHosts, eligibleHosts } from "./choose-hosts.ts";
 
 type NodeOptions = Pick<NodeReport, "zone" | "replicas">;
 
 export class PlacementPolicy {
   readonly #context: NodeContext;
-  /** For each group, the number of this policy's writes that have no reply yet. */
-  readonly #pending = new Map<GroupId, number>();
+  readonly #guard = new WriteGuard();
   #hasWarned = false;
 
   constructor(context: NodeContext) {
@@ -33,7 +33,7 @@ export class PlacementPolicy {
   /** Call this periodically on every node. */
   run(): void {
     const { routes, hosted } = this.#context;
-    const maintainsMap = hosted[0]?.leads === true && !this.#isWriting(0);
+    const maintainsMap = hosted[0]?.leads === true && !this.#guard.isBusy(0);
     this.#warnIfOptionIsIgnored();
     if (routes.map.placement === undefined) {
       if (maintainsMap) this.#followOption();
@@ -55,7 +55,7 @@ export class PlacementPolicy {
     const { map } = routes;
     // An idle group reaches a new feature level only with its next entry.
     const behind = groups.filter(({ summary }) => summary.level < FEATURES.placement);
-    for (const { id } of behind) if (!this.#isWriting(id)) this.#write(id, NO_OP);
+    for (const group of behind) this.#guard.writeIfIdle(group, NO_OP);
     if (behind.length > 0 || groups.length < ownGroups(map).length) return false;
     return (
       map.placement !== undefined || members.every(({ id }) => this.#optionsOf(id) !== undefined)
@@ -168,7 +168,8 @@ export class PlacementPolicy {
     const nodes = this.#context.members.map(({ id }) => id);
     const asOf = this.#context.group(0).summary.appliedIndex;
     for (const { id, leads, summary } of this.#context.hosted) {
-      if (!leads || this.#isWriting(id) || summary.clusterNodes.join() === nodes.join()) continue;
+      if (!leads || this.#guard.isBusy(id) || summary.clusterNodes.join() === nodes.join())
+        continue;
       this.#write(id, { kind: "cluster-nodes", asOf, nodes });
     }
   }
@@ -180,21 +181,7 @@ export class PlacementPolicy {
     return node === self ? { zone, replicas } : reports.of(node);
   }
 
-  #isWriting(group: GroupId): boolean {
-    return (this.#pending.get(group) ?? 0) > 0;
-  }
-
   #write(group: GroupId, operation: Operation, sink = IGNORE_REPLY): void {
-    const count = (change: number): void => {
-      this.#pending.set(group, (this.#pending.get(group) ?? 0) + change);
-    };
-    count(1);
-    this.#context.group(group).write(operation, {
-      context: sink.context,
-      resolve: (reply) => {
-        count(-1);
-        sink.resolve(reply);
-      },
-    });
+    this.#guard.write(this.#context.group(group), operation, { sink });
   }
 }

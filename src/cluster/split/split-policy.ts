@@ -15,11 +15,11 @@ import { partOfNode } from "../../machine/split/sides.ts";
 import { splitOperation } from "../../machine/split/steps.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { nodesText } from "../balance/cluster-state.ts";
+import { WriteGuard } from "../write-guard.ts";
 
 export class SplitPolicy {
   readonly #context: NodeContext;
-  /** The groups in which a write of this policy has no reply yet. */
-  readonly #writing = new Set<GroupId>();
+  readonly #guard = new WriteGuard();
 
   constructor(context: NodeContext) {
     this.#context = context;
@@ -55,13 +55,7 @@ export class SplitPolicy {
   }
 
   #write(group: GroupId, operation: Operation): void {
-    if (this.#writing.has(group)) return;
-    this.#writing.add(group);
-    this.#context.group(group).write(operation, {
-      resolve: () => {
-        this.#writing.delete(group);
-      },
-    });
+    this.#guard.writeIfIdle(this.#context.group(group), operation);
   }
 }
 

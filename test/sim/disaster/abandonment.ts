@@ -61,7 +61,7 @@ export class Abandonment implements Disaster {
     if (this.struckMs === Infinity) return "no group could be destroyed";
     this.#operator.checkRecords(this.#lost);
     if (!this.#isCleaningUp) {
-      const replies = living.map(({ core }) => core?.abandonPolicy.detail ?? "");
+      const replies = living.map(({ core }) => core?.policies.abandon.detail ?? "");
       return `the slots are not recovered: ${this.#operator.error}; ${replies.join("")}`;
     }
     if (!this.#isOver) return "the lost nodes are still in use";
