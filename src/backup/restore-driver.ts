@@ -2,9 +2,11 @@
 import type { GroupId, Millis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { causeOf, isError } from "../base/reply.ts";
+import type { RunningTask, Task } from "../base/task.ts";
+import { all, run, wait } from "../base/task.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { RestoreReport } from "../machine/restore/steps.ts";
-import type { Failure, GroupWrite, Steps } from "./restore-steps.ts";
+import type { Failure, GroupWrite, RestoreRequest, Steps } from "./restore-steps.ts";
 import { failed, StepFailed } from "./restore-steps.ts";
 
 const WRITES_IN_FLIGHT = 8;
@@ -26,86 +28,75 @@ export function runSteps<Result>(
   steps: Steps<Result>,
   done: (outcome: Result | Failure) => void,
 ): void {
-  new RestoreDriver(port, steps, done).advance([]);
+  run(execute(port, steps), done);
 }
 
-class RestoreDriver<Result> {
-  readonly #port: RestorePort;
-  readonly #steps: Steps<Result>;
-  readonly #done: (outcome: Result | Failure) => void;
-  /** Counts the requests of the steps. After a failure, the other writes of that request are dropped. */
-  #request = 0;
-
-  constructor(port: RestorePort, steps: Steps<Result>, done: (outcome: Result | Failure) => void) {
-    this.#port = port;
-    this.#steps = steps;
-    this.#done = done;
-  }
-
-  advance(input: readonly RestoreReport[] | StepFailed): void {
-    this.#request += 1;
-    const { done, value } = this.#resume(input);
-    if (done === true) this.#done(value);
-    else if (value.kind === "write") this.#writeAll(value.writes[Symbol.iterator]());
-    else if (value.kind === "pause") this.#port.after(RETRY_MS, () => this.advance([]));
-    else {
-      this.#attempt(
-        (resolve) => this.#port.readAll({ kind: "recovery-read" }, resolve),
-        (replies) =>
-          this.advance(replies.map((text) => JSON.parse(text as string) as RestoreReport)),
-      );
+function* execute<Result>(port: RestorePort, steps: Steps<Result>): Task<Result | Failure> {
+  try {
+    let step = steps.next([]);
+    while (step.done !== true) {
+      const result = yield* serve(port, step.value);
+      step = result instanceof StepFailed ? steps.throw(result) : steps.next(result);
     }
+    return step.value;
+  } catch (thrown) {
+    if (thrown instanceof StepFailed) return failed(thrown.message);
+    throw thrown;
   }
+}
 
-  #resume(
-    input: readonly RestoreReport[] | StepFailed,
-  ): ReturnType<Steps<Result | Failure>["next"]> {
-    try {
-      return input instanceof StepFailed ? this.#steps.throw(input) : this.#steps.next(input);
-    } catch (thrown) {
-      if (thrown instanceof StepFailed) return { done: true, value: failed(thrown.message) };
-      throw thrown;
-    }
+function* serve(port: RestorePort, request: RestoreRequest): Task<RestoreReport[] | StepFailed> {
+  if (request.kind === "write") return (yield* writeAll(port, request.writes)) ?? [];
+  if (request.kind === "pause") {
+    yield* pause(port);
+    return [];
   }
+  const replies = yield* withRetries(port, (done) => port.readAll({ kind: "recovery-read" }, done));
+  if (replies instanceof StepFailed) return replies;
+  return replies.map((text) => JSON.parse(text as string) as RestoreReport);
+}
 
-  #writeAll(writes: Iterator<GroupWrite>): void {
-    const request = this.#request;
-    let lanes = WRITES_IN_FLIGHT;
-    const sendNext = (): void => {
-      if (request !== this.#request) return;
-      const next = writes.next();
-      if (next.done === true) {
-        lanes -= 1;
-        if (lanes === 0) this.advance([]);
-        return;
+/** Returns the first failure at once. No write is sent or retried after it. */
+function writeAll(port: RestorePort, writes: Iterable<GroupWrite>): Task<StepFailed | null> {
+  const queue = writes[Symbol.iterator]();
+  let hasFailed = false;
+  return wait((finish) => {
+    let lanes: RunningTask | null = null;
+    function* lane(): Task {
+      while (!hasFailed) {
+        const next = queue.next();
+        if (next.done === true) return;
+        const [group, operation] = next.value;
+        const result = yield* withRetries(port, (done) =>
+          port.write(group, operation, (reply) => done([reply])),
+        );
+        if (!(result instanceof StepFailed)) continue;
+        hasFailed = true;
+        lanes?.cancel();
+        finish(result);
       }
-      const [group, operation] = next.value;
-      this.#attempt(
-        (resolve) => this.#port.write(group, operation, (reply) => resolve([reply])),
-        sendNext,
-      );
-    };
-    for (let lane = 0; lane < WRITES_IN_FLIGHT; lane += 1) sendNext();
-  }
+    }
+    lanes = run(all(Array.from({ length: WRITES_IN_FLIGHT }, lane)), () => finish(null));
+    // A port may reply synchronously.
+    if (hasFailed) lanes.cancel();
+  });
+}
 
-  /** Calls `then` once `send` has produced no error. Otherwise the request fails. */
-  #attempt(
-    send: (resolve: (replies: readonly Reply[]) => void) => void,
-    then: (replies: readonly Reply[]) => void,
-  ): void {
-    const request = this.#request;
-    const sendOnce = (attempt: number): void => {
-      if (request !== this.#request) return;
-      send((replies) => {
-        if (request !== this.#request) return;
-        const error = replies.find(isError);
-        const cause = causeOf(error ?? null)?.type;
-        const mayPass = cause === "transient" || cause === "unknown-outcome";
-        if (error === undefined) then(replies);
-        else if (!mayPass || attempt === ATTEMPTS_MAX) this.advance(new StepFailed(error.text));
-        else this.#port.after(RETRY_MS, () => sendOnce(attempt + 1));
-      });
-    };
-    sendOnce(1);
+function* withRetries(
+  port: RestorePort,
+  send: (done: (replies: readonly Reply[]) => void) => void,
+): Task<readonly Reply[] | StepFailed> {
+  for (let attempt = 1; ; attempt += 1) {
+    const replies = yield* wait(send);
+    const error = replies.find(isError);
+    if (error === undefined) return replies;
+    const cause = causeOf(error)?.type;
+    const mayPass = cause === "transient" || cause === "unknown-outcome";
+    if (!mayPass || attempt === ATTEMPTS_MAX) return new StepFailed(error.text);
+    yield* pause(port);
   }
+}
+
+function pause(port: RestorePort): Task {
+  return wait((resume) => port.after(RETRY_MS, resume));
 }

@@ -50,7 +50,7 @@ export type RestoreOutcome =
 export type GroupWrite = readonly [GroupId, Operation];
 
 /** `read` resumes the steps with the reports of all groups, and the others with an empty list. */
-type RestoreRequest =
+export type RestoreRequest =
   | { readonly kind: "read" | "pause" }
   /** The writes may run in any order. */
   | { readonly kind: "write"; readonly writes: Iterable<GroupWrite> };

@@ -8,6 +8,7 @@
  * Requests, replies, queries and the summary are plain data that a peer message could carry, so they work
  * whether or not this node has a replica of the group. Code that needs a local replica uses {@link Group.hosted}.
  */
+import { gather } from "../base/gather.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -64,15 +65,12 @@ export function queryAll<Name extends QueryName>(
   args: QueryArguments<Name>,
   done: (results: readonly QueryResult<Name>[], isComplete: boolean) => void,
 ): void {
-  const results: QueryResult<Name>[] = [];
-  const asked = groups.length;
-  let pending = asked;
-  if (asked === 0) done(results, true);
-  for (const group of groups) {
-    group.query(name, args, (result) => {
-      if (result !== undefined) results.push(result);
-      pending -= 1;
-      if (pending === 0) done(results, results.length === asked);
-    });
-  }
+  gather<Group, QueryResult<Name> | undefined>(
+    groups,
+    (group, resolve) => group.query(name, args, resolve),
+    (replies) => {
+      const results = replies.filter((result) => result !== undefined);
+      done(results, results.length === replies.length);
+    },
+  );
 }

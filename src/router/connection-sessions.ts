@@ -12,6 +12,7 @@
  * The end of a session is sent after the session's requests, and is retried until it is applied or the session is
  * resumed on this node.
  */
+import { gather } from "../base/gather.ts";
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_REQUESTS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
@@ -95,19 +96,10 @@ export class LockSessions {
     };
     const isEnd = (operation: Operation): boolean =>
       operation.kind === "lock-session-end" && operation.session === id;
-    const replies = groups.map((): Reply => null);
-    let missing = replies.length;
-    for (const [index, group] of groups.entries()) {
+    const attachIn = (group: GroupId, done: (reply: Reply) => void): void => {
       session.touched.add(group);
       const resolve = (reply: Reply): void => {
-        replies[index] = reply;
-        missing -= 1;
-        if (missing === 0) {
-          // Some of the session's locks may be in transit between groups, so the resume must be repeated once
-          // they have arrived.
-          if (replies.some(isMoved)) everyGroup.send(attach, { resolve: finishInAll });
-          else finish(replies);
-        }
+        done(reply);
         session.replied(group);
       };
       // Keep the order in the log: the session's previous end, then this resume, then its next end.
@@ -115,7 +107,13 @@ export class LockSessions {
       this.#cleanups.cancel(group, isEnd, () =>
         this.#context.group(group).write(attach, { resolve }),
       );
-    }
+    };
+    gather(groups, attachIn, (replies) => {
+      // Some of the session's locks may be in transit between groups, so the resume must be repeated once they have
+      // arrived.
+      if (replies.some(isMoved)) everyGroup.send(attach, { resolve: finishInAll });
+      else finish(replies);
+    });
   }
 
   /** Combines the replies of all groups, which are in the order of `groups`. */

@@ -5,8 +5,10 @@
  * survive a flush. Such an operation is sent only when this node sees every slot in some group, and it runs only in
  * groups whose slots are still as this node saw them. Otherwise, moves are paused briefly and all groups are asked again.
  */
+import { gather } from "../base/gather.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
+import type { Group } from "../group/group.ts";
 import { MOVED } from "../machine/error-replies.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { guarded } from "../machine/moves/guard.ts";
@@ -65,29 +67,21 @@ export class EveryGroup {
       return;
     }
     job.version = routes.version;
-    const replies = groups.map((): Reply => null);
     const method = isWrite(operation) ? "write" : "readBehindWrites";
     // A write must run in all groups or in none, so it continues when its client gives up.
     const context = { witness: sink.context?.witness ?? null, client: sink.context?.client };
-    let missing = groups.length;
-    for (const [index, { id: group, summary }] of groups.entries()) {
+    const send = ({ id: group, summary }: Group, resolve: (reply: Reply) => void): void => {
       const { version } = summary.ownership;
       const own = visitsSlots && version !== 0 ? guarded(operation, { version }) : operation;
-      this.#context.group(group)[method](own, {
-        context,
-        isOvertaken: sink.isOvertaken,
-        resolve: (reply) => {
-          replies[index] = reply;
-          missing -= 1;
-          if (missing > 0) return;
-          // If an earlier attempt has applied the write in some groups, the reply must not say that nothing was done.
-          if (method !== "write" || !replies.every(isError) || job.replies.every(isError))
-            job.replies = replies;
-          if (visitsSlots && replies.some(isMoved)) this.#attempt(job);
-          else sink.resolve(job.replies);
-        },
-      });
-    }
+      this.#context.group(group)[method](own, { context, isOvertaken: sink.isOvertaken, resolve });
+    };
+    gather(groups, send, (replies) => {
+      // If an earlier attempt has applied the write in some groups, the reply must not say that nothing was done.
+      if (method !== "write" || !replies.every(isError) || job.replies.every(isError))
+        job.replies = replies;
+      if (visitsSlots && replies.some(isMoved)) this.#attempt(job);
+      else sink.resolve(job.replies);
+    });
   }
 
   #wait(job: Job): void {

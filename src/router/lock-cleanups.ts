@@ -2,6 +2,7 @@
  * Delivers the operations that clean up after clients: withdrawals, session ends and elements that are put back. No
  * client would retry them, so this node retries each one until its group has applied it.
  */
+import { gather } from "../base/gather.ts";
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_CLEANUPS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
@@ -94,18 +95,11 @@ export class LockCleanups {
    * more. It does not wait for cleanups that are added later.
    */
   cancel(group: GroupId, isObsolete: (operation: Operation) => boolean, task: () => void): void {
-    let left = 0;
-    const oneLess = (): void => {
-      left -= 1;
-      if (left === 0) task();
-    };
-    for (const cleanup of this.#pending.values()) {
-      if (cleanup.group !== group || !isObsolete(cleanup.operation)) continue;
-      left += 1;
-      cleanup.cancelled = true;
-      cleanup.after.push(oneLess);
-    }
-    if (left === 0) task();
+    const obsolete = [...this.#pending.values()].filter(
+      (cleanup) => cleanup.group === group && isObsolete(cleanup.operation),
+    );
+    for (const cleanup of obsolete) cleanup.cancelled = true;
+    gather(obsolete, ({ after }, ended) => after.push(ended), task);
   }
 
   /** Starts the attempts that are due. The caller must not skip a tick. */

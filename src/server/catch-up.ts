@@ -2,6 +2,7 @@
  * Waits until this node has applied everything that was acknowledged before a command, so that the command can rely on
  * the node's own copy of the state. A follower replies as soon as the leader has applied an entry, which is earlier.
  */
+import { gather } from "../base/gather.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
@@ -25,14 +26,14 @@ export class CatchUp {
 
   /** Calls `done` once: with null when the groups are current here, or with the reason why they are not. */
   wait(groups: readonly GroupId[], done: (failure: ErrorReply | null) => void): void {
-    let missing = groups.length;
     let firstFailure: ErrorReply | null = null;
-    const groupDone = (failure: ErrorReply | null): void => {
-      firstFailure ??= failure;
-      missing -= 1;
-      if (missing === 0) done(firstFailure);
+    const waitFor = (group: GroupId, resolve: () => void): void => {
+      this.#waitFor(group, (failure) => {
+        firstFailure ??= failure;
+        resolve();
+      });
     };
-    for (const group of groups) this.#waitFor(group, groupDone);
+    gather(groups, waitFor, () => done(firstFailure));
   }
 
   /** Wraps the sink of a change to users or tenants: it gets a successful reply once the change is in force here. */

@@ -6,6 +6,8 @@
  */
 import { parseEndpoint } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
+import type { Task } from "../base/task.ts";
+import { all, run } from "../base/task.ts";
 import type { NodeStatus } from "../commands/paxos/paxos-status.ts";
 import { readStatus } from "../commands/paxos/paxos-status.ts";
 import type { ClientNode } from "../commands/plan.ts";
@@ -55,7 +57,7 @@ export class ClientNodes {
     if (this.#waiting !== null) this.#waiting.push(notify);
     else {
       this.#waiting = [notify];
-      this.#refresh();
+      run(this.#refresh());
     }
   }
 
@@ -113,44 +115,25 @@ export class ClientNodes {
       if (this.#waiting === null && (links !== askedLinks || ageMs >= WATCH_MS)) {
         askedLinks = links;
         this.#waiting = [];
-        this.#refresh();
+        run(this.#refresh());
       }
       this.#node.scheduler.after(LINKS_CHECK_MS, check);
     };
     check();
   }
 
-  #refresh(): void {
+  *#refresh(): Task {
+    const { admin, scheduler, clock } = this.#node;
     const own = this.#node.status();
-    const statuses: NodeStatus[] = [own];
     const others = own.nodes.filter(({ node, connected }) => connected && node !== own.node);
-    let missing = others.length;
-    let cancel = (): void => undefined;
-    const done = (): void => {
-      const waiting = this.#waiting ?? [];
-      this.#waiting = null;
-      this.#cached = { atMs: this.#node.clock.monotonicMs(), statuses: [...statuses] };
-      missing = -1;
-      cancel();
-      this.#onRefresh?.(this.#nodes(statuses, ""));
-      for (const notify of waiting) notify();
-    };
-    if (missing === 0) {
-      done();
-      return;
-    }
-    cancel = this.#node.scheduler.after(STATUS_TIMEOUT_MS, done);
-    for (const { node } of others) {
-      this.#node.admin.request(["paxos.status", String(node)], {
-        resolve: (reply) => {
-          if (missing <= 0) return;
-          const status = readStatus(reply);
-          if (status !== null) statuses.push(status);
-          missing -= 1;
-          if (missing === 0) done();
-        },
-      });
-    }
+    const requests = others.map(({ node }) => admin.ask(["paxos.status", String(node)]));
+    const replies = yield* all(requests, { scheduler, ms: STATUS_TIMEOUT_MS });
+    const statuses = [own, ...replies.flatMap((reply) => readStatus(reply) ?? [])];
+    const waiting = this.#waiting ?? [];
+    this.#waiting = null;
+    this.#cached = { atMs: clock.monotonicMs(), statuses };
+    this.#onRefresh?.(this.#nodes(statuses, ""));
+    for (const notify of waiting) notify();
   }
 
   #nodes(statuses: readonly NodeStatus[], own: string): ClientNode[] {

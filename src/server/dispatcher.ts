@@ -7,6 +7,7 @@
  */
 import { unreachable } from "../base/assert.ts";
 import { encodeClient } from "../base/client-identity.ts";
+import { gather } from "../base/gather.ts";
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_SHOWN_BYTES } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
@@ -138,16 +139,14 @@ export class Dispatcher {
     const { scripts, scheduler } = this.#node;
     if (!scripts.mayBeRemote) return false;
     const missing = scriptsNamed(args).filter((sha) => scripts.body(sha) === null);
-    let pending = missing.length;
-    if (pending === 0) return false;
+    if (missing.length === 0) return false;
     connection.holdBack(() => this.#run(args, connection));
-    for (const sha of missing) {
-      scripts.fetch(sha, () => {
-        pending -= 1;
-        // A query can fail synchronously, while the connection is still dispatching this command.
-        if (pending === 0) scheduler.after(0, () => connection.release());
-      });
-    }
+    gather(
+      missing,
+      (sha, fetched) => scripts.fetch(sha, () => fetched()),
+      // A query can fail synchronously, while the connection is still dispatching this command.
+      () => scheduler.after(0, () => connection.release()),
+    );
     return true;
   }
 

@@ -9,6 +9,7 @@ import { isError } from "../../base/reply.ts";
 import type { BalanceStatus } from "../../admin/replies.ts";
 import type { Outage } from "../../commands/paxos/paxos-status.ts";
 import { hasLeader } from "../../group/group.ts";
+import type { Group } from "../../group/group.ts";
 import type { LoadReport } from "../../group/load-report.ts";
 import { WINDOW_INTERVALS } from "../../group/timings.ts";
 import { openMoves } from "../../machine/cluster-map.ts";
@@ -23,6 +24,8 @@ import {
 import { isSplitEdit, splitOperation } from "../../machine/split/steps.ts";
 import { databaseOf } from "../../machine/tenants.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { Task } from "../task.ts";
+import { all, run, wait, write } from "../task.ts";
 import type { ClusterState, NodeState } from "./cluster-state.ts";
 import { bytesAt, rateOf, totalAt, usableNodes } from "./cluster-state.ts";
 import type { Plan } from "./plan.ts";
@@ -78,7 +81,7 @@ export class Balancer {
     const isDue =
       this.#currentPlan(term) === null ||
       this.#msSince(term.roundTick) >= timings.balanceMs / rounds;
-    if (isDue && !term.isInRound) this.#startRound(term);
+    if (isDue && !term.isInRound) run(this.#round(term));
   }
 
   /** Returns null unless this node runs the balancer and has planned with the current nodes and map. */
@@ -143,7 +146,7 @@ export class Balancer {
     }
   }
 
-  #startRound(term: Term): void {
+  *#round(term: Term): Task {
     const { tick, groups, routes, timings } = this.#context;
     term.isInRound = true;
     term.roundTick = tick;
@@ -151,24 +154,20 @@ export class Balancer {
     // Requests from before a move would be counted at the wrong group.
     const windowMs = Math.min(WINDOW_INTERVALS * timings.balanceMs, this.#msSince(term.moves.tick));
     const loads = new Map<GroupId, LoadReport>();
-    const asked = groups.filter(hasLeader);
-    let pending = asked.length + 1;
-    const finishOne = (): void => {
-      pending -= 1;
-      if (pending > 0 || term !== this.#term) return;
-      term.loads = routes.map.lastMove === lastMove ? loads : new Map();
-      this.#act(term);
-    };
-    for (const group of asked) {
-      group.query("load", [Math.ceil(windowMs)], (report) => {
-        if (report !== undefined && report !== null) loads.set(group.id, report);
-        finishOne();
-      });
+    function* measure(group: Group): Task {
+      const report = yield* wait<LoadReport | null | undefined>((done) =>
+        group.query("load", [Math.ceil(windowMs)], done),
+      );
+      if (report !== undefined && report !== null) loads.set(group.id, report);
     }
-    finishOne();
+    yield* all(groups.filter(hasLeader).map(measure));
+    if (term !== this.#term) return;
+    term.loads = routes.map.lastMove === lastMove ? loads : new Map();
+    yield* this.#act(term);
+    term.isInRound = false;
   }
 
-  #act(term: Term): void {
+  *#act(term: Term): Task {
     this.#observe(term);
     const cluster = this.#clusterState(term);
     const plan = planNext(cluster);
@@ -176,23 +175,15 @@ export class Balancer {
     term.plan = plan;
     term.plannedVersion = expected;
     term.desiredNodes = desiredNodes(cluster) ?? term.desiredNodes;
-    if (plan.step === null || this.#context.isStopping) {
-      term.isInRound = false;
-      return;
-    }
+    if (plan.step === null || this.#context.isStopping) return;
     const { edit, action, reason } = plan.step;
     const note = { action, reason };
     const operation = isSplitEdit(edit)
       ? splitOperation(edit, expected, note)
       : placementOperation(edit, { expected, note });
-    this.#context.group(0).write(operation, {
-      resolve: (reply) => {
-        term.isInRound = false;
-        if (!isError(reply)) this.#context.onEvent({ kind: "balance", action, reason });
-        else
-          term.plan = { ...plan, warnings: [...plan.warnings, `cannot ${action}: ${reply.text}`] };
-      },
-    });
+    const reply = yield* write(this.#context.group(0), operation);
+    if (!isError(reply)) this.#context.onEvent({ kind: "balance", action, reason });
+    else term.plan = { ...plan, warnings: [...plan.warnings, `cannot ${action}: ${reply.text}`] };
   }
 
   #clusterState(term: Term): ClusterState {

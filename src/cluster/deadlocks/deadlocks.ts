@@ -28,6 +28,7 @@
  * a time budget. A node whose fence or abort was rejected loses that budget for one period. Otherwise two nodes could
  * void each other's aborts forever.
  */
+import { gather } from "../../base/gather.ts";
 import { groupBy } from "../../base/group-by.ts";
 import type { GroupId, Millis } from "../../base/ids.ts";
 import {
@@ -42,6 +43,8 @@ import { mayBeDeadlocked, mergeFronts } from "../../group/wait-suspects.ts";
 import type { LockEdge } from "../../machine/locks/lock-views.ts";
 import { ballotAbove } from "../../paxos/ballot.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { Task } from "../task.ts";
+import { run, wait } from "../task.ts";
 import type { GroupEdge, WaitCycle } from "./wait-graph.ts";
 import { findCycles, ownersOf } from "./wait-graph.ts";
 
@@ -129,7 +132,7 @@ export class Deadlocks {
     this.#confirmation = null;
     this.#startTick = tick;
     this.#needsEarlySearch = false;
-    this.#scan((edges) => {
+    run(this.#scan(), (edges) => {
       const cycles = this.#findCycles(edges);
       if (cycles.length > 0) this.#fence(cycles);
       onScanned?.();
@@ -137,45 +140,39 @@ export class Deadlocks {
   }
 
   /** Collects the wait-for edges of all groups, or none if the filter rules out a deadlock. */
-  #scan(done: (edges: readonly GroupEdge[]) => void): void {
+  *#scan(): Task<readonly GroupEdge[]> {
     const waiting = this.#context.groups.filter(({ summary }) => summary.waiterCount > 0);
     const ids = waiting.map(({ id }) => id);
-    this.#queryAll(ids, "lockFronts", [], (fronts) => {
-      const merged = mergeFronts([...fronts.values()]);
-      this.#queryAll([...fronts.keys()], "deadlockSuspects", [merged], (suspects) => {
-        const groups = mayBeDeadlocked([...suspects.values()]) ? [...suspects.keys()] : [];
-        this.#queryAll(groups, "waitEdges", [LOCK_EDGES_LOOKED_MAX], (replies) => {
-          done([...replies].flatMap(([group, reply]) => groupEdges(group, reply, 0)));
-        });
-      });
-    });
+    const fronts = yield* this.#queryAll(ids, "lockFronts", []);
+    const merged = mergeFronts([...fronts.values()]);
+    const suspects = yield* this.#queryAll([...fronts.keys()], "deadlockSuspects", [merged]);
+    const groups = mayBeDeadlocked([...suspects.values()]) ? [...suspects.keys()] : [];
+    const replies = yield* this.#queryAll(groups, "waitEdges", [LOCK_EDGES_LOOKED_MAX]);
+    return [...replies].flatMap(([group, reply]) => groupEdges(group, reply, 0));
   }
 
-  /** Runs a query in several groups. `done` receives the results of the groups that answered in time. */
-  #queryAll<Name extends QueryName>(
+  /** Runs a query in several groups. Returns the results of the groups that answered in time. */
+  *#queryAll<Name extends QueryName>(
     groups: readonly GroupId[],
     name: Name,
     args: QueryArguments<Name>,
-    done: (results: ReadonlyMap<GroupId, QueryResult<Name>>) => void,
-  ): void {
+  ): Task<ReadonlyMap<GroupId, QueryResult<Name>>> {
     const results = new Map<GroupId, QueryResult<Name>>();
-    let missing = groups.length;
-    const end = (): void => {
-      this.#endQueries = null;
-      this.#startTick = this.#context.tick;
-      done(results);
-    };
-    this.#endQueries = end;
-    if (missing === 0) end();
-    for (const id of groups) {
-      this.#context.group(id).query(name, args, (result) => {
-        // A late result must not join a scan that has ended: the proof above needs the scan to precede the fence.
-        if (this.#endQueries !== end) return;
-        if (result !== undefined) results.set(id, result);
-        missing -= 1;
-        if (missing === 0) end();
-      });
-    }
+    yield* wait((end) => {
+      this.#endQueries = end;
+      const query = (id: GroupId, done: () => void): void => {
+        this.#context.group(id).query(name, args, (result) => {
+          // A late result must not join a scan that has ended: the proof above needs the scan to precede the fence.
+          if (this.#endQueries !== end) return;
+          if (result !== undefined) results.set(id, result);
+          done();
+        });
+      };
+      gather(groups, query, () => end());
+    });
+    this.#endQueries = null;
+    this.#startTick = this.#context.tick;
+    return results;
   }
 
   /**

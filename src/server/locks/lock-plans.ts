@@ -4,9 +4,11 @@
  * A command that may wait blocks its connection, as BLPOP does in Redis: later commands run only after it has replied.
  */
 import { unreachable } from "../../base/assert.ts";
+import { gather } from "../../base/gather.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { LockPlan } from "../../commands/plan.ts";
 import type { LockPort } from "../../commands/server-port.ts";
+import type { Group } from "../../group/group.ts";
 import { elementOperation } from "../../machine/locks/pops/elements.ts";
 import { ticketId } from "../../machine/locks/tickets/ticket-id.ts";
 import { aboutTicket } from "../../router/lane.ts";
@@ -167,26 +169,20 @@ export class LockPlans {
   ): void {
     const { groups } = this.#core;
     const sink = connection.defer(args, undefined, true);
-    const edges: Reply[] = groups.map(() => null);
-    const cycles: Reply[] = groups.map(() => null);
-    let missing = 2 * groups.length;
-    const take = (into: Reply[], index: number, reply: Reply): void => {
-      into[index] = reply;
-      missing -= 1;
-      if (missing === 0) sink.resolve(plan.merge(edges, cycles));
-    };
-    for (const [index, { id }] of groups.entries()) {
-      this.#core.group(id).readBehindWrites(plan.edges, {
-        resolve: (reply) => {
-          take(edges, index, reply);
-        },
-      });
-      this.#core.group(id).readBehindWrites(plan.cycles, {
-        resolve: (reply) => {
-          take(cycles, index, reply);
-        },
-      });
-    }
+    gather<Group, Reply[]>(
+      groups,
+      (group, done) =>
+        gather(
+          [plan.edges, plan.cycles],
+          (operation, resolve) => group.readBehindWrites(operation, { resolve }),
+          done,
+        ),
+      (pairs) => {
+        const edges = pairs.map(([reply = null]) => reply);
+        const cycles = pairs.map(([, reply = null]) => reply);
+        sink.resolve(plan.merge(edges, cycles));
+      },
+    );
   }
 
   #sessionOf(connection: LockConnection): LockSession {

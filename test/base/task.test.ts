@@ -1,8 +1,8 @@
 /** The runner of generator-based tasks. */
 import * as assert from "uvu/assert";
 import type { Scheduler } from "../../src/base/ports.ts";
-import type { Task } from "../../src/cluster/task.ts";
-import { all, nextTick, run, sleep, until, wait } from "../../src/cluster/task.ts";
+import type { Task } from "../../src/base/task.ts";
+import { all, nextTick, run, sleep, until, wait } from "../../src/base/task.ts";
 import { suite } from "../support/suite.ts";
 
 function rig() {
@@ -33,7 +33,7 @@ function rig() {
   };
 }
 
-suite("cluster/task", (test) => {
+suite("base/task", (test) => {
   test("a task resumes inside the callback, even if the callback is synchronous", () => {
     const { log, start } = rig();
     start(
