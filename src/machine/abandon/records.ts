@@ -1,5 +1,5 @@
 /**
- * Records abandoned groups in the cluster map, see "Abandoned groups" in `cluster/README.md`.
+ * Records abandoned groups in the cluster map, see `cluster/abandon/README.md`.
  *
  *     start ─▶ surveying ── load ─▶ loading ── finish ─▶ done
  *

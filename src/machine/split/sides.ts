@@ -1,4 +1,4 @@
-/** Reads from the cluster map which nodes, groups and slots are on each side of a split, see `cluster/README.md`. */
+/** Reads from the cluster map which nodes, groups and slots are on each side of a split, see `cluster/split/README.md`. */
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import type { ClusterMap, ForeignPart } from "../cluster-map.ts";
