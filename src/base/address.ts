@@ -14,15 +14,15 @@ export interface Endpoint {
 
 export type ParsedEndpoint =
   | { readonly ok: true; readonly endpoint: Endpoint }
-  /** The end of a sentence that begins with the text. */
+  /** `problem` completes a sentence whose subject is the input text. */
   | { readonly ok: false; readonly problem: string };
 
-/** Letters of a host name, as the DNS has it. */
+/** The maximum length of a DNS name. */
 const HOST_NAME_LENGTH_MAX = 253;
 
 const PORT_MAX = 65_535;
 
-/** Reads `host:port`, checks both, and makes them canonical. The port is 1 to 65535. */
+/** Parses and validates `host:port`, and returns its canonical form. The port must be 1 to 65535. */
 export function parseEndpoint(text: string): ParsedEndpoint {
   const bracketed = /^\[([^\]]*)\](.*)$/.exec(text);
   const colon = text.lastIndexOf(":");
@@ -48,12 +48,12 @@ export function parseEndpoint(text: string): ParsedEndpoint {
   return { ok: true, endpoint: { host, port } };
 }
 
-/** The canonical text: what {@link parseEndpoint} reads as the same. */
+/** Formats an endpoint in canonical form. The inverse of {@link parseEndpoint}. */
 export function formatEndpoint({ host, port }: Endpoint): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Peers as the option has them, `1=host:port,2=host:port`, in the order of their ids. */
+/** Formats peers as in `--peers`, sorted by ID: `1=host:port,2=host:port`. */
 export function formatPeers(peers: readonly PeerAddress[]): string {
   return peers
     .slice()
@@ -71,7 +71,7 @@ export function isIpv4(text: string): boolean {
   );
 }
 
-/** Eight groups of hexadecimal digits, one run of zeros left out, perhaps an IPv4 tail or a zone. */
+/** Accepts eight groups of hexadecimal digits, with an optional `::`, IPv4 suffix and zone. */
 export function isIpv6(text: string): boolean {
   const [address = "", zone, ...more] = text.split("%");
   if (more.length > 0 || (zone !== undefined && !/^[A-Za-z0-9._-]{1,15}$/.test(zone))) return false;
@@ -94,7 +94,7 @@ export function isIpv6(text: string): boolean {
   return halves.length === 2 ? groups <= 7 : groups === 8;
 }
 
-/** A name as in the DNS; all digits and dots would be a mistyped IP address. */
+/** True for a valid DNS name. A name with only digits and dots is rejected as a mistyped IP address. */
 export function isHostName(text: string): boolean {
   return (
     text.length <= HOST_NAME_LENGTH_MAX &&
@@ -109,7 +109,7 @@ function bad(problem: string): ParsedEndpoint {
   return { ok: false, problem };
 }
 
-/** True of an address of this machine alone, as sockets have it. */
+/** True for a loopback address in the form that sockets report. */
 export function isLoopback(address: string): boolean {
   return address.startsWith("127.") || address === "::1" || address.startsWith("::ffff:127.");
 }

@@ -12,17 +12,17 @@ export class BugError extends Error {
   override readonly name = "BugError";
 }
 
-/** Ends with a {@link BugError} unless `condition` holds. Always on, also in production. */
+/** Throws a {@link BugError} unless `condition` is true. Assertions are also enabled in production. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new BugError(message);
 }
 
-/** Ends with a {@link BugError}: a case that types or invariants exclude was reached. */
+/** Throws a {@link BugError}. Marks a case that types or invariants rule out. */
 export function unreachable(value: never): never {
   throw new BugError(`unreachable: ${String(value)}`);
 }
 
-/** Returns `value`, ending with a {@link BugError} when it is absent. */
+/** Returns `value`, or throws a {@link BugError} if it is null or undefined. */
 export function present<T>(value: T | undefined | null, message: string): T {
   if (value === undefined || value === null) throw new BugError(message);
   return value;

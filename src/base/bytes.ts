@@ -19,19 +19,19 @@ import { crc32cOfView } from "./crc32c.ts";
 
 const INITIAL_BYTES = 1024;
 
-/** A scratch buffer above this is given back: one huge value must not cost memory for ever. */
+/** A larger buffer is released on reset, so that one huge value does not use memory forever. */
 const MOST_KEPT_BYTES = 4 * 1024 * 1024;
 
-/** Whole numbers below this fit the short form of `number`: doubled, they are still exact. */
+/** Integers below this limit use the short `number` encoding, because they remain exact when doubled. */
 const SHORT_NUMBER_LIMIT = 2 ** 52;
 
-/** Bytes that are copied one by one. */
+/** Ranges up to this length are copied byte by byte. */
 const SHORT_RANGE = 256;
 
-/** Byte of the long form of `number`; odd, so no doubled number begins with it alone. */
+/** The first byte of the long `number` encoding. It is odd, whereas the short encoding starts with an even byte. */
 const LONG_NUMBER = 1;
 
-/** Makes a writer's buffers; the storage shares its buffers with another thread. */
+/** Allocates a writer's buffers. The storage uses this to share its buffers with another thread. */
 export type Allocate = (bytes: number) => Uint8Array;
 
 /** A growing buffer to write into; see the table above for the formats. */
@@ -41,7 +41,7 @@ export class ByteWriter {
   #view: DataView;
   #length = 0;
 
-  /** `allocate` must give a buffer of its own for each call, not a part of one. */
+  /** `allocate` must return a whole new buffer on each call, not a view into a larger one. */
   constructor(initialBytes: number = INITIAL_BYTES, allocate: Allocate = plainBytes) {
     this.#allocate = allocate;
     this.#bytes = allocate(initialBytes);
@@ -53,7 +53,7 @@ export class ByteWriter {
     return this.#length;
   }
 
-  /** Forgets what was written. Keeps the buffer, unless one rare large value blew it up. */
+  /** Discards the written bytes. Keeps the buffer unless it has grown very large. */
   reset(): void {
     this.#length = 0;
     if (this.#bytes.length <= MOST_KEPT_BYTES) return;
@@ -62,11 +62,11 @@ export class ByteWriter {
   }
 
   /**
-   * Makes room for `count` more bytes. The buffer may be replaced, which ends the validity of what
-   * {@link written} returned before.
+   * Makes room for `count` more bytes. This may replace the buffer, which invalidates earlier results of
+   * {@link written}.
    */
   reserve(count: number): void {
-    // Short, so that V8 puts it into each of its callers.
+    // Keep this method short, so that V8 inlines it.
     if (this.#length + count > this.#bytes.length) this.#grow(this.#length + count);
   }
 
@@ -102,7 +102,10 @@ export class ByteWriter {
     this.#length += 8;
   }
 
-  /** A whole number from 0 to 2^53 - 1. Answers it, as {@link number} and {@link text} do: see `wire/row-bytes.ts`. */
+  /**
+   * Writes an integer from 0 to 2^53 - 1. Like {@link number} and {@link text}, it returns its argument,
+   * which `wire/row-bytes.ts` relies on.
+   */
   varint(value: number): number {
     const isSmall = (value & 0x3fffffff) === value;
     assert(isSmall || (Number.isSafeInteger(value) && value >= 0), "varint takes a whole number");
@@ -123,7 +126,7 @@ export class ByteWriter {
     return value;
   }
 
-  /** A whole number from 0 to 2^53 - 1 as eight bytes that sort as the number does. */
+  /** Writes an integer from 0 to 2^53 - 1 as eight bytes that sort in numeric order. */
   ordered(value: number): void {
     assert(Number.isSafeInteger(value) && value >= 0, "ordered takes a whole number");
     this.reserve(8);
@@ -132,7 +135,7 @@ export class ByteWriter {
     this.#length += 8;
   }
 
-  /** Any finite number; short for whole ones from 0 up. */
+  /** Writes any finite number. Non-negative integers have a shorter encoding. */
   number(value: number): number {
     if (value >= 0 && value < SHORT_NUMBER_LIMIT && Math.floor(value) === value) {
       this.varint(value * 2);
@@ -171,14 +174,14 @@ export class ByteWriter {
     return value;
   }
 
-  /** Bytes as they are, copied. */
+  /** Appends raw bytes, without a length prefix. */
   bytes(value: Uint8Array): void {
     this.reserve(value.length);
     this.#bytes.set(value, this.#length);
     this.#length += value.length;
   }
 
-  /** A part of bytes, copied. A view of it would cost more than a short part itself. */
+  /** Appends part of `value`. Short ranges are copied in a loop, which is cheaper than creating a view. */
   range(value: Uint8Array, start: number, end: number): void {
     if (end - start > SHORT_RANGE) {
       this.bytes(value.subarray(start, end));
@@ -191,17 +194,17 @@ export class ByteWriter {
     this.#length = position;
   }
 
-  /** The CRC-32C of what was written from `start` on. */
+  /** Returns the CRC-32C of the bytes written since position `start`. */
   checksum(start: number): number {
     return crc32cOfView(this.#view, start, this.#length);
   }
 
-  /** Appends that, as a u32. */
+  /** Appends the {@link checksum} of the bytes written since position `start`, as a u32. */
   check(start: number): void {
     this.u32(this.checksum(start));
   }
 
-  /** Forgets what was written from `length` on. */
+  /** Truncates the output to `length` bytes. */
   cut(length: number): void {
     assert(length <= this.#length, "cut stays within what was written");
     this.#length = length;
@@ -218,12 +221,12 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** The scratch buffer itself; bytes from {@link length} on are old. For checksums over a part. */
+  /** Returns the underlying buffer, for access to part of the output. Bytes from {@link length} on are stale. */
   buffer(): Uint8Array {
     return this.#bytes;
   }
 
-  /** A copy of what was written, in a buffer of its own. */
+  /** Returns a copy of the written bytes in a new buffer. */
   take(): Uint8Array {
     return this.#bytes.slice(0, this.#length);
   }
@@ -244,7 +247,7 @@ export class ByteReader {
   /** The last result of {@link repeatedText} and its position, indexed by the low bits of its length. */
   #recent: ({ readonly start: number; readonly text: string } | undefined)[] | null = null;
 
-  /** `toText` may be a faster way to do what {@link latin1} does. */
+  /** `toText` lets the caller supply a faster implementation of {@link latin1}. */
   constructor(bytes: Uint8Array, toText: typeof latin1 = latin1) {
     this.#latin1 = toText;
     this.#bytes = bytes;
@@ -252,12 +255,12 @@ export class ByteReader {
     this.#end = bytes.length;
   }
 
-  /** True when something was read that is not there or is malformed. */
+  /** True if a read has found truncated or malformed input. */
   failed(): boolean {
     return this.#failed;
   }
 
-  /** True when everything was read, well-formed and to the last byte. */
+  /** True if the whole input has been read without an error. */
   finished(): boolean {
     return !this.#failed && this.#position === this.#end;
   }
@@ -270,7 +273,7 @@ export class ByteReader {
     return this.#end - this.#position;
   }
 
-  /** Marks the input as malformed, for rules that the caller knows. */
+  /** Marks the input as malformed. Callers use this when their own validation fails. */
   fail(): void {
     this.#failed = true;
     this.#position = this.#end;
@@ -291,7 +294,7 @@ export class ByteReader {
     return value;
   }
 
-  /** A finite number; others fail, since nothing here ever writes them. */
+  /** Reads a finite number. NaN and infinities mark the reader as failed, because they are never written. */
   f64(): number {
     if (!this.#has(8)) return 0;
     const value = this.#view.getFloat64(this.#position, true);
@@ -308,7 +311,7 @@ export class ByteReader {
     return value;
   }
 
-  /** A whole number up to 2^53 - 1 in its shortest form; anything else fails. */
+  /** Reads an integer up to 2^53 - 1. A larger value or an overlong encoding marks the reader as failed. */
   varint(): number {
     const byte = this.#position < this.#end ? (this.#bytes[this.#position] as number) : 0x80;
     if (byte >= 0x80) return this.#longVarint();
@@ -399,8 +402,8 @@ export class ByteReader {
   }
 
   /**
-   * How many items follow, for a list: a varint that fails when even items of `leastBytes` each
-   * would not fit into the rest, so that a broken count cannot make anyone allocate.
+   * Reads the length of a list whose items take at least `leastBytes` each. Fails if that many items cannot
+   * fit in the remaining input, so that a corrupt length cannot cause a huge allocation.
    */
   count(leastBytes: number): number {
     const count = this.varint();
@@ -420,9 +423,9 @@ const RECENT_TEXTS = 16;
 
 const EMPTY = new Uint8Array(0);
 
-/** The bytes from `start` to before `end` as a string of one character per byte. */
+/** Decodes the bytes from `start` up to but not including `end` as a string with one character per byte. */
 export function latin1(bytes: Uint8Array, start: number, end: number): string {
-  // In one piece: a sum of pieces is a tree of strings, which is copied when it is first looked at.
+  // Build the string in one call. Concatenation creates a rope, which V8 must flatten on first use.
   if (end - start <= SHORT_TEXT) {
     const codes = CODES[end - start] as number[];
     for (let at = 0; at < codes.length; at++) codes[at] = bytes[start + at] as number;
@@ -438,15 +441,15 @@ export function latin1(bytes: Uint8Array, start: number, end: number): string {
 
 const SHORT_TEXT = 128;
 
-/** By length, used again for every text: a call takes its arguments far faster from these than from a view. */
+/** Reusable argument arrays, indexed by length. `apply` is much faster with an array than with a typed array. */
 const CODES = Array.from({ length: SHORT_TEXT + 1 }, (_, length) =>
   new Array<number>(length).fill(0),
 );
 
-/** Characters per call, well below the number of arguments that engines take. */
+/** Characters per `String.fromCharCode` call, well below the engine's limit on the number of arguments. */
 const PIECE = 4096;
 
-/** Part of a text that C prints by `%.*s`: up to `bytesMax` bytes, and nothing from a zero byte on. */
+/** Truncates text like `%.*s` in C: after `bytesMax` bytes or at the first NUL byte. */
 export function cText(text: string, bytesMax = Infinity): string {
   const zero = text.indexOf("\0");
   return text.slice(0, zero >= 0 ? Math.min(zero, bytesMax) : bytesMax);

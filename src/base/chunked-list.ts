@@ -5,11 +5,11 @@
  * plain array of 200,000 items takes a millisecond.
  */
 
-/** Items of a chunk. A list that was filled from one end has chunks of half as many. */
+/** The maximum number of items in a chunk. A list that was filled from one end has half-full chunks. */
 export const CHUNK_ITEMS_MAX = 512;
 
 export class ChunkedList<T> {
-  /** None is empty. */
+  /** No chunk is empty. */
   readonly #chunks: T[][] = [];
   #length = 0;
 
@@ -21,14 +21,14 @@ export class ChunkedList<T> {
     return this.#length;
   }
 
-  /** The item at a place counted from 0; undefined where there is none. */
+  /** Returns the item at a zero-based index, or undefined if the index is out of range. */
   at(place: number): T | undefined {
     if (place < 0 || place >= this.#length) return undefined;
     const [index, offset] = this.#find(place);
     return this.#chunks[index]?.[offset];
   }
 
-  /** The items from one place up to another. */
+  /** Returns the items from `start` up to but not including `end`. */
   slice(start = 0, end: number = this.#length): T[] {
     const found: T[] = [];
     let [index, offset] = this.#find(start);
@@ -41,7 +41,7 @@ export class ChunkedList<T> {
     return found;
   }
 
-  /** Puts items in the place of `most` others, or as many as there are from a place on; returns those. */
+  /** Replaces up to `most` items at index `place` with `items`. Returns the removed items. */
   splice(place: number, most: number, items: readonly T[]): T[] {
     const start = Math.min(place, this.#length);
     const count = Math.max(0, Math.min(most, this.#length - start));
@@ -52,7 +52,7 @@ export class ChunkedList<T> {
       const length = chunk.length + items.length - count;
       if (length > 0 && length <= CHUNK_ITEMS_MAX) return chunk.splice(offset, count, ...items);
     }
-    // All chunks that are touched become new ones.
+    // Rebuild all affected chunks.
     let last = first;
     const touched: T[] = [...(chunk ?? [])];
     while (touched.length < offset + count) {
@@ -68,7 +68,7 @@ export class ChunkedList<T> {
     return touched.slice(offset, offset + count);
   }
 
-  /** How many items from the first one on are so. No item behind one that is not may be so. */
+  /** Counts the leading items that satisfy `holds`, by binary search. All such items must precede all others. */
   countWhile(holds: (item: T) => boolean): number {
     const chunks = this.#chunks;
     const full = countIn(chunks, (chunk) => holds(chunk[chunk.length - 1] as T));
@@ -77,12 +77,12 @@ export class ChunkedList<T> {
     return count;
   }
 
-  /** From first to last. The list must not change meanwhile. */
+  /** Iterates in order. The list must not change during iteration. */
   *[Symbol.iterator](): IterableIterator<T> {
     for (const chunk of this.#chunks) yield* chunk;
   }
 
-  /** The chunk of a place, and the place in it: that behind the last item is at the end of the last chunk. */
+  /** Maps a list index to a chunk and an offset. The index after the last item maps to the end of the last chunk. */
   #find(place: number): readonly [index: number, offset: number] {
     const chunks = this.#chunks;
     const last = Math.max(0, chunks.length - 1);

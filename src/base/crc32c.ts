@@ -8,14 +8,14 @@
 
 const POLYNOMIAL = 0x82f63b78;
 
-/** Fewer bytes are not worth a view. */
+/** Shorter inputs are processed byte by byte, because creating a `DataView` would cost more. */
 const SHORT_BYTES = 48;
 
 const TABLES = buildTables();
 
 /**
- * The checksum of `bytes` from `start` to before `end`, as an unsigned 32-bit number. `seed` is the
- * checksum of what came before, to go on with.
+ * Returns the unsigned 32-bit checksum of the bytes from `start` up to but not including `end`. To continue a
+ * checksum, pass the result for the preceding bytes as `seed`.
  */
 export function crc32c(
   bytes: Uint8Array,
@@ -31,9 +31,9 @@ export function crc32c(
   return crc32cOfView(new DataView(bytes.buffer, bytes.byteOffset, end), start, end, seed);
 }
 
-/** {@link crc32c} for who has a view already, which reads four bytes at a time. */
+/** Like {@link crc32c}, for callers that already have a `DataView`. The view allows four-byte reads. */
 export function crc32cOfView(view: DataView, start: number, end: number, seed = 0): number {
-  // A bundle makes variables of constants, which the loop would fetch and check at each use.
+  // The bundler turns module constants into variables, which the loop would reload and check on every use.
   const tables = TABLES;
   let crc = ~seed;
   let position = start;

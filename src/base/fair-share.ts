@@ -6,7 +6,7 @@
  * and reserves nothing for idle tenants.
  */
 
-/** True when a tenant that holds `held` places may take one of the `free` ones. */
+/** True if a tenant that holds `held` units may take one of the `free` units. */
 export function isWithinShare(held: number, free: number): boolean {
   return held < free;
 }

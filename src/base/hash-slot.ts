@@ -32,10 +32,9 @@ function crc16(text: string, from: number, to: number): number {
   return crc;
 }
 
-/** One operation asks for the same key up to five times. */
+/** Caches the last result, because one operation hashes the same key up to five times. */
 const last = { key: "", slot: 0 };
 
-/** The hash slot of a key. */
 export function hashSlot(key: string): HashSlot {
   if (key !== last.key) {
     last.key = key;
@@ -48,23 +47,23 @@ function computeSlot(key: string): HashSlot {
   const open = key.indexOf("{");
   if (open >= 0) {
     const close = key.indexOf("}", open + 1);
-    // An empty tag is no tag; a later pair of braces does not count either.
+    // If the first tag is empty, the whole key is hashed, even if another tag follows.
     if (close > open + 1) return crc16(key, open + 1, close) & (HASH_SLOTS - 1);
   }
   return crc16(key, 0, key.length) & (HASH_SLOTS - 1);
 }
 
-/** The group that owns a slot at first: `groups` ranges of (nearly) the same length, in order. */
+/** Returns the initial owner of a slot. Slots are divided into `groups` consecutive ranges of nearly equal size. */
 export function groupOfHashSlot(slot: HashSlot, groups: number): GroupId {
   return Math.floor((slot * groups) / HASH_SLOTS);
 }
 
-/** The group that owns a key at first. */
+/** Returns the group that owns a key in a new cluster. */
 export function groupOfKey(key: string, groups: number): GroupId {
   return groups === 1 ? 0 : groupOfHashSlot(hashSlot(key), groups);
 }
 
-/** The slots of a group at first: first and last, both included. */
+/** Returns the first and last slot, inclusive, that a group owns in a new cluster. */
 export function slotsOfGroup(group: GroupId, groups: number): readonly [HashSlot, HashSlot] {
   const first = Math.ceil((group * HASH_SLOTS) / groups);
   const last = Math.ceil(((group + 1) * HASH_SLOTS) / groups) - 1;

@@ -1,9 +1,9 @@
 /** A binary heap whose items store their own index, so that any item can be updated or removed in O(log n). */
 import { assert } from "./assert.ts";
 
-/** Field that an item lends to the one heap it may be in. */
+/** An item stores its own heap index, so it can be in only one heap at a time. */
 export interface HeapItem {
-  /** Position in the heap; {@link NOT_IN_HEAP} while it is in none. Written by the heap alone. */
+  /** The position in the heap, or {@link NOT_IN_HEAP}. Only the heap may change it. */
   heapIndex: number;
 }
 
@@ -11,8 +11,8 @@ export interface HeapItem {
 export const NOT_IN_HEAP = -1;
 
 /**
- * Smallest item first by `before`, which must be a strict total order: then the order in which
- * items leave does not depend on how the heap came about, and replicas agree.
+ * A min-heap ordered by `before`, which must be a strict total order. The removal order is then independent
+ * of the insertion order, so all replicas agree on it.
  */
 export class Heap<T extends HeapItem> {
   readonly #items: T[] = [];
@@ -38,7 +38,7 @@ export class Heap<T extends HeapItem> {
     this.#siftUp(item, this.#items.length - 1);
   }
 
-  /** Takes out an item of this heap. */
+  /** Removes an item, which must be in this heap. */
   remove(item: T): void {
     const index = item.heapIndex;
     assert(this.#items[index] === item, "the item is in this heap");
@@ -47,14 +47,14 @@ export class Heap<T extends HeapItem> {
     if (last !== item) this.#settle(last, index);
   }
 
-  /** Restores the order after the item's rank changed. */
+  /** Restores the heap order after the item's sort key has changed. */
   moved(item: T): void {
     assert(this.#items[item.heapIndex] === item, "the item is in this heap");
     this.#settle(item, item.heapIndex);
   }
 
   #settle(item: T, index: number): void {
-    // The root first: an array is searched for the index -1 as for a name, which is slow.
+    // Check for the root first: V8 treats index -1 as a named property, which is slow to look up.
     if (index > 0 && this.#before(item, this.#items[(index - 1) >> 1] as T))
       this.#siftUp(item, index);
     else this.#siftDown(item, index);

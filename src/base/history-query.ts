@@ -7,7 +7,7 @@
 import type { HistoryClient, HistoryKind } from "./history-sink.ts";
 import type { Millis, WallMillis } from "./ids.ts";
 
-/** The events of one page, and the holds of one answer. */
+/** The default and maximum number of events per page, and of holds per answer. */
 export const HISTORY_COUNT = { default: 100, max: 1_000 } as const;
 
 /** The end of the year 9999. */
@@ -111,7 +111,7 @@ export interface HistoryAnswer {
   readonly holds: readonly StoredHold[];
   /** The `queued` events of the requests that were waiting. */
   readonly waiters: readonly StoredEvent[];
-  /** Leads to older events. Null on the last page. */
+  /** The cursor for the next page, which has older events. Null on the last page. */
   readonly cursor: string | null;
   readonly warnings: readonly HistoryWarning[];
 }

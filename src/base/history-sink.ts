@@ -43,7 +43,7 @@ export interface HistoryEvent {
   /** Orders the events of a key, also across streams. Events with the same version are ordered by `sequence`. */
   readonly version: number;
   readonly tenant: string;
-  /** Tells a tenant from a deleted one with the same name. */
+  /** Distinguishes a tenant from a deleted one with the same name. */
   readonly tenantId: string;
   /** The database number that clients see, so 0 for a tenant. Redlock votes form their locks in database 234. */
   readonly db: number;
@@ -192,6 +192,6 @@ export interface SinkStatus {
   readonly dropped: number;
   /** The events that this node has stored since it started. */
   readonly exported: number;
-  /** Empty if the sink works. Null if only other nodes name it. */
+  /** The sink's error message, or empty if it works. Null if the sink is configured only on other nodes. */
   readonly error: string | null;
 }

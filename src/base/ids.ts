@@ -13,13 +13,13 @@ export type LogIndex = number;
 export type HashSlot = number;
 
 /**
- * A ballot (round, node) as one comparable number: `round * 256 + node`. 45 bits of rounds last
- * longer than any cluster; zero is below every real ballot.
+ * A ballot (round, node), encoded as `round * 256 + node` so that it compares as a number. No cluster can
+ * exhaust the 45 bits of the round. Zero is lower than every real ballot.
  */
 export type Ballot = number;
 
 /** Milliseconds, a duration or a point of group time. */
 export type Millis = number;
 
-/** A point of the wall clock: milliseconds since 1970-01-01 UTC. Never used for a lease decision. */
+/** Wall-clock time in milliseconds since 1970-01-01 UTC. Never used for a lease decision. */
 export type WallMillis = number;

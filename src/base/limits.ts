@@ -30,7 +30,7 @@ export const WINDOW_ENTRIES = 8;
  */
 export const RELAY_INTERVAL_MS = 4;
 
-/** Under continuous load, those followers lag by this interval instead. Waking a node costs more than a small entry. */
+/** Replaces {@link RELAY_INTERVAL_MS} under continuous load. Waking a node costs more than a small entry. */
 export const BUSY_RELAY_INTERVAL_MS = 20;
 
 /**
@@ -51,7 +51,7 @@ export const GATHERING_ENTRY_MS_MAX = 1.5;
 /** From this many groups on, followers apply small entries in batches: see `replica/commit-lag.ts`. */
 export const COMMIT_LAG_GROUPS_MIN = 32;
 
-/** The committed entries that such a follower collects. A new leader must recover them, so they should be few. */
+/** Committed entries that a follower collects before applying them. Keep it low: a new leader must recover them. */
 export const COMMIT_LAG_ENTRIES_MAX = 16;
 
 /** A larger entry has enough operations to be worth applying alone. */
@@ -234,7 +234,7 @@ export const QUERIES_IN_FLIGHT_MAX = 16_384;
 /** How long the hosts of a group keep its events, so that another node can resume its feed at any of them. */
 export const FEED_KEPT_MS = 10_000;
 
-/** Memory for those events, for each group. A node that falls further behind receives a gap. */
+/** Memory for the buffered feed events of one group. A node that falls further behind receives a gap. */
 export const FEED_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Size after which a batch of events for another node ends. It bounds the delay for Paxos messages on the same link. */
@@ -430,7 +430,7 @@ export const TENANT_PACE_EXTRA = 2_000;
 export const TENANT_REQUEST_STEPS = 1_000;
 
 /**
- * One request of a tenant may take as many steps as its RATE pays for in this time in one group, and at most
+ * Limits one request of a tenant to the steps that its RATE allows in one group in this time, and to at most
  * {@link SCRIPT_STEPS_MAX}. The tenant can start one such request in every group before it is charged.
  */
 export const TENANT_REQUEST_MS_MAX = 2_000;
@@ -477,7 +477,7 @@ export const TENANT_LONG_RATE_MAX = 500;
  */
 export const TENANT_LOADED_SCRIPTS_MAX = 1_024;
 
-/** Bytes of these scripts. The newest script is always kept. */
+/** Total size of a tenant's scripts from SCRIPT LOAD. The newest script is always kept. */
 export const TENANT_LOADED_SCRIPT_BYTES_MAX = 1024 * 1024;
 
 /**
@@ -487,7 +487,7 @@ export const TENANT_LOADED_SCRIPT_BYTES_MAX = 1024 * 1024;
  */
 export const TENANT_EVALUATED_SCRIPTS_MAX = 256;
 
-/** Bytes of these scripts. The newest script is always kept. */
+/** Total size of a tenant's cached scripts from EVAL. The newest script is always kept. */
 export const TENANT_EVALUATED_SCRIPT_BYTES_MAX = 256 * 1024;
 
 /** The database of the locks that Redlock votes form. Clients cannot select it. See `machine/keyspace/vote-tally.ts`. */
@@ -499,7 +499,7 @@ export const REDLOCK_LOCKS_DATABASE = FIRST_TENANT_DATABASE + TENANTS_MAX;
  */
 export const REDLOCK_RECOUNT_MAX = 10_000;
 
-/** All databases of the state. */
+/** The total number of databases, including internal ones. */
 export const STATE_DATABASES = REDLOCK_LOCKS_DATABASE + 1;
 
 /** Bits of a password from ACL GENPASS, as in Redis. */
@@ -730,14 +730,14 @@ export const LOCK_PRIORITY_AGE_MS = 10_000;
 export const LOCK_TICKET_KEPT_MS = 60_000;
 
 /**
- * How long, in group time, the reply to a blocking pop is kept: the leader that would send it may be
- * gone, and the client's node asks the next one, at the latest when it can reach one again.
+ * How long, in group time, the reply to a blocking pop is kept. If the leader fails before sending the reply,
+ * the client's node fetches it from the next leader that it can reach.
  */
 export const ELEMENT_ANSWER_KEPT_MS = 30_000;
 
 /**
- * Total size of these replies in one group, enough for about 40,000 short elements. The oldest are dropped, and sooner
- * if the group has little free memory.
+ * Total size of the stored replies to blocking pops in one group, enough for about 40,000 short elements. At
+ * the limit, or earlier if the group has little free memory, the oldest are dropped.
  */
 export const ELEMENT_ANSWERS_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -985,7 +985,7 @@ export const PUBLISHED_BYTES_PER_TICK_MAX = 4 * 1024 * 1024;
 /** `PUBSUB` queries waiting for other nodes. The queries use the same connections as replication. */
 export const SUBSCRIPTION_QUERIES_MAX = 65_536;
 
-/** Total size of these queries. */
+/** Total size of the `PUBSUB` queries that are waiting for other nodes. */
 export const SUBSCRIPTION_QUERIES_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
@@ -995,7 +995,7 @@ export const SUBSCRIPTION_QUERIES_BYTES_MAX = 4 * 1024 * 1024;
  */
 export const SCRIPT_MESSAGES_MAX = 256;
 
-/** Total size of these messages and their channel names. The largest message fits, with room for others. */
+/** Total size of a script's messages and their channel names. The largest message fits, with room for others. */
 export const SCRIPT_MESSAGES_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Overhead that is counted in an entry for each message of a script. */
@@ -1024,7 +1024,7 @@ export const ENTRY_KEY_EVENTS_MAX = 65_536;
  */
 export const TRACKED_KEYS_MAX = 262_144;
 
-/** Total size of the names of these keys. */
+/** Total size of the names of the keys that a node tracks. */
 export const TRACKED_NAMES_BYTES_MAX = 64 * 1024 * 1024;
 
 /**
@@ -1103,7 +1103,7 @@ export const CONNECTION_REPLY_BYTES_MAX = 256 * 1024 * 1024;
  */
 export const CLIENTS_HELD_INPUT_BYTES_MAX = 128 * 1024 * 1024;
 
-/** Such input may use at most the node's memory divided by this number. */
+/** The buffered input of clients that are not reading may use at most the node's memory divided by this number. */
 export const HELD_INPUT_PARTS = 8;
 
 /** The longest V8 string, 2^29 - 24 characters. A longer argument could not be stored. */
@@ -1141,7 +1141,7 @@ export const SCRIPT_REPLY_BYTES_MAX = 16 * 1024 * 1024;
  */
 export const SCRIPT_REPLY_DEPTH_MAX = 128;
 
-/** Scripts whose classification an engine caches. Clients that generate scripts send ever new ones. */
+/** Scripts whose classification an engine caches. Some clients generate an unlimited number of distinct scripts. */
 export const SCRIPTS_KNOWN_MAX = 4096;
 
 /** Size of an engine's cache of compiled scripts. One takes about 75 KB, and recompiling it takes about 30 µs. */

@@ -1,4 +1,7 @@
-/** Names the clusters that splits create. A name contains the name of its parent, so a handshake needs no more than it. */
+/**
+ * Names the clusters that splits create. Each name contains its parent's name, so the handshake can determine
+ * a cluster's ancestry from the name alone.
+ */
 import type { NodeId } from "./ids.ts";
 
 /** The facts about splits that decide which peers a node accepts. */

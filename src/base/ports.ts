@@ -11,21 +11,18 @@ import type { Lineage } from "./lineage.ts";
 import type { Roster } from "./roster.ts";
 
 /**
- * The clocks of a machine that may be suspended. What must not end early goes by `monotonicMs`: a
- * promise to other nodes, group time. What must not last too long goes by the other two: a lease that
- * this process has, the age of what it has heard.
+ * The clocks of a machine that may be suspended. Use `monotonicMs` for periods that must not end early, such
+ * as a promise to other nodes, and for group time. Use `boottimeMs` or `awakeSinceMs` where elapsed time must
+ * not be underestimated, such as for this process's own lease or the age of a received message.
  */
 export interface Clock {
-  /**
-   * Monotonic milliseconds since an arbitrary start, with fraction. May stand still while the machine is
-   * suspended. Never negative.
-   */
+  /** Fractional milliseconds since an arbitrary start. Never negative. May stop while the machine is suspended. */
   monotonicMs(): Millis;
-  /** As `monotonicMs`, and counts the time that the machine was suspended; rather too much of it. */
+  /** Like `monotonicMs`, but includes the time spent suspended, which it may overestimate. */
   boottimeMs(): Millis;
   /**
-   * `monotonicMs` may have stood still before this time of it, and has not from then until `nowMs`, which
-   * is a reading of just now. A wall clock that was set looks the same.
+   * Returns the monotonic time since which the machine has certainly not been suspended. `nowMs` must be a
+   * fresh reading of `monotonicMs`. A step of the wall clock is treated like a suspend.
    */
   awakeSinceMs(nowMs: Millis): Millis;
   /** Wall clock, whole milliseconds since 1970. */
@@ -41,16 +38,17 @@ export interface Scheduler {
 }
 
 /**
- * A value that a group's acceptor has accepted: what the log is made of.
+ * A log record: a value that a group's acceptor has accepted.
  *
- * The storage gets records, not bytes, because it packs the records of all groups of one turn into
- * a single stored value (`wire/log-codec.ts`): one append at the right edge of the log per commit.
+ * The storage receives records instead of bytes, because it packs the records of all groups from one
+ * event-loop turn into one stored value (`wire/log-codec.ts`). Each commit is then a single append to the
+ * log.
  */
 export interface AcceptedRecord {
   readonly group: GroupId;
   readonly index: LogIndex;
   readonly ballot: Ballot;
-  /** The entry's bytes, opaque here. They also go to peers, so nobody may ever change them. */
+  /** The encoded entry, opaque to the storage. It is also sent to peers, so it must never be modified. */
   readonly value: Uint8Array;
 }
 
@@ -60,30 +58,30 @@ export interface PromiseRecord {
   readonly ballot: Ballot;
 }
 
-/** A state row of one group: a row id the machine chose, unique in the group, and its bytes. */
+/** A change to one state row. The state machine chooses the row ID, which is unique within the group. */
 export interface RowWrite {
   readonly row: number;
-  /** As `wire/state-codec.ts` makes them, checksum at the end; perhaps a view. `null` removes the row. */
+  /** The row as encoded by `wire/state-codec.ts`, including its checksum. May be a view. Null removes the row. */
   readonly bytes: Uint8Array | null;
 }
 
 /**
- * Changes of a group's applied state since the checkpoint before, taken between two applies.
- * The rows and the applied log index become durable together or not at all.
+ * The changes to a group's state since the previous checkpoint, captured between two log entries. The rows
+ * and the applied log index become durable atomically.
  */
 export interface StateWrite {
   readonly group: GroupId;
   /** The state includes every entry up to and including this log index. */
   readonly appliedIndex: LogIndex;
-  /** As `wire/state-codec.ts` makes it, checksum at the end. */
+  /** The group's metadata as encoded by `wire/state-codec.ts`, including its checksum. */
   readonly meta: Uint8Array;
-  /** May be walked through again, as a write that failed is tried again. */
+  /** Must support repeated iteration, because a failed write is retried. */
   readonly rows: Iterable<RowWrite>;
   /** Log records of this group with `index` at or below this may be dropped; at most `appliedIndex`. */
   readonly cutThrough: LogIndex;
 }
 
-/** One disk commit: everything all groups of the node want durable in this turn. Atomic. */
+/** One atomic disk commit, with the records that all of the node's groups produced in this event-loop turn. */
 export interface Commit {
   /** Newly accepted values, in the order accepted; a log index may come again under a higher ballot. */
   readonly log: readonly AcceptedRecord[];
@@ -100,27 +98,27 @@ export interface DropMark {
   readonly through: LogIndex;
 }
 
-/** Told how a write ended: null when it is durable, else why nothing of it may be relied on. */
+/** Receives null when a write is durable. After an error, no part of the write may be relied on. */
 export type Stored = (failure: Error | null) => void;
 
 /**
- * Durable log and state of one node. One commit and one checkpoint are in flight at a time, the two
- * independent of each other, so that a long checkpoint delays no commit.
+ * The durable log and state of one node. At most one commit and one checkpoint are in flight at a time. They
+ * run independently, so a long checkpoint does not delay commits.
  *
- * No callback is called before the call that it was given to has returned. The storage may read byte
- * arrays until their callback, so the caller must not change them.
+ * Callbacks are never called synchronously. The caller must not modify the byte arrays that it passes until
+ * the callback runs.
  */
 export interface Storage {
   /** The number of durable commits in the life of the data directory. Only a rollback of the directory lowers it [D3]. */
   readonly logEnd: number;
   /**
-   * Makes `commit` durable as one atomic unit and then calls `done`; on a failing disk calls
-   * `done` with the reason, after which nothing of it may be acknowledged.
+   * Atomically makes `commit` durable, then calls `done`. If the disk fails, `done` receives the error, and
+   * no part of the commit may be acknowledged.
    */
   commit(commit: Commit, done: Stored): void;
   /**
-   * Makes a checkpoint durable as one atomic unit and then calls `done`. A failed one has changed
-   * nothing and may be tried again; what it was to cut from the log is still there.
+   * Atomically makes a checkpoint durable, then calls `done`. A failed checkpoint changes nothing, does not
+   * truncate the log, and may be retried.
    */
   checkpoint(write: StateWrite, done: Stored): void;
   /** Bytes of log kept for a group, for deciding when to checkpoint. */
@@ -131,8 +129,8 @@ export interface Storage {
    */
   openSnapshot(group: GroupId): SnapshotView | null;
   /**
-   * Begins to replace a group's whole state. One at a time for a group, and no checkpoint of that
-   * group until it is finished or aborted.
+   * Starts to replace a group's whole state. No other install or checkpoint of the group may run until this
+   * one is finished or aborted.
    */
   install(group: GroupId): SnapshotInstall;
   /**
@@ -143,7 +141,7 @@ export interface Storage {
   drop(mark: DropMark, done: Stored): void;
 }
 
-/** The disk did not give what it holds: it fails, or this process has no descriptor left. */
+/** Stored data could not be read, because of a disk failure or a lack of file descriptors. */
 export class ReadFailure extends Error {
   override readonly name = "ReadFailure";
 }
@@ -154,29 +152,30 @@ export interface StoredRow {
   readonly bytes: Uint8Array;
 }
 
-/** One checkpoint of a group, as it stays while newer ones are made. */
+/** A read-only view of one checkpoint of a group. Later checkpoints do not affect it. */
 export interface SnapshotView {
   readonly appliedIndex: LogIndex;
   readonly meta: Uint8Array;
   /**
-   * The next rows, by ascending id: at least one, and more while they fit into `bytesMax`; none at
-   * the end. The bytes stay valid and unchanged. Throws {@link ReadFailure}; then nothing more can be read.
+   * Returns the next rows in ascending ID order: as many as fit in `bytesMax`, but at least one. Returns an
+   * empty list at the end. The bytes stay valid and unchanged. Throws {@link ReadFailure}, after which the
+   * view is unusable.
    */
   next(bytesMax: number): readonly StoredRow[];
-  /** Lets the storage use the space of what is newer again. May be called again. */
+  /** Releases the view, so that the storage can reclaim its space. Idempotent. */
   close(): void;
 }
 
 /**
- * The new state of a group on its way to the disk. Until {@link finish} is durable the old state is
- * the valid one, whatever crashes; from then on the new one is.
+ * A snapshot that is being written to disk. The old state remains valid, even after a crash, until
+ * {@link finish} is durable.
  */
 export interface SnapshotInstall {
-  /** Adds rows, by ascending id over all calls. One call of the install is in flight at a time. */
+  /** Adds rows. IDs must ascend across all calls. Only one call per install may be in flight. */
   rows(rows: readonly StoredRow[], done: Stored): void;
   /**
-   * Swaps the new state in. Log records of the group at or below `appliedIndex` mean nothing from then
-   * on. May be tried again when it has failed.
+   * Switches to the new state. The group's log records up to and including `appliedIndex` become obsolete.
+   * May be retried after a failure.
    */
   finish(
     head: {
@@ -186,13 +185,13 @@ export interface SnapshotInstall {
     },
     done: Stored,
   ): void;
-  /** Gives it up; what was written is cleared away. Not after a durable {@link finish}. */
+  /** Cancels the install and deletes its data. Must not be called after a successful {@link finish}. */
   abort(): void;
 }
 
-/** Stored data that {@link Storage} gives back at start, group by group, before the first commit. */
+/** The stored data of each group, which is read at startup before the first commit. */
 export interface Recovery {
-  /** How many groups the data folder was created for, or has anything of. Any other has stored nothing. */
+  /** The number of groups that the data directory was created for or has data of. Other groups have no data. */
   readonly groups: number;
   /** The newest promise of a group, or 0 when it never promised. */
   promise(group: GroupId): Ballot;
@@ -206,15 +205,15 @@ export interface Recovery {
    */
   rows(group: GroupId, visit: (row: number, bytes: Uint8Array) => void): void;
   /**
-   * Calls `visit` with each log record of the group above its last cut, in the order written. A
-   * log index may come several times; the last one is the one with the highest ballot.
+   * Calls `visit` with each log record of the group after its truncation point, in write order. A log index
+   * may occur several times; its last record has the highest ballot.
    */
   log(group: GroupId, visit: (record: AcceptedRecord) => void): void;
-  /** The error that ends a start whose reader found that `place` of what it was given is not whole. */
+  /** Creates the error that aborts startup when the caller finds corrupt data at `place`. */
   damage(place: string, reason: string): Error;
 }
 
-/** Where another node of the cluster is reached. */
+/** The address of another node in the cluster. */
 export interface PeerAddress {
   readonly id: NodeId;
   /** `host:port`, the host in brackets when it is an IPv6 address. */
@@ -236,25 +235,25 @@ export type ProbeResult =
   | { readonly kind: "unreachable" | "rejected"; readonly reason: string };
 
 /**
- * Bodies to and from the other nodes. Delivery is not promised: a body arrives whole, once and in
- * the order sent, or not at all, and everybody who needs an answer asks again.
+ * Exchanges message bodies with other nodes. A body arrives complete, once and in order, or is lost. A caller
+ * that needs a reply must therefore retry.
  */
 export interface Transport {
   /**
-   * Sends `body` to a node. False: dropped, for there is no link or its queue is full. True
-   * promises nothing: the link may break before the body is through. The transport may read the
-   * bytes for as long as it likes, so the caller must not change them.
+   * Sends `body` to a node. Returns false if the body was dropped because there is no link or its queue is
+   * full. True does not guarantee delivery. The transport may keep the bytes, so the caller must never modify
+   * them.
    */
   send(to: NodeId, body: Uint8Array): boolean;
   /** True when there is a link to `to`, so that a body of moderate size would not be dropped. */
   isConnected(to: NodeId): boolean;
-  /** The feature level that a node said it knows when it was linked last; undefined before. */
+  /** The feature level that a node reported when it last connected, or undefined if it never has. */
   featureLevelOf(node: NodeId): number | undefined;
-  /** The node's `--hold-feature-level` when it was linked last, if it had one. */
+  /** The node's `--hold-feature-level` when it last connected, if it had one. */
   pinnedLevelOf?(node: NodeId): number | undefined;
   /**
-   * The nodes to be connected with from now on; this node itself is ignored. Links to nodes that are
-   * no longer named are closed, those to new ones are opened, a changed address is dialled anew.
+   * Replaces the list of peers, ignoring this node's own entry. Closes the links to removed peers, connects
+   * to new peers, and reconnects to peers whose address has changed.
    */
   setPeers(peers: readonly PeerAddress[]): void;
   /** Returns null while there is a link to `node`, or if it is not a peer. */
@@ -269,7 +268,7 @@ export interface Transport {
   setLineage?(lineage: Lineage): void;
   /** True once `node` has reported that it durably belongs to a cluster that was split off this one. */
   hasSeceded?(node: NodeId): boolean;
-  /** Returns the ID of this node's own data directory, or of the one with which a member was met. Otherwise null. */
+  /** Returns the data directory ID of this node, or the one recorded for a member. Returns null if unknown. */
   directoryOf?(node: NodeId): string | null;
   /** Rejects the nodes that contradict the roster from now on, and closes their links. */
   setRoster?(roster: Roster): void;
@@ -283,12 +282,12 @@ export interface Transport {
 /** Callbacks of a {@link Transport}; never called from within one of its own methods. */
 export interface TransportHandler {
   /**
-   * A body has come, already checked for damage. The bytes are the handler's to keep, and nobody
-   * changes them. What comes after `disconnected(from)` is of a newer link.
+   * Delivers a body whose checksum has been verified. The handler may keep the bytes, which never change. A
+   * body delivered after `disconnected(from)` comes from a newer link.
    */
   received(from: NodeId, body: Uint8Array): void;
-  /** A link is up: bodies may be sent. What was sent over the link before may be lost. */
+  /** A link is ready for sending. Bodies that were sent over the previous link may have been lost. */
   connected(to: NodeId): void;
-  /** The link is gone: the other node, or the network, has failed or is stopping. */
+  /** The link has closed, because the network has failed or the other node has failed or is stopping. */
   disconnected(to: NodeId): void;
 }

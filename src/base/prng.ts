@@ -60,7 +60,7 @@ export class Prng {
     return low + this.below(high - low + 1);
   }
 
-  /** True with the odds `numerator` in `denominator`. */
+  /** Returns true with probability `numerator / denominator`. */
   chance(numerator: number, denominator: number): boolean {
     return this.below(denominator) < numerator;
   }
@@ -90,7 +90,7 @@ export class Prng {
   }
 }
 
-/** A 32-bit hash of `text`, after MurmurHash3; `salt` tells the four words of the state apart. */
+/** A 32-bit hash of `text`, based on MurmurHash3. Each of the four state words uses a different `salt`. */
 function hash(text: string, salt: number): number {
   let mixed = salt;
   for (let index = 0; index < text.length; index += 1) {

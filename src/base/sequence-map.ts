@@ -7,17 +7,17 @@
  * alive. The ring buffer is reallocated only when it must grow.
  */
 
-/** A power of two. */
+/** The initial capacity, which must be a power of two. */
 const INITIAL_PLACES = 16;
 
-/** No sequence. */
+/** Marks an unused position in the ring. */
 const FREE = -1;
 
-/** Sequences are whole numbers from 0 up. */
+/** Sequence numbers must be non-negative integers. */
 export class SequenceMap<T> {
   #sequences = new Array<number>(INITIAL_PLACES).fill(FREE);
   #values = new Array<T | undefined>(INITIAL_PLACES).fill(undefined);
-  /** Sequences whose place in the ring was taken. */
+  /** Overflow storage for entries whose position in the ring was occupied. */
   readonly #spilled = new Map<number, T>();
   #size = 0;
 
@@ -54,7 +54,7 @@ export class SequenceMap<T> {
     }
   }
 
-  /** All sequences, in no order. */
+  /** Returns all sequence numbers in unspecified order. */
   keys(): number[] {
     return [...this.#sequences.filter((sequence) => sequence !== FREE), ...this.#spilled.keys()];
   }

@@ -7,21 +7,20 @@
  */
 import { assert } from "./assert.ts";
 
-/** Items of a chunk: moving so many is as fast as it gets, and 100,000 items make only 400 chunks. */
+/** The maximum number of items in a chunk. Shifting this many is cheap, and 100,000 items need only 400 chunks. */
 export const CHUNK_ITEMS_MAX = 256;
 
-/** Two neighbours with no more items than this together become one: so chunks are a quarter full. */
+/** Adjacent chunks are merged if they have at most this many items in total, which keeps chunks a quarter full. */
 const MERGED_ITEMS_MAX = CHUNK_ITEMS_MAX / 2;
 
 /**
- * First item first by `before`, which must be a strict total order over all items ever compared and
- * must not change for an item in the list: then the order does not depend on how the list came about,
- * and replicas agree.
+ * A list sorted by `before`, which must be a strict total order and must not change while an item is in the
+ * list. The order is then independent of the insertion order, so all replicas agree on it.
  */
 export class SortedList<T> {
-  /** None is empty. */
+  /** No chunk is empty. */
   readonly #chunks: T[][] = [];
-  /** The last item of each chunk, so that a search reads no chunk but the one it ends in. */
+  /** The last item of each chunk, so that a search needs to read only one chunk. */
   readonly #lasts: T[] = [];
   readonly #before: (a: T, b: T) => boolean;
   #size = 0;
@@ -39,7 +38,7 @@ export class SortedList<T> {
     return this.#chunks[0]?.[0] ?? null;
   }
 
-  /** The item at a place counted from 0, or null past the end. */
+  /** Returns the item at a zero-based index, or null if the index is out of range. */
   at(index: number): T | null {
     let left = index;
     if (left < 0) return null;
@@ -50,7 +49,7 @@ export class SortedList<T> {
     return null;
   }
 
-  /** The place of an item counted from 0, or -1 for one that is not in the list. */
+  /** Returns the zero-based index of an item, or -1 if it is not in the list. */
   indexOf(item: T): number {
     const chunkIndex = this.#chunkFor(item);
     const place = this.#chunks[chunkIndex]?.indexOf(item) ?? -1;
@@ -62,14 +61,14 @@ export class SortedList<T> {
     return index;
   }
 
-  /** Puts in an item that is not in the list. */
+  /** Inserts an item, which must not be in the list yet. */
   insert(item: T): void {
     const chunks = this.#chunks;
     this.#size += 1;
     let chunkIndex = this.#chunkFor(item);
     let chunk = chunks[chunkIndex];
     if (chunk === undefined) {
-      // Behind all others: most come in order, and a chunk that is left behind stays full.
+      // Append without splitting. Most items arrive in order, so this keeps the earlier chunks full.
       chunk = chunks[chunks.length - 1];
       if (chunk === undefined || chunk.length === CHUNK_ITEMS_MAX) chunks.push([item]);
       else chunk.push(item);
@@ -92,11 +91,12 @@ export class SortedList<T> {
     chunk[place] = item;
   }
 
-  /** Takes out an item of this list. */
+  /** Removes an item, which must be in this list. */
   remove(item: T): void {
     const chunkIndex = this.#chunkFor(item);
     const chunk = this.#chunks[chunkIndex];
-    // Looks at places only: halving would read an item at each step, mostly out of no cache.
+    // A linear scan only compares references. A binary search would read items, usually missing the CPU
+    // cache.
     const place = chunk === undefined ? -1 : chunk.indexOf(item);
     assert(chunk !== undefined && place >= 0, "the item is in this list");
     this.#size -= 1;
@@ -111,12 +111,12 @@ export class SortedList<T> {
     this.#tidy(chunkIndex, chunk);
   }
 
-  /** From first to last. The list must not change meanwhile. */
+  /** Iterates in order. The list must not change during iteration. */
   *[Symbol.iterator](): IterableIterator<T> {
     for (const chunk of this.#chunks) yield* chunk;
   }
 
-  /** Drops an empty chunk, and merges one with a neighbour where both have become short. */
+  /** Drops the chunk if it is empty, or merges it with a neighbour if both are short. */
   #tidy(chunkIndex: number, chunk: readonly T[]): void {
     const chunks = this.#chunks;
     if (chunk.length === 0) {
@@ -143,7 +143,7 @@ export class SortedList<T> {
     return true;
   }
 
-  /** The first chunk whose last item is not before the given one: where that one is or would go. */
+  /** Finds the chunk in which `item` belongs: the first one whose last item does not sort before it. */
   #chunkFor(item: T): number {
     const lasts = this.#lasts;
     let low = 0;
@@ -156,7 +156,7 @@ export class SortedList<T> {
     return low;
   }
 
-  /** The first place of a chunk whose item is not before the given one. */
+  /** Returns the first index in `chunk` whose item does not sort before `item`. */
   #placeIn(chunk: readonly T[], item: T): number {
     let low = 0;
     let high = chunk.length;

@@ -13,22 +13,22 @@
 import type { Millis, WallMillis } from "./ids.ts";
 import type { Clock } from "./ports.ts";
 
-/** The clocks of a system, as it gives them. */
+/** The raw clocks of the operating system. */
 export interface SystemClocks {
-  /** Steady, with fraction; may stand still while the machine is suspended. */
+  /** Fractional milliseconds. May stop while the machine is suspended. */
   monotonicMs(): Millis;
   wallMs(): WallMillis;
-  /** Since the machine was started, suspended or not; in steps of up to 10 ms. */
+  /** The time since boot, including suspends, with a resolution of 10 ms or better. */
   uptimeMs(): Millis;
 }
 
-/** Above what rounding and a turn of another process between two readings make. */
+/** The threshold for a clock jump. Smaller differences come from rounding, or from preemption between readings. */
 const JUMP_MS = 20;
 
-/** A shorter difference to the time since boot comes from its steps and from other processes. */
+/** The shortest suspend that is counted. Smaller differences come from the uptime's resolution or preemption. */
 const SUSPENDED_MS_MIN = 50;
 
-/** Where no clock runs on, the kernel takes the length of a suspend from one that counts seconds. */
+/** The margin added to each suspend, because the kernel may have measured it with a one-second resolution. */
 const SUSPENDED_STEP_MS = 1_000;
 
 export class SuspendAwareClock implements Clock {
@@ -41,7 +41,7 @@ export class SuspendAwareClock implements Clock {
   constructor(system: SystemClocks) {
     this.#system = system;
     this.#wallAheadMs = system.wallMs() - system.monotonicMs();
-    // Another process between the two readings makes it too small; hardly three times.
+    // Preemption between the two clock readings makes a sample too small, so take the largest of three.
     const measured = [this.#measureUptime(), this.#measureUptime(), this.#measureUptime()];
     this.#uptimeAheadMs = Math.max(...measured);
   }
@@ -60,7 +60,7 @@ export class SuspendAwareClock implements Clock {
     return nowMs + this.#suspendedMs;
   }
 
-  /** By how much `boottimeMs` is ahead of `monotonicMs`. */
+  /** Returns the total time spent suspended, which is `boottimeMs` minus `monotonicMs`. */
   suspendedMs(): Millis {
     this.awakeSinceMs(this.#system.monotonicMs());
     return this.#suspendedMs;
