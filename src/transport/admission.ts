@@ -16,7 +16,7 @@ import type { TransportTiming } from "./timing.ts";
 import type { PeerAnswer, Sender } from "./verdict.ts";
 import { isCredible, verdictOf } from "./verdict.ts";
 
-/** Identifies one boot of a node on one data directory, and says how far its log has come. */
+/** Identifies one boot of a node on one data directory, and includes the end position of its log. */
 export type FolderStart = Pick<Identity, "incarnation" | "boot" | "session" | "logEnd">;
 
 /** Stores durably the boot in which each other node was last seen. */
@@ -61,7 +61,7 @@ export class Admission {
   readonly #unwritten = new Set<NodeId>();
   /** The highest log end that each peer's last process has reported. {@link saveLogEnds} makes them durable. */
   readonly #logEnds = new Map<NodeId, SeenLogEnd>();
-  /** The nodes that have not had their chance to deliver a verdict, and the handshakes that wait for that. */
+  /** The nodes that have yet to be asked for a verdict (see `verdict.ts`), and the handshakes waiting for them. */
   #asking: { readonly nodes: Set<NodeId>; readonly held: (() => void)[] } | null = null;
 
   constructor(host: AdmissionHost, timing: TransportTiming) {

@@ -9,7 +9,7 @@ import type { HandshakeMessage, Identity, Refusal } from "./handshake.ts";
 import { dials, encodeHandshake, HandshakeReader, versionProblem } from "./handshake.ts";
 import type { TlsMaterial } from "./tls.ts";
 
-/** The first byte of a TLS handshake, and of ours. */
+/** The first byte of a TLS handshake, and the first byte of a Paxlock handshake. */
 const TLS_BYTE = 0x16;
 const OWN_BYTE = 0x50;
 
@@ -20,9 +20,9 @@ export type AnswerOutcome =
       readonly other: Identity;
       readonly rest: Uint8Array;
     }
-  /** A node whose calls do not become links wants to be called. */
+  /** The caller cannot create the link itself, and asks this node to dial back. */
   | { readonly kind: "knocked"; readonly other: Identity }
-  /** Refused here; `node` is 0 when it is not known who called. */
+  /** This node rejected the caller. `node` is 0 if the caller is unknown. */
   | { readonly kind: "refused-here"; readonly node: NodeId; readonly refusal: Refusal }
   | {
       readonly kind: "refused-there";
@@ -30,11 +30,11 @@ export type AnswerOutcome =
       readonly code: string;
       readonly reason: string;
     }
-  /** No node, or none that speaks as it should; `problem` continues "it …". */
+  /** The caller is not a Paxlock node or violates the protocol. `problem` completes the sentence "it …". */
   | { readonly kind: "strange"; readonly problem: string }
   /**
-   * It said nothing, as who tries whether the port is open, or left after a proper hello, as who has
-   * got a link otherwise in the meantime.
+   * The caller sent nothing, as in a port check. Or it disconnected after a valid hello, for example because
+   * another connection had already become the link.
    */
   | { readonly kind: "silent" };
 
@@ -42,15 +42,15 @@ export interface AnswerOptions {
   readonly self: Identity;
   readonly handshakeMs: Millis;
   readonly check: Check;
-  /** Null: plain connections only. */
+  /** Null if TLS is disabled. */
   readonly tls: TlsGate | null;
 }
 
-/** One call that came in. `done` is called once, unless the call is aborted. */
+/** The handshake of one incoming connection. `done` is called once, unless the handshake is aborted. */
 export class Answer {
   readonly #options: AnswerOptions;
   readonly #done: (outcome: AnswerOutcome) => void;
-  /** The plain connection; with TLS, what carries it. */
+  /** The TCP socket. With TLS, this is the socket underneath the TLS socket. */
   readonly #carrier: Socket;
   #socket: Socket;
   #reader = new HandshakeReader();
@@ -69,14 +69,14 @@ export class Answer {
     this.#deadline = setTimeout(() => {
       this.#timedOut();
     }, options.handshakeMs);
-    // Also a connection that TLS has taken over ends the call with it.
+    // Closing the TCP socket ends the handshake even after TLS has wrapped it.
     socket.on("error", this.#gone).on("close", this.#gone);
     socket.once("data", (chunk: Uint8Array) => {
       this.#begin(chunk);
     });
   }
 
-  /** Ends the call; nothing is reported. */
+  /** Closes the connection without calling `done`. */
   abort(): void {
     this.#over = true;
     clearTimeout(this.#deadline);
@@ -161,7 +161,7 @@ export class Answer {
       this.#verify(message.identity, message.to);
     } else if (message.kind === "confirm" && this.#caller !== null && !this.#isKnock) {
       const caller = this.#caller;
-      // Meanwhile the caller may have been removed, or another may have come in its name.
+      // Since the first check, the caller may have been removed, or another process may have used its ID.
       this.#verifyAgain(caller);
     } else {
       this.#strange("an out-of-order message");
@@ -170,7 +170,7 @@ export class Answer {
 
   #verify(other: Identity, expected: NodeId): void {
     const { self, check } = this.#options;
-    // An empty node refuses nobody: the caller must see its identity to recognise it as emptied.
+    // A node with an empty data directory rejects nobody: the caller needs its identity to detect lost data.
     if (self.isEmpty === true) {
       this.#reply("knock", other);
       return;
@@ -244,7 +244,7 @@ export class Answer {
     this.#over = true;
     clearTimeout(this.#deadline);
     const socket = this.#socket;
-    // Bytes already written still leave, unless the other side does not take them.
+    // Flush pending output, but give up if the other side does not read it.
     socket.end();
     const carrier = this.#carrier;
     const timer = setTimeout(() => {
@@ -253,7 +253,7 @@ export class Answer {
     carrier.once("close", () => {
       clearTimeout(timer);
     });
-    // Nobody listens any more, but what still comes must be read away for the end to be seen.
+    // Discard further input. The socket reports its end only after all input has been read.
     socket.off("data", this.#take).resume();
     this.#done(outcome);
   }
@@ -268,18 +268,18 @@ function plainOnly(self: NodeId): Refusal {
   };
 }
 
-/** Puts TLS on connections, and asks for the other side's certificate. */
+/** Upgrades incoming connections to TLS, and requests the caller's certificate. */
 export class TlsGate {
   readonly #server: TlsServer;
   readonly #current: () => TlsMaterial;
   #material: TlsMaterial;
   readonly #waiting = new Map<string, (secured: TLSSocket | string) => void>();
 
-  /** `current` gives what to present; another object when it has changed. */
+  /** `current` returns the certificate and key to present. It must return a new object when they change. */
   constructor(current: () => TlsMaterial) {
     this.#current = current;
     this.#material = current();
-    // Certificates are judged by the caller, who can tell the other side what is wrong.
+    // The handshake validates the certificate instead, so that it can send the reason for a rejection.
     const options = { requestCert: true, rejectUnauthorized: false } as const;
     this.#server = createServer({ ...this.#material, ...options });
     this.#server.on("secureConnection", (socket) => {
@@ -292,7 +292,7 @@ export class TlsGate {
     });
   }
 
-  /** Certificate and key to present now; the server gets them too when they have changed. */
+  /** Returns the current certificate and key, and updates the TLS server if they have changed. */
   material(): TlsMaterial {
     const material = this.#current();
     if (material !== this.#material) {
@@ -302,7 +302,7 @@ export class TlsGate {
     return material;
   }
 
-  /** Begins TLS on a connection; `done` gets the secured one, or what went wrong. */
+  /** Starts TLS on a connection. `done` receives the TLS socket or an error message. */
   accept(carrier: Socket, done: (secured: TLSSocket | string) => void): void {
     this.material();
     const key = keyOf(carrier);
@@ -322,7 +322,7 @@ export class TlsGate {
   }
 }
 
-/** The server's events name the secured connection only; both have the same ends. */
+/** Matches a TLS socket to its TCP socket by remote address, because server events provide only the TLS socket. */
 function keyOf(socket: Socket): string {
   return `${socket.remoteAddress ?? ""} ${socket.remotePort ?? 0}`;
 }

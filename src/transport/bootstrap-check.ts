@@ -83,7 +83,7 @@ export class BootstrapCheck {
     this.#leftMs = options.joins ? 0 : options.waitMs;
   }
 
-  /** Starts the wait. The transport must answer calls from now on. */
+  /** Starts the waiting period. The transport must already accept connections. */
   start(): void {
     if (this.#state !== "checking") return;
     this.#cancelStep = this.#options.scheduler.after(STEP_MS, () => {

@@ -10,7 +10,7 @@ import { encodeHandshake, HandshakeReader, versionProblem } from "./handshake.ts
 import type { Lookup } from "./lookup.ts";
 import type { TlsMaterial } from "./tls.ts";
 
-/** Decides if `other` is let in; `done` may be called later, when something had to be made durable. */
+/** Decides whether to accept `other`. `done` may be called asynchronously if a disk write is needed. */
 export type Check = (
   other: Identity,
   call: { readonly expected: NodeId; readonly called: NodeId },
@@ -20,7 +20,7 @@ export type Check = (
 export interface DialOptions {
   readonly self: Identity;
   readonly expected: NodeId;
-  /** `host:port`. A host name is looked up now: after a restart it may have another address. */
+  /** `host:port`. A host name is resolved on every dial, because its address may change after a restart. */
   readonly address: string;
   readonly tls: TlsMaterial | null;
   readonly handshakeMs: Millis;
@@ -34,20 +34,20 @@ export interface DialOptions {
 }
 
 export type DialOutcome =
-  /** `rest` is what came after the handshake. The socket has no listeners. */
+  /** `rest` holds the bytes received after the handshake. The socket has no listeners. */
   | {
       readonly kind: "linked";
       readonly socket: Socket;
       readonly other: Identity;
       readonly rest: Uint8Array;
     }
-  /** Both nodes accept each other. The other one calls back, unless either is empty. */
+  /** Both nodes accept each other. The other node dials back, unless either has an empty data directory. */
   | { readonly kind: "knocked" }
   | { readonly kind: "refused-there"; readonly code: string; readonly reason: string }
   | { readonly kind: "refused-here"; readonly refusal: Refusal }
-  /** Nobody answers, as while a node starts; `problem` says what is wrong and what to do. */
+  /** There was no response, for example because the node is starting. `problem` gives the cause and the remedy. */
   | { readonly kind: "unreachable"; readonly problem: string }
-  /** Somebody answers, but not as a node of this cluster should; `problem` continues its name. */
+  /** The response was not a valid handshake. `problem` completes a sentence that starts with the node's name. */
   | { readonly kind: "strange"; readonly code: StrangeCode; readonly problem: string };
 
 type StrangeCode = "version" | "protocol" | "tls";
@@ -57,7 +57,7 @@ const BOTH_TLS =
 
 const RUNNING = "is it running at that address?";
 
-/** One call. `done` is called once, later, unless the call is aborted. */
+/** One outgoing connection attempt. `done` is called once, asynchronously, unless the attempt is aborted. */
 export class Dial {
   readonly #options: DialOptions;
   readonly #done: (outcome: DialOutcome) => void;
@@ -92,7 +92,7 @@ export class Dial {
     }, options.handshakeMs);
   }
 
-  /** Gives the call up; nothing is reported. */
+  /** Cancels the attempt without calling `done`. */
   abort(): void {
     this.#over = true;
     clearTimeout(this.#deadline);
@@ -203,7 +203,7 @@ export class Dial {
     if (this.#over) return;
     this.#over = true;
     clearTimeout(this.#deadline);
-    // Bytes already written still leave; the connection is gone after that in any case.
+    // Flush pending output, then close the connection.
     this.#socket.destroySoon();
     this.#done(outcome);
   }
@@ -218,7 +218,7 @@ export class Dial {
   }
 }
 
-/** Outcome of a dial that an error ended before or in the handshake. */
+/** Converts a socket error before or during the handshake into a dial outcome. */
 export function describeDialError(error: Error, { host, port }: Endpoint): DialOutcome {
   const code = "code" in error && typeof error.code === "string" ? error.code : error.message;
   switch (code) {

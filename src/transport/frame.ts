@@ -18,10 +18,10 @@ export const FRAME_HEADER_BYTES = 9;
 /** Bytes of the header that the checksum covers. */
 const CHECKED_BYTES = 5;
 
-/** A body that came in pieces gets so much memory at once; the rest as its bytes really come. */
+/** The largest initial allocation for a fragmented body. The buffer grows further only as data arrives. */
 const FIRST_BYTES_MAX = 1024 * 1024;
 
-/** A frame without a body. */
+/** The keep-alive frame, which has no body. */
 export const SIGN_OF_LIFE: Uint8Array = frameHeader(new Uint8Array(0));
 
 /** The header of a frame around `body`. */
@@ -39,30 +39,30 @@ export function writeFrameHeader(target: Uint8Array, body: Uint8Array): void {
 }
 
 /**
- * Cuts a stream into bodies. Push a chunk, then call {@link next} until it returns null.
+ * Splits a byte stream into frame bodies. Push a chunk, then call {@link next} until it returns null.
  *
- * A body that lies whole in one chunk is a view into it, without a copy: Node gives each read a
- * memory of its own and never uses it again, and neither does this reader.
+ * A body that lies within one chunk is returned as a view, without copying. This is safe because neither Node
+ * nor this reader reuses the buffer of a read.
  */
 export class FrameReader {
   #chunk: Uint8Array = NOTHING;
   #position = 0;
   readonly #header = new Uint8Array(FRAME_HEADER_BYTES);
   #headerBytes = 0;
-  /** The body being gathered from several chunks; its end is not yet filled. */
+  /** The partly filled buffer of a body that spans several chunks. */
   #body: Uint8Array | null = null;
   #bodyBytes = 0;
   #length = 0;
   #problem: string | null = null;
 
-  /** Fault of the stream; nothing can be read after it. Continues "it sent …". */
+  /** The framing error, if any, after which nothing more can be read. It completes the sentence "it sent …". */
   get problem(): string | null {
     return this.#problem;
   }
 
-  /** Takes the next bytes, which belong to the reader and to the bodies from then on. */
+  /** Adds the next chunk. The caller must not modify it, because returned bodies may be views into it. */
   push(chunk: Uint8Array): void {
-    // A Buffer would make everything that reads bodies deal with two kinds of arrays.
+    // Convert a Buffer to a plain Uint8Array, so that decoders see only one array type.
     this.#chunk = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
     this.#position = 0;
   }
@@ -83,7 +83,7 @@ export class FrameReader {
     }
   }
 
-  /** True when the header of the present frame is there and in order. */
+  /** True if the header of the current frame is complete and valid. */
   #hasHeader(): boolean {
     if (this.#headerBytes === FRAME_HEADER_BYTES) return true;
     const chunk = this.#chunk;
@@ -119,7 +119,7 @@ export class FrameReader {
     return gathered.length === this.#length ? gathered : gathered.slice(0, this.#length);
   }
 
-  /** The array being gathered into, large enough for `needed` bytes. */
+  /** Returns the buffer for a fragmented body, grown to at least `needed` bytes. */
   #room(needed: number): Uint8Array {
     let body = this.#body;
     if (body === null) {

@@ -33,31 +33,31 @@ import { isDescendantOf, parentClusterId } from "../base/lineage.ts";
 
 export const HANDSHAKE_VERSION = 2;
 
-/** The last version of nodes that know no feature levels. */
+/** The last handshake version without feature levels. */
 const UNLEVELLED_VERSION = 1;
 
-/** Description that a node gives of itself. */
+/** The information that a node sends about itself in the handshake. */
 export interface Identity {
   readonly node: NodeId;
   readonly clusterId: string;
-  /** Random text drawn when the data folder was made. */
+  /** A random ID that was generated when the data directory was created. */
   readonly incarnation: string;
-  /** Counts the starts of the data folder; durable before the transport starts. */
+  /** The number of starts on this data directory. It is durable before the transport starts. */
   readonly boot: number;
-  /** Random text drawn by the process: tells copies of one data folder apart. */
+  /** A random ID of the process. It distinguishes processes that run on copies of one data directory. */
   readonly session: string;
-  /** The members that founded the cluster, canonical; empty: this node joins or has joined later. */
+  /** The members that bootstrapped the cluster, in canonical form. Empty for a node that joins or joined later. */
   readonly initialMembers: string;
   readonly groups: number;
-  /** All nodes must have the same, or there could be two leaders. */
+  /** Must be the same on all nodes, or there could be two leaders. */
   readonly leaseMs: Millis;
-  /** The version of Paxlock, for people. */
+  /** The Paxlock version, for display only. */
   readonly release: string;
-  /** The highest feature level that it knows, see `machine/feature-level.ts`. */
+  /** The highest feature level that the node supports, see `machine/feature-level.ts`. */
   readonly featureLevel: number;
-  /** Set until a node with an empty data directory has passed its check. Older releases skip it. */
+  /** Set until a node with an empty data directory has passed the bootstrap check. Older releases ignore it. */
   readonly isEmpty?: boolean;
-  /** Its `--hold-feature-level`, if set. Older releases skip it. */
+  /** The node's `--hold-feature-level`, if set. Older releases ignore it. */
   readonly pinnedLevel?: number;
   /** The node's own entry in its `--peers`. Releases before 0.5.0 send none of the remaining fields. */
   readonly address?: string;
@@ -69,7 +69,7 @@ export interface Identity {
   readonly logEnd?: number;
 }
 
-/** Why two nodes do not talk. Texts name both nodes by number, so that they read well on either. */
+/** The reason for rejecting a handshake. The text names both nodes by ID, so it makes sense in either node's log. */
 export interface Refusal {
   readonly code: RefusalCode;
   /** Cause and remedy, without a full stop. */
@@ -119,10 +119,10 @@ const CHECKSUM_BYTES = 4;
 /** The byte after the feature level for {@link Identity.isEmpty}. Otherwise it is absent or 0. */
 const EMPTY_MARK = 1;
 
-/** Characters of a reason that are taken from another node. */
+/** The maximum length of a rejection reason from another node. */
 const REASON_LENGTH_MAX = 1024;
 
-/** The bytes of a message from `from` to `to`; zeros stand for a node whose number is not known. */
+/** Encodes a handshake message. `from` or `to` is 0 if that node's ID is unknown. */
 export function encodeHandshake(message: HandshakeMessage, from: NodeId, to: NodeId): Uint8Array {
   const body = new ByteWriter();
   switch (message.kind) {
@@ -150,16 +150,16 @@ export function encodeHandshake(message: HandshakeMessage, from: NodeId, to: Nod
   return writer.take();
 }
 
-/** Beginning of a stream, which should be a handshake. */
+/** The result of parsing the next handshake message from a stream. */
 export type HandshakeRead =
   | { readonly state: "more" }
   | { readonly state: "message"; readonly message: HandshakeMessage }
-  /** Another version; `from` is the number of its node. */
+  /** The sender uses another handshake version. `from` is its node ID. */
   | { readonly state: "version"; readonly version: number; readonly from: NodeId }
-  /** It is no handshake at all, or a damaged one. */
+  /** The data is corrupt or is not a handshake. */
   | { readonly state: "garbage"; readonly problem: string };
 
-/** Gathers the messages of a handshake from chunks of any size. */
+/** Reassembles handshake messages from chunks of any size. */
 export class HandshakeReader {
   #bytes: Uint8Array = new Uint8Array(0);
 
@@ -170,12 +170,12 @@ export class HandshakeReader {
     this.#bytes = joined;
   }
 
-  /** Bytes after the last message: the first frames. */
+  /** Returns the bytes after the last handshake message, which belong to the link's first frames. */
   rest(): Uint8Array {
     return this.#bytes;
   }
 
-  /** The next message; it is taken away. */
+  /** Parses and consumes the next message. */
   next(): HandshakeRead {
     const bytes = this.#bytes;
     for (let index = 0; index < Math.min(MAGIC.length, bytes.length); index += 1) {
@@ -186,7 +186,7 @@ export class HandshakeReader {
     const kind = KINDS[(bytes[VERSION_PLACE + 1] as number) - 1];
     const from = bytes[VERSION_PLACE + 2] as number;
     const to = bytes[VERSION_PLACE + 3] as number;
-    // The refusal of another version can be read: its form never changes.
+    // A refusal is readable in any version, because its format never changes.
     if (version !== HANDSHAKE_VERSION && kind !== "refusal") {
       return { state: "version", version, from };
     }
@@ -231,7 +231,7 @@ function decodeBody(kind: (typeof KINDS)[number], bytes: Uint8Array): HandshakeM
   }
 }
 
-/** The fields but the number, which stands in the header. */
+/** Writes all fields except the node ID, which is in the header. */
 function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.text(identity.clusterId);
   writer.text(identity.incarnation);
@@ -288,16 +288,16 @@ function readLocation(
   return reader.failed() ? {} : { ...location, ...end };
 }
 
-/** Text of another node, fit for a line of a log. */
+/** Replaces unprintable characters, so that text from another node is safe to log. */
 function printable(text: string): string {
   return text.replaceAll(/[^\x20-\x7e]/g, "?");
 }
 
-/** Facts known of a node before it calls, or is called. */
+/** The information that this node has about another node before their handshake. */
 export interface Acquaintance {
-  /** It is among the peers. */
+  /** True if the node is a current peer. */
   readonly member: boolean;
-  /** It was among the peers and no longer is. */
+  /** True if the node is a former peer. */
   readonly removed: boolean;
   /** True if the roster says that it was removed for good. Unlike `removed`, this is replicated and final. */
   readonly isRetired?: boolean;
@@ -305,11 +305,11 @@ export interface Acquaintance {
   readonly isReplaced?: boolean;
   /** Set if a split has made it one of the first nodes of this cluster, or a node of another one. */
   readonly split?: "founder" | "foreign" | undefined;
-  /** Of its data folder, as remembered. */
+  /** The recorded ID of the node's data directory. */
   readonly incarnation: string | null;
-  /** The highest number of a start that was seen of that folder, or 0. */
+  /** The highest boot counter seen for that data directory, or 0. */
   readonly boot: number;
-  /** The session of that start; empty: not known. */
+  /** The session ID of that boot, or empty if unknown. */
   readonly session: string;
   /** The highest log end that it has reported. */
   readonly logEnd?: number;
@@ -317,16 +317,17 @@ export interface Acquaintance {
   readonly revertedTo?: number | undefined;
 }
 
-/** True when `one` dials: of two nodes that may talk, only one's calls become links. */
+/** True if the connections that `one` opens to `other` become links. This is true for only one node of a pair. */
 export function dials(one: Identity, other: Identity): boolean {
-  // The running cluster may not know yet where a node that joins is to be reached.
+  // A joining node dials, because the cluster may not know its address yet.
   const joins = one.initialMembers === "";
   return joins === (other.initialMembers === "") ? one.node < other.node : joins;
 }
 
 /**
- * Why `self` and `other` may not talk, or null when they may. `expected` is the node that the
- * caller dialled, for whichever of the two is called: a wrong address ends here.
+ * Returns the reason why `self` and `other` must not connect, or null if they may. `expected` is the node
+ * that the dialer meant to reach, and `called` is the node that it reached. They differ if the address is
+ * wrong.
  */
 export function refusalOf(
   self: Identity,
@@ -335,14 +336,14 @@ export function refusalOf(
     readonly expected: NodeId;
     readonly called: NodeId;
     readonly known: Acquaintance;
-    /** The highest feature level of what `self` has in its groups. */
+    /** The highest feature level that any group of `self` uses. */
     readonly levelInUse: number;
   },
 ): Refusal | null {
   return (
     refuseCluster(self, other, call.known) ??
     refuseNumber(self, other, call) ??
-    // Before the release and the settings, which a snapshot of a whole machine reverts too.
+    // Check this before the release and the settings, because restoring a machine snapshot reverts those too.
     refusePast(other, call.known) ??
     refuseLevel(self, other, call.levelInUse) ??
     refuseSettings(self, other) ??
@@ -425,7 +426,7 @@ function refuseLevel(self: Identity, other: Identity, inUse: number): Refusal | 
   };
 }
 
-/** Why `self` does not talk with a node of another version of the handshake; continues its name. */
+/** Describes a handshake version mismatch. The text completes a sentence that starts with the other node's name. */
 export function versionProblem(self: NodeId, version: number): string {
   const versions = `speaks version ${version} of the peer protocol, but node ${self} speaks version ${HANDSHAKE_VERSION}`;
   return version === UNLEVELLED_VERSION

@@ -17,7 +17,7 @@ import {
 } from "./frame.ts";
 import type { Identity } from "./handshake.ts";
 
-/** Bodies up to this are copied behind their header: cheaper than handing the system two pieces. */
+/** Bodies up to this size are copied into one buffer with their header, which is cheaper than writing two buffers. */
 const COPIED_BYTES_MAX = 8 * 1024;
 
 export interface LinkOptions {
@@ -25,14 +25,14 @@ export interface LinkOptions {
   readonly other: Identity;
   /** The address that was dialled, or null when the other side did. */
   readonly dialled: string | null;
-  /** For log lines: the dialled address, or where the other side comes from. */
+  /** The address shown in logs: the dialled address, or the remote address of an incoming connection. */
   readonly place: string;
   readonly queueBytesMax: number;
   readonly tickMs: Millis;
   readonly silentTicks: number;
   /** Never called after {@link onClosed}, nor from within {@link Link.send}. */
   readonly onBody: (body: Uint8Array) => void;
-  /** Called once, with the reason, when the link ends otherwise than by {@link Link.end}. */
+  /** Called once with the reason when the link closes, unless {@link Link.end} closed it. */
   readonly onClosed: (reason: string) => void;
 }
 
@@ -84,14 +84,14 @@ export class Link {
     return this.#socket.writableLength;
   }
 
-  /** Sends a body; false when the link has ended or its queue is full. A turn has one for each node. */
+  /** Sends a body, normally once per event-loop turn. Returns false if the link is closed or its queue is full. */
   send(body: Uint8Array): boolean {
     assert(body.length > 0, "a body is not empty");
     assert(body.length <= PEER_BODY_BYTES_MAX, "a body is within its bound");
     if (!this.#open) return false;
     const socket = this.#socket;
     const waiting = socket.writableLength;
-    // A body that finds the queue empty is taken whatever its size, or it could never be sent.
+    // An empty queue accepts a body of any size. Otherwise a large body could never be sent.
     if (waiting > 0 && waiting + FRAME_HEADER_BYTES + body.length > this.#options.queueBytesMax) {
       return false;
     }
@@ -110,7 +110,7 @@ export class Link {
     return true;
   }
 
-  /** Takes bytes that came; the handshake hands over what it has read too much. */
+  /** Processes received bytes, including any that were read together with the end of the handshake. */
   receive(chunk: Uint8Array): void {
     if (!this.#open) return;
     this.#silentTicks = 0;
@@ -119,13 +119,13 @@ export class Link {
       const body = this.#reader.next();
       if (body === null) break;
       this.#options.onBody(body);
-      // The handler may have ended this link, and then nothing of it may reach anybody.
+      // The handler may have closed this link. If so, no further bodies may be delivered.
       if (!this.isOpen) return;
     }
     if (this.#reader.problem !== null) this.#fail(`it sent ${this.#reader.problem}`);
   }
 
-  /** Time goes on: gives a sign of life when nothing else was sent, and notices silence. */
+  /** Sends a keep-alive if nothing was sent since the last tick, and closes the link if the peer stays silent. */
   tick(): void {
     if (!this.#open) return;
     this.ticks += 1;
@@ -135,12 +135,12 @@ export class Link {
       this.#fail(`nothing was received from it for ${seconds} s`);
       return;
     }
-    // Bytes that still wait in the socket's queue will be sign enough.
+    // No keep-alive is needed while other bytes are waiting to be sent.
     if (!this.#sentSinceTick && this.#socket.writableLength === 0) this.#socket.write(SIGN_OF_LIFE);
     this.#sentSinceTick = false;
   }
 
-  /** Ends the link without a word to the owner; what is queued may take `flushMs` to leave. */
+  /** Closes the link without calling `onClosed`. Allows up to `flushMs` for sending queued data. */
   end(flushMs: Millis): void {
     if (!this.#open) return;
     this.#open = false;
@@ -172,7 +172,7 @@ export class Link {
   }
 }
 
-/** An error of a connection in a few words. */
+/** Returns a short description of a socket error. */
 export function describeSocketError(error: Error): string {
   const code = "code" in error && typeof error.code === "string" ? error.code : null;
   if (code === "ECONNRESET" || code === "EPIPE") return "it reset the connection";

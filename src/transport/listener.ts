@@ -12,7 +12,7 @@ import { PEER_HANDSHAKES_MAX } from "../base/limits.ts";
 /** Connections that the kernel holds until they are accepted. */
 const BACKLOG = 128;
 
-/** A little less than callers wait for the end of a handshake. */
+/** How long a connection may wait for the transport to start: slightly less than the dialer's handshake timeout. */
 const WAIT_MS = 2_500;
 
 export interface PeerListener {
@@ -20,13 +20,14 @@ export interface PeerListener {
   readonly endpoint: Endpoint;
   /** Hands each new connection to `take` from now on. */
   accept(take: (socket: Socket) => void): void;
-  /** Takes no more connections. May be called again. */
+  /** Stops accepting connections. Idempotent. */
   close(): void;
 }
 
 /**
- * Listens at `host` (`*`: every address) and `port` (0: any free one). Rejects with the system's
- * error. `failed` gets each later error, such as too many open files: it costs one connection.
+ * Listens on `host` (`*` for all addresses) and `port` (0 for any free port). Rejects with the system error
+ * if that fails. `failed` receives later errors, such as too many open files, each of which drops one
+ * connection.
  */
 export async function listenForPeers(
   { host, port }: Endpoint,
@@ -62,7 +63,7 @@ class WaitingCalls {
     });
   }
 
-  /** All that wait; none does any longer. */
+  /** Removes and returns all waiting connections. */
   release(): Socket[] {
     const sockets = [...this.#sockets.keys()];
     for (const timer of this.#sockets.values()) clearTimeout(timer);

@@ -15,7 +15,7 @@ export type LookupCallback = (
 
 export type Lookup = (name: string, options: LookupOptions, callback: LookupCallback) => void;
 
-/** A lookup, for `net.connect`, that asks `ask` once for all who ask the same meanwhile. */
+/** Returns a lookup function for `net.connect` in which identical concurrent lookups share one call to `ask`. */
 export function sharedLookup(ask: Lookup = lookup): Lookup {
   const waiting = new Map<string, LookupCallback[]>();
   return (name, options, callback) => {

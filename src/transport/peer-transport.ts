@@ -58,13 +58,13 @@ import type { PeerAnswer } from "./verdict.ts";
 
 export interface PeerTransportOptions {
   readonly listener: PeerListener;
-  /** The session is drawn by the transport. */
+  /** This node's identity. The transport generates the session ID. */
   readonly identity: Omit<Identity, "session">;
   /** The addresses in `--peers`. They are dialled in addition to those that {@link Transport.setPeers} names. */
   readonly configured?: readonly PeerAddress[];
   /** See {@link Identity.isServing}. */
   readonly isServing?: () => boolean;
-  /** The highest feature level in use here: nodes that do not know it are refused. */
+  /** The highest feature level in use on this node. Peers that do not support it are rejected. */
   readonly levelInUse: () => number;
   readonly acquaintances: Acquaintances;
   /** Null: no TLS between nodes. */
@@ -76,10 +76,10 @@ export interface PeerTransportOptions {
   readonly onAnswer?: (peer: NodeId, answer: PeerAnswer) => void;
 }
 
-/** The state of the way to one other node, for people. */
+/** The state of the link to one peer, for display. */
 export interface LinkStatus {
   readonly id: NodeId;
-  /** As in the peers; empty for a node that joins and is not yet among them. */
+  /** The address in the peer list. Empty for a joining node that is not listed yet. */
   readonly address: string;
   readonly connected: boolean;
   /** Why there is no link, as far as known; empty when there is one. */
@@ -101,9 +101,9 @@ export class PeerTransport implements Transport {
   readonly #removedBy = new Set<NodeId>();
   readonly #seceded = new Set<NodeId>();
   #lineage: Lineage | null = null;
-  /** Feature levels that nodes named when they were linked last. */
+  /** The feature levels that each node reported when it last connected. */
   readonly #featureLevels = new Map<NodeId, Pick<Identity, "featureLevel" | "pinnedLevel">>();
-  /** Calls in the handshake, and refused ones until their connection is gone. */
+  /** Incoming connections that are in the handshake, or were rejected and have not closed yet. */
   readonly #answers = new Set<Answer>();
   readonly #probes = new Set<Dial>();
   readonly #rejections: Rejections;
@@ -146,7 +146,7 @@ export class PeerTransport implements Transport {
           );
   }
 
-  /** Begins to dial and to take calls. The handler is first called in a later turn. */
+  /** Starts dialling and accepting connections. The handler is never called synchronously. */
   start(handler: TransportHandler): void {
     assert(this.#handler === null, "a transport starts once");
     if (this.#closing !== null) return;
@@ -260,7 +260,7 @@ export class PeerTransport implements Transport {
     this.#lineage = lineage;
     if (lineage.clusterId === this.#self.clusterId) return;
     this.#self = { ...this.#self, clusterId: lineage.clusterId };
-    // Both were facts about the old cluster.
+    // Both sets describe the cluster before the split.
     this.#removedBy.clear();
     this.#seceded.clear();
   }
@@ -271,7 +271,7 @@ export class PeerTransport implements Transport {
     this.#recordedAddress = wanted.get(this.#self.node) ?? "";
     wanted.delete(this.#self.node);
     for (const peer of [...this.#peers.values()]) {
-      // A node that joins was never named, so it is not removed by not being named.
+      // Keep a joining node: it has never been in the list, so its absence does not mean removal.
       if (wanted.has(peer.id) || peer.address === null) continue;
       this.#remove(peer);
     }
@@ -285,7 +285,7 @@ export class PeerTransport implements Transport {
     }
   }
 
-  /** The ways to all other nodes, by id. */
+  /** Returns the status of the link to each peer, sorted by node ID. */
   links(): LinkStatus[] {
     return [...this.#peers.values()]
       .sort((one, other) => one.id - other.id)
@@ -300,8 +300,8 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Ends all links, after what is queued has left or a short while, and gives the port free. The
-   * handler is not called any more. May be called again.
+   * Closes all links and the listening port, after a short wait for queued data to be sent. The handler
+   * receives no further calls. Idempotent.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -371,7 +371,7 @@ export class PeerTransport implements Transport {
     peer.stopDialing();
     peer.updateRoutes();
     const { link } = peer;
-    // It has become a member: its data folder is now one to be kept in mind.
+    // The node has become a member, so its data directory must now be recorded.
     if (joined && link !== null) this.#admission.remember(link.other, () => undefined);
     const dialled = link?.dialled ?? null;
     if (link !== null && dialled !== null && !peer.routes.some((to) => to.address === dialled)) {
@@ -380,7 +380,7 @@ export class PeerTransport implements Transport {
     this.#dialSoon(peer);
   }
 
-  /** The next handshake delivers the verdict. */
+  /** Disconnects a peer that is no longer acceptable. It learns the reason in its next handshake. */
   #expel(peer: Peer, link: Link): void {
     this.#closeLink(peer, link);
     if (peer.address === null) this.#peers.delete(peer.id);
@@ -394,7 +394,7 @@ export class PeerTransport implements Transport {
     this.#reportLater(peer.id);
   }
 
-  /** Reports a link as gone after the caller's method has returned, and before anything else. */
+  /** Calls `disconnected` after the current method has returned, but before any other event. */
   #reportLater(id: NodeId): void {
     process.nextTick(() => {
       if (this.#closing === null) this.#handler?.disconnected(id);
@@ -468,7 +468,7 @@ export class PeerTransport implements Transport {
       `lost the link to node ${peer.id} at ${link.dialled ?? peer.address ?? link.place}: ${reason}`,
     );
     this.#handler?.disconnected(peer.id);
-    // The handler may have removed it.
+    // The handler may have removed the peer.
     if (this.#peers.get(peer.id) !== peer) return;
     if (peer.address === null) this.#peers.delete(peer.id);
     else this.#dialSoon(peer);
@@ -483,7 +483,7 @@ export class PeerTransport implements Transport {
     }
   };
 
-  // --- calling ------------------------------------------------------------------------------------
+  // --- dialling -----------------------------------------------------------------------------------
 
   #dialSoon(peer: Peer): void {
     for (const route of this.#routesToDial(peer)) route.dialSoon();
@@ -610,7 +610,7 @@ export class PeerTransport implements Transport {
     for (const peer of this.#peers.values()) this.#dialNow(peer);
   }
 
-  // --- being called -------------------------------------------------------------------------------
+  // --- incoming connections -----------------------------------------------------------------------
 
   #answer(socket: Socket): void {
     if (this.#closing !== null || this.#answers.size >= PEER_HANDSHAKES_MAX) {
@@ -678,7 +678,7 @@ export class PeerTransport implements Transport {
     return this.#peers.get(id) ?? this.#add(id, null);
   }
 
-  /** A node that cannot make links itself is up and has none with us. */
+  /** Handles a knock: a request to dial back, from a node that cannot create the link itself. */
   #knocked(other: Identity): void {
     // Calling back would produce another knock, for as long as either node is empty.
     if (this.#admission.eitherIsEmpty(other)) return;
@@ -691,7 +691,8 @@ export class PeerTransport implements Transport {
     peer.announced = other.address;
     const { link } = peer;
     if (link !== null) {
-      // The same process may have knocked just before the link was made. A new one has no link.
+      // A knock from the linked process may predate the link. A knock from a new process means the link is
+      // stale.
       if (link.other.session === other.session) return;
       peer.link = null;
       peer.downSinceMs = performance.now();
@@ -711,7 +712,10 @@ export class PeerTransport implements Transport {
   }
 }
 
-/** For an unrecorded address. The ordinary refusal would stop a node of another cluster that now has the address. */
+/**
+ * Softens a data directory mismatch at an address that is not in the member list. The ordinary refusal would
+ * stop a node of another cluster that now has the address.
+ */
 function harmless(refusal: Refusal | null, self: NodeId): Refusal | null {
   if (refusal?.code !== "incarnation") return refusal;
   return {

@@ -1,16 +1,16 @@
 /** Rate-limits the transport's log messages, so that a problem that recurs on every retry does not flood the log. */
 import type { Millis } from "../base/ids.ts";
 
-/** Where lines go; pino's logger is one. */
+/** The destination of log messages, such as a pino logger. */
 export interface TransportLog {
   info(line: string): void;
   warn(line: string): void;
 }
 
-/** Subjects remembered; past it the oldest is forgotten, and its next line appears again. */
+/** The number of subjects that are tracked. At the limit, the oldest is evicted, so its messages may repeat early. */
 const SUBJECTS_MAX = 256;
 
-/** Different lines remembered about one subject. */
+/** The number of distinct messages that are tracked per subject. */
 const LINES_MAX = 8;
 
 export class ProblemLog {
@@ -26,7 +26,7 @@ export class ProblemLog {
     this.#nowMs = nowMs;
   }
 
-  /** Writes the line about a subject, unless it was written not long ago. */
+  /** Logs a warning, unless the same line was logged for this subject recently. */
   warn(subject: string, line: string): void {
     const nowMs = this.#nowMs();
     let lines = this.#written.get(subject);
@@ -43,7 +43,7 @@ export class ProblemLog {
     this.#log.warn(line);
   }
 
-  /** The subject is well again: what befalls it from now on is news. */
+  /** Call this when a subject's problem is resolved, so that its next warning is logged immediately. */
   forget(subject: string): void {
     this.#written.delete(subject);
   }

@@ -2,31 +2,31 @@
 import type { Millis } from "../base/ids.ts";
 
 export interface TransportTiming {
-  /** From dialling or accepting to the end of the handshake, TLS included. */
+  /** The time limit from dialling or accepting a connection to the end of the handshake, including TLS. */
   readonly handshakeMs: Millis;
   /** Like `handshakeMs`, for a probe. PAXOS.ADDNODE must still have time to add a node that does not answer. */
   readonly probeMs: Millis;
   /**
-   * How often links are looked at. One over which nothing was sent since gets a sign of life.
-   * Silence is counted in these, not in milliseconds: a process that was paused sees one late tick,
-   * and reads what waits in its sockets before the next.
+   * The interval between link checks. A link that has sent nothing since the last tick sends a keep-alive.
+   * Timeouts count ticks instead of milliseconds, so a paused process sees only one late tick and reads its
+   * pending input before the next.
    */
   readonly tickMs: Millis;
-  /** Ticks without a byte after which a link is dead: the other side sends one at each tick. */
+  /** The number of ticks without input after which a link is closed. A live peer sends data on every tick. */
   readonly silentTicks: number;
   /** Ticks between two writes of the peers' log ends. They are also written whenever a link is lost. */
   readonly saveTicks: number;
-  /** Longest wait before the first retry after a link is lost: at once, but not all in step. */
+  /** The maximum delay before the first retry after a link is lost. It is random, so nodes do not retry together. */
   readonly firstRetryMs: Millis;
-  /** Wait before the second retry; each further one waits twice as long. */
+  /** The delay before the second retry. It doubles with each further retry. */
   readonly retryMs: Millis;
-  /** Longest wait. A restarted node knocks, so that its peers need not wait for their next retry. */
+  /** The maximum retry delay. A restarted node asks its peers to dial back, so it need not wait this long. */
   readonly retryMsMax: Millis;
-  /** A node may be out of reach for so long before it is worth a line: nodes start one by one. */
+  /** How long a node may be unreachable before a warning is logged. Nodes do not all start at the same time. */
   readonly quietMs: Millis;
-  /** The same line about the same node is written again after this. */
+  /** The minimum interval between identical log messages about one node. */
   readonly repeatLogMs: Millis;
-  /** Bytes that are queued when a link ends may take so long to leave. */
+  /** The time allowed for sending queued data when a link is closed. */
   readonly closeMs: Millis;
 }
 

@@ -134,7 +134,7 @@ const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** Rejected clients must not be able to fill the log. */
 const WARNING_INTERVAL_MS = 60_000;
 
-/** Options to make a listener with, for {@link secureListener}. */
+/** Returns the options for creating a TLS server that is then passed to {@link secureListener}. */
 export function listenerOptions({ identity, authClients, warn }: ClientTls): TlsMaterial & {
   readonly requestCert: boolean;
   readonly rejectUnauthorized: boolean;

@@ -38,7 +38,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<RefusalCode, Rule>([
   ["replaced", { kind: "replaced", identifiesSender: false }],
 ]);
 
-/** Returns null if the answer is no verdict. */
+/** Returns null if the answer is not a verdict. */
 export function verdictOf(peer: NodeId, answer: PeerAnswer): Verdict | null {
   if (answer.kind !== "refused") return null;
   const kind = RULES.get(answer.code)?.kind;
@@ -51,9 +51,9 @@ export function isVerdictCode(code: string): boolean {
 
 /** The known facts about the sender of a handshake reply. A rejection does not identify its sender. */
 export type Sender =
-  /** It has called, and this node has accepted its identity. */
+  /** The sender opened the connection, and this node has accepted its identity. */
   | { readonly kind: "caller"; readonly isEmpty: boolean; readonly isServing: boolean }
-  /** It has answered at an address of a peer, which a node of another cluster may have taken over. */
+  /** The sender replied at a peer's address, which a node of another cluster may have taken over. */
   | {
       readonly kind: "address";
       readonly isInMemberList: boolean;
@@ -78,7 +78,8 @@ export function isCredible(answer: PeerAnswer, sender: Sender, self: Listener): 
   const isContradicted = code === "incarnation" && self.isInRoster;
   if (sender.kind === "caller") return !sender.isEmpty && (!isContradicted || sender.isServing);
   if (self.isEmpty) return true;
-  // A peer that this node has met knows this directory. If it has learned of another since, it says so when it calls.
+  // A previously connected peer knows this data directory. If it has since recorded another one, it reports
+  // the mismatch when it dials this node.
   if (isContradicted || (code === "incarnation" && sender.hasMetPeer)) return false;
   return code === "replaced" ? sender.isInMemberList : sender.isOnlyAddress;
 }
