@@ -24,22 +24,22 @@ import type { AcceptedEntry } from "../paxos/records.ts";
 import { readFlag, readWord, writeFlag, writeWord } from "../base/fields.ts";
 
 /**
- * No honest count of log indexes or ballots gets here in the life of a cluster. A higher one would let its
- * receiver count on past the numbers that are exact, and end it.
+ * No real log index or ballot reaches this value. A higher one could make the receiver count beyond the safe
+ * integer range and crash.
  */
 const COUNTED_MAX = 2 ** 52;
 
-/** Gap, ballot, length. */
+/** An entry's gap, ballot and length take at least one byte each. */
 const LEAST_ENTRY_BYTES = 3;
 
 const NACK_REASONS: readonly [NackReason, ...NackReason[]] = ["ballot", "lease", "cut"];
 
-/** How one kind of message becomes bytes. Methods, so that the table can be called by any kind. */
+/** The codec for one kind of message. Method syntax makes each row assignable to `AnyRow`. */
 interface Row<Shape> {
-  /** The byte in front. Never changed, never used again for something else. */
+  /** The first byte of the message. Never change or reuse a code. */
   readonly code: number;
   write(writer: ByteWriter, message: Shape): void;
-  /** Reads what `write` wrote; on bad bytes the reader has failed and the result is not used. */
+  /** The inverse of `write`. Malformed input marks the reader as failed, and the result must then be discarded. */
   read(reader: ByteReader): Shape;
 }
 
@@ -168,7 +168,7 @@ const ROWS: {
       const from = readLogIndex(reader);
       const entries = readEntries(reader, from);
       const next = readCount(reader);
-      // A page that led to itself, or back, would be asked for again and again.
+      // A page that points to itself or to an earlier page would be requested forever.
       const last = entries.at(-1)?.index ?? from - 1;
       if (next !== 0 && next <= last) reader.fail();
       return { kind: "promise", ballot, from, entries, next };
@@ -226,19 +226,19 @@ const ROWS: {
   },
 };
 
-/** Row of any kind, as {@link writePaxosMessage} uses it. */
+/** The codec for a message of any kind. */
 type AnyRow = Row<PaxosMessage>;
 
 const ROW_OF_CODE: readonly (AnyRow | undefined)[] = rowsByCode();
 
-/** Appends a message to what the writer holds. */
+/** Appends a message to the writer. */
 export function writePaxosMessage(writer: ByteWriter, message: PaxosMessage): void {
   const row: AnyRow = ROWS[message.kind];
   writer.u8(row.code);
   row.write(writer, message);
 }
 
-/** Reads a message, or null when the reader has failed: bad bytes, or a code without a kind. */
+/** Reads a message. For malformed input or an unknown code, marks the reader as failed and returns null. */
 export function readPaxosMessage(reader: ByteReader): PaxosMessage | null {
   const message = ROW_OF_CODE[reader.u8()]?.read(reader);
   if (message === undefined) reader.fail();

@@ -17,25 +17,22 @@ import { ByteReader } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { AcceptedRecord, PromiseRecord } from "../base/ports.ts";
 
-/** The format of turn values and promises that this version writes and reads. */
+/** The format version of turns and promises that this release writes and reads. */
 export const LOG_VERSION = 1;
 
-/** Least bytes of a record: its check and four varints. */
+/** The minimum size of a record: its checksum and four varints. */
 const LEAST_RECORD_BYTES = 8;
 
 const CHECK_BYTES = 4;
 
-/** A turn value as read back. */
+/** The decoded log records of one commit. */
 export interface Turn {
   readonly sequence: number;
   /** The values are views into the bytes that were decoded. */
   readonly records: readonly AcceptedRecord[];
 }
 
-/**
- * Appends a turn to what the writer holds. Each record's value is copied once. Numbers are whole
- * and from 0 to 2^53 - 1.
- */
+/** Appends a turn to the writer, copying each value once. All numbers must be integers from 0 to 2^53 - 1. */
 export function writeTurn(
   writer: ByteWriter,
   sequence: number,
@@ -58,7 +55,7 @@ export function writeTurn(
   }
 }
 
-/** The turn of the bytes, or the reason why they are none. */
+/** Decodes a turn. Returns an error message for invalid input. */
 export function decodeTurn(bytes: Uint8Array): Turn | string {
   const reader = new ByteReader(bytes);
   const version = reader.u8();
@@ -92,7 +89,7 @@ export function decodeTurn(bytes: Uint8Array): Turn | string {
   return { sequence, records };
 }
 
-/** Appends a promise to what the writer holds. */
+/** Appends a promise to the writer. */
 export function writePromise(writer: ByteWriter, promise: PromiseRecord): void {
   const start = writer.length;
   writer.u8(LOG_VERSION);
@@ -101,7 +98,7 @@ export function writePromise(writer: ByteWriter, promise: PromiseRecord): void {
   writer.check(start);
 }
 
-/** The promise of the bytes, or the reason why they are none. */
+/** Decodes a promise. Returns an error message for invalid input. */
 export function decodePromise(bytes: Uint8Array): PromiseRecord | string {
   const reader = new ByteReader(bytes);
   const version = reader.u8();

@@ -72,7 +72,10 @@ export function mapOf<Key, Value>(
 
 export const group = checked(varint, (id) => id < GROUPS_MAX);
 
-/** A key or channel with the prefix of its tenant, which is not a byte: see `machine/namespace.ts`. */
+/**
+ * A key or channel with its tenant prefix. The prefix does not fit in a byte, so it is encoded separately;
+ * see `machine/namespace.ts`.
+ */
 export const qualifiedName: Field<string> = converted(
   tupleOf(
     checked(varint, (db) => db === 0 || (isTenantDatabase(db) && db < STATE_DATABASES)),

@@ -68,18 +68,18 @@ const PURPOSES = ["write", "read", "client-write"] as const;
 
 const OUTCOMES = ["reply", "refused"] as const;
 
-/** Code and one field. */
+/** A message has a code and at least one field. */
 const LEAST_MESSAGE_BYTES = 2;
 
-/** Gap and length. */
+/** A snapshot row's gap and length take at least one byte each. */
 const LEAST_ROW_BYTES = 2;
 
-/** How one kind of message becomes bytes. Methods, so that the table can be called by any kind. */
+/** The codec for one kind of message. Method syntax makes each row assignable to `AnyRow`. */
 interface Row<Shape> {
-  /** The byte in front. Never changed, never used again for something else. */
+  /** The first byte of the message. Never change or reuse a code. */
   readonly code: number;
   write(writer: ByteWriter, message: Shape): void;
-  /** Reads what `write` wrote, or null when the reader has failed and there is nothing to show. */
+  /** The inverse of `write`. May return null if the reader has failed. */
   read(reader: ByteReader): Shape | null;
 }
 
@@ -254,13 +254,13 @@ const ROWS: {
       return { kind: "subscriptions-reply", id: reader.varint(), reply: readReply(reader) };
     },
   },
-  // From the feature `shardChannels` on.
+  // Requires the feature `shardChannels`.
   "shard-publish": {
     code: 12,
     write: writePublished,
     read: (reader) => ({ kind: "shard-publish", ...readPublished(reader) }),
   },
-  // From the feature `tenants` on.
+  // Requires the feature `tenants`.
   "tenant-publish": {
     code: 13,
     write(writer, published) {
@@ -273,7 +273,7 @@ const ROWS: {
       return { kind: "tenant-publish", db, sharded: readFlag(reader), ...readPublished(reader) };
     },
   },
-  // From the feature `leaderAnswers` on.
+  // Requires the feature `leaderAnswers`.
   "wait-answer": {
     code: 14,
     write(writer, { group, boot, request, isCurrent, elsewhere, endsMs, reply }) {
@@ -298,7 +298,7 @@ const ROWS: {
       };
     },
   },
-  // From the feature `clientIdentity` on.
+  // Requires the feature `clientIdentity`.
   "client-admin": {
     code: 27,
     write(writer, { id, args, client }) {
@@ -311,24 +311,24 @@ const ROWS: {
       return { kind: "client-admin", id, args: readTexts(reader), client: reader.text() };
     },
   },
-  // From the feature `memberDirectories` on.
+  // Requires the feature `memberDirectories`.
   "log-end": {
     code: 28,
     write: (writer, { logEnd }) => writer.varint(logEnd),
     read: (reader) => ({ kind: "log-end", logEnd: reader.varint() }),
   },
-  // From the feature `placement` on.
+  // These messages require the feature `placement`.
   ...REMOTE_ROWS,
 };
 
-/** Row of any kind, as {@link encodePeerBody} uses it. */
+/** The codec for a message of any kind. */
 type AnyRow = Row<PeerMessage>;
 
 const ROW_OF_CODE: readonly (AnyRow | undefined)[] = rowsByCode();
 
 /**
- * Appends a body to what the writer holds. At most {@link PEER_BODY_MESSAGES_MAX} messages. The values
- * of consensus messages and the rows of snapshots are copied, once, here.
+ * Appends a body with at most {@link PEER_BODY_MESSAGES_MAX} messages to the writer. Paxos values and
+ * snapshot rows are copied once.
  */
 export function encodePeerBody(writer: ByteWriter, messages: readonly PeerMessage[]): void {
   assert(messages.length <= PEER_BODY_MESSAGES_MAX, "a body holds a bounded number of messages");
@@ -342,9 +342,9 @@ export function encodePeerBody(writer: ByteWriter, messages: readonly PeerMessag
 }
 
 /**
- * The messages of a body, in order, or the reason why it is none. Nothing is trusted but that nobody
- * writes into `bytes` again: **values, rows and meta are views into them**, and a value that goes into
- * a group's log keeps the whole body in memory until its entry is truncated.
+ * Validates a body and returns its messages in order, or an error message. The caller must never modify
+ * `bytes`, because **values, rows and metadata are views into it**. A value that enters a group's log keeps
+ * the whole body in memory until its entry is truncated.
  */
 export function decodePeerBody(bytes: Uint8Array): readonly PeerMessage[] | string {
   const reader = new ByteReader(bytes, nativeLatin1);

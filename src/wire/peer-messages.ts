@@ -13,7 +13,7 @@ import type { Operation } from "../machine/operation.ts";
 import type { PaxosMessage } from "../paxos/messages.ts";
 import type { RemoteMessage } from "./remote-messages.ts";
 
-/** A message of one group's consensus. */
+/** A Paxos message for one group. */
 export interface ConsensusMessage {
   readonly kind: "paxos";
   readonly group: GroupId;
@@ -21,59 +21,62 @@ export interface ConsensusMessage {
 }
 
 /**
- * An operation for the group's leader. It is sent again, with the same boot and sequence, until it is
- * answered or its time is over.
+ * An operation for the group's leader. The sender retries with the same boot and sequence number until it
+ * receives a reply or the deadline passes.
  */
 export interface ForwardMessage {
   readonly kind: "forward";
   readonly group: GroupId;
-  /** The sender's start of its data folder, and its place among what that start sent to the group. */
+  /** The sender's boot counter. `sequence` numbers the operations that it sends to the group during that boot. */
   readonly boot: number;
   readonly sequence: number;
-  /** Counts how often the sender has sent it, from 1; whoever refuses it says which it refused. */
+  /** The attempt number, starting at 1. A rejection states which attempt it applies to. */
   readonly attempt: number;
-  /** The lowest sequence for which the sender still wants an answer; at most `sequence`. */
+  /** The lowest sequence number for which the sender still needs a reply; at most `sequence`. */
   readonly floor: number;
-  /** True when it reads only and so needs no log entry. */
+  /** True for a read-only operation, which needs no log entry. */
   readonly read: boolean;
-  /** How much of its time is left. Not a point in time, since clocks differ. */
+  /** The time remaining until the deadline. It is a duration because the nodes' clocks differ. */
   readonly deadlineMs: Millis;
   readonly operation: Operation;
   /** The client that sent a write. Set it only if the receiver has the feature `clientIdentity`. */
   readonly client?: ClientIdentity | undefined;
 }
 
-/** The answer to a {@link ForwardMessage}. */
+/** The reply to a {@link ForwardMessage}. */
 export interface ForwardedMessage {
   readonly kind: "forwarded";
   readonly group: GroupId;
   readonly boot: number;
   readonly sequence: number;
-  /** Which of the sender's attempts is answered. */
+  /** The number of the attempt that this message replies to. */
   readonly attempt: number;
-  /** `refused`: it was not and will not be executed by the answering node. */
+  /** `refused` means that the replying node has not executed the operation and will not do so. */
   readonly outcome: "reply" | "refused";
-  /** Answer for the client; of a refused one, the reason. */
+  /** The reply for the client, or the reason if the operation was refused. */
   readonly reply: Reply;
-  /** Of a refused one: who leads as far as the answering node knows, 0 where it does not know. */
+  /** For a refused operation, the leader according to the replying node, or 0 if unknown. */
   readonly leader: NodeId;
 }
 
 /**
- * What a wait of a client of the receiving node has come to, told by the leader that has applied the entry. Should it
- * get lost, the node asks, see `find-request.ts`.
+ * The outcome of a waiting request. The leader sends it to the client's node after applying the entry. If the
+ * message is lost, that node queries the outcome; see `find-request.ts`.
  */
 export interface WaitAnswerMessage extends WaitEnd {
   readonly kind: "wait-answer";
   readonly group: GroupId;
-  /** The receiver's start, and the number of the request there. */
+  /** The receiver's boot counter. `request` is the request's number within that boot. */
   readonly boot: number;
   readonly request: number;
-  /** Nobody else could lead when it was sent, nor was a lease over that it grants; if not, the node asks. */
+  /**
+   * True if, at the time of sending, no other node could be leader and no lease granted by this reply had
+   * expired. If false, the receiver queries the outcome instead.
+   */
   readonly isCurrent: boolean;
 }
 
-/** "My log ends before your log begins: send me the state at `index` or later." */
+/** Requests a snapshot at `index` or later, because the sender's log ends before the receiver's log begins. */
 export interface SnapshotRequestMessage {
   readonly kind: "snapshot-request";
   readonly group: GroupId;
@@ -90,20 +93,20 @@ export interface SnapshotRow {
 export interface SnapshotChunkMessage {
   readonly kind: "snapshot-chunk";
   readonly group: GroupId;
-  /** Which transfer of the sender this belongs to. */
+  /** Identifies the snapshot transfer among those of the sender. */
   readonly transfer: number;
   /** Counts the chunks of a transfer, from 0. */
   readonly index: number;
   readonly appliedIndex: LogIndex;
-  /** The group-wide part, in chunk 0; empty in all others. */
+  /** The group's metadata in chunk 0. Empty in all other chunks. */
   readonly meta: Uint8Array;
-  /** In ascending order of id, also from chunk to chunk. */
+  /** Sorted by ascending ID, within and across chunks. */
   readonly rows: readonly SnapshotRow[];
-  /** Nothing follows. */
+  /** True for the final chunk. */
   readonly last: boolean;
 }
 
-/** "Chunk `index` has arrived, send the next." */
+/** Acknowledges chunk `index`, which allows the next chunk to be sent. */
 export interface SnapshotAckMessage {
   readonly kind: "snapshot-ack";
   readonly group: GroupId;
@@ -111,12 +114,12 @@ export interface SnapshotAckMessage {
   readonly index: number;
 }
 
-/** A PAXOS command for the node that can carry it out. */
+/** A `PAXOS.*` command, forwarded to the node that can execute it. */
 export interface AdminMessage {
   readonly kind: "admin";
-  /** Chosen by the sender, comes back with the answer. */
+  /** Chosen by the sender and echoed in the reply. */
   readonly id: number;
-  /** Words of the command, one character per byte. */
+  /** The command and its arguments, with one character per byte. */
   readonly args: readonly string[];
 }
 
@@ -126,7 +129,7 @@ export interface ClientAdminMessage extends Omit<AdminMessage, "kind"> {
   readonly client: ClientIdentity;
 }
 
-/** The answer to an {@link AdminMessage}. */
+/** The reply to an {@link AdminMessage}. */
 export interface AdminReplyMessage {
   readonly kind: "admin-reply";
   readonly id: number;
@@ -136,35 +139,35 @@ export interface AdminReplyMessage {
 /** Message that a client has published, for the subscribers of another node. */
 export interface PublishMessage {
   readonly kind: "publish";
-  /** Both one character per byte. */
+  /** The channel and the message both have one character per byte. */
   readonly channel: string;
   readonly message: string;
 }
 
-/** The same for a shard channel. */
+/** A {@link PublishMessage} for a shard channel. */
 export interface ShardPublishMessage extends Omit<PublishMessage, "kind"> {
   readonly kind: "shard-publish";
 }
 
-/** The same of a tenant, whose channels are its own. */
+/** A {@link PublishMessage} for a channel in a tenant's namespace. */
 export interface TenantPublishMessage extends Omit<PublishMessage, "kind"> {
   readonly kind: "tenant-publish";
   readonly db: number;
   readonly sharded: boolean;
 }
 
-/** "Who is subscribed at your node?" */
+/** Asks another node about its subscriptions, for the PUBSUB command. */
 export interface SubscriptionsMessage {
   readonly kind: "subscriptions";
-  /** Chosen by the sender, comes back with the answer. */
+  /** Chosen by the sender and echoed in the reply. */
   readonly id: number;
-  /** The nodes that are asked, and the sender: all there are, as far as it knows. */
+  /** All nodes known to the sender: the queried nodes and the sender itself. */
   readonly nodes: readonly NodeId[];
   /** Subcommand of PUBSUB and its arguments, one character per byte. */
   readonly question: readonly string[];
 }
 
-/** The answer to a {@link SubscriptionsMessage}. */
+/** The reply to a {@link SubscriptionsMessage}. */
 export interface SubscriptionsReplyMessage {
   readonly kind: "subscriptions-reply";
   readonly id: number;

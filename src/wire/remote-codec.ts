@@ -14,7 +14,7 @@ import { databaseCounts, SUMMARY_FIELDS } from "./summary-fields.ts";
 
 const slots = checked(text, isSlotsText);
 
-/** A packet that left before an upgrade still has its slots as bounds. */
+/** A slot transfer that started before an upgrade still stores its slots as `SlotBounds`. */
 const packetSlots = converted(
   slots,
   (stored: EncodedSlots) => new KeySlots(stored).text,

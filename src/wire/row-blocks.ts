@@ -11,33 +11,33 @@
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import type { RowWrite, StoredRow } from "../base/ports.ts";
 
-/** Rows that are checked and read at once. */
+/** The target size of a block. The rows of a block are read and verified together. */
 export const BLOCK_BYTES = 16 * 1024;
 
-/** Blocks share buffers of at least this size, and the rest. */
+/** Blocks share buffers. Every buffer except the last has at least this size. */
 const BUFFER_BYTES = 256 * 1024;
 
-/** A size below this takes one byte. */
+/** A row size below this value is encoded in one byte. */
 const SHORT_ROW_BYTES = 128;
 
 export interface RowBlock {
   readonly first: number;
   readonly last: number;
-  /** How many there are, removed ones included. */
+  /** The number of rows, including removed ones. */
   readonly rows: number;
   readonly bytes: Uint8Array;
 }
 
-/** Takes rows in any order; of two with the same id the later one counts. May be walked through again and again. */
+/** Collects rows in any order. If two rows have the same ID, the later one wins. Supports repeated iteration. */
 export class RowBlocks implements Iterable<RowWrite> {
   readonly #scratch: ByteWriter;
   readonly #blocks: RowBlock[] = [];
-  /** Blocks that lie in the scratch still, each with its end there. */
+  /** The blocks that are still in the scratch buffer, with their end offsets. */
   #unbuffered: (Omit<RowBlock, "bytes"> & { readonly end: number })[] = [];
   #first = 0;
   #last = 0;
   #rows = 0;
-  /** Where the bytes of the open row begin. */
+  /** The offset of the current row's bytes in the scratch buffer. */
   #start = 0;
 
   /** `scratch` is in use until {@link finish}. */
@@ -56,7 +56,7 @@ export class RowBlocks implements Iterable<RowWrite> {
     return blocks;
   }
 
-  /** Begins a row: its bytes are what is written to the scratch until {@link endRow}. */
+  /** Starts a row. The caller writes its bytes to the scratch buffer, then calls {@link endRow}. */
   beginRow(row: number): void {
     const blockBytes = this.#scratch.length - (this.#unbuffered.at(-1)?.end ?? 0);
     if (this.#scratch.length >= BUFFER_BYTES) this.finish();
@@ -76,7 +76,7 @@ export class RowBlocks implements Iterable<RowWrite> {
       scratch.buffer()[this.#start - 1] = size;
       return;
     }
-    // The size is written behind the row, and the two change places.
+    // The size needs several bytes: encode it after the row, then move it in front of the row.
     const end = scratch.length;
     scratch.varint(size);
     const sizeBytes = scratch.buffer().slice(end, scratch.length);
@@ -85,7 +85,7 @@ export class RowBlocks implements Iterable<RowWrite> {
     scratch.cut(scratch.length - 1);
   }
 
-  /** Ends the open block, and gives all. */
+  /** Closes the current block and returns all blocks. */
   finish(): readonly RowBlock[] {
     this.endBlock();
     if (this.#unbuffered.length === 0) return this.#blocks;
@@ -100,7 +100,7 @@ export class RowBlocks implements Iterable<RowWrite> {
     return this.#blocks;
   }
 
-  /** The next row begins a block. */
+  /** Closes the current block, so that the next row starts a new one. */
   endBlock(): void {
     if (this.#rows === 0) return;
     const end = this.#scratch.length;
@@ -108,7 +108,7 @@ export class RowBlocks implements Iterable<RowWrite> {
     this.#rows = 0;
   }
 
-  /** The bytes are views. */
+  /** Yields the rows. Their bytes are views into the blocks, not copies. */
   *[Symbol.iterator](): Generator<RowWrite> {
     yield* rowsOfBlocks(this.finish());
   }

@@ -20,12 +20,12 @@ import {
 } from "../base/fields.ts";
 import { readReply, writeReply } from "./reply-codec.ts";
 
-/** Gap and whether it was kept. */
+/** A stored reply has at least a sequence gap and a flag that says whether the reply was kept. */
 const LEAST_REPLY_BYTES = 2;
 
 /** Writes rows, one after the other. */
 export class RowWriter extends ByteWriter implements RowFields {
-  /** Where the byte of the flags is, or -1 before the first of a row. */
+  /** The offset of the current row's flags byte, or -1 until its first flag is written. */
   #flagsAt = -1;
 
   write<Row>(format: RowFormat<never, Row>, row: Row): void {
@@ -95,15 +95,15 @@ export class RowWriter extends ByteWriter implements RowFields {
   }
 }
 
-/** Stands for the values that a {@link RowReader} does not take. */
+/** A placeholder for the row argument of a format, whose values a {@link RowReader} ignores. */
 const NOTHING = {} as never;
 
-/** Reads one row; on bad bytes the reader has failed and the row is not used. */
+/** Reads one row. Malformed input marks the reader as failed, and the row is discarded. */
 export class RowReader extends ByteReader implements RowFields {
-  /** The flags that were not asked for yet, or -1 before the first. */
+  /** The flag bits that have not been consumed yet, or -1 until the first flag is read. */
   #flags = -1;
 
-  /** The row, or null where the bytes are not one, and no more than that. */
+  /** Returns the row, or null if the input is malformed or has extra bytes or flags. */
   read<Row>(format: RowFormat<never, Row>): Row | null {
     const row = format(this, NOTHING);
     return this.finished() && this.#flags <= 0 ? row : null;

@@ -38,31 +38,31 @@ import { readDb, readFlag, readNode, writeDb, writeFlag, writeNode } from "../ba
 import { RowBlocks } from "./row-blocks.ts";
 import { RowReader, RowWriter } from "./row-bytes.ts";
 
-/** The newest format of the group-wide part. */
+/** The newest format version of a group's metadata. */
 export const META_VERSION = 6;
 
-/** The format of a state in which no tenant owes anything. */
+/** The format used when no tenant has a rate-limit debt. */
 const DEBTLESS_META_VERSION = 5;
 
-/** The format before there were several nodes. */
+/** The format that predates multi-node clusters. */
 const LONE_META_VERSION = 1;
 
-/** The format before there were queues of locks. */
+/** The format that predates lock queues. */
 const QUEUELESS_META_VERSION = 2;
 
-/** The format before there were feature levels. */
+/** The format that predates feature levels. */
 const UNLEVELLED_META_VERSION = 3;
 
-/** The format before the bound for the state was kept. */
+/** The format that predates the stored memory limit, `stateBytesMax`. */
 const UNBOUNDED_META_VERSION = 4;
 
-/** Id, voter, length of the address. */
+/** A member's ID, voter flag and address length take at least one byte each. */
 const LEAST_MEMBER_BYTES = 3;
 
-/** Time, db, length of the key, number of owners. */
+/** A deadlock's time, database, key length and owner count take at least one byte each. */
 const LEAST_DEADLOCK_BYTES = 4;
 
-/** Database, steps, time. */
+/** A debt's database, steps and time take at least one byte each. */
 const LEAST_DEBT_BYTES = 3;
 
 const CHECK_BYTES = 4;
@@ -73,18 +73,18 @@ const NO_DEADLOCKS = { deadlocks: [], deadlockLook: 0 } as const;
 /** Fields that version 1 does not have. */
 const NONE_YET = { level: 0, stateBytesMax: 0, lastProposal: null, ...NO_DEADLOCKS } as const;
 
-/** In order of the byte in front, which is 1 for the first. */
+/** The row kinds. The first byte of a row is its kind's index in this list, plus 1. */
 const KINDS = Object.keys(ROW_FORMATS) as readonly StateRow["kind"][];
 
-/** The same for the row of any kind. */
+/** `ROW_FORMATS`, typed to accept a row of any kind. */
 const FORMATS = ROW_FORMATS as unknown as Readonly<
   Record<StateRow["kind"], RowFormat<never, StateRow>>
 >;
 
-/** Used again for every value. */
+/** Reused for every value. */
 const scratch = new RowWriter(4 * 1024);
 
-/** The bytes of a state row, in a buffer of their own. */
+/** Encodes a state row into a new buffer. */
 export function encodeStateRow(row: StateRow): Uint8Array {
   scratch.reset();
   appendStateRow(row);
@@ -99,8 +99,8 @@ function appendStateRow(row: StateRow): void {
 }
 
 /**
- * The rows of a checkpoint as bytes. Both lists ascend by id, and so does the result. Rows from `firstNew` on get
- * blocks of their own, by which the storage can tell that they replace nothing.
+ * Encodes the rows of a checkpoint. Both lists must be sorted by ID, and the result is too. Rows from
+ * `firstNew` on go into separate blocks, so that the storage can see that they replace no existing rows.
  */
 export function encodeRows(
   changed: readonly StateRow[],
@@ -128,7 +128,7 @@ export function encodeRows(
   return blocks;
 }
 
-/** The row of the bytes, or null when they are damaged or of an unknown kind. */
+/** Decodes a row. Returns null if it is corrupt or has an unknown kind. */
 export function decodeStateRow(bytes: Uint8Array): StateRow | null {
   const reader = readChecked(bytes);
   if (reader === null) return null;
@@ -136,19 +136,19 @@ export function decodeStateRow(bytes: Uint8Array): StateRow | null {
   return kind === undefined ? null : reader.read(FORMATS[kind]);
 }
 
-/** Tells from the first byte alone whether a row is a string key. */
+/** True if the row holds a string key. Reads only the first byte. */
 export function isStringRow(bytes: Uint8Array): boolean {
   return KINDS[(bytes[0] ?? 0) - 1] === "string";
 }
 
-/** The group-wide part of a checkpoint. */
+/** The metadata of a group's checkpoint. */
 export interface GroupMeta {
   readonly machine: MachineMeta;
-  /** As of the checkpoint's log index, in the order given. None in version 1. */
+  /** The members at the checkpoint's log index. Their order is preserved. Empty in version 1. */
   readonly members: readonly Member[];
 }
 
-/** The bytes of the group-wide state, in a buffer of their own. */
+/** Encodes a group's metadata into a new buffer. */
 export function encodeGroupMeta({ machine, members }: GroupMeta): Uint8Array {
   scratch.reset();
   scratch.u8(metaVersion(machine));
@@ -192,7 +192,7 @@ function metaVersion({ level, stateBytesMax, tenantDebts }: MachineMeta): number
   return stateBytesMax === 0 ? UNBOUNDED_META_VERSION : DEBTLESS_META_VERSION;
 }
 
-/** The group-wide state of the bytes, or null when they are damaged or of an unknown version. */
+/** Decodes a group's metadata. Returns null if it is corrupt or has an unknown version. */
 export function decodeGroupMeta(bytes: Uint8Array): GroupMeta | null {
   const reader = readChecked(bytes);
   if (reader === null) return null;
@@ -220,7 +220,7 @@ export function decodeGroupMeta(bytes: Uint8Array): GroupMeta | null {
   };
 }
 
-/** The bytes of the state of a group whose members are not part of it: version 1. */
+/** Encodes metadata in version 1, which has no member list. */
 export function encodeMachineMeta(meta: MachineMeta): Uint8Array {
   assert(meta.level === 0, "version 1 knows no feature levels");
   assert(meta.lastProposal === null, "version 1 names no proposals");
@@ -232,7 +232,7 @@ export function encodeMachineMeta(meta: MachineMeta): Uint8Array {
   return takeChecked();
 }
 
-/** Meta that {@link encodeMachineMeta} wrote, or null when it is damaged or of another version. */
+/** The inverse of {@link encodeMachineMeta}. Returns null if the data is corrupt or has another version. */
 export function decodeMachineMeta(bytes: Uint8Array): MachineMeta | null {
   const reader = readChecked(bytes);
   if (reader?.u8() !== LONE_META_VERSION) return null;
@@ -313,7 +313,7 @@ function readMachineMeta(reader: ByteReader): Omit<MachineMeta, keyof typeof NON
   };
 }
 
-/** True when the bytes of a row or of the group-wide state are as they were written. */
+/** True if an encoded row or metadata value has a valid checksum. */
 export function isIntact(bytes: Uint8Array): boolean {
   const end = bytes.length - CHECK_BYTES;
   return end >= 0 && new ByteReader(bytes.subarray(end)).u32() === crc32c(bytes, 0, end);
@@ -324,7 +324,7 @@ function takeChecked(): Uint8Array {
   return scratch.take();
 }
 
-/** A reader of what the check at the end covers, or null when it does not match. */
+/** Verifies the trailing checksum. Returns a reader for the bytes before it, or null on a mismatch. */
 function readChecked(bytes: Uint8Array): RowReader | null {
   if (!isIntact(bytes)) return null;
   return new RowReader(bytes.subarray(0, bytes.length - CHECK_BYTES));
