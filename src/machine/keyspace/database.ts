@@ -15,27 +15,27 @@ import { KeyedRows } from "./keyed-rows.ts";
 import type { KeyCounts } from "./slot-counts.ts";
 import { SlotCounts } from "./slot-counts.ts";
 
-/** An item, or what LOCK.ACQUIRE knows of a holder: a row that goes when its database is flushed. */
+/** A row whose changes are tracked for checkpoints: an item or a lock holder. Flushing its database deletes it. */
 export interface Dirty {
   dirtyIndex: number;
   readonly content?: Content | null;
 }
 
 /**
- * The indexes over a database's items. They all hang on this object, so that FLUSHDB is to drop it
- * and to undo a FLUSHDB is to put it back, whatever the number of keys.
+ * Owns all indexes over a database's items. FLUSHDB simply drops this object, and a rollback puts it back, so
+ * both take constant time.
  */
 export class Database {
   readonly #items = new KeyMap<Item>();
   readonly #deadlines = new Heap<Item>(expiresBefore);
   readonly rows = new KeyedRows<Item>();
   readonly clients = new ClientTable(this);
-  /** Rows that the last checkpoint does not have as they are now, in no order. */
+  /** The rows that have changed since the last checkpoint, in no particular order. */
   #dirty: Dirty[] = [];
-  /** Bytes of those that are no strings, as of when they first changed. */
+  /** The total size of the changed collections, each measured at its first change. */
   #dirtyBytes = 0;
   readonly #longLists = new Set<Item>();
-  /** Costs a checksum per change, so it is built on first use. */
+  /** Built on first use, because maintaining it costs a hash slot calculation per change. */
   #slotCounts: SlotCounts | null = null;
   #deadlineSumMs = 0;
   #bytes = 0;
@@ -55,17 +55,17 @@ export class Database {
     return this.#deadlines.size;
   }
 
-  /** The sum of all deadlines, for an average; not exact when they are millennia away. */
+  /** The sum of all deadlines, for the average TTL. It loses precision for deadlines that are millennia away. */
   get deadlineSumMs(): number {
     return this.#deadlineSumMs;
   }
 
-  /** Bytes that the items count, see {@link bytesOf}. */
+  /** The memory that is counted for this database, see {@link bytesOf}. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** How many they are; a large value that is no string counts as several. */
+  /** The number of changed rows. A large collection counts as several rows. */
   get dirtySize(): number {
     const { length } = this.#dirty;
     return length === 0 ? 0 : length + Math.floor(this.#dirtyBytes / CHECKPOINT_ROW_BYTES);
@@ -154,28 +154,28 @@ export class Database {
     else this.#linkDeadline(item);
   }
 
-  /** Counts a change of an item's content, which has been made. */
+  /** Updates the memory accounting after an item's content has changed. */
   resized(item: Item, growth: number): void {
     this.addBytes(growth);
     if ((item.content?.size ?? 0) > LIST_SCANNED_MAX) this.#longLists.add(item);
     else this.#longLists.delete(item);
   }
 
-  /** True when a list other than this one has more elements than `LIST_SCANNED_MAX`. */
+  /** True if a list other than `item` has more than `LIST_SCANNED_MAX` elements. */
   hasLongListBeside(item: Item | null): boolean {
     return this.#longLists.size > (item !== null && this.#longLists.has(item) ? 1 : 0);
   }
 
-  /** Counts what holders have beyond their items. */
+  /** Adjusts the memory usage, for example for holder records. `bytes` may be negative. */
   addBytes(bytes: number): void {
     this.#bytes += bytes;
     this.#total.bytes += bytes;
   }
 
-  /** Notes that the next checkpoint must hand out the item. */
+  /** Marks the item as changed, so that the next checkpoint writes it. */
   touch(item: Dirty): void {
     if (item.dirtyIndex !== CLEAN) return;
-    // A long list that counted in full would call for a checkpoint with each element.
+    // Cap the size, or every push to a long list would trigger a checkpoint.
     if (item.content) this.#dirtyBytes += Math.min(item.content.bytes, VALUE_BYTES_MAX);
     item.dirtyIndex = this.#dirty.length;
     this.#dirty.push(item);
@@ -193,7 +193,7 @@ export class Database {
     item.dirtyIndex = CLEAN;
   }
 
-  /** Hands over what changed, which count as clean from now on. */
+  /** Returns the changed rows and marks them as clean. */
   takeDirty(): readonly Dirty[] {
     const taken = this.#dirty;
     this.#dirty = [];

@@ -58,7 +58,7 @@ export function matchesGlob(pattern: string, text: string, work?: WorkCounter): 
 
 const NO_MATCH = -1;
 
-/** Matches one byte; returns where the pattern goes on, or {@link NO_MATCH}. */
+/** Matches one byte. Returns the next position in the pattern, or {@link NO_MATCH}. */
 function matchOne(pattern: string, at: number, code: number): number {
   switch (pattern.charCodeAt(at)) {
     case QUESTION_MARK:

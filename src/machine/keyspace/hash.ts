@@ -3,7 +3,7 @@ import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 
-/** As in an untouched Redis, a hash with more fields, or a longer one, is a hash table. */
+/** Above this many fields, or this field length, OBJECT ENCODING reports `hashtable`, as Redis does by default. */
 const LISTPACK_FIELDS_MAX = 128;
 const LISTPACK_BYTES_MAX = 64;
 
@@ -52,14 +52,14 @@ export class Hash implements Content {
     return copy;
   }
 
-  /** By how much a field with this value, or with none, changes the bytes. */
+  /** Returns the change in bytes from setting the field to `value`, or from deleting it if `value` is null. */
   growthOf(field: string, value: string | null): number {
     const size = (one: string | null | undefined): number =>
       typeof one === "string" ? field.length + one.length + ELEMENT_OVERHEAD_BYTES : 0;
     return size(value) - size(this.fields.get(field));
   }
 
-  /** Writes a field; null takes it away. */
+  /** Sets a field, or deletes it if `value` is null. */
   put(field: string, value: string | null): ContentChange {
     const before = this.fields.get(field) ?? null;
     const growth = this.growthOf(field, value);

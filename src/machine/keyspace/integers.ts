@@ -7,8 +7,8 @@ const INT64_MAX = 2n ** 63n - 1n;
 const EXACT_DIGITS = 15;
 
 /**
- * A signed 64-bit integer in its one canonical spelling (no sign `+`, leading zero, or space), or
- * null. A `bigint` only where a `number` would not be exact.
+ * Parses a signed 64-bit integer in canonical form: no `+`, leading zeros or spaces. Returns null for other
+ * input. The result is a `bigint` only if a `number` would lose precision.
  */
 export function parseInteger(text: string): number | bigint | null {
   const length = text.length;

@@ -11,12 +11,12 @@ import type { Content } from "./value-type.ts";
 import type { ContentType } from "./value-decoder.ts";
 import { CONTENTS } from "./value-decoder.ts";
 
-/** The `dirtyIndex` of an item that is as the last checkpoint has it. */
+/** The `dirtyIndex` of an item that has not changed since the last checkpoint. */
 export const CLEAN = -1;
 
 /**
- * The `value` of an item whose value is no string but its {@link Item.content}. Nobody is an owner with this name:
- * strings have one character per byte.
+ * The placeholder `value` of an item that holds a collection in {@link Item.content}. It cannot match a real
+ * owner name, because clients' strings contain only character codes below 256.
  */
 export const NO_STRING = "\u0100";
 
@@ -26,36 +26,39 @@ export const NO_STRING = "\u0100";
  */
 export const NO_TOKEN_EPOCH = 0x1_0000;
 
-/** The lock record of a key, for all that its item does not hold: see `locks/lock-records.ts`. */
+/** The lock record of a key, which holds the lock state that the item does not. See `locks/lock-records.ts`. */
 export interface ItemLock {
   item: Item | null;
 }
 
 /**
- * A string key, which is an exclusive lock whose owner is the value. Only the keyspace writes to it.
+ * A key. A string key is an exclusive lock whose owner is the value. Only the keyspace may modify an item.
  *
- * A million of these are the memory of the server, so there is one hidden class, set out in the
- * constructor in full, and places in other structures are indexes instead of nodes.
+ * Items dominate the server's memory use. All fields are therefore initialised on construction, so that items
+ * share one V8 hidden class, and positions in other structures are stored as indexes instead of node objects.
  */
 export class Item implements HeapItem {
   readonly key: string;
   value: string;
   readonly db: number;
-  /** Handed out in order of creation; never reused. */
+  /** The row ID. IDs are assigned in order of creation and never reused. */
   readonly row: number;
-  /** Group time through which the key lives, 0 for none. See {@link isDue}. */
+  /** The last group time at which the key is valid, or 0 if it never expires. See {@link isDue}. */
   deadlineMs: Millis = 0;
   /** The fencing token, in two numbers. */
   tokenEpoch = 0;
   tokenCounter = 0;
-  /** Group time of the grant that the token stands for. */
+  /** The group time at which the current token was issued. */
   sinceMs: Millis = 0;
   /** Group time of the last write. */
   writtenMs: Millis = 0;
   heapIndex = NOT_IN_HEAP;
-  /** Place among the rows changed since the last checkpoint, or {@link CLEAN}. */
+  /** The index in the list of rows changed since the last checkpoint, or {@link CLEAN}. */
   dirtyIndex = CLEAN;
-  /** The mark of the version that a checkpoint has handed out, whose end must be told to the storage. */
+  /**
+   * The fingerprint of the last checkpointed version, if any. Deleting such an item must also delete its
+   * stored row.
+   */
   storedMark = NOT_STORED;
   /** Null for a plain key. */
   lock: ItemLock | null = null;
@@ -71,12 +74,12 @@ export class Item implements HeapItem {
     this.value = value;
   }
 
-  /** That of its content, which there must be. */
+  /** The type of the item's collection. The item must not be a string. */
   get type(): ContentType {
     return present(this.content, "the value is no string").type as ContentType;
   }
 
-  /** Those of its content, which there must be. */
+  /** The item's collection, serialised as strings. The item must not be a string. */
   get texts(): readonly string[] {
     return present(this.content, "the value is no string").texts();
   }
@@ -104,7 +107,7 @@ export const STRING_ROW = rowFormat((fields, from: Item) => ({
 
 const CONTENT_TYPES = Object.keys(CONTENTS) as [ContentType, ...ContentType[]];
 
-/** A key whose value is no string. */
+/** A key that holds a hash, list, set or sorted set. */
 export const CONTENT_ROW = rowFormat((fields, from: Item) => ({
   kind: "content" as const,
   row: fields.varint(from.row),
@@ -139,18 +142,17 @@ export function toItemRow(item: Item): ItemRow {
   return item.content.holds ? COLLECTION_LOCK_ROW(COPY, item) : CONTENT_ROW(COPY, item);
 }
 
-/** The bytes of the value. */
+/** Returns the size of an item's value in bytes. */
 export function sizeOf({ value, content }: Item): number {
   return content === null ? value.length : content.bytes;
 }
 
 /**
- * True when a key's time is up at group time `nowMs`.
+ * True if the key has expired at group time `nowMs`.
  *
- * Strictly later, not at the deadline: stamps are floored to whole milliseconds, so a lease granted
- * at 10.9 is stamped 10, and one of 5 ms that ended when the stamp shows 15 would have lived 4.1 ms.
- * With `>` it lives at least its 5 ms and at most 2 ms more. A lease may last longer than promised
- * to its owner, never shorter.
+ * The comparison is strict because timestamps are rounded down to milliseconds. A 5 ms lease granted at 10.9
+ * has the deadline 15, so expiring it at 15 would leave it only 4.1 ms. With `>`, it lasts at least 5 ms and
+ * at most 2 ms longer. A lease may last longer than promised, but never shorter.
  */
 export function isDue(item: Item, nowMs: Millis): boolean {
   return item.deadlineMs !== 0 && nowMs > item.deadlineMs;

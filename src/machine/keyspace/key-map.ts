@@ -18,21 +18,21 @@ const PARTS = 1 << PART_BITS;
 /** A smaller map has one part. With 64 parts, almost every lookup misses the CPU cache several times. */
 const SPLIT_KEYS = 8_192;
 
-/** The hash of a free place. */
+/** The hash value that marks an empty bucket. */
 const FREE = 0;
 
-/** A power of two. */
+/** The minimum number of buckets, which must be a power of two. */
 const PLACES_MIN = 8;
 
 /** A part of this size never shrinks, so that a batch of short-lived locks does not resize it twice. */
 const KEPT_PLACES = 1_024;
 
-/** The end of the list of gaps. */
+/** Terminates the free list of unused entries. */
 const NO_GAP = -1;
 
 let nextSeed = 0;
 
-/** Maps that are made from now on hash by `seed`: whoever does not know it cannot choose keys that collide. */
+/** Sets the hash seed for maps created later. A secret seed prevents clients from choosing keys that collide. */
 export function seedKeyMaps(seed: number): void {
   nextSeed = seed | 0;
 }
@@ -42,7 +42,7 @@ export class KeyMap<V> {
   /** Empty until the first key is added, because most databases of most groups are never used. */
   #parts: Part<V>[] = [];
   #size = 0;
-  /** The key that was asked for last, or came last: one operation asks for the same up to nine times. */
+  /** Caches the most recently used key, because one operation looks up the same key up to nine times. */
   #lastKey: string | null = null;
   #lastHash = FREE;
   #lastValue: V | undefined = undefined;
@@ -75,7 +75,7 @@ export class KeyMap<V> {
     this.#lastValue = undefined;
   }
 
-  /** Makes `key` the last one. */
+  /** Returns the part that `key` belongs to, and caches the key and its hash. */
   #partOf(key: string): Part<V> {
     if (key !== this.#lastKey) {
       this.#lastKey = key;
@@ -88,7 +88,7 @@ export class KeyMap<V> {
 class Part<V> {
   #table = new Int32Array(PLACES_MIN * 2);
   #mask = PLACES_MIN - 1;
-  /** In place of its key a gap names the next one. */
+  /** Alternating keys and values. An unused entry stores the index of the next unused entry instead of a key. */
   #entries: unknown[] = [];
   #firstGap = NO_GAP;
   #size = 0;
@@ -114,7 +114,7 @@ class Part<V> {
     this.#place(hash, entry);
   }
 
-  /** Leaves no mark in the table: keys that were pushed past the place move up. */
+  /** Uses backward-shift deletion instead of tombstones: later keys in the probe sequence move into the gap. */
   remove(hash: number, key: string): void {
     const table = this.#table;
     const mask = this.#mask;
@@ -148,7 +148,7 @@ class Part<V> {
     return parts;
   }
 
-  /** The place of a key, or a free one. */
+  /** Returns the key's bucket, or an empty bucket if the key is absent. */
   #find(hash: number, key: string): number {
     const table = this.#table;
     const mask = this.#mask;
@@ -191,7 +191,7 @@ class Part<V> {
   }
 }
 
-/** 30 bits, which V8 keeps without an object, and never {@link FREE}. */
+/** Returns a 30-bit hash, which V8 can store unboxed. It is never {@link FREE}. */
 function hashOf(key: string, seed: number): number {
   const length = key.length;
   let hash = seed ^ length;

@@ -8,7 +8,7 @@ import { HASH_SLOTS, hashSlot } from "../../base/hash-slot.ts";
 import type { HashSlot } from "../../base/ids.ts";
 import { RowList } from "./row-list.ts";
 
-/** Hash slots that share a list: a thousand rows of a million. */
+/** The number of hash slots per index bucket. With a million rows, a bucket holds about a thousand. */
 export const BUCKET_SLOTS = 16;
 
 export class KeyedRows<
@@ -24,7 +24,7 @@ export class KeyedRows<
   }
 
   override insert(item: T): void {
-    // An empty list appends by itself.
+    // On an unused list, `super.insert` calls `append`, which already indexes the item.
     const isIndexed = !this.isUnused && item.row <= this.#indexedThrough;
     super.insert(item);
     if (isIndexed) this.#bucketFor(item).insert(item);
@@ -35,7 +35,7 @@ export class KeyedRows<
     if (item.row <= this.#indexedThrough) this.#bucketFor(item).remove(item);
   }
 
-  /** Puts up to `limit` more rows into the index; answers how many. */
+  /** Adds up to `limit` more rows to the index, and returns the number added. */
   index(limit: number): number {
     if (this.#indexedThrough === Infinity) return 0;
     if (this.#indexedThrough === 0) this.#buckets = new Array<undefined>(HASH_SLOTS / BUCKET_SLOTS);
@@ -51,7 +51,7 @@ export class KeyedRows<
     return count;
   }
 
-  /** Calls `visit` with the rows of the {@link BUCKET_SLOTS} hash slots that `slot` is one of. */
+  /** Visits all rows in the bucket of `slot`, which covers {@link BUCKET_SLOTS} hash slots. */
   visitBucket(slot: HashSlot, visit: (item: T) => void): void {
     if (this.size === 0) return;
     this.index(Infinity);

@@ -74,7 +74,7 @@ import { WriteLimits } from "./write-limits.ts";
 /** The grant counter has 48 bits, which last 8.9 years at a million grants per second. */
 const TOKEN_COUNTER_MAX = 2 ** 48 - 1;
 
-/** The value of a counter. */
+/** Matches the value of a counter. */
 const NUMBER = /^-?\d+(?:\.\d+)?$/;
 
 export class Keyspace implements KeyspacePort {
@@ -96,9 +96,9 @@ export class Keyspace implements KeyspacePort {
   readonly work = new WorkCounter();
   /** True while a script runs as part of a log entry. */
   inScript = false;
-  /** The KEYS of that script; empty if none runs. */
+  /** The KEYS of the running script, or empty if there is none. */
   scriptKeys: readonly string[] = [];
-  /** The ARGV of that script; empty if none runs. */
+  /** The ARGV of the running script, or empty if there is none. */
   scriptArguments: readonly string[] = [];
   /**
    * Set when a read finds an expired key that is not deleted yet. The read must wait for the log entry that

@@ -12,11 +12,11 @@ import type { RowList } from "./row-list.ts";
 
 export class Leftovers {
   readonly #lists: RowList<Item>[] = [];
-  /** Row ids that a restore found below a watermark. */
+  /** The stored rows that recovery found below a flush watermark. */
   readonly #rows: { readonly row: number; readonly mark: number }[] = [];
   #size = 0;
 
-  /** How many rows are left to look at. */
+  /** The number of rows that remain to be processed. */
   get size(): number {
     return this.#size;
   }
@@ -26,7 +26,7 @@ export class Leftovers {
     this.#size += list.size;
   }
 
-  /** Takes back the youngest {@link add}. */
+  /** Undoes the most recent {@link add}. */
   unadd(): void {
     this.#size -= this.#lists.pop()?.size ?? 0;
   }
@@ -36,7 +36,7 @@ export class Leftovers {
     this.#size += 1;
   }
 
-  /** Looks at about `limit` rows and removes those that were stored. */
+  /** Processes about `limit` rows, and schedules those that are on disk for deletion. */
   take(limit: number, ledger: RowLedger): void {
     let left = limit;
     while (left > 0 && this.#rows.length > 0) {

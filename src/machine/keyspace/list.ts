@@ -37,7 +37,7 @@ export class List implements Content {
     return new List(this.texts());
   }
 
-  /** Puts items in the place of `count` others. */
+  /** Replaces `count` items at index `start` with `items`. */
   splice(start: number, count: number, items: readonly string[]): ContentChange {
     const removed = this.#items.splice(start, count, items);
     const growth = bytesOf(items) - bytesOf(removed);
@@ -45,7 +45,7 @@ export class List implements Content {
     return { growth, undo: () => void this.splice(start, items.length, removed) };
   }
 
-  /** Removes an element at places in ascending order. A script keeps these for its undo, not the whole list. */
+  /** Removes `element` at the given ascending indexes. The undo function keeps only the indexes, not the old list. */
   remove(element: string, places: readonly number[]): ContentChange {
     const { growth } = this.splice(0, this.size, without(this.texts(), new Set(places)));
     const undo = (): void => {
@@ -59,7 +59,10 @@ function without(items: readonly string[], places: ReadonlySet<number>): string[
   return items.filter((_, at) => !places.has(at));
 }
 
-/** Counts elements that a command goes through; the error for too many, which no value has before `longLists`. */
+/**
+ * Counts the elements that a command scans, and returns an error if there are too many. No value is that
+ * large before the feature `longLists`.
+ */
 export function scanError(counter: { scanned: number }, elements: number): ErrorReply | null {
   if (elements > LIST_SCANNED_MAX) return LIST_SCAN_TOO_LONG;
   counter.scanned += Math.max(0, elements);

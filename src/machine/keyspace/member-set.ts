@@ -4,14 +4,14 @@ import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 import { parseInteger } from "./integers.ts";
 
-/** As in an untouched Redis 7.0, a set of more integers, or of something else, is a hash table. */
+/** OBJECT ENCODING reports `intset` for up to this many integers, otherwise `hashtable`, like a default Redis 7.0. */
 const INTSET_MEMBERS_MAX = 512;
 
 export class MemberSet implements Content {
   readonly type = "set";
   readonly eventKind = "s";
   readonly members = new Set<string>();
-  /** The members in their order, from the first {@link list} until one is taken away by name. */
+  /** The cached result of {@link list}. Removing a member by name invalidates it. */
   #list: ChunkedList<string> | null = null;
   #bytes = 0;
 
@@ -35,7 +35,7 @@ export class MemberSet implements Content {
     return "intset";
   }
 
-  /** The members by place. Drawing one from a large set so costs no look through all of them each time. */
+  /** The members as an indexable list, so that picking a random member does not scan the whole set. */
   get list(): ChunkedList<string> {
     return (this.#list ??= new ChunkedList(this.members));
   }
@@ -51,12 +51,12 @@ export class MemberSet implements Content {
     return copy;
   }
 
-  /** By how much a new member changes the bytes. */
+  /** Returns the number of bytes by which adding `member` would grow the set. */
   growthOf(member: string): number {
     return this.members.has(member) ? 0 : member.length + ELEMENT_OVERHEAD_BYTES;
   }
 
-  /** Adds a member that is not there, or takes one away that is. */
+  /** Adds an absent member if `isThere` is true. Otherwise removes an existing member. */
   put(member: string, isThere: boolean): ContentChange {
     const size = member.length + ELEMENT_OVERHEAD_BYTES;
     const growth = isThere ? size : -size;
@@ -71,7 +71,7 @@ export class MemberSet implements Content {
     return { growth, undo: () => void this.put(member, !isThere) };
   }
 
-  /** Takes away the member at a place of {@link list}. */
+  /** Removes the member at an index of {@link list}. */
   takeAt(place: number): ContentChange {
     const { list } = this;
     const [member = ""] = list.splice(place, 1, []);

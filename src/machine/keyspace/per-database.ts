@@ -15,17 +15,20 @@ export class PerDatabase<T> {
     return this.#byNumber[db] ?? this.#add(db);
   }
 
-  /** True when anybody has asked for it. Nothing that replicas agree on may depend on that: a read is enough. */
+  /**
+   * True if the database's value has been created. Even a local read creates it, so replicated state must not
+   * depend on the result.
+   */
   isInUse(db: number): boolean {
     return (this.#byNumber[db] ?? null) !== null;
   }
 
-  /** Those that somebody has asked for, in the order of their databases. */
+  /** The values created so far, in database order. */
   get inUse(): readonly T[] {
     return this.#inUse;
   }
 
-  /** Puts another one in the place of that of a database. */
+  /** Replaces the value of a database. */
   replace(db: number, by: T): void {
     assert(db >= 0 && db < STATE_DATABASES, "there is such a database");
     this.#byNumber[db] = by;

@@ -10,7 +10,7 @@
  */
 import { assert } from "../../base/assert.ts";
 
-/** Large enough to keep the directory small, small enough to shift in some tens of nanoseconds. */
+/** Items per chunk. This keeps the number of chunks low, while shifting one takes only tens of nanoseconds. */
 const CHUNK = 128;
 
 interface Row {
@@ -26,7 +26,7 @@ export class RowList<T extends Row> {
     return this.#size;
   }
 
-  /** True when it has no chunk, not even an empty one. */
+  /** True if the list has no chunks, not even an empty one. */
   protected get isUnused(): boolean {
     return this.#chunks.length === 0;
   }
@@ -38,7 +38,8 @@ export class RowList<T extends Row> {
       if (last.length === 0) this.#firsts[this.#firsts.length - 1] = item.row;
       else assert((last[last.length - 1] as T).row < item.row, "row ids ascend");
       last.push(item);
-      // Where keys come and go the last chunk would grow old, and V8 notes each young item that moves in an old array.
+      // Copy the last chunk periodically to keep it in V8's young generation. Shifting new items within an
+      // old-generation array incurs write barrier work for each item.
       if (item.row % CHUNK === 0) this.#chunks[this.#chunks.length - 1] = last.slice();
     } else {
       assert(last === undefined || (last[CHUNK - 1] as T).row < item.row, "row ids ascend");
@@ -48,7 +49,7 @@ export class RowList<T extends Row> {
     this.#size += 1;
   }
 
-  /** Puts an item back in its place. */
+  /** Reinserts an item at the position given by its row ID. */
   insert(item: T): void {
     if (this.#chunks.length === 0) {
       this.append(item);
@@ -68,18 +69,19 @@ export class RowList<T extends Row> {
     this.#firsts.splice(at + 1, 0, (upper[0] as T).row);
   }
 
-  /** Takes out an item of the list. */
+  /** Removes an item, which must be in the list. */
   remove(item: T): void {
     const at = this.#chunkOf(item.row);
     const chunk = this.#chunks[at];
     assert(chunk !== undefined, "the row is in the list");
-    // Looks at places only; a binary search would read an item at each step, mostly out of no cache.
+    // A linear scan only compares references. A binary search would read items, usually missing the CPU
+    // cache.
     const index = chunk.indexOf(item);
     assert(index >= 0, "the row is in the list");
     for (let next = index + 1; next < chunk.length; next += 1) chunk[next - 1] = chunk[next] as T;
     chunk.pop();
     this.#size -= 1;
-    // The last chunk takes the next items, so it may be empty.
+    // The last chunk is kept even if it is empty, because new items are appended to it.
     if (chunk.length < CHUNK / 4 && at < this.#chunks.length - 1) this.#join(at, chunk);
   }
 
@@ -94,7 +96,7 @@ export class RowList<T extends Row> {
     }
   }
 
-  /** The item with `rank` items before it. Independent of how the list came about. */
+  /** Returns the item at a zero-based index. The result does not depend on the chunk layout. */
   at(rank: number): T {
     let rest = rank;
     for (const chunk of this.#chunks) {
@@ -105,7 +107,7 @@ export class RowList<T extends Row> {
     assert(false, "the rank is below the size");
   }
 
-  /** Takes off items at the end, at most about `limit` of them but at least one; none when empty. */
+  /** Removes and returns up to `limit` items from the end. Returns at least one unless the list is empty. */
   takeLast(limit: number): readonly T[] {
     while (this.#chunks.length > 0) {
       const chunk = this.#chunks[this.#chunks.length - 1] as T[];
@@ -120,7 +122,7 @@ export class RowList<T extends Row> {
     return [];
   }
 
-  /** Merges a chunk that became small into a neighbour, so that the directory stays in proportion. */
+  /** Merges a small chunk with the next one, so that the number of chunks stays proportional to the list's size. */
   #join(at: number, chunk: T[]): void {
     if (chunk.length === 0) {
       this.#chunks.splice(at, 1);

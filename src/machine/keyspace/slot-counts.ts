@@ -1,4 +1,4 @@
-/** The number of keys in each hash slot of one database. Not part of the state. */
+/** The number of keys in each hash slot of one database. These counts are not replicated. */
 import type { SlotRange } from "../../base/hash-slot.ts";
 import { hashSlot } from "../../base/hash-slot.ts";
 

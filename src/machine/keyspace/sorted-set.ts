@@ -4,7 +4,7 @@ import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 
-/** As in an untouched Redis, one with more members, or a longer one, is a skip list. */
+/** Above this many members, or this member length, OBJECT ENCODING reports `skiplist`, as Redis does by default. */
 const LISTPACK_MEMBERS_MAX = 128;
 const LISTPACK_BYTES_MAX = 64;
 
@@ -36,7 +36,7 @@ export class SortedSet implements Content {
     return set;
   }
 
-  /** In order, the lowest score first. */
+  /** The members in ascending order of score. */
   get sorted(): Pick<ChunkedList<Scored>, "at" | "slice" | "countWhile"> {
     return this.#sorted;
   }
@@ -73,22 +73,22 @@ export class SortedSet implements Content {
     return this.#scores.get(member) ?? null;
   }
 
-  /** The place of a member that is there. */
+  /** Returns the zero-based rank of an existing member. */
   placeOf(member: string): number {
     return this.firstFrom({ member, score: this.#scores.get(member) ?? 0 });
   }
 
-  /** The place of the first that does not come before another one. */
+  /** Returns the rank of the first member that does not sort before `other`. */
   firstFrom(other: Scored): number {
     return this.#sorted.countWhile((one) => comesBefore(one, other));
   }
 
-  /** By how much a member with a score changes the bytes. */
+  /** Returns the number of bytes by which adding `member` would grow the set. */
   growthOf(member: string): number {
     return this.#scores.has(member) ? 0 : member.length + ELEMENT_OVERHEAD_BYTES;
   }
 
-  /** Gives a member its score; null takes it away. */
+  /** Sets a member's score, or removes the member if `score` is null. */
   put(member: string, score: number | null): ContentChange {
     const before = this.scoreOf(member);
     const size = member.length + ELEMENT_OVERHEAD_BYTES;
@@ -105,7 +105,7 @@ export class SortedSet implements Content {
   }
 }
 
-/** `String` has no sign for minus zero, which Redis tells apart. */
+/** Preserves the sign of negative zero, as Redis does. `String` would drop it. */
 function textOf(score: number): string {
   return Object.is(score, -0) ? "-0" : String(score);
 }

@@ -239,7 +239,8 @@ export function put(
     keyspace.limits.checkString(db, key, item, value.length) ?? createRefusal(keyspace, db, item);
   if (refusal !== null) return refusal;
   if (event.startsWith("incrby") && keyspace.level >= FEATURES.lockView) {
-    // A counter that SET initialised has looked like a lock so far. Only a client of LOCK.ACQUIRE loses a lock here.
+    // A counter initialised by SET has been treated as a lock until now. Report the lock as broken only if it
+    // was taken with LOCK.ACQUIRE.
     const isAcquired = item !== null && (lockOf(item)?.exclusiveHolder?.session ?? "") !== "";
     keyspace.writeData(
       { db, key, item },

@@ -3,7 +3,7 @@ import type { Ownership } from "../moves/ownership.ts";
 import type { Database } from "./database.ts";
 import { Hash } from "./hash.ts";
 
-/** Infinity stands for no limit. */
+/** A tenant's limits within one group. Infinity means no limit. */
 export interface TenantBounds {
   readonly name: string;
   /** How many groups share the limits. */
@@ -17,8 +17,8 @@ export interface TenantBounds {
 }
 
 /**
- * The bounds of all tenants, by their databases. Each group has an even share; once slots have moved, a group that owns
- * more of a tenant's slots has as much more.
+ * Returns the limits of all tenants, by database. Each group gets an equal share. After slots have moved, a
+ * group that owns more of a tenant's slots gets a proportionally larger share.
  */
 export function boundsByDatabase(
   tenants: Database,

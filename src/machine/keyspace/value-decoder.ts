@@ -5,7 +5,10 @@ import { List } from "./list.ts";
 import { MemberSet } from "./member-set.ts";
 import { SortedSet } from "./sorted-set.ts";
 
-/** By type, what makes a value of the texts of its row; null for wrong ones. In the order of the bytes: append only. */
+/**
+ * For each type, the function that decodes a value from the strings in its row, or returns null if they are
+ * invalid. Types are stored by position, so add new ones at the end.
+ */
 export const CONTENTS = {
   hash: Hash.from,
   list: (texts) => new List(texts),

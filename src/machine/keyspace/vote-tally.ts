@@ -216,7 +216,10 @@ export class VoteTally {
     return (keyspace.locks.findAbsent(db, key)?.lastBreak ?? null) !== null;
   }
 
-  /** Returns the votes that can be counted, including overdue ones. Only strings name their owner alike at every port. */
+  /**
+   * Returns the votes that can be counted, including overdue ones. Only strings qualify, because other types
+   * do not use the same owner name on every port.
+   */
   #votesOf(key: string, owner?: string): Item[] {
     return leasedItems(this.#keyspace, key).filter(
       (item) =>

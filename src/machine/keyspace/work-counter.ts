@@ -1,10 +1,10 @@
-/** Counts the steps of the running operation of a tenant, see `machine/tenant-work.ts`. Not part of the state. */
+/** Counts the steps of a tenant's running operation, see `machine/tenant-work.ts`. The counter is not stored. */
 import { TENANT_REQUEST_BYTES, TENANT_REQUEST_STEPS } from "../../base/limits.ts";
 
-/** The price of a key or element that a command goes through. */
+/** The steps charged for each key or element that a command scans. */
 export const SCANNED_STEPS = 32;
 
-/** Bytes that are copied for the price of one step. */
+/** The number of copied bytes that count as one step. */
 export const STEP_BYTES = Math.floor(TENANT_REQUEST_BYTES / TENANT_REQUEST_STEPS);
 
 export function stepsOfBytes(bytes: number): number {
@@ -56,7 +56,7 @@ export class WorkCounter {
     if (this.#stepsMax !== Infinity) this.#steps += steps;
   }
 
-  /** Adds steps of work that is about to be done. False if the caller must leave it out. */
+  /** Charges for work that is about to be done. Returns false if the limit is exceeded and the caller must skip it. */
   take(steps: number): boolean {
     if (this.#stepsMax === Infinity) return true;
     this.#steps += steps;
