@@ -9,7 +9,7 @@ import { LUA_BOOLEAN, LUA_NIL, LUA_NUMBER, LUA_STRING, LUA_TABLE } from "./lua-m
 import type { LuaState } from "./lua-module.ts";
 import { shortestText, truncated } from "./number-text.ts";
 
-/** Leaves `reply` on the stack as the script sees it; an error becomes a table with `err`. */
+/** Converts `reply` to a Lua value and pushes it. An error becomes a table with an `err` field. */
 export function pushReply(context: LuaContext, state: LuaState, reply: Reply): void {
   const { api } = context;
   if (api.lua_checkstack(state, 4) === 0) context.abort("its stack");
@@ -23,7 +23,7 @@ export function pushReply(context: LuaContext, state: LuaState, reply: Reply): v
       return pushField(context, state, "ok", reply.text);
     case "error":
       pushError(context, state, reply);
-      // Redis marks errors of commands so, and scripts can see it.
+      // Redis sets this field on command errors, and scripts can read it.
       api.lua_pushboolean(state, 1);
       return context.setField(state, api.lua_gettop(state) - 1, "ignore_error_stats_update");
     case "nil-array":
@@ -52,7 +52,7 @@ export function pushReply(context: LuaContext, state: LuaState, reply: Reply): v
   }
 }
 
-/** Leaves `{err = text}`, which scripts get for errors that no command answered. */
+/** Pushes `{err = text}`, the form of errors that do not come from a command. */
 export function pushError(context: LuaContext, state: LuaState, error: ErrorReply): void {
   pushField(context, state, "err", error.text);
 }
@@ -66,7 +66,7 @@ function pushNothing(context: LuaContext, state: LuaState): void {
   else context.api.lua_pushnil(state);
 }
 
-/** A table of one field; made empty, as Redis does, so that fields come in the same order. */
+/** Pushes a table with one field. As in Redis, no space is preallocated, so the iteration order is the same. */
 function pushField(context: LuaContext, state: LuaState, name: string, text: string): void {
   context.api.lua_createtable(state, 0, 0);
   context.pushText(state, text);
@@ -123,7 +123,7 @@ function pushVerbatim(context: LuaContext, state: LuaState, format: string, text
   context.setField(state, inner - 1, "verbatim_string");
 }
 
-/** A bound that a script's answer broke. */
+/** Names the limit that a script's reply has exceeded. */
 export interface ReplyBreach {
   readonly breach: string;
 }
@@ -181,7 +181,7 @@ export class ReplyReader {
   }
 
   #text(state: LuaState): string {
-    // The length is known before the copy, so an answer past its bound costs nothing.
+    // Check the length first, so that an oversized string is never copied.
     this.#spend(this.#context.api.lua_objlen(state, -1));
     return this.#breach === null ? (this.#context.text(state, -1) ?? "") : "";
   }
@@ -225,7 +225,7 @@ export class ReplyReader {
     if (entries !== undefined) return { kind: "map", entries };
     const members = this.#pairs(state, table, "set", depth);
     if (members !== undefined) return { kind: "set", items: members.map(([item]) => item) };
-    // A reply has no kind for big numbers; their digits go out as a string, as RESP2 does.
+    // `Reply` has no big number type, so the digits are sent as a string, as in RESP2.
     const digits = this.#fieldText(state, table, "big_number");
     if (digits !== null) return digits.replace(/[\r\n]/g, " ");
     return this.#verbatim(state, table);

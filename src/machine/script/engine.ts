@@ -14,7 +14,7 @@ import { readShebang } from "./shebang.ts";
 export interface LuaEngineOptions {
   /** The version in `redis.REDIS_VERSION`, as in `7.2.4`. */
   readonly redisVersion: string;
-  /** Runs everything in Lua; for tests that compare. */
+  /** Disables native scripts, so that tests can compare them with Lua. */
   readonly luaOnly?: boolean;
 }
 
@@ -22,11 +22,11 @@ export interface LuaEngineOptions {
 interface Script {
   readonly source: string;
   readonly noWrites: boolean;
-  /** How it runs without Lua, for the few that are recognised. */
+  /** The TypeScript implementation of a recognised script, otherwise null. */
   readonly native: NativeScript | null;
 }
 
-/** A script engine over a compiled Lua; one serves all groups of a node. */
+/** Creates a script engine from the compiled Lua module. All groups of a node share one engine. */
 export function createLuaEngine(module: LuaModule, options: LuaEngineOptions): ScriptEngine {
   const { redisVersion, luaOnly = false } = options;
   return new LuaEngine((libraries) => new LuaVm(module, redisVersion, libraries), luaOnly);
@@ -34,7 +34,7 @@ export function createLuaEngine(module: LuaModule, options: LuaEngineOptions): S
 
 class LuaEngine implements ScriptEngine {
   readonly #makeVm: (libraries: ScriptLibraries) => LuaVm;
-  /** Made when a script first needs it: few nodes meet an old log. */
+  /** One VM per library set, created on first use. The older set is needed only to replay old logs. */
   readonly #vms = new Map<ScriptLibraries, LuaVm>();
   readonly #luaOnly: boolean;
   readonly #scripts = new Map<string, Script>();
@@ -87,7 +87,7 @@ class LuaEngine implements ScriptEngine {
     const { source, noWrites } = shebang;
     const native = noWrites || this.#luaOnly ? null : recognise(source);
     const script = { source, noWrites, native };
-    // All that is known can be found out again, so a full table is simply begun anew.
+    // This is only a cache, so it is simply cleared when full.
     if (this.#scripts.size >= SCRIPTS_KNOWN_MAX) this.#scripts.clear();
     this.#scripts.set(sha, script);
     return script;

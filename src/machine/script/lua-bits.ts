@@ -2,12 +2,12 @@
 import type { LuaContext } from "./lua-context.ts";
 import type { LuaFunction, LuaState } from "./lua-module.ts";
 
-/** Added to a number, it leaves the low 32 bits of the rounded number at the end of the mantissa. */
+/** Adding this constant rounds a number to an integer and puts its low 32 bits in the low bits of the mantissa. */
 const ROUNDING = 2 ** 52 + 2 ** 51;
 
 const number = new DataView(new ArrayBuffer(8));
 
-/** The low 32 bits of the mantissa, also of numbers so large that they say nothing. */
+/** Converts a number to a 32-bit integer. The result is meaningless for very large numbers, but deterministic. */
 function lowBits(value: number): number {
   number.setFloat64(0, value + ROUNDING);
   return number.getInt32(4);

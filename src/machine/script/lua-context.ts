@@ -18,24 +18,24 @@ import {
 } from "./lua-module.ts";
 import type { ScriptHost } from "./port.ts";
 
-// Where fields lie in Lua 5.1's `lua_State` and `CallInfo`. A value on the stack takes 16 bytes.
+// Field offsets in Lua 5.1's `lua_State` and `CallInfo`. A stack value takes 16 bytes.
 const STATE_TOP = 8;
 const STATE_CALL = 20;
 const CALL_FUNCTION = 4;
 
-/** So much of arguments and locals is part of what an instruction costs. */
+/** A call whose arguments and locals fit in this much stack space costs no extra steps. */
 const FREE_ARGUMENT_BYTES = 16 * 64;
 
-// Where the registry holds what the library keeps; Lua itself uses strings there.
+// The first registry indexes for read-only tables and replaced functions. Lua itself uses only string keys.
 const SEALED = 1000;
 const ORIGINALS = 2000;
 
 export class LuaContext {
   /** Set while a script runs. */
   host: ScriptHost | null = null;
-  /** 2 or 3: how replies look to the script. */
+  /** The RESP version, 2 or 3, that determines how replies are converted to Lua values. */
   protocol = 2;
-  /** Why the script is being ended. */
+  /** The limit that the script has exceeded, if it is being aborted. */
   breach: string | null = null;
   /** The feature level of the running script. */
   level = 0;
@@ -44,16 +44,16 @@ export class LuaContext {
   #steps = 0;
   #stepsMax = SCRIPT_STEPS_MAX;
   readonly #instance: LuaInstance;
-  /** Table indexes of the library's functions by name, known once the machine is set up. */
+  /** The function table index of each library function, by name. Filled in during VM setup. */
   #functions: ReadonlyMap<string, number> = new Map();
-  /** Where strings on their way into Lua pass through; longer ones get a block of their own. */
+  /** The address of a buffer for passing strings to Lua. Longer strings are allocated separately. */
   readonly #scratch: number;
   readonly #scratchBytes: number;
   readonly #length: number;
   readonly #constants = new Map<string, number>();
-  /** Read-only tables: the address of the stand-in, and where the registry holds the real one. */
+  /** Maps the address of each read-only proxy table to the registry index of the real table. */
   readonly #sealed = new Map<number, number>();
-  /** Where the registry holds Lua's own functions that the library replaced. */
+  /** The registry indexes of the built-in functions that the library has replaced. */
   readonly #originals = new Map<string, number>();
   readonly api: LuaApi;
 
@@ -79,16 +79,13 @@ export class LuaContext {
     return this.#steps;
   }
 
-  /** Counts work; ends the script when it was too much. */
+  /** Adds to the step count, and aborts the script if it exceeds the limit. */
   charge(steps: number): void {
     this.#steps += steps;
     if (this.#steps > this.#stepsMax) this.abort(`its ${this.#stepsMax} steps`);
   }
 
-  /**
-   * Counts the work of a call that is being made: its arguments are copied, and Lua 5.1 passes any
-   * number of them.
-   */
+  /** Charges a function call for copying its arguments, because Lua 5.1 allows any number of them. */
   chargeCall(state: LuaState): void {
     const call = this.#instance.readInteger(state + STATE_CALL);
     const from = this.#instance.readInteger(call + CALL_FUNCTION);
@@ -96,7 +93,7 @@ export class LuaContext {
     if (bytes > FREE_ARGUMENT_BYTES) this.charge(bytes >> 6);
   }
 
-  /** Asserts that an idle `lua_State` looks as {@link chargeCall} takes it to. */
+  /** Asserts that an idle `lua_State` has the memory layout that {@link chargeCall} assumes. */
   checkLayout(state: LuaState): void {
     const { api } = this;
     const read = (offset: number): number => this.#instance.readInteger(state + offset);
@@ -108,7 +105,7 @@ export class LuaContext {
     assert(from + 16 + 16 * api.lua_gettop(state) === before, "so is the function of a call");
   }
 
-  /** Ends the script past all its `pcall`s. */
+  /** Aborts the script. `pcall` cannot catch this. */
   abort(breach: string): never {
     this.breach = breach;
     return this.#instance.unwind();
@@ -116,35 +113,35 @@ export class LuaContext {
 
   // --- strings ----------------------------------------------------------------------------------
 
-  /** The string at `index`, or the number there as one (which it is turned into); null for others. */
+  /** Returns the string at `index`. A number is converted to a string in place. Returns null for other types. */
   text(state: LuaState, index: number): string | null {
     const address = this.api.lua_tolstring(state, index, this.#length);
     if (address === 0) return null;
     return this.#instance.readText(address, this.#instance.readInteger(this.#length));
   }
 
-  /** The string argument at `index`; raises Lua's own error if it is none. */
+  /** Returns the string argument at `index`, or raises Lua's standard type error. */
   checkText(state: LuaState, index: number): string {
     const address = this.api.luaL_checklstring(state, index, this.#length);
     return this.#instance.readText(address, this.#instance.readInteger(this.#length));
   }
 
-  /** The whole-number argument at `index`, `otherwise` if it is absent or nil: `luaL_optinteger`. */
+  /** Like `luaL_optinteger`: returns the integer argument at `index`, or `otherwise` if it is absent or nil. */
   optionalInteger(state: LuaState, index: number, otherwise: number): number {
     if (this.api.lua_type(state, index) <= 0) return otherwise;
     return this.checkInteger(state, index);
   }
 
   /**
-   * The argument at `index` as a 64-bit integer, which what does not fit becomes the lowest of, as a
-   * C cast on x86 does it: `luaL_checkinteger`.
+   * Like `luaL_checkinteger`: returns the argument at `index` as a 64-bit integer. An out-of-range value
+   * becomes -2^63, as in a C cast on x86.
    */
   checkInteger(state: LuaState, index: number): number {
     const value = this.api.luaL_checknumber(state, index);
     return Math.abs(value) < 2 ** 63 ? Math.trunc(value) : -(2 ** 63);
   }
 
-  /** The argument at `index` as a C `int`, which is what the low 32 bits of it say: `luaL_optint`. */
+  /** Like `luaL_optint`: returns the argument's low 32 bits as a C `int`, or `otherwise` if it is absent or nil. */
   optionalInt(state: LuaState, index: number, otherwise: number): number {
     if (this.api.lua_type(state, index) <= 0) return otherwise;
     return this.checkInt(state, index);
@@ -168,14 +165,14 @@ export class LuaContext {
     this.api.free(block);
   }
 
-  /** A block that the caller frees; ends the script if there is no room. */
+  /** Allocates VM memory, which the caller must free. Aborts the script if the memory is full. */
   borrow(bytes: number): number {
     const block = this.api.malloc(bytes);
     if (block === 0) this.abort("its memory");
     return block;
   }
 
-  /** A zero-ended string that lives in the image; only while the machine is being set up. */
+  /** Allocates a NUL-terminated string that becomes part of every memory image. Call it only during VM setup. */
   constant(text: string): number {
     const known = this.#constants.get(text);
     if (known !== undefined) return known;
@@ -186,14 +183,14 @@ export class LuaContext {
     return block;
   }
 
-  /** The address that {@link constant} gave `text`. */
+  /** Returns the address of a string that {@link constant} has allocated. */
   constantAt(text: string): number {
     return present(this.#constants.get(text), "constants are made at start");
   }
 
   // --- errors -----------------------------------------------------------------------------------
 
-  /** Raises `text` with the place of the caller in front, as `luaL_error`. */
+  /** Like `luaL_error`: raises `text`, prefixed with the caller's source location. */
   raise(state: LuaState, text: string): never {
     this.api.luaL_where(state, 1);
     this.pushText(state, text);
@@ -201,7 +198,7 @@ export class LuaContext {
     return this.api.lua_error(state);
   }
 
-  /** Raises `text` as it is. */
+  /** Raises `text` without a source location. */
   raisePlain(state: LuaState, text: string): never {
     this.pushText(state, text);
     return this.api.lua_error(state);
@@ -222,13 +219,13 @@ export class LuaContext {
     this.api.lua_rawset(state, table);
   }
 
-  /** Leaves the field `name` of the table at `table` (an absolute index); metamethods are not asked. */
+  /** Pushes the field `name` of the table at the absolute index `table`, without invoking metamethods. */
   getField(state: LuaState, table: number, name: string): void {
     this.pushText(state, name);
     this.api.lua_rawget(state, table);
   }
 
-  /** Remembers that the table at `standIn` hides the one at `real` (both absolute indexes). */
+  /** Registers the table at `standIn` as the read-only proxy for the table at `real`. Both indexes are absolute. */
   seal(state: LuaState, standIn: number, real: number): void {
     const slot = SEALED + this.#sealed.size;
     this.api.lua_pushvalue(state, real);
@@ -240,7 +237,7 @@ export class LuaContext {
     return this.#sealed.has(this.api.lua_topointer(state, index));
   }
 
-  /** Puts the real table in the place of the stand-in at `index`, if it is one. */
+  /** If the value at `index` is a read-only proxy, replaces it with the real table. */
   unseal(state: LuaState, index: number): void {
     const slot = this.#sealed.get(this.api.lua_topointer(state, index));
     if (slot === undefined) return;
@@ -248,7 +245,7 @@ export class LuaContext {
     this.api.lua_replace(state, index);
   }
 
-  /** `lua_next`; a key whose place is a matter of its address is an error. */
+  /** Like `lua_next`, but raises an error for a key whose iteration order depends on its memory address. */
   next(state: LuaState, table: number): boolean {
     if (this.api.lua_next(state, table) === 0) return false;
     const keyType = this.api.lua_type(state, -2);
@@ -269,20 +266,20 @@ export class LuaContext {
     this.#functions = functions;
   }
 
-  /** Leaves the library's function `name`, which takes the topmost values as its upvalues. */
+  /** Pushes the library function `name` as a closure, popping `upvalues` values as its upvalues. */
   pushFunction(state: LuaState, name: string, upvalues: number): void {
     const index = present(this.#functions.get(name), "the library has the function");
     this.api.lua_pushcclosure(state, index, upvalues);
   }
 
-  /** Takes the value on top as what `name` was before the library replaced it. */
+  /** Pops the built-in function that the library's `name` replaces, and saves it for {@link pushOriginal}. */
   keepOriginal(state: LuaState, name: string): void {
     const slot = ORIGINALS + this.#originals.size;
     this.#originals.set(name, slot);
     this.api.lua_rawseti(state, LUA_REGISTRY, slot);
   }
 
-  /** Leaves Lua's own function that the library's `name` replaced. */
+  /** Pushes the built-in function that the library's `name` has replaced. */
   pushOriginal(state: LuaState, name: string): void {
     const slot = present(this.#originals.get(name), "Lua has a function of this name");
     this.api.lua_rawgeti(state, LUA_REGISTRY, slot);

@@ -14,9 +14,9 @@ const DIRECTIVE = /%(?:%|([-+ #0]*)(\d*)(?:\.(\d*))?([^]?))/y;
 
 const WORD = 2n ** 64n;
 
-/** One `%` of a format. */
+/** One conversion specification in a format string, such as `%5d`. */
 interface Directive {
-  /** As written, from `%` to the letter. */
+  /** The source text, from `%` through the conversion letter. */
   readonly text: string;
   readonly flags: string;
   readonly width: number;
@@ -81,7 +81,7 @@ function check(
     context.raise(state, "invalid format (width or precision too long)");
   }
   if (letter === "" || !"cdiouxXeEfgGqs".includes(letter)) {
-    // The end of the format reads as a zero byte, and one ends the name.
+    // In C, both a NUL byte and the end of the format produce an empty option name.
     context.raise(state, `invalid option '%${letter === "\0" ? "" : letter}' to 'format'`);
   }
 }
@@ -96,9 +96,9 @@ function formatOne(
   switch (letter) {
     case "c": {
       const value = Math.trunc(context.api.luaL_checknumber(state, argument));
-      // A cast to an int of 32 bits, the low byte of which is 0 where the number does not fit.
+      // Emulate a C cast to a 32-bit int. For an out-of-range number, the low byte is 0.
       const code = value >= -(2 ** 31) && value < 2 ** 31 ? value & 0xff : 0;
-      // A zero byte ends what C has written.
+      // In C, a NUL byte terminates the output.
       return cText(padded(String.fromCharCode(code), directive));
     }
     case "d":
@@ -137,7 +137,7 @@ function toInteger(value: number): bigint {
 
 function unsigned(value: number, directive: Directive): string {
   const { letter, flags } = directive;
-  // A value too large for a cast becomes 0 on x86, one too small the lowest signed integer.
+  // On x86, casting a value that is too large gives 0, and one that is too small gives -2^63.
   const exact =
     value >= 2 ** 63 ? BigInt(value < 2 ** 64 ? value : 0) : BigInt.asUintN(64, toInteger(value));
   if (letter === "u") return integer(exact.toString(), "", directive);
@@ -148,7 +148,7 @@ function unsigned(value: number, directive: Directive): string {
   return letter === "X" ? hex.toUpperCase() : hex;
 }
 
-/** Digits with a sign or prefix, a least number of digits, and padding. */
+/** Formats an integer's digits with its sign or prefix, precision and padding. */
 function integer(digits: string, prefix: string, directive: Directive): string {
   const { flags, width, precision } = directive;
   let shown = precision === 0 && digits === "0" ? "" : digits.padStart(precision, "0");
@@ -162,7 +162,7 @@ function padded(text: string, { flags, width }: Directive): string {
   return flags.includes("-") ? text.padEnd(width) : text.padStart(width);
 }
 
-/** `%e %f %g`: Lua's own does it, but for what is not a number, whose sign depends on the processor. */
+/** Formats `%e`, `%f` and `%g` with Lua's built-in function, except for NaN, whose sign depends on the CPU. */
 function fraction(
   context: LuaContext,
   state: LuaState,
@@ -194,7 +194,7 @@ function quoted(text: string): string {
 
 const DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz";
 
-/** `tonumber(text, base)` for a base other than 10: C's `strtoul`; null if it is no number. */
+/** Implements `tonumber(text, base)` for bases other than 10, like C's `strtoul`. Returns null for invalid input. */
 export function numberInBase(text: string, base: number): number | null {
   const ended = text.indexOf("\0");
   const match = /^[ \t-\r]*([-+]?)(.*?)[ \t-\r]*$/s.exec(ended < 0 ? text : text.slice(0, ended));
@@ -206,7 +206,7 @@ export function numberInBase(text: string, base: number): number | null {
     const digit = DIGITS.indexOf(character);
     if (digit < 0 || digit >= base) return null;
     value = value * BigInt(base) + BigInt(digit);
-    // A value that is too large stays at the largest number.
+    // Saturate on overflow.
     if (value >= WORD) value = WORD;
   }
   if (value === WORD) return Number(WORD - 1n);

@@ -8,11 +8,11 @@ import type { LuaContext } from "./lua-context.ts";
 import { TYPE_NAMES, type LuaState } from "./lua-module.ts";
 import { NAN_TEXT } from "./number-text.ts";
 
-/** The cost of a call beside the size of what it is given. */
+/** The fixed number of steps charged per call, in addition to the charge for the input size. */
 const CALL_STEPS = 50;
 
 const DEPTH_MAX = 1000;
-/** A table is too sparse for an array when its highest index is above both. */
+/** An array is too sparse if its highest index exceeds both `SPARSE_SAFE` and this multiple of its item count. */
 const SPARSE_RATIO = 2;
 const SPARSE_SAFE = 10;
 
@@ -166,7 +166,7 @@ function arrayLength(context: LuaContext, state: LuaState): number {
 export function jsonDecode(context: LuaContext, state: LuaState): number {
   if (context.api.lua_gettop(state) !== 1) context.argumentError(state, 1, "expected 1 argument");
   const text = context.checkText(state, 1);
-  // lua-cjson takes a zero byte at the start of a UTF-16 or UTF-32 text for what it is.
+  // lua-cjson treats a NUL in the first two bytes as a sign of UTF-16 or UTF-32.
   if (text.length >= 2 && (text.charCodeAt(0) === 0 || text.charCodeAt(1) === 0)) {
     context.raise(state, "JSON parser does not support UTF-16 or UTF-32");
   }
@@ -175,7 +175,7 @@ export function jsonDecode(context: LuaContext, state: LuaState): number {
   return 1;
 }
 
-/** Numbers that C's `strtod` reads, without leading space: decimal, hexadecimal, or one of the odd ones. */
+/** Matches what C's `strtod` accepts, except leading spaces: decimal and hexadecimal numbers, infinity and NaN. */
 const NUMBER =
   /[+-]?(?:0[xX](?:[0-9a-fA-F]+\.?[0-9a-fA-F]*|\.[0-9a-fA-F]+)(?:[pP][+-]?\d+)?|(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?|inf(?:inity)?|nan(?:\(\w*\))?)/iy;
 
@@ -200,17 +200,17 @@ const ESCAPES: Readonly<Record<string, string>> = {
   t: "\t",
 };
 
-/** lua-cjson's decoder: a token at a time, of which the first that is out of place is the error. */
+/** Decodes JSON token by token, like lua-cjson, and reports the first unexpected token as the error. */
 class JsonDecoder {
   readonly #context: LuaContext;
   readonly #state: LuaState;
   readonly #text: string;
   #at = 0;
   #depth = 0;
-  /** The token read last: its name, or what is wrong with it. */
+  /** The name of the current token, or an error description if it is invalid. */
   #token = "T_END";
   #tokenAt = 0;
-  /** The value of a T_STRING, a T_NUMBER, a T_BOOLEAN. */
+  /** The value of the current token, if it is a T_STRING, T_NUMBER or T_BOOLEAN. */
   #string = "";
   #number = 0;
   #boolean = false;
@@ -218,7 +218,7 @@ class JsonDecoder {
   constructor(context: LuaContext, state: LuaState, text: string) {
     this.#context = context;
     this.#state = state;
-    // The text is a string of C: a zero byte ends it.
+    // As in C, the input ends at the first NUL byte.
     const zero = text.indexOf("\0");
     this.#text = zero < 0 ? text : text.slice(0, zero);
   }
@@ -264,7 +264,10 @@ class JsonDecoder {
     return this.#token;
   }
 
-  /** A token that begins with a sign or a digit is a number, or a bad one; of the rest, only `inf` and `nan` are. */
+  /**
+   * Reads a number, `inf` or `nan`. Other input is an invalid number if it starts with a sign or digit, and
+   * otherwise an invalid token.
+   */
   #readNumber(first: string): void {
     NUMBER.lastIndex = this.#at;
     const match = /[\d+\-in]/i.test(first) ? NUMBER.exec(this.#text) : null;
@@ -277,7 +280,7 @@ class JsonDecoder {
     this.#at += match[0].length;
   }
 
-  /** The string whose quote is ahead, as UTF-8 bytes. */
+  /** Reads a string token as UTF-8 bytes, starting at its opening quote. */
   #readString(): void {
     const text = this.#text;
     const parts: string[] = [];

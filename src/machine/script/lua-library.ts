@@ -44,13 +44,13 @@ export const READ_ONLY_TABLE = "Attempt to modify a readonly table";
 /** Instructions between two calls of the count hook. */
 export const HOOK_INTERVAL = 1000;
 
-/** The cost of raising an error and catching it: it passes through a JavaScript exception. */
+/** The steps charged for a caught error, which is expensive because it uses a JavaScript exception. */
 const CAUGHT_STEPS = 600;
 
 /** `lua_upvalueindex(1)`. */
 const FIRST_UPVALUE = LUA_GLOBALS - 1;
 
-/** All functions by dotted name; those under `internal.` are for the prelude and each other. */
+/** Returns all library functions by qualified name. Only the prelude and the library use `internal.*`. */
 export function libraryFunctions(
   context: LuaContext,
   libraries: ScriptLibraries,
@@ -164,7 +164,7 @@ function redisFunctions(context: LuaContext): [string, LuaFunction][] {
       },
     ],
     [
-      // Effects are replicated through the log whatever a script asks; the arguments are checked.
+      // Only validates its arguments, because a script's effects are always replicated.
       "redis.set_repl",
       (state): number => {
         if (api.lua_gettop(state) !== 1) {
@@ -225,8 +225,8 @@ function callCommand(context: LuaContext, state: LuaState, raising: boolean): nu
 }
 
 /**
- * The error that `redis.error_reply(text)` stands for: a first word is its code, after an optional
- * `-`; a text of one word has none.
+ * Returns the error text for `redis.error_reply(text)`. The first word, without a leading `-`, is the error
+ * code. A single word gets the code `ERR`.
  */
 function errorText(text: string): string {
   const ended = cText(text);
@@ -336,7 +336,7 @@ function baseFunctions(context: LuaContext): [string, LuaFunction][] {
     [
       "collectgarbage",
       (state): number => {
-        // How much memory is in use, and what is collected when, is nothing a script may see.
+        // Scripts must not be able to observe memory usage or garbage collection.
         api.lua_pushnumber(state, 0);
         return 1;
       },
@@ -348,7 +348,7 @@ function baseFunctions(context: LuaContext): [string, LuaFunction][] {
         const status = api.lua_pcall(state, api.lua_gettop(state) - 1, LUA_ALL_RESULTS, 0);
         if (status !== 0) context.charge(CAUGHT_STEPS);
         if (status !== 0 && api.lua_type(state, -1) === LUA_TABLE) {
-          // Redis: of an error of redis.call, the caller gets the text.
+          // As in Redis, pcall returns only the message of an error from redis.call.
           context.getField(state, api.lua_gettop(state), "err");
           if (context.isText(state, -1)) api.lua_replace(state, -2);
         }
@@ -425,11 +425,11 @@ function plainText(context: LuaContext, state: LuaState, index: number): string 
     case LUA_LIGHT_USERDATA:
       return "userdata: (nil)";
   }
-  // An address would tell replicas apart.
+  // Hide the real address, which could differ between replicas.
   return `${TYPE_NAMES[type] ?? "value"}: 0x000000000000`;
 }
 
-/** Compiles `text`; precompiled code is taken for text, as in Redis, and fails to compile. */
+/** Compiles `text`. As in Redis, bytecode is treated as source code and therefore fails to compile. */
 function loadText(context: LuaContext, state: LuaState, text: string, name: string): number {
   const { api } = context;
   context.charge(HOOK_INTERVAL + text.length);
@@ -638,10 +638,10 @@ function tableFunctions(context: LuaContext): [string, LuaFunction][] {
 
 // --- coroutine ------------------------------------------------------------------------------------
 
-/** Each coroutine has a count of instructions of its own, so many short ones would cost nothing. */
+/** Charges for creating coroutines. Each has its own instruction counter, so short ones would otherwise be free. */
 function coroutineFunctions(context: LuaContext): [string, LuaFunction][] {
   const { api } = context;
-  /** Leaves a new coroutine for the function at 1. */
+  /** Pushes a new coroutine for the function at stack index 1. */
   const create = (state: LuaState): void => {
     if (api.lua_type(state, 1) !== LUA_FUNCTION || api.lua_iscfunction(state, 1) !== 0) {
       context.argumentError(state, 1, "Lua function expected");
@@ -651,7 +651,7 @@ function coroutineFunctions(context: LuaContext): [string, LuaFunction][] {
     api.lua_pushvalue(state, 1);
     api.lua_call(state, 1, 1);
   };
-  /** Resumes the coroutine at 1 with the values above it; leaves success and results instead. */
+  /** Resumes the coroutine at stack index 1 with the values above it. Replaces them all with the status and results. */
   const resume = (state: LuaState): void => {
     context.charge(1);
     context.pushOriginal(state, "coroutine.resume");
@@ -710,7 +710,7 @@ function coroutineFunctions(context: LuaContext): [string, LuaFunction][] {
 function internalFunctions(context: LuaContext): [string, LuaFunction][] {
   return [
     [
-      // (stand-in, real)
+      // The arguments are the proxy table and the real table.
       "internal.seal",
       (state): number => {
         context.seal(state, 1, 2);
@@ -733,16 +733,16 @@ function internalFunctions(context: LuaContext): [string, LuaFunction][] {
   ];
 }
 
-/** Where the fields of a `lua_Debug` lie, and its size. */
+/** Field offsets in `lua_Debug`. */
 const DEBUG_WHAT = 12;
 const DEBUG_SOURCE = 16;
 const DEBUG_LINE = 20;
-/** The constant whose block serves as the `lua_Debug`, which is 100 bytes long. */
+/** A string constant that reserves the memory for a `lua_Debug`, which takes 100 bytes. */
 export const DEBUG_RECORD = "lua_Debug".padEnd(104);
 
 /**
- * The error handler of a script: makes a table `{err, source, line}` of what was raised. The place is
- * that of the innermost function that is written in Lua.
+ * The error handler for scripts. Converts the raised value to a table `{err, source, line}`, with the
+ * location of the innermost Lua function.
  */
 function describeError(context: LuaContext, state: LuaState): number {
   const { api } = context;
@@ -771,7 +771,7 @@ function describeError(context: LuaContext, state: LuaState): number {
   return 1;
 }
 
-/** The zero-ended string at `address`, at most 200 bytes of it. */
+/** Reads up to 200 bytes of the NUL-terminated string at `address`. */
 function zeroEnded(context: LuaContext, address: number): string {
   return cText(context.readText(address, 200));
 }

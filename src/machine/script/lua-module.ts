@@ -10,10 +10,10 @@
 /** Address of a `lua_State`. */
 export type LuaState = number;
 
-/** A `lua_CFunction`: arguments on the stack, answers how many results it left there. */
+/** A `lua_CFunction`. It takes its arguments from the stack, and returns the number of results that it has pushed. */
 export type LuaFunction = (state: LuaState) => number;
 
-/** Types of values, as `lua_type` answers them. */
+/** The type codes that `lua_type` returns. */
 export const LUA_NONE = -1;
 export const LUA_NIL = 0;
 export const LUA_BOOLEAN = 1;
@@ -42,15 +42,15 @@ export const LUA_GLOBALS = -10002;
 /** "All results" for `lua_pcall` and `lua_call`. */
 export const LUA_ALL_RESULTS = -1;
 
-/** `lua_pcall` ended well. */
+/** The status of a successful `lua_pcall`. */
 export const LUA_OK = 0;
 /** Memory ran out inside the virtual machine. */
 export const LUA_ERROR_MEMORY = 4;
 
-/** How a guarded piece of work ended; after the latter two only `restore` helps. */
+/** The outcome of {@link LuaInstance.guard}. Unless it is `done`, the instance is unusable until `restore`. */
 export type GuardResult = "done" | "unwound" | "trapped";
 
-/** The part of Lua's C API that the engine uses. Strings are addresses of zero-ended bytes. */
+/** The part of Lua's C API that the engine uses. Strings are passed as addresses of NUL-terminated bytes. */
 export interface LuaApi {
   lua_gettop(state: LuaState): number;
   lua_settop(state: LuaState, index: number): void;
@@ -65,7 +65,7 @@ export interface LuaApi {
   lua_tonumber(state: LuaState, index: number): number;
   lua_iscfunction(state: LuaState, index: number): number;
   lua_toboolean(state: LuaState, index: number): number;
-  /** Address of the string, which a number is turned into in place; 0 if it is neither. */
+  /** Returns the string's address. A number is converted to a string in place. Returns 0 for other types. */
   lua_tolstring(state: LuaState, index: number, lengthAddress: number): number;
   lua_touserdata(state: LuaState, index: number): number;
   lua_topointer(state: LuaState, index: number): number;
@@ -102,7 +102,7 @@ export interface LuaApi {
   luaL_checkany(state: LuaState, index: number): void;
   luaL_checknumber(state: LuaState, index: number): number;
   luaL_checklstring(state: LuaState, index: number, lengthAddress: number): number;
-  /** True when the value has the metamethod; its result is left on the stack then. */
+  /** Calls the metamethod and pushes its result. Returns 0 if the value has no such metamethod. */
   luaL_callmeta(state: LuaState, index: number, nameAddress: number): number;
   luaL_getmetafield(state: LuaState, index: number, nameAddress: number): number;
   luaL_argerror(state: LuaState, index: number, messageAddress: number): never;
@@ -114,14 +114,14 @@ export interface LuaApi {
   free(address: number): void;
 }
 
-/** The engine's part of an instance: functions for scripts and calls for when a bound is near. */
+/** The functions that the engine supplies to an instance: library functions, and callbacks that enforce limits. */
 export interface LuaLibrary {
   readonly functions: readonly LuaFunction[];
-  /** The hook: runs after every so many instructions, and with each call. */
+  /** The debug hook, which runs at a fixed instruction interval and on every function call. */
   readonly hooked: (state: LuaState, recordAddress: number) => void;
-  /** More than {@link allocationBytesMax} were asked for since the counter was last set. */
+  /** Called when the allocation counter exceeds {@link allocationBytesMax}. */
   readonly allocatedTooMuch: () => void;
-  /** The memory is full. */
+  /** Called when the VM runs out of memory. */
   readonly memoryFull: () => void;
   readonly allocationBytesMax: number;
 }
@@ -133,24 +133,24 @@ export interface LuaInstance {
   readonly functionIndexes: readonly number[];
   /** For `lua_sethook`. */
   readonly hookIndex: number;
-  /** For `lua_newstate`: counts into the allocation counter. */
+  /** The allocator for `lua_newstate`. It updates the allocation counter. */
   readonly allocatorIndex: number;
-  /** Memory for passing things in and out, which no image holds and no Lua uses. */
+  /** A buffer for passing data to and from the VM. Lua does not use it, and images do not include it. */
   readonly scratchAddress: number;
   readonly scratchBytes: number;
-  /** Bytes asked for since the counter was last set, frees not counted. */
+  /** Returns the allocation counter: its last set value plus all bytes allocated since. Frees do not lower it. */
   allocatedBytes(): number;
   setAllocatedBytes(bytes: number): void;
   /**
-   * Runs `work`, which uses the API; answers whether it came to its end, was ended by
-   * {@link unwind}, or made WebAssembly trap. What `work` throws otherwise is thrown on.
+   * Runs `work`, which may call the API. Reports whether it completed, was aborted by {@link unwind}, or
+   * caused a WebAssembly trap. Other exceptions propagate.
    */
   guard(work: () => void): GuardResult;
-  /** Ends the work that {@link guard} runs, past every `pcall` of the script. */
+  /** Aborts the work that {@link guard} is running. The script's `pcall` cannot catch this. */
   unwind(): never;
-  /** A copy of all memory that matters; the C stack must be empty. */
+  /** Takes a snapshot of the memory in use. The C stack must be empty. */
   capture(): LuaImage;
-  /** Makes the memory what it was, and the C stack empty. */
+  /** Restores the memory from an image and resets the C stack. */
   restore(image: LuaImage): void;
   /** One character per byte. */
   readText(address: number, length: number): string;
@@ -160,16 +160,16 @@ export interface LuaInstance {
   moveBytes(target: number, source: number, length: number): void;
 }
 
-/** Memory of an instance; opaque but for its size. */
+/** A snapshot of an instance's memory. Only its size is exposed. */
 export interface LuaImage {
   readonly bytes: number;
 }
 
-/** A compiled Lua; makes any number of virtual machines. */
+/** The compiled Lua interpreter, from which any number of VMs can be created. */
 export interface LuaModule {
   /**
-   * @param makeLibrary gets the instance before any Lua runs in it: its memory and its API can be
-   * used, its indexes not yet
+   * Creates a VM. `makeLibrary` receives the instance before any Lua code runs. It may use the memory and the
+   * API, but the function indexes are not available yet.
    */
   instantiate(makeLibrary: (instance: LuaInstance) => LuaLibrary): LuaInstance;
 }

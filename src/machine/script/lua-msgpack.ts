@@ -14,11 +14,11 @@ import {
 } from "./lua-module.ts";
 import { floatBytes, floatOf, integerBytes, integerOf } from "./packed-numbers.ts";
 
-/** The cost of a call, and of each value in it, beside the size of what it is given. */
+/** The fixed steps charged per call and per value, in addition to the charge for the input size. */
 const CALL_STEPS = 50;
 const VALUE_STEPS = 10;
 
-/** A table further inside is packed as nil, which ends those that contain themselves. */
+/** Tables nested more deeply are packed as nil, so that packing a cyclic table terminates. */
 const DEPTH_MAX = 16;
 
 const INT32_MAX = 2 ** 31 - 1;
@@ -96,7 +96,7 @@ function packValue(context: LuaContext, state: LuaState, depth: number, parts: s
 }
 
 function packedNumber(value: number): string {
-  // 2^63 is no integer of 64 bits any more.
+  // 2^63 does not fit in a signed 64-bit integer.
   if (Number.isInteger(value) && value >= -(2 ** 63) && value < 2 ** 63) return integer(value);
   if (Math.fround(value) === value) return `\xca${floatBytes(value, 4)}`;
   return `\xcb${floatBytes(value, 8)}`;
@@ -124,7 +124,10 @@ function textHead(length: number): string {
   return length <= 0xffff ? head("\xda", length, 2) : head("\xdb", length, 4);
 }
 
-/** The code for a table with so many items: of a few, a code of its own; `long` with two bytes of it, or four. */
+/**
+ * Encodes an array or map header. `few` is the type code for up to 15 items, and `long` holds the codes for
+ * 16-bit and 32-bit lengths.
+ */
 function tableHead(few: number, long: readonly [string, string], count: number): string {
   if (count < 16) return String.fromCharCode(few | count);
   return count <= 0xffff ? head(long[0], count, 2) : head(long[1], count, 4);
@@ -155,7 +158,7 @@ function packTable(context: LuaContext, state: LuaState, depth: number, parts: s
   }
 }
 
-/** How many items the table on top has, and whether their keys are 1 to that. */
+/** Counts the items of the table on top of the stack, and checks whether its keys are 1 to N. */
 function looked(
   context: LuaContext,
   state: LuaState,
@@ -179,15 +182,16 @@ function looked(
 // --- unpacking ------------------------------------------------------------------------------------
 
 /**
- * Leaves up to `limit` values of the text at 1, from `offset` on, behind the offset that follows them, -1 at the
- * end; if both are 0, all values and nothing else.
+ * Decodes the string at stack index 1, starting at `offset`. Pushes the next offset (-1 at the end of the
+ * input), followed by up to `limit` values. If `limit` and `offset` are both 0, pushes all values and no
+ * offset.
  */
 function unpack(context: LuaContext, state: LuaState, limit: number, offset: number): number {
   const { api } = context;
   const text = context.checkText(state, 1);
   context.charge(CALL_STEPS + (text.length >> 4));
   if (offset < 0 || limit < 0) {
-    // As it is there, the limit that is named is the length.
+    // Like lua-cmsgpack, report the input length as the limit.
     const asked = `offset of ${offset | 0} and limit of ${text.length}`;
     context.raise(state, `Invalid request to unpack with ${asked}.`);
   }
@@ -211,18 +215,18 @@ function ensureStack(context: LuaContext, state: LuaState, purpose: string): voi
   context.raise(state, `stack overflow (${purpose})`);
 }
 
-/** A table that is being filled, at its place on the stack. */
+/** A partly decoded table on the Lua stack. */
 interface OpenTable {
   readonly isArray: boolean;
-  /** Items that are missing. */
+  /** The number of items that remain to be read. */
   left: number;
   /** The index of the item that comes next, in an array. */
   index: number;
-  /** The key of the item that comes next is on the stack. */
+  /** True if the next item's key is already on the stack. */
   hasKey: boolean;
 }
 
-/** Reads one value after the other. It does not call itself: values may nest as deep as Lua's stack is. */
+/** Decodes values one at a time. It avoids recursion, because only Lua's stack size limits the nesting depth. */
 class Unpacker {
   readonly #context: LuaContext;
   readonly #state: LuaState;
@@ -240,14 +244,14 @@ class Unpacker {
     return this.at >= this.#text.length;
   }
 
-  /** Leaves the next value. */
+  /** Decodes and pushes the next value. */
   value(): void {
     const open: OpenTable[] = [];
     do {
       const opened = this.#begin();
       if (opened === null) this.#put(open.at(-1));
       else open.push(opened);
-      // A full table is a value of the one around it.
+      // Add each completed table to its parent.
       while (open.at(-1)?.left === 0) {
         open.pop();
         this.#put(open.at(-1));
@@ -255,7 +259,7 @@ class Unpacker {
     } while (open.length > 0);
   }
 
-  /** Takes the value on top of the stack as the next key or item of a table, if it is in one. */
+  /** Uses the value on top of the stack as the next key or item of `table`, if there is one. */
   #put(table: OpenTable | undefined): void {
     if (table === undefined) return;
     if (!table.hasKey) {
@@ -275,7 +279,7 @@ class Unpacker {
     table.hasKey = true;
   }
 
-  /** Leaves a value that is no table, or the beginning of one, which it answers. */
+  /** Pushes a scalar and returns null, or pushes an empty table and returns its decoding state. */
   #begin(): OpenTable | null {
     const code = this.#take(1).charCodeAt(0);
     ensureStack(
@@ -292,7 +296,7 @@ class Unpacker {
     return this.#long(code);
   }
 
-  /** A value whose code says how many bytes its length or number has. */
+  /** Decodes a value whose type code does not embed its length or numeric value. */
   #long(code: number): OpenTable | null {
     const { api } = this.#context;
     const state = this.#state;
@@ -312,7 +316,7 @@ class Unpacker {
       case 0xcd:
       case 0xce:
         return this.#number(this.#unsigned(1 << (code - 0xcc)));
-      // Lua's integers have a sign, so that of 64 bits are told as one of these.
+      // Lua's integers are signed, so a uint64 is read as an int64.
       case 0xcf:
         return this.#number(this.#signed(8));
       case 0xd0:

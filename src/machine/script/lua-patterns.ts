@@ -37,7 +37,7 @@ export class PatternMatch {
     this.#pattern = pattern;
   }
 
-  /** The end of the match of the pattern from `patternStart` on that begins at `start`, or -1. */
+  /** Matches the pattern from `patternStart` against the subject at `start`. Returns the end of the match, or -1. */
   matchAt(start: number, patternStart: number): number {
     this.#level = 0;
     this.#depth = 0;
@@ -48,7 +48,7 @@ export class PatternMatch {
     return this.#level;
   }
 
-  /** Leaves capture `index` on the stack; the whole match stands for a first capture that is not there. */
+  /** Pushes capture `index`. If the pattern has no captures, index 0 means the whole match. */
   pushCapture(index: number, start: number, end: number): void {
     if (index >= this.#level) {
       if (index !== 0) this.#context.raise(this.#state, "invalid capture index");
@@ -62,7 +62,7 @@ export class PatternMatch {
     else this.#context.pushText(this.#state, this.#subject.slice(from, from + length));
   }
 
-  /** Leaves all captures, or the whole match if there are none; answers how many. */
+  /** Pushes all captures, or the whole match if there are none and `wholeIfNone` is set. Returns the number pushed. */
   pushCaptures(start: number, end: number, wholeIfNone: boolean): number {
     const count = this.#level === 0 && wholeIfNone ? 1 : this.#level;
     if (this.#context.api.lua_checkstack(this.#state, count + 1) === 0) {
@@ -338,7 +338,7 @@ function isDigit(code: number): boolean {
 
 const SPECIALS = /[$^*+?.([%-]/;
 
-/** `string.find` (`finding`) and `string.match`. */
+/** Implements `string.find` if `finding` is true, and otherwise `string.match`. */
 export function findOrMatch(context: LuaContext, state: LuaState, finding: boolean): number {
   const { api } = context;
   const subject = context.checkText(state, 1);

@@ -9,15 +9,14 @@ cmsgpack._DESCRIPTION = "MessagePack C implementation for Lua"
 `;
 
 /**
- * The Lua text that turns a plain Lua 5.1 into the one scripts see: what Redis lacks goes, its
- * globals and libraries become read-only.
+ * Returns the Lua code that sets up the sandbox. It removes the functions that Redis does not offer, and
+ * makes the globals and libraries read-only.
  *
- * Lua 5.1 has no read-only tables. A protected table is an empty stand-in whose metatable leads to
- * the real one and refuses to be written; `next`, `rawget`, `rawset` and `setmetatable` know
- * stand-ins. A script that gets around it changes only what itself sees: each one starts from the
- * same memory.
+ * Lua 5.1 has no read-only tables, so each is replaced by an empty proxy whose metatable forwards reads and
+ * rejects writes. `next`, `rawget`, `rawset` and `setmetatable` recognise these proxies. A script that
+ * bypasses them affects only itself, because every run starts from a fresh memory image.
  *
- * The chunk gets the internal functions and returns the real table of globals and its stand-in.
+ * The code receives the internal functions, and returns the real globals table and its proxy.
  */
 export function luaPrelude(libraries: ScriptLibraries): string {
   const withPacking = libraries === "with packing";

@@ -7,16 +7,16 @@ import type { LuaContext } from "./lua-context.ts";
 import type { LuaFunction, LuaState } from "./lua-module.ts";
 import { floatBytes, floatOf, integerBytes, integerOf } from "./packed-numbers.ts";
 
-/** The cost of a call, and of each option of its format, beside the size of what it is given. */
+/** The fixed steps charged per call and per format option, in addition to the charge for the input size. */
 const CALL_STEPS = 50;
 const OPTION_STEPS = 10;
 
 const INTEGER_BYTES_MAX = 32;
 const INT_MAX = 2 ** 31 - 1;
-/** After `!` without a number. */
+/** The alignment that `!` selects when no number follows it. */
 const ALIGNMENT = 8;
 
-/** Bytes of the options that always have as many; `b` to `T` are integers, with a sign in lower case. */
+/** The sizes of the fixed-size options in bytes. `b` to `T` are integers; the lower-case ones are signed. */
 const SIZES: Readonly<Record<string, number>> = {
   ...{ b: 1, B: 1, h: 2, H: 2, l: 8, L: 8, T: 8 },
   ...{ f: 4, d: 8, x: 1 },
@@ -33,7 +33,7 @@ export function structFunctions(context: LuaContext): Map<string, LuaFunction> {
   ]);
 }
 
-/** The options of a format one by one, with the order of bytes and the alignment that are in force. */
+/** Iterates over the options of a format string, tracking the current byte order and alignment. */
 class Format {
   readonly #context: LuaContext;
   readonly #state: LuaState;
@@ -41,7 +41,7 @@ class Format {
   #at = 0;
   #alignment = 1;
   #isBigEndian = false;
-  /** The option read last, and its bytes: 0 where these are not fixed. */
+  /** The current option and its size in bytes. The size is 0 if it is not fixed. */
   option = "";
   size = 0;
 
@@ -62,14 +62,14 @@ class Format {
     return true;
   }
 
-  /** Bytes between `position` and an aligned place for the option. */
+  /** Returns the padding needed at `position` to align the current option. */
   padding(position: number): number {
     if (this.size === 0 || this.option === "c") return 0;
     const unit = Math.min(this.size, this.#alignment);
     return (unit - (position & (unit - 1))) & (unit - 1);
   }
 
-  /** Does what an option says that stands for no value. */
+  /** Applies an option that has no value, such as a byte order or an alignment. */
   control(): void {
     switch (this.option) {
       case " ":
@@ -91,7 +91,7 @@ class Format {
     }
   }
 
-  /** Bytes with the highest first in the order of the format, or back. */
+  /** Converts between big-endian order and the format's byte order. */
   inOrder(bytes: string): string {
     if (this.#isBigEndian) return bytes;
     let reversed = "";
@@ -110,7 +110,7 @@ class Format {
     return bytes;
   }
 
-  /** The number that stands next in the format. */
+  /** Reads a number from the format string, or returns `otherwise` if there is none. */
   #number(otherwise: number): number {
     const start = this.#at;
     let value = 0;
@@ -164,7 +164,7 @@ function pack(context: LuaContext, state: LuaState): number {
   return 1;
 }
 
-/** A number as C turns it into 64 bits on x86, where it does not fit as well. */
+/** Converts a number to 64 bits like a C cast on x86, including for out-of-range values. */
 function integerFrom(value: number): bigint {
   if (value >= 2 ** 64) return 0n;
   return value >= -(2 ** 63) ? BigInt(Math.trunc(value)) : -(2n ** 63n);
@@ -224,7 +224,7 @@ function unpack(context: LuaContext, state: LuaState): number {
   return results + 1;
 }
 
-/** An integer, the highest byte first. Of more than 8 bytes the sign is where x86 finds it, as in Redis. */
+/** Decodes a big-endian integer. Above 8 bytes, the sign bit's position wraps modulo 64, as in Redis on x86. */
 function integerIn(bytes: string, isSigned: boolean): number {
   const value = integerOf(bytes);
   if (!isSigned) return Number(value);

@@ -37,13 +37,13 @@ const HOOKED_EVENTS = 1 + 8;
 /** `LUA_HOOKCOUNT`, in the first field of a hook's record. */
 const COUNT_EVENT = 3;
 
-// Values on the stack of an image, from the bottom.
+// The stack indexes of the values that every image contains.
 const GLOBALS = 1;
 const KEYS_NAME = 2;
 const ARGV_NAME = 3;
 const ERROR_HANDLER = 4;
 
-/** The bound of what lives at one time. */
+/** Names the limit on live memory in error messages. */
 const MEMORY = "its memory";
 
 const REDIS_CONSTANTS: readonly (readonly [string, number])[] = [
@@ -58,7 +58,7 @@ const REDIS_CONSTANTS: readonly (readonly [string, number])[] = [
   ["REPL_ALL", 3],
 ];
 
-/** Where a failed compilation says it happened, as in Redis. */
+/** The source name in error messages, as in Redis. */
 const CHUNK_NAME = "@user_script";
 
 /** A compiled script, or why it does not compile: `user_script:1: …`. */
@@ -73,7 +73,10 @@ export interface LuaRun {
   readonly level: number;
 }
 
-/** Where the allocation counter starts, so that it reaches its fixed limit when a tenant's lower one is used up. */
+/**
+ * Returns the initial value of the allocation counter. It is offset so that the counter reaches the fixed
+ * limit when a tenant has used up its lower limit.
+ */
 function withheldBytes(host: ScriptHost | null): number {
   const stepsMax = host?.tenantStepsMax ?? null;
   return stepsMax === null ? 0 : SCRIPT_ALLOCATED_BYTES_MAX - stepsMax * STEP_BYTES;
@@ -85,20 +88,19 @@ export class LuaVm {
   readonly #context: LuaContext;
   readonly #state: LuaState;
   readonly #reader: ReplyReader;
-  /** The memory before any script. */
+  /** The memory image before any script is loaded. */
   readonly #blank: LuaImage;
-  /** Compiled scripts by SHA, the one used last at the end. */
+  /** An LRU cache of compiled scripts by SHA, with the most recently used one last. */
   readonly #images = new Map<string, LuaImage>();
   #imageBytes = 0;
 
-  // Arguments and results of the work being guarded, which is a bound method so that a run makes
-  // no closure.
+  // The arguments and results of `#load` and `#execute`. Passing them in fields avoids a closure per run.
   #source = "";
   #problem: string | null = null;
   #run: LuaRun | null = null;
   #reply: Reply = null;
 
-  /** @param redisVersion what `redis.REDIS_VERSION` says, as in `7.2.4` */
+  /** @param redisVersion the value of `redis.REDIS_VERSION`, such as `7.2.4` */
   constructor(module: LuaModule, redisVersion: string, libraries: ScriptLibraries) {
     let created: LuaContext | null = null;
     let names: readonly string[] = [];
@@ -135,8 +137,8 @@ export class LuaVm {
   }
 
   /**
-   * Compiles a script and keeps the result, at least until the next one. `source` is the script
-   * without a `#!` line, but with that line's end.
+   * Compiles a script and caches it at least until the next compilation. `source` must exclude any `#!` line,
+   * but keep that line's newline.
    */
   compile(sha: string, source: string): Compiled {
     const known = this.#images.get(sha);
@@ -185,12 +187,12 @@ export class LuaVm {
     return ended;
   }
 
-  /** Which bound the script broke. */
+  /** Names the limit that the script has exceeded. */
   #breach(ended: GuardResult): string {
     return ended === "trapped" ? "what the virtual machine can do" : (this.#context.breach ?? "");
   }
 
-  /** Leaves the compiled script on the stack, or says why it does not compile. */
+  /** Compiles `#source` and pushes the function, or stores the compilation error in `#problem`. */
   readonly #load = (): void => {
     const context = this.#context;
     const source = this.#source;
@@ -241,7 +243,7 @@ export class LuaVm {
     this.#api.lua_rawset(this.#state, GLOBALS);
   }
 
-  /** The reply for what the error handler left on top. */
+  /** Converts the error handler's result, on top of the stack, to a reply. */
   #raised(sha: string): Reply {
     const context = this.#context;
     const state = this.#state;
@@ -284,7 +286,7 @@ export class LuaVm {
       if (second !== undefined) this.#libraryTable(first);
       const table = api.lua_gettop(state);
       const field = second ?? first;
-      // The value that stands there already is Lua's own function.
+      // Save the built-in function before replacing it.
       context.getField(state, table, field);
       context.keepOriginal(state, name);
       context.pushFunction(state, name, 0);
@@ -310,7 +312,7 @@ export class LuaVm {
     this.#libraryTable("internal");
     api.lua_pushlightuserdata(state, 0);
     assert(api.lua_pcall(state, 2, 2, 0) === LUA_OK, "the prelude runs");
-    // The stand-in becomes what scripts see as globals; the real table stays for KEYS and ARGV.
+    // Scripts see the read-only proxy as their globals. Keep the real table for setting KEYS and ARGV.
     api.lua_replace(state, LUA_GLOBALS);
     api.lua_replace(state, 1);
     api.lua_settop(state, GLOBALS);
@@ -322,7 +324,7 @@ export class LuaVm {
     context.checkLayout(state);
   }
 
-  /** Leaves the table of a library, which is made if it is not there. */
+  /** Pushes a library's table, creating it if necessary. */
   #libraryTable(name: string): void {
     const top = this.#api.lua_gettop(this.#state);
     this.#context.getField(this.#state, 1, name);

@@ -10,12 +10,12 @@ import { errorReply, isError, type ErrorReply, type Reply } from "../../base/rep
 import { argumentText } from "./number-text.ts";
 import type { DirectCommands, ScriptHost, ScriptRun } from "./port.ts";
 
-/** Answers of {@link NativeProgram} that are not replies. */
+/** A {@link NativeProgram} returns this to fall back to Lua. */
 export const LEAVE_TO_LUA = Symbol("leave to Lua");
 
 export type NativeProgram = (call: NativeCall) => Reply | typeof LEAVE_TO_LUA;
 
-/** More keys than this are left to Lua, which counts its steps. */
+/** A script with more keys runs in Lua, where its steps are counted. */
 export const NATIVE_KEYS_MAX = 256;
 
 /** A run of a recognised script. */
@@ -72,14 +72,14 @@ export class NativeCall {
     return this.#host.call(args);
   }
 
-  /** The reply of a script in which the `at`-th command, from 0, raised an error. */
+  /** Returns the script's reply for an error raised by its command number `at`, counted from 0. */
   raise(error: ErrorReply, at: number): ErrorReply {
     return errorReply(
       `${error.text} script: ${this.#sha}, on @user_script:${this.#lines[at] ?? 0}.`,
     );
   }
 
-  /** The reply of a script that returns what the `at`-th command answered. */
+  /** Returns the script's reply when it passes on the result of its command number `at`. */
   pass(reply: Reply, at: number): Reply {
     if (isError(reply)) return this.raise(reply, at);
     const isNilArray = typeof reply === "object" && reply !== null && "kind" in reply;
@@ -87,31 +87,31 @@ export class NativeCall {
   }
 }
 
-/** The milliseconds that a text in plain digits stands for, or 0 for any other text. */
+/** Parses a duration in milliseconds. Returns 0 unless the text is a plain decimal number in the valid range. */
 function plainMilliseconds(text: string): number {
   if (text.length > 15) return 0;
   let value = 0;
   for (let at = 0; at < text.length; at += 1) {
     const digit = text.charCodeAt(at) - 48;
-    // A leading zero is for Redis to refuse.
+    // Leave a leading zero to the command parser, which rejects it as Redis does.
     if (digit < 0 || digit > 9 || (digit === 0 && at === 0)) return 0;
     value = value * 10 + digit;
   }
   return value < EXPIRE_MS_MAX ? value : 0;
 }
 
-/** The command for a key whose value is `ARGV[1]`. */
+/** The command to run if the key's value equals `ARGV[1]`. */
 export type Action = "del" | "unlink" | "pexpire" | "expire" | "set";
 
-/** Answers of a compare-and-act script. */
+/** The possible replies of a compare-and-act script. */
 export interface Answers {
-  /** `null` for what the command answered. */
+  /** The reply if the value matches. Null passes on the command's own reply. */
   readonly match: number | null;
   readonly mismatch: Reply;
   readonly missing: Reply;
 }
 
-/** `GET KEYS[1]`, and if it is `ARGV[1]`, one command on `KEYS[1]` with `ARGV[2]`. */
+/** Creates a program that runs `action` on `KEYS[1]` if its value equals `ARGV[1]`. `ARGV[2]` is the TTL, if needed. */
 export function compareAnd(action: Action, answers: Answers): NativeProgram {
   const argumentCount = action === "del" || action === "unlink" ? 1 : 2;
   return (call) => {
@@ -149,7 +149,7 @@ function act(
   }
 }
 
-/** redsync's touch: extends the lease of its own lock and takes a free one. */
+/** redsync's touch: extends the lease if the caller holds the lock, or acquires the lock if it is free. */
 export const touchOrSet: NativeProgram = (call) => {
   const [key] = call.keys;
   const [value, time] = call.args;
@@ -162,7 +162,7 @@ export const touchOrSet: NativeProgram = (call) => {
   return reply === null ? 0 : 1;
 };
 
-/** redis-py's extend: adds `ARGV[2]` to the lease, or if `ARGV[3]` says so, begins it anew. */
+/** redis-py's extend: adds `ARGV[2]` to the remaining lease, or replaces the lease, depending on `ARGV[3]`. */
 export const addToLease: NativeProgram = (call) => {
   const [key] = call.keys;
   const [value, time, anew] = call.args;
@@ -193,7 +193,7 @@ export const setAllIfNone: NativeProgram = (call) => {
   return setAll(call, value, time);
 };
 
-/** Redlock's extend: a new lease for all keys if all have the value. */
+/** Redlock's extend: renews the leases of all keys, provided that all have the caller's value. */
 export const setAllIfEqual: NativeProgram = (call) => {
   const { keys, args } = call;
   const [value, time] = args;
@@ -214,7 +214,7 @@ function setAll(call: NativeCall, value: string, time: string): Reply {
   return call.keys.length;
 }
 
-/** Redlock's release: deletes the keys that have the value; whether that succeeds is not looked at. */
+/** Redlock's release: deletes the keys that have the caller's value, ignoring errors from DEL. */
 export const deleteAllEqual: NativeProgram = (call) => {
   const { keys, args } = call;
   const [value] = args;

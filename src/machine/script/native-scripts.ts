@@ -22,12 +22,12 @@ import { normalForm } from "./normal-form.ts";
 /** A recognised script. */
 export interface NativeScript {
   readonly program: NativeProgram;
-  /** The line of each command it calls. */
+  /** The source line of each command call in the script. */
   readonly callLines: readonly number[];
 }
 
 const texts: (readonly [string, NativeProgram])[] = [];
-/** By normal form. Made when the first script comes: it takes 30 ms, and a node has more to do as it starts. */
+/** Programs by normal form. Building the map takes 30 ms, so it is deferred from startup to the first script. */
 const catalogue = new Map<string, NativeProgram>();
 
 /** The native form of a script, or null. */
@@ -69,7 +69,7 @@ for (const [action, command] of commands) {
     `if ${GET} ~= ARGV[1] then return 0 end return ${command}`,
     `if ${GET} ~= ARGV[1] then return 0 else return ${command} end`,
   );
-  // redis-py's Lock and others that answer 1 themselves.
+  // redis-py's Lock, and other scripts that return 1 instead of the command's reply.
   add(
     compareAnd(action, { match: 1, ...zero }),
     ...conditions.flatMap((condition) => [
@@ -95,7 +95,7 @@ for (const [action, command] of commands) {
   );
 }
 
-// rslock's extend: what SET answers is never nil in Lua.
+// rslock's extend. Its nil check always passes, because the reply to SET is never nil in Lua.
 add(
   compareAnd("set", { match: 1, mismatch: 0, missing: 0 }),
   `if ${GET} ~= ARGV[1] then return 0 else if redis.call("set", KEYS[1], ARGV[1], "PX", ARGV[2]) ~= nil then return 1 else return 0 end end`,

@@ -9,18 +9,18 @@
 /** The normal form of a script. */
 export interface NormalForm {
   readonly text: string;
-  /** The line of each `redis.call` and `redis.pcall`, in order: where Lua says it failed. */
+  /** The source line of each `redis.call` and `redis.pcall`, in order, for error messages. */
   readonly callLines: readonly number[];
 }
 
 interface Token {
   readonly kind: "name" | "text" | "other";
   readonly text: string;
-  /** Where the token ends, from 1. */
+  /** The line on which the token ends, counted from 1. */
   readonly line: number;
 }
 
-/** Scripts longer than this are nobody's unlock script. */
+/** Longer scripts are not normalised, because no known unlock script is that long. */
 const SOURCE_BYTES_MAX = 4096;
 
 const KEYWORDS = new Set(
@@ -33,7 +33,7 @@ const KEYWORDS = new Set(
 /** Globals that recognised scripts use; any other name stands for a local variable. */
 const GLOBALS = new Set(["redis", "KEYS", "ARGV", "ipairs", "tonumber"]);
 
-/** Options of SET; Redis does not care for their case. */
+/** The options of SET, which are case-insensitive. */
 const OPTIONS = new Set(["PX", "EX", "NX", "XX"]);
 
 /** The normal form of Lua text, or null if it has none. */
@@ -93,7 +93,7 @@ const LONG_COMMENT = /--\[(=*)\[[\s\S]*?\]\1\]/y;
 const COMMENT = /--[^\r\n]*/y;
 const NAME = /[A-Za-z_][A-Za-z0-9_]*/y;
 const NUMBER = /\d+(?![\w.])/y;
-/** Texts without quotes of either kind, so that a normal form reads only one way. */
+/** Matches only string literals that contain no quotes, so that the normal form is unambiguous. */
 const TEXT = /"[^"'\\\r\n]*"|'[^"'\\\r\n]*'/y;
 const OTHER = /==|~=|<=|>=|\.\.\.|\.\.|[-+*/%^#<>=(){}[\];:,.]/y;
 
@@ -137,7 +137,7 @@ function tokens(source: string): Token[] | null {
   return found;
 }
 
-/** Null where a semicolon could not be left out, and where Lua may allow none. */
+/** Removes semicolons. Returns null if one affects the meaning or might be a syntax error. */
 function withoutSemicolons(all: readonly Token[]): Token[] | null {
   const kept: Token[] = [];
   for (const [at, token] of all.entries()) {
@@ -165,8 +165,8 @@ function beginsStatement({ kind, text }: Token): boolean {
 }
 
 /**
- * Puts `KEYS[n]` and `ARGV[n]` where a leading `local name = KEYS[n]` gave them a name. Null if such a
- * name is used in any way but being read.
+ * Inlines leading aliases of `KEYS[n]` and `ARGV[n]`, such as `local name = KEYS[1]`. Returns null if an
+ * alias is used other than by reading it.
  */
 function withoutAliases(all: readonly Token[]): readonly Token[] | null {
   let at = 0;
@@ -181,7 +181,7 @@ function withoutAliases(all: readonly Token[]): readonly Token[] | null {
       open?.text === "[" &&
       /^\d+$/.test(index?.text ?? "") &&
       close?.text === "]";
-    // The next token must begin a new statement, not go on with this one.
+    // The next token must start a new statement instead of continuing the expression.
     if (!matches || !STATEMENTS.has(all[at + 7]?.text ?? "")) break;
     if (KEYWORDS.has(name.text) || GLOBALS.has(name.text) || aliases.has(name.text)) return null;
     aliases.set(name.text, all.slice(at + 3, at + 7));
@@ -207,10 +207,10 @@ function withoutAliases(all: readonly Token[]): readonly Token[] | null {
 
 const STATEMENTS = new Set(["local", "if", "for", "return", "redis", "while", "repeat", "do"]);
 
-/** Neighbours of a name in `for a, b in` and `local a, b =`, where it would be declared anew. */
+/** The tokens around `b` in `for a, b in` and `local a, b =`, which redeclare the name. */
 const LISTS = new Set([",in", ",="]);
 
-/** `if (…) then` as `if … then`, where the brackets belong to each other. */
+/** Rewrites `if (…) then` as `if … then` when one pair of parentheses encloses the whole condition. */
 function withoutBrackets(all: readonly Token[]): readonly Token[] {
   const dropped = new Set<number>();
   for (const [at, { text, kind }] of all.entries()) {

@@ -1,15 +1,15 @@
 /** Formats Lua numbers in the cases where Redis does not use Lua's default format, `%.14g`. */
 import { assert } from "../../base/assert.ts";
 
-/** Beyond it Redis 7.2 prints a whole number like a fraction: half of the largest 64-bit integer. */
+/** Redis 7.2 formats larger integers as floating-point numbers. This is half of the largest 64-bit integer. */
 const WHOLE_MAX = 2 ** 62;
 
-/** The text of any NaN: its sign differs between processors, so it is not looked at. */
+/** The text for every NaN. The actual sign is ignored, because it differs between CPUs. */
 export const NAN_TEXT = "-nan";
 
 /**
- * A number as an argument of `redis.call`: whole numbers in full, others with as few digits as read
- * back the same (Redis 7.2; 7.0 had `%.17g`).
+ * Formats a number as an argument of `redis.call`, like Redis 7.2: integers in full, and other numbers in the
+ * shortest form that round-trips. Redis 7.0 used `%.17g`.
  */
 export function argumentText(value: number): string {
   if (Number.isSafeInteger(value)) return value === 0 ? "0" : String(value);
@@ -18,8 +18,8 @@ export function argumentText(value: number): string {
 }
 
 /**
- * The fewest digits that read back as `value`, laid out as Redis's `fpconv_dtoa`: in full when the
- * exponent is small, else as in `1.5e-7`.
+ * Returns the shortest text that parses back to `value`. Like Redis's `fpconv_dtoa`, it uses plain decimals
+ * for small exponents, and otherwise scientific notation such as `1.5e-7`.
  */
 export function shortestText(value: number): string {
   if (Number.isNaN(value)) return NAN_TEXT;
@@ -42,10 +42,7 @@ export function shortestText(value: number): string {
   return `${sign}${digits.slice(0, 1)}${fraction}e${exponent < 0 ? "-" : "+"}${size}`;
 }
 
-/**
- * A number as an integer reply: the fraction is cut off; what does not fit into 64 bits becomes the
- * lowest such integer, as C on x86 does it.
- */
+/** Truncates a number for an integer reply. A value outside the 64-bit range becomes -2^63, as in C on x86. */
 export function truncated(value: number): number | bigint {
   const whole = Math.trunc(value);
   if (Number.isSafeInteger(whole)) return whole + 0;

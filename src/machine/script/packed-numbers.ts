@@ -2,7 +2,7 @@
 
 const view = new DataView(new ArrayBuffer(8));
 
-/** A NaN as x86 makes it: its sign differs between processors, so that of the value is not looked at. */
+/** Every NaN is encoded as the x86 default NaN, because the actual sign differs between CPUs. */
 const NAN_BYTES = { 4: "\xff\xc0\0\0", 8: "\xff\xf8\0\0\0\0\0\0" } as const;
 
 function viewText(size: number): string {
@@ -15,7 +15,7 @@ function intoView(bytes: string): void {
   for (let at = 0; at < bytes.length; at += 1) view.setUint8(at, bytes.charCodeAt(at));
 }
 
-/** The low 64 bits of `value` in `size` bytes: the low ones, or all with zeros in front. */
+/** Encodes the low 64 bits of `value` in `size` bytes, dropping high bytes or padding with leading zeros. */
 export function integerBytes(value: bigint, size: number): string {
   view.setBigUint64(0, BigInt.asUintN(64, value));
   return viewText(8)
@@ -23,13 +23,13 @@ export function integerBytes(value: bigint, size: number): string {
     .padStart(size, "\0");
 }
 
-/** The number that {@link integerBytes} has written, without a sign; of more than 8 bytes, the last 8. */
+/** Decodes the output of {@link integerBytes} as an unsigned integer. Only the last 8 bytes are used. */
 export function integerOf(bytes: string): bigint {
   intoView(bytes.slice(-8).padStart(8, "\0"));
   return view.getBigUint64(0);
 }
 
-/** A number in IEEE 754; in 4 bytes, the nearest there is. */
+/** Encodes a number in IEEE 754 format. A size of 4 rounds it to single precision. */
 export function floatBytes(value: number, size: 4 | 8): string {
   if (Number.isNaN(value)) return NAN_BYTES[size];
   if (size === 4) view.setFloat32(0, value);
@@ -37,7 +37,7 @@ export function floatBytes(value: number, size: 4 | 8): string {
   return viewText(size);
 }
 
-/** The number that {@link floatBytes} has written. */
+/** The inverse of {@link floatBytes}. */
 export function floatOf(bytes: string): number {
   intoView(bytes);
   return bytes.length === 4 ? view.getFloat32(0) : view.getFloat64(0);

@@ -8,12 +8,12 @@ import {
 } from "../error-replies.ts";
 
 export interface Shebang {
-  /** The script from the end of its first line on, so that lines keep their numbers. */
+  /** The script without its `#!` line. The newline is kept to preserve line numbers. */
   readonly source: string;
   readonly noWrites: boolean;
 }
 
-/** The others concern memory, replicas and clusters of Redis and change nothing here. */
+/** Only `no-writes` has an effect. The other flags concern Redis's memory limit, replicas and cluster mode. */
 const FLAGS = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 
 /** Splits off the `#!` line of a script, if it has one. */
