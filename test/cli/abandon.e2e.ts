@@ -3,11 +3,16 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { groupOfKey } from "../../src/base/hash-slot.ts";
 import { textOf } from "../support/moves.ts";
-import { Paxlock, paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
+import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
+import {
+  paxlockCommand,
+  runPaxlock,
+  withPaxlock,
+  type Paxlock,
+} from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
-import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { answerOnTerminal, startOnTerminal } from "../support/terminal.ts";
 import { until } from "../support/until.ts";
 
@@ -23,13 +28,8 @@ function at({ port }: Paxlock): string[] {
 }
 
 /** Nodes 4 to 6 host group 1, which has all hash slots and a lock with a lease of five minutes. */
-async function startCluster(scratch: string, nodes: Paxlock[]): Promise<Paxlock> {
-  const peers = await Promise.all(IDS.map(async (id) => `${id}=127.0.0.1:${await freePort()}`));
-  for (const id of IDS) {
-    const args = ["--node-id", String(id), "--peers", peers.join(), "--groups", "2"];
-    nodes.push(await Paxlock.start({ args, directory: join(scratch, `${id}`) }, scratch));
-  }
-  const first = nodes[0] as Paxlock;
+async function placeGroups(cluster: PaxlockCluster): Promise<Paxlock> {
+  const first = cluster.node(1);
   for (const line of [
     "PAXOS.REPLICAS 3",
     "PAXOS.BALANCE OFF",
@@ -39,7 +39,7 @@ async function startCluster(scratch: string, nodes: Paxlock[]): Promise<Paxlock>
     await until(line, async () => (await call(first, line)) === "OK");
   }
   await until("group 1 has left nodes 1 to 3", async () => {
-    const infos = await Promise.all(nodes.slice(0, 3).map((node) => call(node, "INFO paxlock")));
+    const infos = await Promise.all([1, 2, 3].map((id) => call(cluster.node(id), "INFO paxlock")));
     return infos.every((info) => /hosted_groups:1\b/.test(info));
   });
   return first;
@@ -75,64 +75,59 @@ suite(
     });
 
     test("a lost group is left out of a backup, and is abandoned only after its plan is confirmed", async () => {
-      await withTemporaryDirectory(async (scratch) => {
-        const nodes: Paxlock[] = [];
-        try {
-          const first = await startCluster(scratch, nodes);
-          const abandon = (line: string): string[] => [
-            "abandon",
-            "1",
-            ...line.split(" "),
-            ...at(first),
-          ];
-          assert.match(
-            (await runPaxlock(abandon("--hold 5m --yes"))).stderr,
-            "group 1 has a leader",
-          );
-          const token = BigInt(await call(first, `LOCK.TOKEN ${LOST}`));
-          for (const node of nodes.slice(4)) await node.kill();
+      await withPaxlockCluster({ nodes: 6, args: ["--groups", "2"] }, async (cluster, scratch) => {
+        const first = await placeGroups(cluster);
+        const nodes = IDS.map((id) => cluster.node(id));
+        const abandon = (line: string): string[] => [
+          "abandon",
+          "1",
+          ...line.split(" "),
+          ...at(first),
+        ];
+        assert.match((await runPaxlock(abandon("--hold 5m --yes"))).stderr, "group 1 has a leader");
+        const token = BigInt(await call(first, `LOCK.TOKEN ${LOST}`));
+        for (const node of nodes.slice(4)) await node.kill();
 
-          const dryRun = await until("the group is lost", async () => {
-            const result = await runPaxlock(abandon("--hold 5m --dry-run"));
-            return result.code === 0 ? result : null;
-          });
-          assert.match(
-            dryRun.stderr,
-            /Hosts: +4, 5 \(lost\), 6 \(lost\)\n.*replica on node 4.*closed for 5m.*Could not confirm/s,
-          );
-          const short = await runPaxlock(abandon("--hold 1s --yes"));
-          assert.is(short.code, 1);
-          assert.match(short.stderr, "use --hold 5m or more, or add --force-hold");
-          assert.match(
-            await answerOnTerminal(abandon("--hold 5m"), "n"),
-            /Plan:.*nothing was changed/s,
-          );
+        const dryRun = await until("the group is lost", async () => {
+          const result = await runPaxlock(abandon("--hold 5m --dry-run"));
+          return result.code === 0 ? result : null;
+        });
+        assert.match(
+          dryRun.stderr,
+          /Hosts: +4, 5 \(lost\), 6 \(lost\)\n.*replica on node 4.*closed for 5m.*Could not confirm/s,
+        );
+        const short = await runPaxlock(abandon("--hold 1s --yes"));
+        assert.is(short.code, 1);
+        assert.match(short.stderr, "use --hold 5m or more, or add --force-hold");
+        assert.match(
+          await answerOnTerminal(abandon("--hold 5m"), "n"),
+          /Plan:.*nothing was changed/s,
+        );
 
-          const file = join(scratch, "backup");
-          const lacks = "it lacks group 1 and the keys of 8,192 hash slots";
-          const backup = await runPaxlock(["backup", "--partial", file, ...at(first)]);
-          assert.is(backup.code, 0, backup.stderr);
-          assert.match(backup.stderr, lacks);
-          assert.match((await runPaxlock(["backup", "--verify", file])).stdout, lacks);
-          assert.not.match(await call(first, "INFO persistence"), /last_backup_time:[1-9]/);
+        const file = join(scratch, "backup");
+        const lacks = "it lacks group 1 and the keys of 8,192 hash slots";
+        const backup = await runPaxlock(["backup", "--partial", file, ...at(first)]);
+        assert.is(backup.code, 0, backup.stderr);
+        assert.match(backup.stderr, lacks);
+        assert.match((await runPaxlock(["backup", "--verify", file])).stdout, lacks);
+        assert.not.match(await call(first, "INFO persistence"), /last_backup_time:[1-9]/);
 
-          const done = await runPaxlock(abandon("--hold 1s --force-hold --yes"));
-          assert.is(done.code, 0, done.stderr);
-          assert.match(done.stdout, /Group 1 is abandoned\..*paxlock member remove 5 6\n$/s);
-          await until("the hold ends", async () => (await call(first, `GET ${LOST}`)) === "owner");
-          const abandoned = BigInt(await call(first, `LOCK.TOKEN ${LOST}`));
-          assert.ok(abandoned > token);
-          assert.match(
-            await answerOnTerminal(abandon("--hold 5m"), "y"),
-            /lengthen the hold.*stay closed/s,
-          );
-          assert.match(await call(first, `GET ${LOST}`), "TRYAGAIN");
-          assert.is(await call(first, `GET ${LIVE}`), "kept");
+        const done = await runPaxlock(abandon("--hold 1s --force-hold --yes"));
+        assert.is(done.code, 0, done.stderr);
+        assert.match(done.stdout, /Group 1 is abandoned\..*paxlock member remove 5 6\n$/s);
+        await until("the hold ends", async () => (await call(first, `GET ${LOST}`)) === "owner");
+        const abandoned = BigInt(await call(first, `LOCK.TOKEN ${LOST}`));
+        assert.ok(abandoned > token);
+        assert.match(
+          await answerOnTerminal(abandon("--hold 5m"), "y"),
+          /lengthen the hold.*stay closed/s,
+        );
+        assert.match(await call(first, `GET ${LOST}`), "TRYAGAIN");
+        assert.is(await call(first, `GET ${LIVE}`), "kept");
 
-          for (const node of nodes) await node.kill();
-          const args = ["--bootstrap", "restore", "--cluster-id", "second"];
-          const second = await Paxlock.start({ args, directory: join(scratch, "second") }, scratch);
-          nodes.push(second);
+        for (const node of nodes) await node.kill();
+        const args = ["--bootstrap", "restore", "--cluster-id", "second"];
+        await withPaxlock({ args }, async (second) => {
           const restore = await runPaxlock([
             "restore",
             file,
@@ -149,9 +144,7 @@ suite(
           );
           assert.ok(BigInt(await call(second, `LOCK.TOKEN ${LOST}`)) > abandoned);
           assert.is(await call(second, `GET ${LIVE}`), "kept");
-        } finally {
-          await Promise.all(nodes.map((node) => node.kill()));
-        }
+        });
       });
     });
   },

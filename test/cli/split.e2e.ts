@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { taken, textOf } from "../support/moves.ts";
-import { Paxlock, runPaxlock } from "../support/paxlock-process.ts";
-import { freePort } from "../support/ports.ts";
+import { withUnstartedCluster } from "../support/paxlock-cluster.ts";
+import { runPaxlock } from "../support/paxlock-process.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -20,28 +20,19 @@ suite(
     test("a split shows its plan first, redirects each client to its kind of port, and asks for a backup", async () => {
       await withTemporaryDirectory(async (scratch) => {
         const tls = await (await Authority.create(scratch, "ours")).sign("node");
-        const places = await Promise.all(
-          IDS.map(async (id) => ({ id, peer: await freePort(), tls: await freePort() })),
-        );
-        const peers = places.map(({ id, peer }) => `${id}=127.0.0.1:${peer}`).join();
-        const nodes: Paxlock[] = [];
-        const portOf = (id: number): number => nodes[id - 1]?.port ?? 0;
-        const tlsPortOf = (id: number): number => places[id - 1]?.tls ?? 0;
-        const at = (id: number): string[] => ["--port", String(portOf(id))];
-        const reply = async (options: Parameters<typeof RespClient.connect>[0], line: string) => {
-          const client = await RespClient.connect(options);
-          return textOf(await client.call(...line.split(" ")).finally(() => client.close()));
-        };
-        try {
-          for (const { id } of places) {
-            const args = [
-              ...["--node-id", String(id), "--peers", peers, "--replicas", "3"],
-              ...["--balance-interval", "500", "--tls-port", String(tlsPortOf(id))],
-              ...["--tls-cert-file", tls.cert, "--tls-key-file", tls.key],
-              ...["--tls-ca-cert-file", tls.ca],
-            ];
-            nodes.push(await Paxlock.start({ args, directory: join(scratch, `${id}`) }, scratch));
-          }
+        const args = [
+          ...["--replicas", "3", "--balance-interval", "500"],
+          ...["--tls-cert-file", tls.cert, "--tls-key-file", tls.key, "--tls-ca-cert-file", tls.ca],
+        ];
+        await withUnstartedCluster({ nodes: 6, doors: ["tls"], args }, async (cluster) => {
+          await cluster.start(IDS);
+          const portOf = (id: number): number => cluster.clientPort(id);
+          const tlsPortOf = (id: number): number => cluster.doorPort(id, "tls");
+          const at = (id: number): string[] => ["--port", String(portOf(id))];
+          const reply = async (options: Parameters<typeof RespClient.connect>[0], line: string) => {
+            const client = await RespClient.connect(options);
+            return textOf(await client.call(...line.split(" ")).finally(() => client.close()));
+          };
           const first = { port: portOf(1) };
           await until(
             "the tenant exists",
@@ -98,9 +89,7 @@ suite(
             await runPaxlock(["backup", join(scratch, "new.backup"), ...at(4)]);
             return (await warns(4)) ? null : true;
           });
-        } finally {
-          for (const node of nodes) await node.destroy();
-        }
+        });
       });
     });
   },

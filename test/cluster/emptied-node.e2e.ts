@@ -12,15 +12,6 @@ import { until } from "../transport/support.ts";
 
 const LIMIT_MS = 30_000;
 
-/** The command line of an initial member, with the default `--bootstrap-wait`. */
-function serveArgs(cluster: PaxlockCluster, id: number, initial: readonly number[]): string[] {
-  const peers = initial.map((each) => `${each}=${cluster.peerAddress(each)}`).join(",");
-  return [
-    ...["serve", "--node-id", String(id), "--port", String(cluster.clientPort(id))],
-    ...["--dir", cluster.directory(id), "--peers", peers],
-  ];
-}
-
 async function loseDisk(cluster: PaxlockCluster, id: number): Promise<void> {
   await cluster.node(id).kill();
   rmSync(cluster.directory(id), { recursive: true });
@@ -46,7 +37,7 @@ suite(
         const client = await cluster.node(3).client();
         assert.is(await client.call("SET", "order", "alice", "NX"), "OK");
         await loseDisk(cluster, 1);
-        const args = serveArgs(cluster, 1, [1]);
+        const args = cluster.serveArgs(1, [1]);
 
         // A first start that is killed during its wait must not count as a completed one.
         for (const id of [2, 3]) cluster.node(id).signal("SIGSTOP");
@@ -82,7 +73,7 @@ suite(
         // Alone, the node has not bootstrapped, so its files do not get it past the option.
         await cluster.node(1).restart();
         await cluster.node(1).stop();
-        const forbidden = await runPaxlock([...serveArgs(cluster, 1, [1, 2, 3]), "--bootstrap=no"]);
+        const forbidden = await runPaxlock([...cluster.serveArgs(1, [1, 2, 3]), "--bootstrap=no"]);
         assert.is(forbidden.code, 1);
         assert.match(forbidden.stderr, "--bootstrap no forbids");
 

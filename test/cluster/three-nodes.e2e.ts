@@ -5,64 +5,24 @@
 // runner: smoke
 import * as assert from "uvu/assert";
 import { measured } from "../support/bystander.ts";
-import { Paxlock } from "../support/paxlock-process.ts";
-import { freePortRange } from "../support/ports.ts";
+import { withUnstartedCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { encodeCommand } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
-import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 
 /** Between two tries. */
 const RETRY_MS = 50;
 
 const GROUPS = 4;
 
-class Cluster {
-  readonly nodes: Paxlock[];
-
-  constructor(nodes: Paxlock[]) {
-    this.nodes = nodes;
-  }
-
-  node(id: number): Paxlock {
-    const node = this.nodes[id - 1];
-    if (node === undefined) throw new Error(`there is no node ${id}`);
-    return node;
-  }
-
-  client(id: number): Promise<RespClient> {
-    return this.node(id).client();
-  }
-}
-
-async function withCluster(body: (cluster: Cluster) => Promise<void>): Promise<void> {
-  await withTemporaryDirectory(async (scratch) => {
-    const first = await freePortRange(3, 100);
-    const peers = [1, 2, 3].map((id) => `${id}=127.0.0.1:${first + 99 + id}`).join(",");
-    const started = await Promise.allSettled(
-      [1, 2, 3].map((id) =>
-        Paxlock.start(
-          {
-            port: first + id - 1,
-            directory: `${scratch}/node-${id}`,
-            args: ["--node-id", String(id), "--peers", peers, "--groups", String(GROUPS)],
-          },
-          scratch,
-        ),
-      ),
-    );
-    const nodes = started.flatMap((outcome) =>
-      outcome.status === "fulfilled" ? [outcome.value] : [],
-    );
-    try {
-      const failed = started.find((outcome) => outcome.status === "rejected");
-      if (failed !== undefined) throw failed.reason;
-      await body(new Cluster(nodes));
-      for (const node of nodes) await node.stop();
-    } finally {
-      for (const node of nodes) await node.destroy();
-    }
+/** Requests may arrive before the first election. Every node must then stop cleanly. */
+async function withCluster(body: (cluster: PaxlockCluster) => Promise<void>): Promise<void> {
+  await withUnstartedCluster({ args: ["--groups", String(GROUPS)] }, async (cluster) => {
+    await cluster.start([1, 2, 3]);
+    await body(cluster);
+    for (const id of cluster.ids) await cluster.node(id).stop();
   });
 }
 
@@ -82,14 +42,16 @@ async function insist(client: RespClient, ...args: readonly string[]): Promise<u
 
 /** A node that leads at least one group, once every group is led. */
 async function someLeader(client: RespClient): Promise<number> {
-  const endMs = performance.now() + LIMIT_MS;
-  for (;;) {
-    const info = String(await client.call("INFO", "paxlock"));
-    const leader = Number(/group3:leader=(\d+)/.exec(info)?.[1] ?? 0);
-    if (leader !== 0 && info.includes("groups_without_leader:0")) return leader;
-    if (performance.now() > endMs) throw new Error(`some group is not led: ${info}`);
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-  }
+  let info = "";
+  return until(
+    () => `every group has a leader: ${info}`,
+    async () => {
+      info = String(await client.call("INFO", "paxlock"));
+      const leader = Number(/group3:leader=(\d+)/.exec(info)?.[1] ?? 0);
+      return leader !== 0 && info.includes("groups_without_leader:0") && leader;
+    },
+    LIMIT_MS,
+  );
 }
 
 suite(
@@ -98,7 +60,7 @@ suite(
     test("what one node locked, every node sees at once", async () => {
       await withCluster(async (cluster) => {
         const clients = [];
-        for (const id of [1, 2, 3]) clients.push(await cluster.client(id));
+        for (const id of [1, 2, 3]) clients.push(await cluster.node(id).client());
         const [one, two, three] = clients;
         if (one === undefined || two === undefined || three === undefined) throw new Error("three");
 
@@ -116,7 +78,7 @@ suite(
 
     test("a pipeline through one node keeps its order over groups led elsewhere", async () => {
       await withCluster(async (cluster) => {
-        const client = await cluster.client(2);
+        const client = await cluster.node(2).client();
         await insist(client, "PING");
         const commands: string[][] = [];
         for (let index = 0; index < 200; index += 1) {
@@ -135,8 +97,8 @@ suite(
 
     test("scripts that one node loads run through every other", async () => {
       await withCluster(async (cluster) => {
-        const one = await cluster.client(1);
-        const two = await cluster.client(2);
+        const one = await cluster.node(1).client();
+        const two = await cluster.node(2).client();
         const sha = String(
           await insist(one, "SCRIPT", "LOAD", "return redis.call('GET', KEYS[1])"),
         );
@@ -148,7 +110,7 @@ suite(
 
     test("SCRIPT EXISTS tells at once what another node has loaded, evaluated or flushed", async () => {
       await withCluster(async (cluster) => {
-        const [one, two] = [await cluster.client(1), await cluster.client(2)];
+        const [one, two] = [await cluster.node(1).client(), await cluster.node(2).client()];
         for (let round = 0; round < 50; round += 1) {
           const body = `return ${round}`;
           const sha = String(await insist(one, "SCRIPT", "LOAD", body));
@@ -163,11 +125,11 @@ suite(
 
     test("kill -9 of the leader: its locks stay, another leads, and the dead one comes back", async () => {
       await withCluster(async (cluster) => {
-        const one = await cluster.client(1);
+        const one = await cluster.node(1).client();
         assert.is(await insist(one, "SET", "lock", "me", "NX", "PX", "60000"), "OK");
         const leader = await someLeader(one);
         const others = [1, 2, 3].filter((id) => id !== leader);
-        const client = await cluster.client(others[0] ?? 0);
+        const client = await cluster.node(others[0] ?? 0).client();
 
         await cluster.node(leader).kill("SIGKILL");
         const left = others.map((id) => cluster.node(id).pid);
@@ -182,7 +144,7 @@ suite(
         assert.ok(ownMs < 5_000, `no group may be away for long: ${Math.round(ownMs)} ms`);
 
         await cluster.node(leader).restart();
-        const back = await cluster.client(leader);
+        const back = await cluster.node(leader).client();
         assert.is(await insist(back, "GET", "lock"), "me");
         assert.is(await insist(back, "GET", "after39"), "me");
       });
@@ -190,11 +152,11 @@ suite(
 
     test("without a majority nothing is acknowledged, and what was stays", async () => {
       await withCluster(async (cluster) => {
-        const one = await cluster.client(1);
+        const one = await cluster.node(1).client();
         assert.is(await insist(one, "SET", "lock", "me", "PX", "60000"), "OK");
         await cluster.node(2).kill("SIGKILL");
         await cluster.node(3).kill("SIGKILL");
-        const patient = await cluster.client(1);
+        const patient = await cluster.node(1).client();
 
         await patient.send(encodeCommand(["SET", "lock", "you", "PX", "60000"]));
         await new Promise((resolve) => setTimeout(resolve, 1_500));
@@ -204,7 +166,7 @@ suite(
 
         await cluster.node(2).restart();
         await cluster.node(3).restart();
-        const two = await cluster.client(2);
+        const two = await cluster.node(2).client();
         const found = await insist(two, "GET", "lock");
         // What was unknown may have happened; what was refused may not.
         const possible = reply.message.startsWith("UNKNOWN") ? ["me", "you"] : ["me"];

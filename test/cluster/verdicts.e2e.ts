@@ -13,11 +13,7 @@ const LIMIT_MS = 60_000;
 
 /** Runs a stopped node of a cluster of three until it exits. */
 function run(cluster: PaxlockCluster, id: number): ReturnType<typeof runPaxlock> {
-  const peers = [1, 2, 3].map((each) => `${each}=${cluster.peerAddress(each)}`).join(",");
-  return runPaxlock([
-    ...["serve", "--node-id", String(id), "--port", String(cluster.clientPort(id))],
-    ...["--dir", cluster.directory(id), "--peers", peers],
-  ]);
+  return runPaxlock(cluster.serveArgs(id, [1, 2, 3]));
 }
 
 /** With all of its peers stopped, only the stored verdict can stop the node. */

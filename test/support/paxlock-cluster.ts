@@ -30,7 +30,7 @@ export interface ClusterOptions {
   readonly parent?: string | undefined;
 }
 
-type Door = "redlock" | "sentinel" | "cluster" | "http";
+type Door = "redlock" | "sentinel" | "cluster" | "http" | "tls";
 
 /** A probe connects to every node, so it runs less often than usual. */
 const until = untilWith({ everyMs: 50 });
@@ -40,10 +40,20 @@ export async function withPaxlockCluster<T>(
   options: ClusterOptions,
   body: (cluster: PaxlockCluster, scratch: string) => Promise<T>,
 ): Promise<T> {
+  return withUnstartedCluster(options, async (cluster, scratch) => {
+    await cluster.startAll();
+    return body(cluster, scratch);
+  });
+}
+
+/** Like {@link withPaxlockCluster}, but `body` starts the nodes. */
+export async function withUnstartedCluster<T>(
+  options: ClusterOptions,
+  body: (cluster: PaxlockCluster, scratch: string) => Promise<T>,
+): Promise<T> {
   return withTemporaryDirectory(async (scratch) => {
     const cluster = await PaxlockCluster.prepare(options, scratch);
     try {
-      await cluster.startAll();
       return await body(cluster, scratch);
     } finally {
       await cluster.destroy();
@@ -106,11 +116,31 @@ export class PaxlockCluster {
     return join(this.#scratch, `node-${id}`);
   }
 
+  /** The value of `--peers` for these nodes. */
+  peers(ids: readonly number[] = [...this.#ports.keys()]): string {
+    return ids.map((id) => `${id}=${this.peerAddress(id)}`).join(",");
+  }
+
+  /** The command line of an initial member, with the default `--bootstrap-wait` and no other options. */
+  serveArgs(id: number, initial: readonly number[]): string[] {
+    return [
+      ...["serve", "--node-id", String(id), "--port", String(this.clientPort(id))],
+      ...["--dir", this.directory(id), "--peers", this.peers(initial)],
+    ];
+  }
+
+  /** Starts initial members, without waiting for an election. */
+  async start(ids: readonly number[]): Promise<void> {
+    const starts = ids.map(async (id) => this.#start(id, ["--peers", this.peers()]));
+    // If one start fails, the others must finish first, so that `destroy` finds their processes.
+    await Promise.allSettled(starts);
+    await Promise.all(starts);
+  }
+
   /** Starts all nodes at once and waits until every group is led, and Redlock ports are open. */
   async startAll(): Promise<void> {
     const ids = [...this.#ports.keys()];
-    const peers = ids.map((id) => `${id}=${this.peerAddress(id)}`).join(",");
-    await Promise.all(ids.map(async (id) => this.#start(id, ["--peers", peers])));
+    await this.start(ids);
     await this.untilWell();
     if (!this.#options.doors?.includes("redlock")) return;
     for (const id of ids) await this.#untilRedlockOpens(id);
@@ -119,8 +149,7 @@ export class PaxlockCluster {
   /** Starts an empty node that waits to be added, knowing the given nodes. */
   async startJoining(id: number, known: readonly number[]): Promise<Paxlock> {
     await this.#choosePorts(id);
-    const peers = [...known, id].map((each) => `${each}=${this.peerAddress(each)}`).join(",");
-    return this.#start(id, ["--peers", peers, "--join", "yes"]);
+    return this.#start(id, ["--peers", this.peers([...known, id]), "--join", "yes"]);
   }
 
   /** What a node says, or null while it does not answer. */

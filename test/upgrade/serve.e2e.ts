@@ -1,5 +1,5 @@
 /**
- * The product on data folders of earlier releases, see `old-folders.test.ts`: locks are held as they were, tokens
+ * The product on data folders of earlier releases, see `old-folders.e2e.ts`: locks are held as they were, tokens
  * go on, and a cluster does what is new once all of its nodes know it.
  */
 import { execFileSync } from "node:child_process";
@@ -8,7 +8,6 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import * as assert from "uvu/assert";
-import { present } from "../../src/base/assert.ts";
 import type { MapReply } from "../../src/base/reply.ts";
 import {
   decodeFolderMeta,
@@ -18,7 +17,8 @@ import {
 } from "../../src/storage/format.ts";
 import { readLmdb } from "../../src/storage/lmdb-reader.ts";
 import { textOf } from "../support/moves.ts";
-import { Paxlock, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
+import { withUnstartedCluster } from "../support/paxlock-cluster.ts";
+import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
@@ -191,34 +191,24 @@ suite(
     }
 
     test("a cluster keeps the locks of an older release, and has new commands once all of its nodes run", async () => {
-      await withTemporaryDirectory(async (scratch) => {
-        const ids = [1, 2, 3];
-        const addresses = await Promise.all(
-          ids.map(async (id) => `${id}=127.0.0.1:${await freePort()}`),
-        );
-        const peers = addresses.join(",");
-        const nodes: Paxlock[] = [];
-        const start = async (id: number): Promise<void> => {
-          const directory = join(scratch, `node-${id}`);
-          unpack("member-killed", scratch, directory);
-          becomeNode(directory, id, peers);
-          const args = ["--node-id", String(id), "--cluster-id", "upgrade", "--peers", peers];
-          nodes.push(await Paxlock.start({ args, directory }, scratch));
-        };
-        try {
-          await Promise.all([start(1), start(2)]);
-          const client = await present(nodes[0], "two nodes run").client();
+      await withUnstartedCluster(
+        { args: ["--cluster-id", "upgrade"] },
+        async (cluster, scratch) => {
+          for (const id of [1, 2, 3]) {
+            unpack("member-killed", scratch, cluster.directory(id));
+            becomeNode(cluster.directory(id), id, cluster.peers());
+          }
+          await cluster.start([1, 2]);
+          const client = await cluster.node(1).client();
           await untilReply(client, DRAW, /Unknown Redis command/);
           assert.equal(await foundHolders(client), expectedHolders("member-killed"));
 
-          await start(3);
+          await cluster.start([3]);
 
           await untilReply(client, DRAW, /^null$/);
           assert.equal(await foundHolders(client), expectedHolders("member-killed"));
-        } finally {
-          for (const node of nodes) await node.destroy();
-        }
-      });
+        },
+      );
     });
   },
   { timeoutMs: 120_000 },
