@@ -541,8 +541,7 @@ suite(
           const file = join(directory, "written");
           const times = ["--ttl", "3s", "--kill-after", "500ms"];
           const child = startExec(cluster, ...times, "a", "--", ...stubborn(file));
-          await child.until(() => cluster.owner("a") !== null);
-          await sleep(300);
+          await child.until(() => existsSync(file));
           cluster.fate = () => "silent";
           const endsMs = performance.timeOrigin + cluster.endsMs("a");
           const exit = await child.waitForExit(10_000);

@@ -23,6 +23,7 @@ import {
   type LockState,
 } from "../../src/client/index.ts";
 import { NODE_PLATFORM, type Platform } from "../../src/client/platform.ts";
+import { measured } from "../support/bystander.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -192,11 +193,11 @@ suite(
         stop.abort(new Error("enough"));
         assert.is(((await given) as Error).message, "enough");
         await until("one waits", async () => (await other.queue("a")).length === 1);
-        const startMs = performance.now();
-        await held.release();
-        await next;
-
-        assert.ok(performance.now() - startMs < 500);
+        const { ownMs } = await measured([], async () => {
+          await held.release();
+          await next;
+        });
+        assert.ok(ownMs < 500, `${ownMs} ms`);
       });
     });
 
@@ -248,9 +249,11 @@ suite(
           assert.is(await outer.release(), true);
           await (await other.acquire("a", { waitMs: 5_000 })).release();
         }
-        const short = { ...terms, renew: false, ttlMs: 300 };
-        const work = client.withLock("a", short, async () => {
-          await client.withLock("a", terms, async () => sleep(500));
+        const short = { ...terms, renew: false, ttlMs: 1_500 };
+        const work = client.withLock("a", short, async (_, signal) => {
+          await client.withLock("a", terms, async () =>
+            until("the outer lease ends", () => signal.aborted),
+          );
         });
         assert.instance(await rejection(work), LockLostError);
         await other.acquire("a");
@@ -367,9 +370,9 @@ suite(
     test("a lock set stays held when one of its keys rejects a new lease", async () => {
       await withOneNode(async (client) => {
         const locks = await client.acquireAll(["x", "y"], { ttlMs: 60_000 });
-        await client.setOptions("y", { maxTtlMs: 600 });
-        assert.instance(await rejection(locks.renew(900)), RefusedError);
-        await sleep(1_500);
+        await client.setOptions("y", { maxTtlMs: 2_000 });
+        assert.instance(await rejection(locks.renew(2_500)), RefusedError);
+        await sleep(3_100);
 
         assert.is(locks.signal.aborted, false);
         await client.setOptions("y", { maxTtlMs: 0 });

@@ -1,13 +1,13 @@
 /** What a lease says when the machine wakes up: before any timer, and before anything is sent. */
 import { createRequire, syncBuiltinESMExports } from "node:module";
 import type * as Os from "node:os";
-import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { BOOTTIME } from "../../src/client/clock.ts";
 import { signalByClock } from "../../src/client/signals.ts";
 import type { LockLostError } from "../../src/client/errors.ts";
 import { Lease } from "../../src/client/lease.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 const os = createRequire(import.meta.url)("node:os") as typeof Os;
 
@@ -88,7 +88,7 @@ suite("client/suspend", (test) => {
     const { losses, sent, signal } = held(60_000);
 
     suspend(61_000);
-    await sleep(500);
+    await until("the loss is reported", () => losses.length > 0, 500);
 
     assert.equal(losses, ["lease-over"]);
     assert.equal(sent, []);
@@ -103,7 +103,7 @@ suite("client/suspend", (test) => {
 
     suspend(30_000);
     const leftMs = lease.remainingMs();
-    await sleep(500);
+    await until("the lease is renewed", () => sent.length > 0, 500);
 
     assert.ok(leftMs > 28_000 && leftMs <= 30_000, `${leftMs} ms`);
     assert.equal(losses, []);

@@ -1,10 +1,10 @@
 /** Long waits and holds in the log of real nodes: by SET, a script and LOCK.ACQUIRE, with their clients. */
 // runner: timed-light (a short hold must stay below the logging threshold)
-import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { LogLine, Paxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 const TAKE = "return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])";
 
@@ -41,7 +41,7 @@ suite(
         const waiting = waiter.call("LOCK.ACQUIRE", "acquire-0", "late", 60_000, "WAIT", 60_000);
 
         for (const [index, node] of nodes.entries()) {
-          while (lines(node, HELD).length < 3) await sleep(50);
+          await until(HELD, () => lines(node, HELD).length >= 3, 30_000);
           const held = lines(node, HELD);
           assert.equal(
             held.map(({ key }) => key),
@@ -53,7 +53,7 @@ suite(
             assert.ok(Number(line["heldMs"]) >= 1_000);
           }
         }
-        while (lines(nodes[1], WAITED).length === 0) await sleep(50);
+        await until(WAITED, () => lines(nodes[1], WAITED).length > 0, 30_000);
         const [waited] = lines(nodes[1], WAITED);
         assert.equal(
           [waited?.["key"], waited?.["owner"], waited?.["client"]],
@@ -63,11 +63,11 @@ suite(
         const other = await nodes[1].client();
         await other.call("LOCK.RELEASE", "acquire-0", "me");
         await waiting;
-        while (lines(nodes[0], ENDED).length === 0) await sleep(50);
+        await until(ENDED, () => lines(nodes[0], ENDED).length > 0, 30_000);
         const [ended] = lines(nodes[0], ENDED);
         assert.equal([ended?.["key"], ended?.["end"]], ["acquire-0", "released"]);
         // Whoever has waited holds it now, and is watched as well.
-        while (lines(nodes[1], HELD).length < 4) await sleep(50);
+        await until(HELD, () => lines(nodes[1], HELD).length >= 4, 30_000);
         assert.is(lines(nodes[1], HELD)[3]?.["client"], "queue");
       });
     });

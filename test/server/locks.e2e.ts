@@ -260,9 +260,9 @@ suite(
         // One of each group.
         const keys = ["b", "c", "d", "a"];
         for (const key of keys.slice(1)) await one.call("LOCK.ACQUIRE", key, "other", MINUTE);
-        const all = two.call("LOCK.ACQUIREALL", "4", ...keys, "me", "500", "WAIT", MINUTE);
+        const all = two.call("LOCK.ACQUIREALL", "4", ...keys, "me", "1500", "WAIT", MINUTE);
         for (const key of keys.slice(1)) {
-          await sleep(800);
+          await sleep(1_800);
           assert.is(await one.call("EXISTS", "b"), 0, "it takes all at once");
           assert.is(await one.call("LOCK.RELEASE", key, "other"), 1);
         }
@@ -271,7 +271,7 @@ suite(
 
         assert.ok(Array.isArray(reply), text(reply));
         const remainingMs = Number(reply[1]);
-        assert.ok(remainingMs > 0 && remainingMs <= 500, String(remainingMs));
+        assert.ok(remainingMs > 0 && remainingMs <= 1_500, String(remainingMs));
         for (const key of keys) await untilFree(one, key);
       });
     });

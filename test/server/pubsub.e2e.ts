@@ -1,4 +1,5 @@
 /** Subscribers of a real node: those who do not read, those who say nothing, those who wait. */
+// runner: timed-light (checks idle timeouts)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { withPaxlock } from "../support/paxlock-process.ts";
