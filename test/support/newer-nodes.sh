@@ -30,3 +30,4 @@ done
 # All other unit tests run again under the newest Node.
 mapfile -t folders < <(ls -d test/*/ | grep -vE '^test/(cluster|group|machine|paxos|replica|router|sim|tidy)/$')
 node --import tsx test/support/run.ts unit "${folders[@]}"
+node --import tsx test/support/run.ts e2e upgrade/old-folders upgrade/migration

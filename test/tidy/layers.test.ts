@@ -5,7 +5,7 @@
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { cruise, type ICruiseResult } from "dependency-cruiser";
+import { cruise, type ICruiseOptions, type ICruiseResult } from "dependency-cruiser";
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -32,9 +32,14 @@ const statefulMachineFiles = readdirSync(join(root, "src/machine"), {
   .filter((file) => !sharedMachineFiles.includes(file));
 
 /** Violations as `rule: from -> to`. */
-async function violations(baseDir: string, folders: readonly string[]): Promise<string[]> {
+async function violations(
+  baseDir: string,
+  folders: readonly string[],
+  options: ICruiseOptions = {},
+): Promise<string[]> {
   const { output } = await cruise([...folders], {
     ...cruiserOptions(statefulMachineFiles),
+    ...options,
     baseDir,
   });
   const { summary } = output as ICruiseResult;
@@ -64,7 +69,12 @@ suite(
   "tidy/layers",
   (test) => {
     test("the tree has no forbidden import", async () => {
-      assert.equal(await violations(root, ["src", "test"]), []);
+      assert.equal(await violations(root, ["src"]), []);
+      // The search for cycles would walk `src` again for each import of a test, although `src` never imports a test.
+      assert.equal(
+        await violations(root, ["test"], { doNotFollow: { path: "node_modules|^src/" } }),
+        [],
+      );
     });
 
     test("every folder of src has a row in the table", () => {

@@ -54,11 +54,12 @@ const typesOfSource: Check = () =>
 
 /** Format, lint and types; those of `src` are checked by `ofSource`. */
 function staticChecks(ofSource: Check): readonly Check[] {
+  const cached = ["--incremental", "--tsBuildInfoFile", ".tmp/types.tsbuildinfo"];
   const lint = ["node_modules/oxlint/bin/oxlint", "--deny-warnings"];
   return [
     () => step("lint", lint),
     ofSource,
-    () => step("types", [TSC, "-p", "tsconfig.json", "--noEmit"]),
+    () => step("types", [TSC, "-p", "tsconfig.json", "--noEmit", ...cached]),
     () => step("types of the pure folders", [TSC, "-p", "src/tsconfig.pure.json", "--noEmit"]),
     () => step("format", ["node_modules/oxfmt/bin/oxfmt", "--check"]),
   ];

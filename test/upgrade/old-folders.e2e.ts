@@ -35,16 +35,20 @@ const expected = {
   ...Object.fromEntries(recordings().map(({ name, groups }) => [name, groups])),
 };
 
-suite("upgrade/old-folders", (test) => {
-  for (const [name, states] of Object.entries(expected)) {
-    test(`every lock of the folder ${name} is what it was, and so is the digest`, async () => {
-      await withTemporaryDirectory(async (directory) => {
-        execFileSync("tar", ["-xzf", join(FOLDERS, `${name}.tar.gz`), "-C", directory]);
+suite(
+  "upgrade/old-folders",
+  (test) => {
+    for (const [name, states] of Object.entries(expected)) {
+      test(`every lock of the folder ${name} is what it was, and so is the digest`, async () => {
+        await withTemporaryDirectory(async (directory) => {
+          execFileSync("tar", ["-xzf", join(FOLDERS, `${name}.tar.gz`), "-C", directory]);
 
-        const found = await replay(join(directory, name));
+          const found = await replay(join(directory, name));
 
-        assert.equal(JSON.parse(JSON.stringify(found)), states);
+          assert.equal(JSON.parse(JSON.stringify(found)), states);
+        });
       });
-    });
-  }
-});
+    }
+  },
+  { timeoutMs: 60_000 },
+);

@@ -1,0 +1,183 @@
+/** Simulates each feature with a few seeds, and checks that the runs exercise it. Also tests replay and minimisation. */
+import * as assert from "uvu/assert";
+import { EXIT, minimise, runOnce } from "./outcome.ts";
+import { options, passed } from "./short-runs.ts";
+import { DRIFT_BEYOND, FAULT_KINDS } from "./swarm.ts";
+import { Tally } from "./tally.ts";
+import { suite } from "../support/suite.ts";
+
+suite(
+  "sim/features",
+  (test) => {
+    test("a tenant that runs into its limits leaves no lock without a lease, under faults and moves", () => {
+      const { tally } = passed("tenant", {
+        faults: FAULT_KINDS,
+        tenant: true,
+        moves: true,
+        groups: 2,
+      });
+      for (const kind of ["rolled back", "over rate"] as const) assert.ok(tally.of(kind) > 0, kind);
+    });
+
+    test("history sinks hold every event or a gap, under faults and moves", () => {
+      const given = { history: true, faults: FAULT_KINDS, moves: true, short: true };
+      const { tally } = passed("history", { ...given, ticks: 1_500, clients: 1, lockClients: 3 });
+      assert.ok(tally.of("history events") > 0);
+    });
+
+    test("SET NX clients share the queues of lock clients, under faults and moves", () => {
+      const { tally } = passed("polling", {
+        polling: true,
+        ticks: 1_000,
+        faults: ["handover", "pause"],
+        moves: true,
+        short: true,
+        clients: 1,
+        lockClients: 3,
+      });
+      assert.ok(tally.of("SET NX granted in turn") > 0);
+      assert.ok(tally.of("places used") > 0);
+    });
+
+    test("holders keep their clients through faults, moves and placement", () => {
+      const given = {
+        identities: true,
+        faults: FAULT_KINDS,
+        clients: 3,
+        lockClients: 4,
+        ticks: 1_200,
+      };
+      const { tally } = passed("who", { ...given, moves: true, groups: 2 });
+      assert.ok(tally.of("grants") > 0 && tally.of("locks granted at once") > 0);
+      passed("whom", { ...given, placement: "bootstrap", nodes: 4, groups: 2 });
+    });
+
+    test("clients that wait for locks survive every kind of fault, and have their turns", () => {
+      const total = new Tally();
+      for (const seed of ["in turn", "in line", "in order", "in time"]) {
+        total.merge(passed(seed, { faults: FAULT_KINDS, lockClients: 10 }).tally);
+      }
+      for (const kind of [
+        "locks granted at once",
+        "locks granted in turn",
+        "locks granted together",
+        "locks granted over groups",
+        "packets of ties",
+        "locks taken once more",
+        "locks bound",
+        "readers that wrote",
+        "writers that read",
+        "waits that timed out",
+        "waits interrupted",
+        "connections closed",
+        "sessions resumed",
+        "requests withdrawn",
+        "tickets",
+        "tickets claimed",
+        "tickets cancelled",
+        "walks through all locks",
+      ] as const) {
+        assert.ok(total.of(kind) > 0, `no run had any ${kind}`);
+      }
+    });
+
+    test("slots move and groups are founded under every kind of fault", () => {
+      const total = new Tally();
+      const given = { faults: FAULT_KINDS, moves: true, short: true, ticks: 1_000, clients: 2 };
+      for (const seed of ["to", "and", "fro", "again"]) total.merge(passed(seed, given).tally);
+      for (const kind of [
+        "packets of moves",
+        "packets of ties",
+        "groups founded",
+        "answers of moved",
+        "pipelines",
+      ] as const) {
+        assert.ok(total.of(kind) > 0, `no run had any ${kind}`);
+      }
+    });
+
+    test("nodes that restart with an empty disk are stopped, even a majority of the initial members", () => {
+      for (const [nodes, addedNodes] of [
+        [1, 2],
+        [3, 2],
+        [3, 0],
+      ] as const) {
+        const given = { nodes, addedNodes, emptyDisks: true, ticks: 5_000, clients: 1, groups: 1 };
+        const { tally } = passed("lost", {
+          ...given,
+          faults: ["clock"],
+          lockClients: 0,
+          thinkMs: 30,
+        });
+        assert.ok(tally.of("emptied majorities") > 0, `${nodes} + ${addedNodes} nodes`);
+        assert.ok(tally.of("emptied nodes stopped") > 0, `${nodes} + ${addedNodes} nodes`);
+      }
+    });
+
+    test("holders of hashes and sorted sets keep their tokens through crashes and slot moves", () => {
+      const given = {
+        collections: true,
+        moves: true,
+        groups: 2,
+        nodes: 3,
+        clients: 1,
+        lockClients: 0,
+      };
+      const { tally } = passed("collections", { ...given, faults: ["crash", "handover"] });
+      assert.ok(tally.of("collection grants") > 20);
+      assert.ok(tally.of("rows moved") > 0);
+    });
+
+    test("late numbered requests are rejected through crashes and slot moves", () => {
+      const given = { numbered: true, moves: true, groups: 2, nodes: 3, cycles: false };
+      const load = { clients: 1, lockClients: 6, ticks: 1_500 };
+      const { tally } = passed("numbered", { ...given, ...load, faults: ["crash", "handover"] });
+      assert.ok(tally.of("late requests rejected") > 5);
+      assert.ok(tally.of("rows moved") > 0);
+    });
+
+    test("Redlock clients exclude each other while nodes are added and replaced", () => {
+      const given = { redlock: true, ticks: 4_000, clients: 1, groups: 2, nodes: 3, thinkMs: 30 };
+      const { tally } = passed("votes", { ...given, faults: ["clock"], lockClients: 0 });
+      assert.ok(tally.of("member changes") > 0);
+      assert.ok(tally.of("Redlock lists changed") > 0);
+      assert.ok(tally.of("Redlock tokens") > 0);
+    });
+
+    test("nodes serve groups that they do not host, while replicas move under faults", () => {
+      const cluster = { placement: "bootstrap", nodes: 5, groups: 3, ticks: 1_500 } as const;
+      const clients = { clients: 1, lockClients: 4, cycles: false, scripts: false, thinkMs: 30 };
+      const { tally } = passed("remote", {
+        ...cluster,
+        ...clients,
+        faults: ["network", "handover"],
+      });
+      for (const kind of ["writes", "watches", "queries", "events"] as const) {
+        assert.ok(tally.of(`remote ${kind}`) > 0, `no remote ${kind}`);
+      }
+    });
+
+    test("a seed replays to the last event, and another seed is another run", () => {
+      for (const seed of ["again", "and again"]) {
+        assert.is(passed(seed).digest, passed(seed).digest);
+      }
+      assert.is.not(passed("again").digest, passed("and again").digest);
+    });
+
+    test("a failing run is made smaller and still fails alike", () => {
+      const given = { driftPpm: 20_000, driftFactor: DRIFT_BEYOND, faults: FAULT_KINDS };
+      const run = options("drift", given);
+      const failed = runOnce(run);
+      if (failed.kind === "passed") throw new Error("it must fail");
+      const small = minimise(run, failed, 12);
+      assert.ok(small.kinds.length < FAULT_KINDS.length, small.kinds.join(","));
+      const again = runOnce({
+        ...run,
+        given: { ...run.given, faults: small.kinds },
+        without: small.without,
+      });
+      assert.is(again.kind === "failed" ? again.exit : EXIT.ok, failed.exit);
+    });
+  },
+  { timeoutMs: 60_000 },
+);
