@@ -5,10 +5,11 @@
  * connect to it.
  */
 import { readFileSync } from "node:fs";
+import { parseArgs, type ParseArgsConfig } from "node:util";
 import { closest } from "../config/closest.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
-import { OPTIONS } from "../config/options.ts";
+import { findOption, OPTIONS } from "../config/options.ts";
 import { strayArgument } from "../config/stray-argument.ts";
 import { ambiguityOf, parseDuration, showDuration } from "../config/quantities.ts";
 import { quote } from "../config/values.ts";
@@ -28,52 +29,32 @@ export interface SplitOptions {
 
 /** Splits the arguments that follow the command name. Throws a `UsageError` if they are invalid. */
 export function splitOptions(argv: readonly string[], command: OwnCommand): SplitOptions {
-  const own = new Map<string, string>();
-  const serve: string[] = [];
   const { operands: names = [], takesCommand = false } = command;
   const dashes = takesCommand ? argv.indexOf("--") : -1;
-  const before = dashes < 0 ? argv : argv.slice(0, dashes);
-  const words: string[] = [];
+  const args = dashes < 0 ? argv : argv.slice(0, dashes);
   const operandsMax = command.repeatsOperand ? Infinity : names.length;
-  // A key that begins with dashes can be given after `--`.
-  const wordsFrom = takesCommand || names.length === 0 ? -1 : argv.indexOf("--");
-  for (let index = 0; index < before.length; index += 1) {
-    const argument = before[index] ?? "";
-    if (index === wordsFrom) continue;
-    const isWord = wordsFrom >= 0 && index > wordsFrom;
-    if (isWord || !argument.startsWith("-") || argument === "-") {
-      if (words.length < operandsMax || (takesCommand && dashes < 0)) {
-        words.push(argument);
-        continue;
-      }
-    }
-    if (words.length > operandsMax) throw new UsageError(needsDashes(argument));
-    if (isWord || !argument.startsWith("--")) {
+  const wordsMax = takesCommand && dashes < 0 ? Infinity : operandsMax;
+  const own = new Map<string, string>();
+  const serve: string[] = [];
+  const words: string[] = [];
+  for (const token of tokenize(args, command)) {
+    if (token.kind === "option-terminator") {
+      // `--` is only for operands that begin with a dash.
+      if (names.length === 0) throw new UsageError(unknownOption("", command));
+    } else if (token.kind === "positional" && words.length < wordsMax) {
+      words.push(token.value);
+    } else if (words.length > operandsMax) {
+      throw new UsageError(needsDashes(args[token.index] ?? ""));
+    } else if (token.kind === "positional" || !token.rawName.startsWith("--")) {
       throw new UsageError(
-        `${strayArgument(before, index)}: options are written --name value; ${seeHelp(command)}`,
+        `${strayArgument(args, token.index)}: options are written --name value; ${seeHelp(command)}`,
       );
+    } else {
+      const option = command.options.find(({ name, alias }) => [name, alias].includes(token.name));
+      const value = valueOf(token, option ?? serveOption(token.name, command));
+      if (option === undefined) serve.push(token.rawName, value);
+      else own.set(option.name, joined(own.get(option.name), option, value));
     }
-    const equals = argument.indexOf("=");
-    const name = argument.slice(2, equals < 0 ? undefined : equals);
-    const option = command.options.find((each) => each.name === name || each.alias === name);
-    const known = OPTIONS.find((each) => each.name === name);
-    if (option === undefined && (known === undefined || command.rejectsServeOptions)) {
-      throw new UsageError(unknownOption(name, command));
-    }
-    if (option !== undefined && option.placeholder === undefined) {
-      if (equals >= 0) throw new UsageError(`--${name} takes no value`);
-      own.set(name, "");
-      continue;
-    }
-    const value = equals >= 0 ? argument.slice(equals + 1) : before[index + 1];
-    // "--dir --json" is a missing value, not a directory named "--json".
-    if (value === undefined || (equals < 0 && value.startsWith("--"))) {
-      const placeholder = option?.placeholder ?? known?.placeholder ?? "value";
-      throw new UsageError(`--${name} needs a value: --${name} <${placeholder}>`);
-    }
-    if (option === undefined) serve.push(`--${name}`, value);
-    else own.set(option.name, joined(own.get(option.name), option, value));
-    if (equals < 0) index += 1;
   }
   const operands = words.slice(0, operandsMax);
   const run = dashes < 0 ? words.slice(operandsMax) : argv.slice(dashes + 1);
@@ -82,6 +63,41 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
     throw new UsageError(`the ${missing} is missing; ${seeHelp(command)}`);
   }
   return { own, serve, operands, command: run };
+}
+
+type Token = NonNullable<ReturnType<typeof parseArgs>["tokens"]>[number];
+
+/** Strict mode is off, because it rejects values such as `-1`, and its errors may quote a password. */
+function tokenize(args: readonly string[], command: OwnCommand): readonly Token[] {
+  const options: ParseArgsConfig["options"] = {};
+  for (const { name } of OPTIONS) options[name] = { type: "string" };
+  for (const { name, alias = name, placeholder } of command.options) {
+    options[name] = options[alias] = { type: placeholder === undefined ? "boolean" : "string" };
+  }
+  return parseArgs({ args: [...args], options, strict: false, tokens: true }).tokens;
+}
+
+function serveOption(name: string, command: OwnCommand): { readonly placeholder: string } {
+  const option = command.rejectsServeOptions ? undefined : findOption(name);
+  if (option !== undefined) return option;
+  // `parseArgs` takes the value in `--=value` for a name, and that value may be a password.
+  throw new UsageError(unknownOption(name.startsWith("=") ? "" : name, command));
+}
+
+/** Returns the empty string for a flag. */
+function valueOf(
+  { rawName, value, inlineValue }: Extract<Token, { kind: "option" }>,
+  { placeholder }: Pick<OwnOption, "placeholder">,
+): string {
+  if (placeholder === undefined) {
+    if (value !== undefined) throw new UsageError(`${rawName} takes no value`);
+    return "";
+  }
+  // "--dir --json" is a missing value, not a directory named "--json".
+  if (value === undefined || (!inlineValue && value.startsWith("--"))) {
+    throw new UsageError(`${rawName} needs a value: ${rawName} <${placeholder}>`);
+  }
+  return value;
 }
 
 function joined(before: string | undefined, { repeats }: OwnOption, value: string): string {
