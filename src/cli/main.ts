@@ -7,8 +7,8 @@
 import { closest } from "../config/closest.ts";
 import { quote } from "../config/values.ts";
 import { VERSION } from "../config/version.ts";
-import { complain, EXIT, UsageError } from "./output/complain.ts";
 import { commandHelp, COMMANDS, generalHelp } from "./help.ts";
+import { CommandFailed, complain, EXIT, UsageError } from "./output/complain.ts";
 
 type Run = (argv: readonly string[]) => Promise<void>;
 
@@ -39,8 +39,8 @@ for (const stream of [process.stdout, process.stderr]) stream.on("error", () => 
 try {
   await main(process.argv.slice(2));
 } catch (thrown) {
-  if (!(thrown instanceof UsageError)) throw thrown;
-  complain(thrown.message, EXIT.usage);
+  if (!(thrown instanceof CommandFailed)) throw thrown;
+  complain(thrown.message, thrown.exitCode);
 }
 
 async function main(argv: readonly string[]): Promise<void> {

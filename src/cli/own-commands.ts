@@ -1,8 +1,4 @@
-/**
- * Defines the options of all subcommands except `serve`.
- *
- * To add a subcommand, define it here, add it to `COMMANDS` and `PAGES` in `help.ts`, and to `LOADERS` in `main.ts`.
- */
+/** Defines the options of all subcommands except `serve`. */
 
 export interface OwnOption {
   readonly name: string;

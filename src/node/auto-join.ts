@@ -35,7 +35,7 @@ const RETRY_MS = 500;
 const MEMBER_WAIT_MS = 3_000;
 
 /** A client connection to the address in `--auto-join`. */
-interface ClusterConnection {
+export interface ClusterConnection {
   /** Returns the reply, or a string that describes why there is none. */
   call(...words: readonly string[]): Promise<{ readonly reply: ClientReply } | string>;
   close(): void;

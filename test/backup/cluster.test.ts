@@ -9,7 +9,7 @@ import { KeySlots } from "../../src/base/key-slots.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
 import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, MOVES_PAUSE_MS } from "../../src/base/limits.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
-import { BackupFailure } from "../../src/cli/backup/download.ts";
+import { CommandFailed, Unavailable } from "../../src/cli/output/complain.ts";
 import { incompleteRestore } from "../../src/cluster/status/restore-status.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
@@ -50,10 +50,10 @@ async function backUp(world: ClusterWorld, node: NodeId): Promise<ClusterCopy> {
   return decodeBackup(await backupBytes(world, node));
 }
 
-async function failureOf(work: Promise<unknown>): Promise<BackupFailure> {
+async function failureOf(work: Promise<unknown>): Promise<CommandFailed> {
   const thrown = await work.catch((error: unknown) => error);
-  assert.instance(thrown, BackupFailure);
-  return thrown as BackupFailure;
+  assert.instance(thrown, CommandFailed);
+  return thrown as CommandFailed;
 }
 
 function snapshotsOf(world: ClusterWorld, node: NodeId): GroupSnapshot[] {
@@ -152,7 +152,7 @@ suite(
 
       const failure = await failureOf(backupBytes(world, 1));
 
-      assert.not.ok(failure.isTransient);
+      assert.not.instance(failure, Unavailable);
       assert.match(failure.message, "node 2 leads a group and runs a release before 0.5.0");
     });
 
@@ -185,7 +185,7 @@ suite(
 
       const failure = await failureOf(backupBytes(world, old.id));
 
-      assert.ok(failure.isTransient);
+      assert.instance(failure, Unavailable);
       assert.match(failure.message, "group 0 cannot be backed up");
       world.heal();
       world.pass(1_000);
@@ -391,7 +391,7 @@ suite(
         }),
       );
 
-      assert.ok(failure.isTransient);
+      assert.instance(failure, Unavailable);
       assert.match(failure.message, /^reading group \d failed: ERR the link to node/);
       assert.is(openViews(world), 0);
       world.until("every group has a leader", () => world.allLed());

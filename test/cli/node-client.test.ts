@@ -1,8 +1,10 @@
 /** The connection of `paxlock` commands to a node: replies in any pieces, and nothing else's. */
 import { createServer, type AddressInfo, type Socket } from "node:net";
 import * as assert from "uvu/assert";
+import { move } from "../../src/cli/admin/move.ts";
 import { clusterConnector } from "../../src/cli/connection/auto-join.ts";
 import { NodeClient, NodeUnreachable } from "../../src/cli/connection/node-client.ts";
+import { Unavailable } from "../../src/cli/output/complain.ts";
 import { ClusterPort } from "../../src/cli/restore/cluster-port.ts";
 import { parseReply } from "../../src/resp/reply-parser.ts";
 import { suite } from "../support/suite.ts";
@@ -90,6 +92,20 @@ suite("cli/node-client", (test) => {
         assert.equal(results, [refusal, { reply: 4 }, refusal]);
       }),
     );
+  });
+
+  test("paxlock move does not repeat its request after an unknown outcome", async () => {
+    let moves = 0;
+    const answer = (input: string, socket: Socket): void => {
+      if (input.includes("PAXOS.MOVE")) moves += 1;
+      socket.write("-UNKNOWN no reply from the leader\r\n");
+    };
+    await withServer(answer, async (port) => {
+      const argv = ["--key", "k", "--address", `127.0.0.1:${port},127.0.0.1:${port}`];
+      const moving = withoutEnvironment(() => move(argv));
+      assert.instance(await moving.catch((thrown: unknown) => thrown), Unavailable);
+      assert.is(moves, 1);
+    });
   });
 
   test("a restore continues at the next address, on one connection, if its node is cut off", async () => {

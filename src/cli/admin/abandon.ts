@@ -1,23 +1,23 @@
-/** `paxlock abandon`: shows the cluster's plan for a lost group, has it carried out, and follows the abandon. */
+/** `paxlock abandon`: shows the cluster's plan for a lost group, has it carried out, and follows its progress. */
+import { classify } from "../../admin/errors.ts";
 import { GROUPS_MAX } from "../../base/limits.ts";
-import { SYNTAX_ERROR } from "../../commands/error-replies.ts";
 import { FREEZE_MS_MAX } from "../../commands/paxos/paxos-abandon.ts";
 import { showDuration } from "../../config/quantities.ts";
 import { quote } from "../../config/values.ts";
 import type { ClientReply } from "../../resp/reply-parser.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
-import { complain, EXIT, UsageError } from "../output/complain.ts";
-import type { PlannedAbandonment } from "./layout.ts";
-import { readAbandoned, readAbandonPlan } from "./layout.ts";
-import { NodeUnreachable } from "../connection/node-client.ts";
-import { ABANDON_COMMAND } from "../own-commands.ts";
-import { ownDuration, splitOptions } from "../own-options.ts";
-import { follow, PatientClient, RETRY_LIMIT_MS } from "../connection/patient-client.ts";
+import { type ClusterClient, withCluster } from "../connection/cluster-client.ts";
+import { follow, PENDING, timeSinceProgress } from "../connection/retry.ts";
+import { addressOf } from "../connection/target.ts";
+import { CommandFailed, EXIT, Unavailable, UsageError } from "../output/complain.ts";
 import type { PlanRow } from "../output/plan.ts";
 import { canAsk, mayProceed, showPlan } from "../output/plan.ts";
-import { addressOf } from "../connection/target.ts";
+import { ABANDON_COMMAND } from "../own-commands.ts";
+import { ownDuration, splitOptions } from "../own-options.ts";
+import type { PlannedAbandonment } from "./layout.ts";
+import { readAbandoned, readAbandonPlan } from "./layout.ts";
 
-const POLLING = { pollMs: 200, hint: "run the same command again to continue" };
+const POLLING = { pauseMs: 200, hint: "run the same command again to continue" };
 
 /** The options that are passed on to PAXOS.ABANDON, where they are spelled without dashes. */
 const OPTIONS = ["hold", "tokens-above", "empty", "force-hold", "force-tokens"];
@@ -31,27 +31,18 @@ export async function abandon(argv: readonly string[]): Promise<void> {
       "cannot ask for confirmation without a terminal; check the plan with --dry-run, and add --yes to abandon the group",
     );
   }
-  const client = new PatientClient(addressOf(options));
-  try {
-    await client.connect();
-    const reply = await request(client, [...words, "DRYRUN"]);
-    if (reply === undefined) return;
-    const plan = readAbandonPlan(reply);
+  await withCluster(addressOf(options), async (cluster) => {
+    const plan = readAbandonPlan(await request(cluster, [...words, "DRYRUN"]));
     showPlan(planRows(plan));
     if (own.has("dry-run")) return print("Dry run: nothing was changed.");
     if (plan.action !== "none") {
       const question =
         plan.action === "lengthen" ? "Lengthen the hold?" : `Abandon group ${plan.group} for good?`;
       if (!own.has("yes") && !(await mayProceed(question))) return;
-      if ((await request(client, words)) === undefined) return;
+      await request(cluster, words);
     }
-    await followAbandon(client, plan);
-  } catch (thrown) {
-    if (!(thrown instanceof NodeUnreachable)) throw thrown;
-    complain(thrown.message, EXIT.unavailable);
-  } finally {
-    client.close();
-  }
+    print(...resultLines(plan, await followAbandon(cluster, plan.group)));
+  });
 }
 
 /** Converts the options into the arguments of PAXOS.ABANDON. Throws a `UsageError` if they are invalid. */
@@ -84,7 +75,8 @@ function wordOf(option: string): string {
 
 /** Rewrites an error of PAXOS.ABANDON in terms of this command's options. */
 function errorText(text: string): string {
-  if (text === SYNTAX_ERROR.text || text.includes("unknown command")) {
+  const { kind } = classify({ text });
+  if (kind === "syntax" || kind === "unknown-command") {
     return "the cluster cannot show a plan, because it runs a release before 0.6.0; use the PAXOS.ABANDON command of that release";
   }
   const reason = text
@@ -97,46 +89,39 @@ function errorText(text: string): string {
   );
 }
 
-/** The command is idempotent, so it is repeated after transient failures. Returns undefined after reporting an error. */
-async function request(
-  client: PatientClient,
-  words: readonly string[],
-): Promise<ClientReply | undefined> {
-  let reply: ClientReply | undefined;
-  await follow(async () => {
-    const result = await client.call("PAXOS.ABANDON", ...words);
-    if (typeof result === "string") return result;
-    if (isErrorReply(result.reply)) complain(errorText(result.reply.text), EXIT.failed);
-    else reply = result.reply;
-    return true;
+/** The command is idempotent, so it is repeated after transient failures. */
+function request(cluster: ClusterClient, words: readonly string[]): Promise<ClientReply> {
+  return follow(async () => {
+    const reply = await cluster.attempt("PAXOS.ABANDON", ...words);
+    if (reply instanceof Unavailable) throw reply;
+    if (isErrorReply(reply)) throw new CommandFailed(errorText(reply.text));
+    return reply;
   }, POLLING);
-  return reply;
 }
 
-async function followAbandon(client: PatientClient, plan: PlannedAbandonment): Promise<void> {
+/** Waits until the hash slots of the group are loaded. Returns how long they stay closed. */
+function followAbandon(cluster: ClusterClient, group: number): Promise<number> {
   let shown = "";
-  let shownMs = performance.now();
-  await follow(async () => {
-    const result = await client.call("PAXOS.ABANDON");
-    if (typeof result === "string") return result;
-    const progress = readAbandoned(result.reply).find(({ group }) => group === plan.group);
-    if (progress === undefined) return `the cluster does not report on group ${plan.group}`;
+  const stall = timeSinceProgress();
+  return follow<number>(async () => {
+    const reply = await cluster.attempt("PAXOS.ABANDON");
+    if (reply instanceof Unavailable) throw reply;
+    const progress = readAbandoned(reply).find((each) => each.group === group);
+    if (progress === undefined)
+      throw new Unavailable(`the cluster does not report on group ${group}`);
     const { state, detail, holdMs } = progress;
-    if (state !== "recovering") {
-      print(...resultLines(plan, holdMs));
-      return true;
-    }
+    if (state !== "recovering") return holdMs;
     // An abandon that is stuck alternates between its first step and the problem.
     if (detail !== "" && !shown.includes(`${detail}\n`)) {
       print(`Recovering: ${detail}`);
-      [shown, shownMs] = [`${shown.slice(-1_000)}${detail}\n`, performance.now()];
+      shown = `${shown.slice(-1_000)}${detail}\n`;
+      stall.reset();
     }
-    if (performance.now() - shownMs < RETRY_LIMIT_MS) return false;
-    complain(
+    if (stall.allowsRetry()) return PENDING;
+    throw new CommandFailed(
       "the recovery is waiting, and continues by itself; paxlock status shows why",
       EXIT.timedOut,
     );
-    return true;
   }, POLLING);
 }
 

@@ -5,15 +5,23 @@
  * running the command again continues an interrupted change.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { classify } from "../../admin/errors.ts";
 import { parseEndpoint } from "../../base/address.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import type { ClusterView, ViewNode } from "../../commands/paxos/cluster-view.ts";
 import { isBehind } from "../../commands/paxos/tolerance.ts";
-import { isErrorReply } from "../../resp/reply-parser.ts";
-import { complain, EXIT, warn } from "../output/complain.ts";
-import { MemberClient, StatusDenied } from "../connection/member-client.ts";
+import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
+import { ClusterClient } from "../connection/cluster-client.ts";
+import { NodeUnreachable } from "../connection/node-client.ts";
+import { PENDING, repeat, timeSinceProgress, type Pending } from "../connection/retry.ts";
+import { addressOf } from "../connection/target.ts";
+import { CommandFailed, complain, EXIT, Unavailable, warn } from "../output/complain.ts";
+import { mayProceed, showPlan } from "../output/plan.ts";
+import { Progress } from "../output/progress.ts";
+import { stopSignal, unlessStopped } from "../unless-stopped.ts";
 import type { MemberOrder } from "./member-command.ts";
 import { parseMemberArguments } from "./member-command.ts";
+import { MemberContact } from "./member-contact.ts";
 import type { Membership } from "./member-text.ts";
 import {
   changesOf,
@@ -24,68 +32,51 @@ import {
   removalPlan,
   warningsOf,
 } from "./member-text.ts";
-import { NodeUnreachable } from "../connection/node-client.ts";
-import { RETRY_LIMIT_MS, TRANSIENT_ERROR } from "../connection/patient-client.ts";
-import { mayProceed, showPlan } from "../output/plan.ts";
-import { Screen } from "../output/screen.ts";
-import { addressOf } from "../connection/target.ts";
-import { stopSignal, unlessStopped } from "../unless-stopped.ts";
 
 const POLL_MS = 200;
-/** The shortest interval between progress lines when the output is not updated in place. */
-const LINE_MS = 1_000;
 
-/** Errors that go away once an earlier change or an election has ended, or the new node has started. */
-const PASSING_ERROR =
-  /still in progress|is under way|being handed over|answered lately|has no leader|start node \d+ there first/;
-
-const OLD_RELEASE_ERROR = /wrong number of arguments|this version knows no command/;
+/** Exceeds the time for which a node lets a PAXOS command wait, except during a drain. */
+const REPLY_TIMEOUT_MS = 8_000;
 
 /** For this long after a node has caught up, the balancer may not know yet that it can host replicas. */
 const SETTLE_MS = 5_000;
 
 const RESUME = "a change that has started continues; run the command again to wait for it";
 
-/** The cluster has refused the change, or the change cannot complete. */
-class ChangeFailed extends Error {}
-
 export async function member(argv: readonly string[]): Promise<void> {
   const { order, options, timeoutMs } = parseMemberArguments(argv);
-  const client = new MemberClient(addressOf(options));
+  const cluster = new ClusterClient(addressOf(options), REPLY_TIMEOUT_MS);
+  const contact = new MemberContact(cluster);
   try {
-    const membership = await client.membership();
+    const membership = await contact.membership();
     if (order.kind === "list") {
       process.stdout.write((order.json ? memberListJson : memberListText)(membership));
-    } else await new MemberChange(client, membership, options.own.has("yes")).run(order, timeoutMs);
-  } catch (thrown) {
-    if (thrown instanceof NodeUnreachable) complain(thrown.message, EXIT.unavailable);
-    else if (thrown instanceof ChangeFailed || thrown instanceof StatusDenied)
-      complain(thrown.message, EXIT.failed);
-    else throw thrown;
+    } else
+      await new MemberChange(contact, membership, options.own.has("yes")).run(order, timeoutMs);
   } finally {
-    client.close();
+    cluster.close();
   }
 }
 
 type Change = Exclude<MemberOrder, { kind: "list" }>;
 
 /** Returns what is still missing, or null. */
-type Pending = (membership: Membership) => string | null;
+type Remaining = (membership: Membership) => string | null;
 
 class MemberChange {
-  readonly #client: MemberClient;
+  readonly #contact: MemberContact;
   readonly #isConfirmed: boolean;
   readonly #ended = new AbortController();
   #membership: Membership;
-  #screen = new Screen(process.stdout);
-  #progress = "";
-  #shown = { text: "", atMs: -Infinity };
-  /** When a member last reported a leader of group 0. */
-  #heardMs = performance.now();
+  readonly #progress = new Progress();
+  /** The latest progress, even if it was not printed. */
+  #state = "";
+  /** Reset whenever a member reports a leader of group 0. */
+  readonly #outageLimit = timeSinceProgress();
   #addedMs = -Infinity;
 
-  constructor(client: MemberClient, membership: Membership, isConfirmed: boolean) {
-    this.#client = client;
+  constructor(contact: MemberContact, membership: Membership, isConfirmed: boolean) {
+    this.#contact = contact;
     this.#isConfirmed = isConfirmed;
     this.#membership = membership;
   }
@@ -97,7 +88,7 @@ class MemberChange {
     if (timeoutMs > 0) setTimeout(end, timeoutMs).unref();
     const work = this.#change(order).then(() => true);
     const isDone = await unlessStopped(work, this.#ended.signal).finally(end);
-    const state = this.#progress === "" ? "" : ` (${this.#progress})`;
+    const state = this.#state === "" ? "" : ` (${this.#state})`;
     if (isDone !== null) for (const text of warningsOf(this.#view)) warn(`warning: ${text}`);
     else if (interrupt.aborted) complain(`interrupted${state}; ${RESUME}`, EXIT.interrupted);
     else complain(`timed out${state}; ${RESUME}`, EXIT.timedOut);
@@ -119,7 +110,7 @@ class MemberChange {
         return this.#removeAll(order.nodes, order.isDryRun);
       case "replace":
         if ([order.old, order.node].every((node) => memberOf(this.#view, node) === undefined))
-          throw new ChangeFailed(`node ${order.old} is not a member; see paxlock member list`);
+          throw new CommandFailed(`node ${order.old} is not a member; see paxlock member list`);
         if (!(await this.#confirm(this.#showRemoval([order.old], order.node)))) return;
         await this.#add(order.node, order.address);
         return this.#remove(order.old);
@@ -178,7 +169,7 @@ class MemberChange {
     // An answer that comes after the timeout must not start the removal.
     this.#ended.signal.throwIfAborted();
     // The operator's time to answer is no outage.
-    this.#heardMs = performance.now();
+    this.#outageLimit.reset();
     return isConfirmed;
   }
 
@@ -209,98 +200,98 @@ class MemberChange {
     });
     if (found.length <= 1) return found[0]?.node ?? null;
     const ids = found.map(({ node }) => node).join(", ");
-    throw new ChangeFailed(`nodes ${ids} are all at ${place}; give a node id`);
+    throw new CommandFailed(`nodes ${ids} are all at ${place}; give a node id`);
   }
 
-  /** Repeats a command until it succeeds, and shows `progress` while it runs. */
-  async #command(words: readonly string[], progress: Pending): Promise<void> {
-    for (;;) {
-      const attempt = this.#attempt(words);
-      const pause = (): Promise<undefined> => this.#pause().then(() => undefined);
-      let problem = await Promise.race([attempt, pause()]);
-      while (problem === undefined) {
-        if (await this.#refresh()) this.#show(progress(this.#membership) ?? this.#progress);
-        problem = await Promise.race([attempt, pause()]);
+  /** Repeats an idempotent command until it succeeds, and shows the remaining work while it runs. */
+  async #command(words: readonly string[], remaining: Remaining): Promise<void> {
+    let attempts = 0;
+    await this.#poll(async () => {
+      if (attempts++ > 0) await this.#refresh();
+      const reply = await this.#send(words, remaining);
+      // A drain outlasts the reply timeout. If the node is gone, the next refresh reports that.
+      if (reply instanceof Unavailable) return PENDING;
+      const obstacle = isErrorReply(reply) ? this.#obstacleOf(words, reply.text) : null;
+      return this.#waitFor(obstacle);
+    });
+  }
+
+  /** Sends a command once, and refreshes the progress until the reply arrives. */
+  #send(words: readonly string[], remaining: Remaining): Promise<ClientReply | Unavailable> {
+    const { signal } = this.#ended;
+    const reply = this.#contact.attempt(words);
+    const step = async (): Promise<ClientReply | Unavailable | Pending> => {
+      const outcome = await Promise.race([reply, sleep<Pending>(POLL_MS, PENDING, { signal })]);
+      if (outcome === PENDING && (await this.#refresh())) {
+        this.#show(remaining(this.#membership) ?? this.#state);
       }
-      if (problem === null) return;
-      if (problem instanceof ChangeFailed) throw problem;
-      const [earlier] = problem.includes("still in progress") ? this.#view.changes : [];
-      if (earlier !== undefined) this.#show(`waiting for an earlier change: ${earlier}`);
-      else if (problem !== "") this.#show(`waiting: ${problem}`);
-      await this.#pause();
-      await this.#refresh();
-    }
+      return outcome;
+    };
+    return repeat(step, { pauseMs: 0, signal });
   }
 
-  /** Resolves with null on success, or with a string if the command should be repeated. */
-  async #attempt(words: readonly string[]): Promise<ChangeFailed | string | null> {
-    try {
-      const reply = await this.#client.call(words);
-      if (!isErrorReply(reply)) return null;
-      const text = reply.text.replace(/^ERR /, "");
-      if (words[0] === "PAXOS.REMOVENODE" && text.includes("is no member")) return null;
-      if (words.length > 2 && words[0] === "PAXOS.REMOVENODE" && OLD_RELEASE_ERROR.test(text)) {
-        return new ChangeFailed(
+  /** Returns why a rejected command must wait, or null if it has nothing left to do. Throws if waiting cannot help. */
+  #obstacleOf(words: readonly string[], text: string): string | null {
+    const { kind, retry } = classify({ text });
+    if (words[0] === "PAXOS.REMOVENODE") {
+      if (kind === "not-a-member") return null;
+      if (words.length > 2 && (kind === "wrong-arity" || kind === "unknown-command")) {
+        throw new CommandFailed(
           "a dry run and the removal of several nodes need version 0.6.0 on all nodes; nothing was changed",
         );
       }
-      const isEarly =
-        text.includes("no other healthy node") && performance.now() - this.#addedMs < SETTLE_MS;
-      const passes = isEarly || TRANSIENT_ERROR.test(text) || PASSING_ERROR.test(text);
-      return passes ? text : new ChangeFailed(text);
-    } catch (thrown) {
-      // A drain outlasts the reply timeout. If the node is gone, the next refresh reports that.
-      if (thrown instanceof NodeUnreachable) return "";
-      throw thrown;
     }
+    const reason = text.replace(/^ERR /, "");
+    const isEarly = kind === "no-spare-node" && performance.now() - this.#addedMs < SETTLE_MS;
+    if (retry === "never" && !isEarly) throw new CommandFailed(reason);
+    const [earlier] = kind === "change-pending" ? this.#view.changes : [];
+    return earlier === undefined
+      ? `waiting: ${reason}`
+      : `waiting for an earlier change: ${earlier}`;
   }
 
-  async #until(pending: Pending): Promise<void> {
-    for (;;) {
-      if (await this.#refresh()) {
-        const missing = pending(this.#membership);
-        if (missing === null) return;
-        this.#show(missing);
-      }
-      await this.#pause();
-    }
+  #until(remaining: Remaining): Promise<void> {
+    return this.#poll(async () =>
+      (await this.#refresh()) ? this.#waitFor(remaining(this.#membership)) : PENDING,
+    );
+  }
+
+  async #poll(step: () => Promise<Pending | null>): Promise<void> {
+    await repeat(step, { pauseMs: POLL_MS, signal: this.#ended.signal });
+  }
+
+  #waitFor(obstacle: string | null): Pending | null {
+    if (obstacle === null) return null;
+    this.#show(obstacle);
+    return PENDING;
   }
 
   /** Returns true if a member with a leader has replied. Throws once none has for too long. */
   async #refresh(): Promise<boolean> {
     let problem: string | null;
     try {
-      this.#membership = await this.#client.membership();
+      this.#membership = await this.#contact.membership();
       problem = leaderProblem(this.#view);
     } catch (thrown) {
       if (!(thrown instanceof NodeUnreachable)) throw thrown;
       problem = thrown.message;
     }
-    if (problem === null) this.#heardMs = performance.now();
-    else if (performance.now() - this.#heardMs < RETRY_LIMIT_MS) this.#show(`waiting: ${problem}`);
-    else throw new NodeUnreachable(`${problem}; ${RESUME}`);
+    if (problem === null) this.#outageLimit.reset();
+    else if (this.#outageLimit.allowsRetry()) this.#show(`waiting: ${problem}`);
+    else throw new Unavailable(`${problem}; ${RESUME}`);
     return problem === null;
-  }
-
-  /** Rejects once the command has ended, which ends the loop that called it. */
-  #pause(): Promise<void> {
-    return sleep(POLL_MS, undefined, { signal: this.#ended.signal });
   }
 
   #show(text: string): void {
     if (this.#ended.signal.aborted) return;
-    this.#progress = text;
-    const isDue = this.#screen.inPlace || performance.now() - this.#shown.atMs >= LINE_MS;
-    if (text === "" || text === this.#shown.text || !isDue) return;
-    this.#shown = { text, atMs: performance.now() };
-    this.#screen.show(`${text}\n`);
+    this.#state = text;
+    if (text !== "" && text !== this.#progress.shown) this.#progress.update(text);
   }
 
-  /** Prints a finished step. On a terminal, it replaces the progress line. */
+  /** Prints a finished step. */
   #say(text: string): void {
-    this.#screen.show(`${text}\n`);
-    this.#screen = new Screen(process.stdout);
-    this.#progress = "";
+    this.#progress.finish(text);
+    this.#state = "";
   }
 }
 
@@ -322,7 +313,7 @@ function outage({
 }: ViewNode): string | null {
   if (rejected !== true)
     return state === "up" ? null : `waiting for node ${node} at ${address}: ${reason}`;
-  throw new ChangeFailed(
+  throw new CommandFailed(
     `node ${node} is rejected: ${reason}. Correct this and run the command again, or run paxlock member remove ${node}`,
   );
 }

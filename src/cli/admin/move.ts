@@ -6,23 +6,19 @@
  */
 import { GROUPS_MAX } from "../../base/limits.ts";
 import { toBytes } from "../../config/values.ts";
-import type { ClientReply } from "../../resp/reply-parser.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
-import { complain, EXIT, UsageError } from "../output/complain.ts";
+import { type ClusterClient, withCluster } from "../connection/cluster-client.ts";
+import { follow, PENDING, type Pending } from "../connection/retry.ts";
+import { addressOf } from "../connection/target.ts";
+import { CommandFailed, EXIT, Unavailable, UsageError } from "../output/complain.ts";
+import { Progress } from "../output/progress.ts";
+import { MOVE_COMMAND } from "../own-commands.ts";
+import { ownNumber, splitOptions } from "../own-options.ts";
 import type { MoveProgress } from "./layout.ts";
 import { readMoves } from "./layout.ts";
 import { moveText } from "./move-text.ts";
-import type { NodeAddress } from "../connection/node-client.ts";
-import { NodeUnreachable } from "../connection/node-client.ts";
-import { MOVE_COMMAND } from "../own-commands.ts";
-import { ownNumber, splitOptions } from "../own-options.ts";
-import { follow, PatientClient, TRANSIENT_ERROR } from "../connection/patient-client.ts";
-import { Screen } from "../output/screen.ts";
-import { addressOf } from "../connection/target.ts";
 
 const POLL_MS = 100;
-/** The interval between progress lines when the output is not updated in place. */
-const LINE_MS = 1_000;
 
 type Order =
   | { readonly kind: "begin"; readonly words: readonly string[] }
@@ -31,16 +27,11 @@ type Order =
 export async function move(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, MOVE_COMMAND);
   const order = orderOf(split.own);
-  const address = addressOf(split);
-  const follower = new MoveFollower(address, split.own.has("json"));
-  try {
-    await follower.run(order);
-  } catch (thrown) {
-    if (!(thrown instanceof NodeUnreachable)) throw thrown;
-    complain(thrown.message, EXIT.unavailable);
-  } finally {
-    follower.close();
-  }
+  await withCluster(addressOf(split), async (cluster) => {
+    const id = await submit(cluster, order);
+    const { state } = await followMove(cluster, id, split.own.has("json"));
+    if (state !== (order.kind === "cancel" ? "cancelled" : "done")) process.exitCode = EXIT.failed;
+  });
 }
 
 /** Converts the options into a request. Throws a `UsageError` if they are invalid. */
@@ -68,68 +59,35 @@ export function orderOf(own: ReadonlyMap<string, string>): Order {
   return { kind: "begin", words };
 }
 
-class MoveFollower {
-  readonly #client: PatientClient;
-  readonly #json: boolean;
-  readonly #screen = new Screen(process.stdout);
-  #shownMs = -Infinity;
+/** Returns the ID of the move. There are no retries, because a repeated PAXOS.MOVE could start a second move. */
+async function submit(cluster: ClusterClient, order: Order): Promise<number> {
+  if (order.kind === "begin") return Number(await cluster.request("PAXOS.MOVE", ...order.words));
+  if (order.kind === "cancel") await cluster.request("PAXOS.CANCEL", String(order.id));
+  return order.id;
+}
 
-  constructor(address: NodeAddress, json: boolean) {
-    this.#client = new PatientClient(address);
-    this.#json = json;
-  }
-
-  async run(order: Order): Promise<void> {
-    const connection = await this.#client.connect();
-    if (order.kind === "follow") return this.#follow(order.id, "done");
-    const words =
-      order.kind === "begin" ? ["PAXOS.MOVE", ...order.words] : ["PAXOS.CANCEL", String(order.id)];
-    const reply = await connection.call(...words);
-    if (isErrorReply(reply)) {
-      complain(reply.text, TRANSIENT_ERROR.test(reply.text) ? EXIT.unavailable : EXIT.failed);
-    } else if (order.kind === "begin") {
-      await this.#follow(Number(reply), "done");
-    } else {
-      await this.#follow(order.id, "cancelled");
+/** Prints the progress of a move until it ends, and returns its final state. */
+function followMove(cluster: ClusterClient, id: number, json: boolean): Promise<MoveProgress> {
+  const hint = `move ${id} continues: use paxlock move --follow ${id} to watch it, or --cancel ${id} to stop it`;
+  const progress = new Progress({ json });
+  const step = async (): Promise<MoveProgress | Pending> => {
+    const found = await findMove(cluster, id);
+    const text = json ? JSON.stringify(found) : moveText(found);
+    if (found.state === "moving") {
+      progress.update(text);
+      return PENDING;
     }
-  }
+    progress.finish(text);
+    return found;
+  };
+  return follow(step, { pauseMs: POLL_MS, hint, interrupted: hint });
+}
 
-  close(): void {
-    this.#client.close();
-  }
-
-  async #follow(id: number, wanted: "done" | "cancelled"): Promise<void> {
-    const hint = `move ${id} continues: use paxlock move --follow ${id} to watch it, or --cancel ${id} to stop it`;
-    const step = async (): Promise<boolean | string> => {
-      const answer = await this.#client.call("PAXOS.MOVES");
-      return typeof answer === "string" ? answer : this.#report(answer.reply, { id, wanted });
-    };
-    await follow(step, { pollMs: POLL_MS, hint, interrupted: hint });
-  }
-
-  /** Prints a PAXOS.MOVES reply. Returns true if there is nothing more to wait for. */
-  #report(
-    reply: ClientReply,
-    { id, wanted }: { readonly id: number; readonly wanted: string },
-  ): boolean {
-    const found = readMoves(reply).find((one) => one.id === id);
-    if (found === undefined) {
-      const why = isErrorReply(reply) ? reply.text : "it does not exist, or it ended long ago";
-      complain(`move ${id} cannot be shown: ${why}`, EXIT.failed);
-      return true;
-    }
-    this.#show(found);
-    if (found.state === "moving") return false;
-    if (found.state !== wanted) process.exitCode = EXIT.failed;
-    return true;
-  }
-
-  #show(progress: MoveProgress): void {
-    const isDrawnOver = this.#screen.inPlace && !this.#json;
-    const isDue = isDrawnOver || performance.now() - this.#shownMs >= LINE_MS;
-    if (progress.state === "moving" && !isDue) return;
-    this.#shownMs = performance.now();
-    if (this.#json) process.stdout.write(`${JSON.stringify(progress)}\n`);
-    else this.#screen.show(`${moveText(progress)}\n`);
-  }
+async function findMove(cluster: ClusterClient, id: number): Promise<MoveProgress> {
+  const reply = await cluster.attempt("PAXOS.MOVES");
+  if (reply instanceof Unavailable) throw reply;
+  const found = readMoves(reply).find((one) => one.id === id);
+  if (found !== undefined) return found;
+  const why = isErrorReply(reply) ? reply.text : "it does not exist, or it ended long ago";
+  throw new CommandFailed(`move ${id} cannot be shown: ${why}`);
 }

@@ -5,19 +5,17 @@
  */
 import { NODE_ID_MAX } from "../../base/limits.ts";
 import { toBytes } from "../../config/values.ts";
-import type { ClientReply } from "../../resp/reply-parser.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
-import { complain, EXIT, UsageError } from "../output/complain.ts";
-import type { SplitProgress } from "./layout.ts";
-import { readSplit } from "./layout.ts";
-import type { NodeAddress } from "../connection/node-client.ts";
-import { NodeUnreachable } from "../connection/node-client.ts";
+import { type ClusterClient, failureOf, withCluster } from "../connection/cluster-client.ts";
+import { follow, PENDING, type Pending } from "../connection/retry.ts";
+import { addressOf } from "../connection/target.ts";
+import { CommandFailed, Unavailable, UsageError } from "../output/complain.ts";
+import { mayProceed, showPlan } from "../output/plan.ts";
 import { SPLIT_COMMAND } from "../own-commands.ts";
 import { splitOptions } from "../own-options.ts";
-import { follow, PatientClient, TRANSIENT_ERROR } from "../connection/patient-client.ts";
-import { mayProceed, showPlan } from "../output/plan.ts";
+import type { SplitProgress } from "./layout.ts";
+import { readSplit } from "./layout.ts";
 import { progressLines, splitPlan } from "./split-text.ts";
-import { addressOf } from "../connection/target.ts";
 
 const POLL_MS = 200;
 
@@ -30,15 +28,9 @@ type Order =
 export async function split(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, SPLIT_COMMAND);
   const order = orderOf(options.own);
-  const driver = new SplitDriver(addressOf(options), options.own);
-  try {
-    await driver.run(order);
-  } catch (thrown) {
-    if (!(thrown instanceof NodeUnreachable)) throw thrown;
-    complain(thrown.message, EXIT.unavailable);
-  } finally {
-    driver.client.close();
-  }
+  await withCluster(addressOf(options), (cluster) =>
+    new SplitDriver(cluster, options.own).run(order),
+  );
 }
 
 /** Converts the options into a request. Throws a `UsageError` if they are invalid. */
@@ -65,7 +57,7 @@ export function orderOf(own: ReadonlyMap<string, string>): Order {
 }
 
 class SplitDriver {
-  readonly client: PatientClient;
+  readonly #cluster: ClusterClient;
   readonly #json: boolean;
   readonly #isConfirmed: boolean;
   readonly #isForced: boolean;
@@ -74,67 +66,62 @@ class SplitDriver {
   #hasStarted = false;
   #shown = "";
 
-  constructor(address: NodeAddress, options: ReadonlyMap<string, string>) {
-    this.client = new PatientClient(address);
+  constructor(cluster: ClusterClient, options: ReadonlyMap<string, string>) {
+    this.#cluster = cluster;
     this.#json = options.has("json");
     this.#isConfirmed = options.has("yes");
     this.#isForced = options.has("force");
   }
 
   async run(order: Order): Promise<void> {
-    const connection = await this.client.connect();
-    if (order.kind !== "cancel" && order.kind !== "dry-run") {
-      const step = (): Promise<boolean | string> => this.#step(order.words, order.kind === "force");
-      return follow(step, { pollMs: POLL_MS, hint: HOW_TO_GO_ON });
-    }
-    const words = order.kind === "cancel" ? ["CANCEL"] : ["CHECK", ...order.words];
-    const reply = await connection.call("PAXOS.SPLIT", ...words);
-    if (isErrorReply(reply)) {
-      complain(reply.text, TRANSIENT_ERROR.test(reply.text) ? EXIT.unavailable : EXIT.failed);
-    } else if (order.kind === "cancel") process.stdout.write("The split is cancelled.\n");
-    else {
-      const progress = readSplit(reply);
+    if (order.kind === "cancel") {
+      await this.#cluster.request("PAXOS.SPLIT", "CANCEL");
+      process.stdout.write("The split is cancelled.\n");
+    } else if (order.kind === "dry-run") {
+      const progress = await this.#check(order.words);
       if (isReversible(progress)) showPlan(splitPlan(progress, this.#isForced));
       this.#show(progress);
-    }
+    } else await follow(() => this.#step(order.words), { pauseMs: POLL_MS, hint: HOW_TO_GO_ON });
   }
 
-  /** Returns whether the command is over, or the description of a transient failure. */
-  async #step(words: readonly string[], force: boolean): Promise<boolean | string> {
-    const checked = await this.client.call("PAXOS.SPLIT", "CHECK", ...words);
-    if (typeof checked === "string") return checked;
-    if (hasFailed(checked.reply)) return true;
-    const progress = readSplit(checked.reply);
+  async #step(words: readonly string[]): Promise<"done" | "declined" | Pending> {
+    const progress = await this.#check(words);
     const { stage, wrongSide, silent } = progress;
     if (!this.#hasShownPlan && isReversible(progress)) {
       this.#hasShownPlan = true;
-      showPlan(splitPlan(progress, force));
+      showPlan(splitPlan(progress, this.#isForced));
+      const proceeds = this.#isConfirmed || (await mayProceed("Split the cluster for good?"));
       // The operator may take long to answer, so the next step checks again.
-      return !this.#isConfirmed && !(await mayProceed("Split the cluster for good?"));
+      return proceeds ? PENDING : "declined";
     }
     if (stage === "planned") {
-      if (this.#hasStarted) complain("the split was cancelled", EXIT.failed);
-      const started =
-        this.#hasStarted || (await this.client.call("PAXOS.SPLIT", "START", ...words));
-      return typeof started === "object" ? hasFailed(started.reply) : started;
+      if (this.#hasStarted) throw new CommandFailed("the split was cancelled");
+      await this.#cluster.request("PAXOS.SPLIT", "START", ...words);
+      return PENDING;
     }
     this.#hasStarted = true;
-    if (stage !== "ready" || (!force && wrongSide + silent.length > 0)) {
-      this.#show(progress);
-      return stage === "done";
-    }
-    // Only the next check can tell the outcome: after the commit, this node may belong to the new cluster.
-    const committed = await this.client.call("PAXOS.SPLIT", "COMMIT", ...(force ? ["FORCE"] : []));
-    const isRejected = typeof committed === "object" && isErrorReply(committed.reply);
-    if (typeof committed === "string")
-      this.#show({ ...progress, stage: "preparing", detail: committed });
-    else if (isRejected && (await this.#isStillReady(words))) return hasFailed(committed.reply);
-    return false;
+    const mayCommit = stage === "ready" && (this.#isForced || wrongSide + silent.length === 0);
+    if (mayCommit) await this.#commit(words, progress);
+    else this.#show(progress);
+    return stage === "done" ? "done" : PENDING;
+  }
+
+  async #check(words: readonly string[]): Promise<SplitProgress> {
+    return readSplit(await this.#cluster.request("PAXOS.SPLIT", "CHECK", ...words));
+  }
+
+  /** Only the next check can tell the outcome: after the commit, this node may belong to the new cluster. */
+  async #commit(words: readonly string[], progress: SplitProgress): Promise<void> {
+    const force = this.#isForced ? ["FORCE"] : [];
+    const reply = await this.#cluster.attempt("PAXOS.SPLIT", "COMMIT", ...force);
+    if (reply instanceof Unavailable) {
+      this.#show({ ...progress, stage: "preparing", detail: reply.message });
+    } else if (isErrorReply(reply) && (await this.#isStillReady(words))) throw failureOf(reply);
   }
 
   async #isStillReady(words: readonly string[]): Promise<boolean> {
-    const checked = await this.client.call("PAXOS.SPLIT", "CHECK", ...words);
-    return typeof checked === "object" && readSplit(checked.reply).stage === "ready";
+    const reply = await this.#cluster.attempt("PAXOS.SPLIT", "CHECK", ...words);
+    return !(reply instanceof Unavailable) && readSplit(reply).stage === "ready";
   }
 
   /** Prints the progress if its stage or detail has changed. */
@@ -149,10 +136,4 @@ class SplitDriver {
 
 function isReversible({ stage }: SplitProgress): boolean {
   return stage !== "committed" && stage !== "done";
-}
-
-/** Reports an error reply. */
-function hasFailed(reply: ClientReply): boolean {
-  if (isErrorReply(reply)) complain(reply.text, EXIT.failed);
-  return isErrorReply(reply);
 }

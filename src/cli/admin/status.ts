@@ -4,26 +4,37 @@
  * Exits with 0 if the cluster is healthy. Prints the reasons and exits with 1 if a group has no leader, a
  * node is down, a disk rejects writes, the history is not being stored or no node responds.
  */
-import { setTimeout as sleep } from "node:timers/promises";
+import { classify } from "../../admin/errors.ts";
 import { formatEndpoint } from "../../base/address.ts";
-import type { GroupStatus, NodeStatus } from "../../commands/paxos/paxos-status.ts";
-import { readStatus } from "../../commands/paxos/paxos-status.ts";
-import { isErrorReply } from "../../resp/reply-parser.ts";
 import type { ClusterView } from "../../commands/paxos/cluster-view.ts";
 import { viewCluster } from "../../commands/paxos/cluster-view.ts";
 import { historyProblems, historyWarnings } from "../../commands/paxos/history-health.ts";
+import type { GroupStatus, NodeStatus } from "../../commands/paxos/paxos-status.ts";
 import { stopObstacle } from "../../commands/paxos/stop-check.ts";
-import { complain, EXIT, warn } from "../output/complain.ts";
-import type { Layout } from "./layout.ts";
-import { askLayout } from "./layout.ts";
-import type { NodeAddress } from "../connection/node-client.ts";
-import { NodeClient, NodeUnreachable, rejection } from "../connection/node-client.ts";
+import { isErrorReply } from "../../resp/reply-parser.ts";
+import { withNode } from "../connection/cluster-client.ts";
+import {
+  type NodeClient,
+  NodeUnreachable,
+  rejection,
+  type NodeAddress,
+} from "../connection/node-client.ts";
+import { askPeers, askStatus } from "../connection/node-status.ts";
+import {
+  PENDING,
+  repeat,
+  timeSinceFailure,
+  untilStopped,
+  type Pending,
+} from "../connection/retry.ts";
+import { addressOf } from "../connection/target.ts";
+import { CommandFailed, complain, EXIT, warn } from "../output/complain.ts";
+import { Screen } from "../output/screen.ts";
 import { STATUS_COMMAND, STATUS_WAIT_MS } from "../own-commands.ts";
 import { ownNumber, splitOptions } from "../own-options.ts";
-import { Screen } from "../output/screen.ts";
+import type { Layout } from "./layout.ts";
+import { askLayout } from "./layout.ts";
 import { abandonProblems, statusJson, statusText } from "./status-text.ts";
-import { addressOf } from "../connection/target.ts";
-import { stopSignal } from "../unless-stopped.ts";
 
 const WATCH_INTERVAL_MS = 1_000;
 
@@ -55,27 +66,27 @@ export async function status(argv: readonly string[]): Promise<void> {
 
 /** The health check: exits with 0 if this one node can serve. A healthy node is recognized without a login. */
 async function quick({ address, timeoutMs }: Asked): Promise<void> {
-  let reason: string | null = null;
-  try {
-    const probe = await NodeClient.open({ ...address, user: undefined, password: "" }, timeoutMs);
-    const health = await probe.call("PAXOS.HEALTH").finally(() => {
-      probe.close();
-    });
-    if (typeof health === "string" && /^OK\b/.test(health)) return;
-    if (isErrorReply(health) && /^(CLUSTERDOWN|MISCONF) /.test(health.text)) {
-      reason = `${formatEndpoint(probe.endpoint)}: ${health.text}`;
+  let reason = null as string | null;
+  const isHealthy = async (node: NodeClient): Promise<boolean> => {
+    const health = await node.call("PAXOS.HEALTH");
+    if (!isErrorReply(health)) return typeof health === "string" && /^OK\b/.test(health);
+    const { kind } = classify(health);
+    if (kind === "cluster-down" || kind === "disk-failure") {
+      reason = `${formatEndpoint(node.endpoint)}: ${health.text}`;
     }
-    // The status gives a more precise reason, and is the only way to ask a node of release 0.1.0.
-    const client = await NodeClient.open(address, timeoutMs);
-    const status = await askStatus(client, null);
-    client.close();
-    if (typeof status === "string") reason ??= `${formatEndpoint(client.endpoint)}: ${status}`;
-    else reason = cannotServe(status);
+    return false;
+  };
+  // The status gives a more precise reason, and is the only way to ask a node of release 0.1.0.
+  const diagnose = async (node: NodeClient): Promise<string | null> =>
+    cannotServe(await ownStatus(node));
+  try {
+    if (await withNode({ ...address, user: undefined, password: "" }, isHealthy, timeoutMs)) return;
+    reason = await withNode(address, diagnose, timeoutMs);
   } catch (thrown) {
     if (!(thrown instanceof NodeUnreachable)) throw thrown;
     reason ??= thrown.message;
   }
-  if (reason !== null) complain(reason, EXIT.failed);
+  if (reason !== null) throw new CommandFailed(reason);
 }
 
 /** Returns the reason why a node cannot serve all requests, or null if it can. */
@@ -97,26 +108,25 @@ export function cannotServe({ node, diskFailure, groups }: NodeStatus): string |
 }
 
 async function beforeStop(asked: Asked): Promise<void> {
-  // Two nodes that check at the same instant both have to retry. The random pause separates them.
-  for (let shown = ""; ; await sleep(WATCH_INTERVAL_MS * (0.5 + Math.random()))) {
+  let shown = "";
+  const step = async (): Promise<Pending | null> => {
     const obstacle = await tryToStop(asked);
-    if (obstacle === null) return;
+    if (obstacle === null) return null;
     if (obstacle !== shown) process.stdout.write(`waiting: ${obstacle}\n`);
     shown = obstacle;
-  }
+    return PENDING;
+  };
+  // Two nodes that check at the same instant both have to retry. The random pause separates them.
+  await repeat(step, { pauseMs: () => WATCH_INTERVAL_MS * (0.5 + Math.random()) });
 }
 
 /** A preStop hook that fails lets the pod stop, so only a node that is down or rejects the login ends the wait. */
 async function tryToStop({ address, timeoutMs }: Asked): Promise<string | null> {
-  let client: NodeClient | null = null;
   try {
-    client = await NodeClient.open(address, timeoutMs);
-    return await askToStop(client);
+    return await withNode(address, askToStop, timeoutMs);
   } catch (thrown) {
     if (thrown instanceof NodeUnreachable && !thrown.isRefused) return thrown.message;
     throw thrown;
-  } finally {
-    client?.close();
   }
 }
 
@@ -124,21 +134,22 @@ async function tryToStop({ address, timeoutMs }: Asked): Promise<string | null> 
 async function askToStop(client: NodeClient): Promise<string | null> {
   const reply = await client.call("PAXOS.STATUS", "BEFORE-STOP");
   if (!isErrorReply(reply)) return null;
+  const { kind } = classify(reply);
   // Releases before 0.6.0 take the word for a node id.
-  if (reply.text.includes("a node id is a whole number")) {
+  if (kind === "not-a-node-id") {
     const obstacle = stopObstacle(await settledView(() => askView(client)));
     if (obstacle === null) {
       warn("warning: a node before version 0.6.0 cannot keep other nodes from stopping with it");
     }
     return obstacle;
   }
-  if (reply.text.startsWith("TRYAGAIN ")) return reply.text.slice("TRYAGAIN ".length);
+  if (kind === "try-again") return reply.text.slice("TRYAGAIN ".length);
   throw rejection(client.endpoint, reply.text);
 }
 
 async function once(asked: Asked): Promise<void> {
   try {
-    const { view, layout } = await askCluster(asked.address, asked.timeoutMs);
+    const { view, layout } = await withNode(asked.address, askCluster, asked.timeoutMs);
     process.stdout.write((asked.json ? statusJson : statusText)(view, layout));
     if (view.problems.length > 0) process.exitCode = EXIT.failed;
   } catch (thrown) {
@@ -148,12 +159,11 @@ async function once(asked: Asked): Promise<void> {
 
 /** Keeps polling while the node is unreachable, because it may be restarting. */
 async function watch(asked: Asked): Promise<void> {
-  const stop = stopSignal();
   const screen = new Screen(process.stdout);
-  while (!stop.aborted) {
+  await untilStopped(WATCH_INTERVAL_MS, async () => {
     let text: string;
     try {
-      const { view, layout } = await askCluster(asked.address, asked.timeoutMs);
+      const { view, layout } = await withNode(asked.address, askCluster, asked.timeoutMs);
       text = (asked.json ? statusJson : statusText)(view, layout);
     } catch (thrown) {
       if (!(thrown instanceof NodeUnreachable)) throw thrown;
@@ -163,39 +173,23 @@ async function watch(asked: Asked): Promise<void> {
     }
     if (asked.json) process.stdout.write(text);
     else screen.show(text);
-    await sleep(WATCH_INTERVAL_MS, null, { signal: stop }).catch(() => null);
-  }
+  });
 }
 
 /** Gets the status of one node and, through it, of all nodes that it can reach. Rejects with {@link NodeUnreachable}. */
 async function askCluster(
-  address: NodeAddress,
-  timeoutMs: number,
+  client: NodeClient,
 ): Promise<{ readonly view: ClusterView; readonly layout: Layout | null }> {
-  const client = await NodeClient.open(address, timeoutMs);
-  try {
-    const view = await settledView(() => askView(client));
-    // Reading the cluster map needs a leader of group 0. Without one, the request would only time out.
-    const hasMap = (view.groups[0]?.leaseMs ?? null) !== null;
-    const layout = hasMap ? await askLayout(client) : null;
-    return { view: { ...view, problems: [...view.problems, ...abandonProblems(layout)] }, layout };
-  } finally {
-    client.close();
-  }
+  const view = await settledView(() => askView(client));
+  // Reading the cluster map needs a leader of group 0. Without one, the request would only time out.
+  const hasMap = (view.groups[0]?.leaseMs ?? null) !== null;
+  const layout = hasMap ? await askLayout(client) : null;
+  return { view: { ...view, problems: [...view.problems, ...abandonProblems(layout)] }, layout };
 }
 
 async function askView(client: NodeClient): Promise<ClusterView> {
-  const asked = await askStatus(client, null);
-  if (typeof asked === "string") {
-    throw new NodeUnreachable(`${formatEndpoint(client.endpoint)}: ${asked}`);
-  }
-  const others: NodeStatus[] = [];
-  for (const { node, connected } of asked.nodes) {
-    if (node === asked.node || !connected) continue;
-    const other = await askStatus(client, node);
-    // A node that has just become unreachable is left out, so the view shows it as down.
-    if (typeof other !== "string") others.push(other);
-  }
+  const asked = await ownStatus(client);
+  const others = await askPeers(client, asked);
   const view = viewCluster(asked, others);
   return {
     ...view,
@@ -206,13 +200,12 @@ async function askView(client: NodeClient): Promise<ClusterView> {
 
 /** A healthy cluster transfers leadership on its own, and a view from that moment would show a group without a leader. */
 export async function settledView(ask: () => Promise<ClusterView>): Promise<ClusterView> {
-  let view = await ask();
-  const endMs = performance.now() + LEADER_WAIT_MS;
-  while (isChangingLeader(view) && performance.now() < endMs) {
-    await sleep(LEADER_POLL_MS);
-    view = await ask();
-  }
-  return view;
+  const wait = timeSinceFailure(LEADER_WAIT_MS);
+  const step = async (): Promise<ClusterView | Pending> => {
+    const view = await ask();
+    return isChangingLeader(view) && wait.allowsRetry() ? PENDING : view;
+  };
+  return repeat(step, { pauseMs: LEADER_POLL_MS });
 }
 
 /** True if a group has no confirmed leader although a majority of its voters works. */
@@ -226,16 +219,13 @@ function isChangingLeader({ nodes, groups }: ClusterView): boolean {
   });
 }
 
-/** Gets a node's status through the connected node. Returns a string that describes the problem if that fails. */
-export async function askStatus(
-  client: NodeClient,
-  node: number | null,
-): Promise<NodeStatus | string> {
-  const reply = await client.call("PAXOS.STATUS", ...(node === null ? [] : [String(node)]));
-  if (isErrorReply(reply)) return reply.text;
-  return readStatus(reply) ?? "this version cannot parse the reply to PAXOS.STATUS";
+async function ownStatus(client: NodeClient): Promise<NodeStatus> {
+  const status = await askStatus(client, null);
+  if (typeof status !== "string") return status;
+  throw new NodeUnreachable(`${formatEndpoint(client.endpoint)}: ${status}`);
 }
 
+/** Health checks expect exit code 1 for an unreachable node too. */
 function failed(thrown: unknown): void {
   if (!(thrown instanceof NodeUnreachable)) throw thrown;
   complain(thrown.message, EXIT.failed);

@@ -1,30 +1,38 @@
 /** `paxlock tenants`: shows each tenant's usage and limits. */
+import { dictionary, list, read } from "../../admin/record.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
-import type { ClientReply } from "../../resp/reply-parser.ts";
-import { complain, EXIT } from "../output/complain.ts";
+import { withNode } from "../connection/cluster-client.ts";
+import { NodeUnreachable } from "../connection/node-client.ts";
+import { addressOf } from "../connection/target.ts";
 import { shown, time } from "../locks/locks-text.ts";
-import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
+import { table } from "../output/columns.ts";
+import { CommandFailed, complain, EXIT } from "../output/complain.ts";
 import { STATUS_WAIT_MS, TENANTS_COMMAND } from "../own-commands.ts";
 import { splitOptions } from "../own-options.ts";
-import { table } from "../output/columns.ts";
-import { addressOf } from "../connection/target.ts";
 
 /** The fields of one tenant in TENANT LIST and TENANT USAGE, by their names. */
 type Fields = ReadonlyMap<string, string | number>;
+
+/** `--json` prints all fields, including those of a later release. */
+const TENANTS = list(
+  dictionary<string | number>({
+    encode: (value) => value,
+    decode: (reply) => (typeof reply === "number" || typeof reply === "string" ? reply : ""),
+  }),
+);
 
 export async function tenants(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, TENANTS_COMMAND);
   const address = addressOf(split);
   try {
-    const client = await NodeClient.open(address, STATUS_WAIT_MS.default);
-    const replies = [await client.call("TENANT", "LIST"), await client.call("TENANT", "USAGE")];
-    client.close();
-    const refusal = replies.find(isErrorReply);
-    if (refusal !== undefined) {
-      complain(refusal.text, EXIT.failed);
-      return;
-    }
-    const [limits = [], uses = []] = replies.map(fieldsOf);
+    const replies = await withNode(
+      address,
+      async (node) => [await node.call("TENANT", "LIST"), await node.call("TENANT", "USAGE")],
+      STATUS_WAIT_MS.default,
+    );
+    const error = replies.find(isErrorReply);
+    if (error !== undefined) throw new CommandFailed(error.text);
+    const [limits = [], uses = []] = replies.map((reply) => read(TENANTS, reply));
     process.stdout.write(split.own.has("json") ? json(limits, uses) : text(limits, uses));
   } catch (thrown) {
     if (!(thrown instanceof NodeUnreachable)) throw thrown;
@@ -64,17 +72,4 @@ function text(limits: readonly Fields[], uses: readonly Fields[]): string {
   });
   const head = ["tenant", "requests/s", "locks", "waiters", "bytes", "longest lease"];
   return [...table(head, rows), ""].join("\n");
-}
-
-/** Parses an array of maps. RESP2 encodes each map as a flat list of names and values. */
-function fieldsOf(reply: ClientReply): readonly Fields[] {
-  const maps = Array.isArray(reply) ? (reply as readonly ClientReply[]) : [];
-  return maps.map((flat) => {
-    const fields = new Map<string, string | number>();
-    const items = Array.isArray(flat) ? (flat as readonly (string | number)[]) : [];
-    for (let index = 0; index + 1 < items.length; index += 2) {
-      fields.set(String(items[index]), items[index + 1] ?? "");
-    }
-    return fields;
-  });
 }

@@ -1,17 +1,23 @@
 /** `paxlock backup`: writes a backup of a running cluster, or verifies one. */
-import { setTimeout as sleep } from "node:timers/promises";
+import { classify } from "../../admin/errors.ts";
 import { CopyError, isPartial } from "../../backup/copy.ts";
-import { type ClientReply, isErrorReply } from "../../resp/reply-parser.ts";
-import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
-import type { NodeAddress } from "../connection/node-client.ts";
-import { NodeClient, NodeUnreachable, rotated } from "../connection/node-client.ts";
+import { ClusterClient, withCluster } from "../connection/cluster-client.ts";
+import type { NodeClient, NodeAddress } from "../connection/node-client.ts";
+import { repeat, retryCount, timeSinceFailure } from "../connection/retry.ts";
+import { addressOf } from "../connection/target.ts";
+import {
+  CommandFailed,
+  complain,
+  EXIT,
+  Unavailable,
+  UsageError,
+  warn,
+} from "../output/complain.ts";
 import { BACKUP_COMMAND } from "../own-commands.ts";
 import { splitOptions } from "../own-options.ts";
-import { PatientClient, RETRY_LIMIT_MS } from "../connection/patient-client.ts";
-import { addressOf } from "../connection/target.ts";
 import { unlessStopped } from "../unless-stopped.ts";
 import type { Progress } from "./download.ts";
-import { BackupFailure, download } from "./download.ts";
+import { download } from "./download.ts";
 import type { Output } from "./output.ts";
 import { FileOutput, OutputError, standardOutput } from "./output.ts";
 import { ProgressLine, sizeText } from "./progress-line.ts";
@@ -24,9 +30,8 @@ const REPLY_TIMEOUT_MS = 30_000;
 const RETRY_DELAY_MS = 250;
 
 /** Recording the time is retried for the length of a failover. */
-const RECORD_ATTEMPTS = 8;
+const RECORD_RETRIES = 8;
 
-const NO_LEADER = /group [1-9]\d* cannot be backed up: .* (from a leader|reach a majority)/;
 const PARTIAL_HINT = "If that group is lost, --partial backs up the others";
 
 interface Downloaded extends Progress {
@@ -46,24 +51,13 @@ export async function backup(argv: readonly string[]): Promise<void> {
     if (options.own.has("verify")) await verify(path);
     else await take(path, addressOf(options), allowsPartial);
   } catch (thrown) {
-    const exitCode = exitCodeOf(thrown);
-    if (exitCode === null) throw thrown;
-    const { message } = thrown as Error;
-    const hint = !allowsPartial && NO_LEADER.test(message) ? `. ${PARTIAL_HINT}` : "";
-    complain(message + hint, exitCode);
+    if (thrown instanceof CopyError || thrown instanceof OutputError) {
+      throw new CommandFailed(thrown.message);
+    }
+    if (allowsPartial || !(thrown instanceof Unavailable)) throw thrown;
+    const isLost = classify({ text: thrown.message }).kind === "group-lost";
+    throw isLost ? new Unavailable(`${thrown.message}. ${PARTIAL_HINT}`) : thrown;
   }
-}
-
-function exitCodeOf(thrown: unknown): number | null {
-  if (isTransient(thrown)) return EXIT.unavailable;
-  const isKnown = [BackupFailure, OutputError, CopyError].some((type) => thrown instanceof type);
-  return isKnown ? EXIT.failed : null;
-}
-
-function isTransient(thrown: unknown): thrown is Error {
-  return (
-    thrown instanceof NodeUnreachable || (thrown instanceof BackupFailure && thrown.isTransient)
-  );
 }
 
 async function verify(path: string): Promise<void> {
@@ -83,7 +77,11 @@ async function take(path: string, address: NodeAddress, allowsPartial: boolean):
   const output = path === "-" ? standardOutput() : await FileOutput.create(path);
   let result: Downloaded | null;
   try {
-    const running = downloadWithRetries(address, output, stop.signal, { allowsPartial });
+    const running = withCluster(
+      address,
+      (cluster) => downloadWithRetries(cluster, output, stop.signal, { allowsPartial }),
+      REPLY_TIMEOUT_MS,
+    );
     result = await unlessStopped(running, stop.signal);
     if (result !== null) await output.commit();
   } finally {
@@ -107,67 +105,49 @@ async function take(path: string, address: NodeAddress, allowsPartial: boolean):
 
 /** After a failure, such as the death of a leader, starts again at the next address, unless bytes have gone to standard output. */
 async function downloadWithRetries(
-  given: NodeAddress,
+  cluster: ClusterClient,
   output: Output,
-  stop: AbortSignal,
+  signal: AbortSignal,
   scope: { readonly allowsPartial: boolean },
-): Promise<Downloaded | null> {
-  let address = given;
+): Promise<Downloaded> {
   const line = new ProgressLine();
-  stop.addEventListener("abort", () => line.clear());
-  // A wrong address or password fails without retries.
-  let client = await NodeClient.open(address, REPLY_TIMEOUT_MS);
-  let deadlineMs = Infinity;
+  signal.addEventListener("abort", () => line.clear());
   const reported = new Set<string>();
-  try {
-    while (!stop.aborted) {
-      try {
-        if (!client.isOpen) client = await NodeClient.open(address, REPLY_TIMEOUT_MS);
-        return {
-          ...(await download(client, output, (progress) => line.show(progress), scope)),
-          address,
-        };
-      } catch (thrown) {
-        line.clear();
-        deadlineMs = Math.min(deadlineMs, performance.now() + RETRY_LIMIT_MS);
-        if (!isTransient(thrown) || performance.now() > deadlineMs) throw thrown;
-        if (!(await output.rewind())) {
-          throw new BackupFailure(`${thrown.message}; the output is incomplete, discard it`, true);
-        }
-        if (!reported.has(thrown.message)) warn(`${thrown.message}; starting again`);
-        reported.add(thrown.message);
-        await sleep(RETRY_DELAY_MS);
-        client.close();
-        address = rotated(address);
-      }
+  let node: NodeClient | null = null;
+  const attempt = async (): Promise<Downloaded> => {
+    // The failed connection stays open during the pause, so that its node can close the snapshots.
+    if (node !== null) {
+      node.close();
+      cluster.failOver();
     }
-    return null;
-  } finally {
-    line.clear();
-    client.close();
-  }
+    node = await cluster.connect();
+    const running = download(node, output, (progress) => line.show(progress), scope);
+    return { ...(await running.finally(() => line.clear())), address: cluster.address };
+  };
+  const onRetry = async ({ message }: Unavailable): Promise<void> => {
+    if (!(await output.rewind())) {
+      throw new Unavailable(`${message}; the output is incomplete, discard it`);
+    }
+    if (!reported.has(message)) warn(`${message}; starting again`);
+    reported.add(message);
+  };
+  return repeat(attempt, { pauseMs: RETRY_DELAY_MS, limit: timeSinceFailure(), onRetry, signal });
 }
 
 /** The backup is valid even if this fails. */
-async function recordTime(address: NodeAddress, wallMs: number, stop: AbortSignal): Promise<void> {
-  const client = new PatientClient(address);
-  const done = (): ReturnType<PatientClient["call"]> =>
-    client.call("PAXOS.BACKUP", "DONE", String(wallMs));
-  let outcome = await done();
-  for (
-    let left = RECORD_ATTEMPTS;
-    typeof outcome === "string" && left > 0 && !stop.aborted;
-    left--
-  ) {
-    await sleep(RETRY_DELAY_MS);
-    outcome = await done();
+async function recordTime(
+  address: NodeAddress,
+  wallMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const cluster = new ClusterClient(address);
+  const schedule = { pauseMs: RETRY_DELAY_MS, limit: retryCount(RECORD_RETRIES), signal };
+  try {
+    await repeat(() => cluster.request("PAXOS.BACKUP", "DONE", String(wallMs)), schedule);
+  } catch (thrown) {
+    if (!(thrown instanceof CommandFailed)) throw thrown;
+    warn(`the backup is complete, but the cluster has not recorded its time: ${thrown.message}`);
+  } finally {
+    cluster.close();
   }
-  client.close();
-  const failure = typeof outcome === "string" ? outcome : errorText(outcome.reply);
-  if (failure === null) return;
-  warn(`the backup is complete, but the cluster has not recorded its time: ${failure}`);
-}
-
-function errorText(reply: ClientReply): string | null {
-  return isErrorReply(reply) ? reply.text : null;
 }

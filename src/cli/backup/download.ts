@@ -1,17 +1,18 @@
 /** One attempt to stream a cluster's snapshots into a backup. At most one block is in memory. */
-import { BackupEncoder } from "../../backup/file-format.ts";
+import { classify } from "../../admin/errors.ts";
 import type { ClusterCopy } from "../../backup/copy.ts";
+import { BackupEncoder } from "../../backup/file-format.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import type { WallMillis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
-import { SYNTAX_ERROR } from "../../commands/error-replies.ts";
 import type { BeginReply } from "../../commands/paxos/paxos-backup.ts";
 import { VERSION } from "../../config/version.ts";
 import type { ClientReply } from "../../resp/reply-parser.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import { decodeGroupMeta } from "../../wire/state-codec.ts";
+import { failureOf } from "../connection/cluster-client.ts";
 import type { NodeClient } from "../connection/node-client.ts";
-import { TRANSIENT_ERROR } from "../connection/patient-client.ts";
+import { CommandFailed, Unavailable } from "../output/complain.ts";
 import type { Output } from "./output.ts";
 
 export type Missing = Pick<ClusterCopy, "missingGroups" | "missingSlots">;
@@ -27,18 +28,6 @@ export interface Progress {
   bytes: number;
 }
 
-/** The cluster has rejected a step. */
-export class BackupFailure extends Error {
-  override readonly name = "BackupFailure";
-  /** True if a new attempt may succeed. */
-  readonly isTransient: boolean;
-
-  constructor(message: string, isTransient: boolean) {
-    super(message);
-    this.isTransient = isTransient;
-  }
-}
-
 interface Reading {
   readonly group: number;
   readonly snapshot: string;
@@ -46,7 +35,7 @@ interface Reading {
   rowsLeft: number;
 }
 
-/** Rejects with {@link BackupFailure}, `NodeUnreachable` or `OutputError`. */
+/** Rejects with `Unavailable` if a new attempt may succeed, and otherwise with `CommandFailed`. */
 export async function download(
   client: Pick<NodeClient, "call" | "endpoint">,
   output: Pick<Output, "write">,
@@ -110,23 +99,21 @@ export async function download(
   }
 }
 
-function beginFailure(text: string): BackupFailure {
-  if (text === SYNTAX_ERROR.text) {
-    return new BackupFailure("--partial needs a node that runs Paxlock 0.6.0 or later", false);
+function beginFailure(text: string): CommandFailed {
+  const { kind } = classify({ text });
+  if (kind === "syntax") {
+    return new CommandFailed("--partial needs a node that runs Paxlock 0.6.0 or later");
   }
-  const message = text.includes("unknown command")
-    ? "the server cannot take backups: it is not Paxlock 0.5.0 or later"
-    : text;
-  return new BackupFailure(message, TRANSIENT_ERROR.test(text));
+  if (kind === "unknown-command") {
+    return new CommandFailed("the server cannot take backups: it is not Paxlock 0.5.0 or later");
+  }
+  return failureOf({ text });
 }
 
 function machineMeta(bytes: Uint8Array): { readonly level: number; readonly storedRows: number } {
   const meta = decodeGroupMeta(bytes);
   if (meta !== null) return meta.machine;
-  throw new BackupFailure(
-    "the cluster runs a newer release; use that release to back it up",
-    false,
-  );
+  throw new CommandFailed("the cluster runs a newer release; use that release to back it up");
 }
 
 /** Returns null after the last block. */
@@ -138,11 +125,13 @@ async function readBlock(
   const reply: ClientReply = await client.call("PAXOS.BACKUP", "READ", snapshot, String(block));
   if (isErrorReply(reply)) {
     const message = `reading group ${group} failed: ${reply.text}`;
-    throw new BackupFailure(message, !/^(NOPERM|NOAUTH) /.test(reply.text));
+    // A new attempt opens new snapshots, which cures any other error.
+    const isDenied = classify(reply).kind === "no-permission";
+    throw isDenied ? new CommandFailed(message) : new Unavailable(message);
   }
   if (reply === null) {
     if (reading.rowsLeft === 0) return null;
-    throw new BackupFailure(`the checkpoint of group ${group} is damaged on its leader`, false);
+    throw new CommandFailed(`the checkpoint of group ${group} is damaged on its leader`);
   }
   const [rows, text] = reply as unknown as readonly [number, string];
   reading.block += 1;

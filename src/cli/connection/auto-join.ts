@@ -1,14 +1,19 @@
 /** Builds the client connections that a node with `--auto-join` makes to its cluster. */
 import { fromBytes, toBytes } from "../../config/values.ts";
+import type { ClusterConnection } from "../../node/auto-join.ts";
+import { Unavailable } from "../output/complain.ts";
+import { ClusterClient } from "./cluster-client.ts";
 import { rotated } from "./node-client.ts";
-import { PatientClient } from "./patient-client.ts";
 import { addressOf, parseAddressList } from "./target.ts";
 
 /**
  * Each client starts at the next address, because the list may include the joining node itself. A password in a URL
  * overrides the node's own. Throws a `UsageError` if `autoJoin` is invalid.
  */
-export function clusterConnector(autoJoin: string, argv: readonly string[]): () => PatientClient {
+export function clusterConnector(
+  autoJoin: string,
+  argv: readonly string[],
+): () => ClusterConnection {
   const list = fromBytes(autoJoin) ?? autoJoin;
   const logins = parseAddressList(list, "auto-join").flatMap(({ login }) => login ?? []);
   const passwords = logins.flatMap((login) => login.password ?? []);
@@ -18,8 +23,14 @@ export function clusterConnector(autoJoin: string, argv: readonly string[]): () 
   const userMayBePassword =
     logins[0]?.userMayBePassword === true && ["", toBytes(address.user ?? "")].includes(password);
   return () => {
-    const client = new PatientClient({ ...address, password, userMayBePassword });
+    const cluster = new ClusterClient({ ...address, password, userMayBePassword });
     address = rotated(address);
-    return client;
+    return {
+      call: async (...words) => {
+        const reply = await cluster.attempt(...words);
+        return reply instanceof Unavailable ? reply.message : { reply };
+      },
+      close: () => cluster.close(),
+    };
   };
 }

@@ -1,87 +1,123 @@
-/** Opens the client that the lock commands of the CLI use, and maps its errors to exit codes. */
-import { formatEndpoint } from "../../base/address.ts";
-import type { Client } from "../../client/client.ts";
-import {
-  LockLostError,
-  NotAcquiredError,
-  PaxlockError,
-  RefusedError,
-  UnavailableError,
-} from "../../client/errors.ts";
-import { fromBytes, quote } from "../../config/values.ts";
-import { complain, EXIT, UsageError } from "../output/complain.ts";
-import { Namespaces } from "../locks/namespaces.ts";
-import type { SplitOptions } from "../own-options.ts";
-import { databaseOf, targetOf } from "./target.ts";
-import { tlsFailure } from "./tls-failure.ts";
-
 /**
- * Runs `use` with a client for the cluster and the database or tenant that the options name. Reports client errors, and
- * closes all clients.
+ * The connection of a CLI command to its cluster. It reconnects and fails over, but never sends a request twice: a
+ * command repeats its idempotent requests with `retry.ts`.
  */
-export async function withClient(
-  options: SplitOptions,
-  name: string,
-  use: (client: Client, namespaces: Namespaces) => Promise<void>,
-): Promise<void> {
-  const { endpoints, user, userMayBePassword, password, tls } = targetOf(options);
-  const prefix = userMayBePassword ? `redis://${encodeURIComponent(user ?? "")}@` : "";
-  const db = databaseOf(options) ?? 0;
-  const tenant = options.own.get("tenant");
-  if (tenant === "") throw new UsageError("--tenant needs the name of a tenant");
-  if (tenant !== undefined && db !== 0)
-    throw new UsageError(
-      `--tenant cannot be used with database ${db}, because a tenant has only database 0`,
-    );
-  const settings = {
-    addresses: endpoints.map((endpoint) => prefix + formatEndpoint(endpoint)),
-    name,
-    ...(user === undefined || userMayBePassword ? {} : { username: user }),
-    // The configuration stores the password as a byte string.
-    ...(password === "" ? {} : { password: fromBytes(password) ?? password }),
-    ...(tls === undefined ? {} : { tls }),
-  };
-  const namespaces = new Namespaces(settings, tenant ?? db);
-  const first = namespaces.client(namespaces.selected);
+import { classify } from "../../admin/errors.ts";
+import type { Endpoint } from "../../base/address.ts";
+import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
+import { CommandFailed, Unavailable } from "../output/complain.ts";
+import { NodeClient, NodeUnreachable, rotated, type NodeAddress } from "./node-client.ts";
+
+/** Exceeds a node's default request timeout, so that the node's own error arrives first. */
+const REPLY_TIMEOUT_MS = 10_000;
+
+/** Runs `use` with a client, and then closes it. A wrong address or login fails at once, before any retries begin. */
+export async function withCluster<Result>(
+  address: NodeAddress,
+  use: (cluster: ClusterClient) => Promise<Result>,
+  replyTimeoutMs?: number,
+): Promise<Result> {
+  const cluster = new ClusterClient(address, replyTimeoutMs);
   try {
-    await use(first, namespaces);
-  } catch (thrown) {
-    if (!(thrown instanceof PaxlockError)) throw thrown;
-    complain(messageOf(thrown), exitCodeOf(thrown));
+    await cluster.connect();
+    return await use(cluster);
   } finally {
-    await namespaces.close();
+    cluster.close();
   }
 }
 
-/** The client library's messages mention its own options, so they are reworded for the command line. */
-export function messageOf(error: PaxlockError): string {
-  if (error instanceof NotAcquiredError) {
-    const [key = ""] = error.keys;
-    const waited = `${Math.round(error.waitedMs)} ms`;
-    return (
-      `${quote(key)} could not be acquired (waited ${waited}): raise --wait, or see paxlock ` +
-      `info ${quote(key)}`
-    );
-  }
-  if (error instanceof UnavailableError) {
-    const failure = tlsFailure(error.message);
-    if (failure !== null) return `cannot connect with TLS: ${failure}`;
-    return error.message.replace("addresses names them", "--address names them");
-  }
-  if (error instanceof RefusedError && error.message.includes("has the default databases;")) {
-    const advice =
-      "to use the locks of this cluster, give info, locks or break a --tenant, or pass --user with a tenant's user";
-    return error.message.replace(error.advice, advice);
-  }
-  if (error.message.includes("unknown subcommand 'CALL'"))
-    return "--tenant needs a node that runs version 0.7.0 or later";
-  if (error.message.includes("'tenant|call' concerns the whole cluster"))
-    return "--tenant is for administrators; this user always sees the locks of its own tenant";
-  return error.message;
+/** Like {@link withCluster}, for requests that must all go to the same node. */
+export function withNode<Result>(
+  address: NodeAddress,
+  use: (node: NodeClient) => Promise<Result>,
+  replyTimeoutMs?: number,
+): Promise<Result> {
+  return withCluster(address, async (cluster) => use(await cluster.connect()), replyTimeoutMs);
 }
 
-function exitCodeOf(error: PaxlockError): number {
-  if (error instanceof UnavailableError) return EXIT.unavailable;
-  if (error instanceof NotAcquiredError) return EXIT.notAcquired;
-  return error instanceof LockLostError ? EXIT.lost : EXIT.failed;
+/** Converts an error reply into `Unavailable` if another node may serve the request, and else into `CommandFailed`. */
+export function failureOf(reply: { readonly text: string }, message = reply.text): CommandFailed {
+  const isTransient = classify(reply).retry === "elsewhere";
+  return isTransient ? new Unavailable(message) : new CommandFailed(message);
+}
+
+export class ClusterClient {
+  readonly #replyTimeoutMs: number;
+  #address: NodeAddress;
+  #connections: NodeClient[] = [];
+  #current: NodeClient | null = null;
+  /** Concurrent requests share one attempt to connect. */
+  #opening: Promise<NodeClient> | null = null;
+  #isClosed = false;
+
+  constructor(address: NodeAddress, replyTimeoutMs = REPLY_TIMEOUT_MS) {
+    this.#address = address;
+    this.#replyTimeoutMs = replyTimeoutMs;
+  }
+
+  /** The endpoints are in the order in which the next connection tries them. */
+  get address(): NodeAddress {
+    return this.#address;
+  }
+
+  /** Returns the current connection, or opens one to the first node that replies. Rejects with `NodeUnreachable`. */
+  async connect(): Promise<NodeClient> {
+    if (this.#current?.isOpen === true) return this.#current;
+    try {
+      this.#current = await (this.#opening ??= this.#open(this.#address));
+      return this.#current;
+    } finally {
+      this.#opening = null;
+    }
+  }
+
+  /** Opens an additional connection, with the same login. It is closed with this client at the latest. */
+  connectTo({ host, port }: Endpoint): Promise<NodeClient> {
+    return this.#open({ ...this.#address, host, port, fallbacks: [] });
+  }
+
+  /** Returns a successful reply. Rejects with `Unavailable` after a transient failure, and else with `CommandFailed`. */
+  async request(...words: readonly string[]): Promise<ClientReply> {
+    const reply = await this.attempt(...words);
+    if (reply instanceof Unavailable) throw reply;
+    if (isErrorReply(reply)) throw failureOf(reply);
+    return reply;
+  }
+
+  /** Like {@link request}, but returns a transient failure or any other error reply as a value. */
+  async attempt(...words: readonly string[]): Promise<ClientReply | Unavailable> {
+    try {
+      const node = await this.connect();
+      const reply = await node.call(...words);
+      const failure = isErrorReply(reply) ? failureOf(reply) : null;
+      if (!(failure instanceof Unavailable)) return reply;
+      // Concurrent requests that fail on one connection must not skip several addresses.
+      if (node.isOpen) this.failOver();
+      return failure;
+    } catch (thrown) {
+      if (thrown instanceof NodeUnreachable) return thrown;
+      throw thrown;
+    }
+  }
+
+  /** Switches to the next address, if there is one. Reconnecting is not enough: a node that is cut off still replies. */
+  failOver(): void {
+    if ((this.#address.fallbacks ?? []).length === 0) return;
+    this.#current?.close();
+    this.#address = rotated(this.#address);
+  }
+
+  /** Fails all pending and later requests. */
+  close(): void {
+    this.#isClosed = true;
+    for (const node of this.#connections) node.close();
+  }
+
+  async #open(address: NodeAddress): Promise<NodeClient> {
+    if (this.#isClosed) throw new NodeUnreachable("the command has ended");
+    const node = await NodeClient.open(address, this.#replyTimeoutMs);
+    this.#connections = [...this.#connections.filter(({ isOpen }) => isOpen), node];
+    if (this.#isClosed as boolean) node.close();
+    return node;
+  }
 }

@@ -7,6 +7,7 @@
  */
 import { connect, type Socket } from "node:net";
 import { connect as connectTls, TLSSocket, type ConnectionOptions } from "node:tls";
+import { classify } from "../../admin/errors.ts";
 import { formatEndpoint, type Endpoint } from "../../base/address.ts";
 import { errorMessage } from "../../base/error-message.ts";
 import { toBytes } from "../../config/values.ts";
@@ -16,6 +17,7 @@ import {
   parseReply,
   type ClientReply,
 } from "../../resp/reply-parser.ts";
+import { Unavailable } from "../output/complain.ts";
 import { tlsFailure } from "./tls-failure.ts";
 
 export interface NodeAddress {
@@ -40,22 +42,37 @@ export function rotated(address: NodeAddress): NodeAddress {
   return { ...address, ...next, fallbacks: [...others, { host, port }] };
 }
 
-/** Why a node could not be asked, in words for a person. */
-export class NodeUnreachable extends Error {
+interface Cause {
+  readonly isRefused?: boolean;
+  readonly codes?: readonly string[];
+}
+
+/** A connection or its login has failed. The message is for the user. */
+export class NodeUnreachable extends Unavailable {
   override readonly name = "NodeUnreachable";
   /** True if nothing listens at the address, or the node rejects the login. */
   readonly isRefused: boolean;
+  /** The error codes of the nodes that replied, such as `WRONGPASS`. */
+  readonly codes: readonly string[];
 
-  constructor(message: string, { isRefused = false } = {}) {
+  constructor(message: string, { isRefused = false, codes = [] }: Cause = {}) {
     super(message);
     this.isRefused = isRefused;
+    this.codes = codes;
   }
 }
 
 /** Returns the failure for an error reply. */
 export function rejection(endpoint: Endpoint, text: string): NodeUnreachable {
-  const isRefused = /^(WRONGPASS|NOAUTH|NOPERM|DENIED|ERR AUTH) /.test(text);
-  return new NodeUnreachable(`${formatEndpoint(endpoint)}: ${text}`, { isRefused });
+  const { kind } = classify({ text });
+  return new NodeUnreachable(`${formatEndpoint(endpoint)}: ${text}`, {
+    isRefused: kind === "login-failed" || kind === "no-permission",
+    codes: [errorCode(text)],
+  });
+}
+
+export function errorCode(text: string): string {
+  return text.split(" ", 1)[0] ?? "";
 }
 
 interface Waiting {
@@ -63,7 +80,7 @@ interface Waiting {
   readonly reject: (reason: Error) => void;
 }
 
-/** One connection; whoever opens it closes it. */
+/** A connection to one node. The caller must close it. */
 export class NodeClient {
   /** The node that it is connected to. */
   readonly endpoint: Endpoint;
@@ -98,6 +115,7 @@ export class NodeClient {
   static async open(address: NodeAddress, timeoutMs: number): Promise<NodeClient> {
     const endpoints = [address, ...(address.fallbacks ?? [])];
     const failures: string[] = [];
+    const codes: string[] = [];
     let isRefused = true;
     for (const { host, port } of endpoints) {
       let client: NodeClient | null = null;
@@ -111,10 +129,11 @@ export class NodeClient {
         client?.close();
         const where = client === null ? "" : `${formatEndpoint(client.endpoint)}: `;
         failures.push(where + thrown.message);
+        codes.push(...thrown.codes);
         isRefused &&= thrown.isRefused;
       }
     }
-    throw new NodeUnreachable(failures.join(" | "), { isRefused });
+    throw new NodeUnreachable(failures.join(" | "), { isRefused, codes });
   }
 
   static async #openOne(address: NodeAddress, timeoutMs: number): Promise<NodeClient> {

@@ -23,7 +23,7 @@ import type { Lock } from "../../client/lock.ts";
 import type { AcquireOptions, LockMode } from "../../client/options.ts";
 import { quote } from "../../config/values.ts";
 import { ChildCommand } from "./child-command.ts";
-import { messageOf, withClient } from "../connection/cluster-client.ts";
+import { messageOf, withClient } from "../connection/lock-client.ts";
 import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
 import { MinimumHold } from "./exec-min-hold.ts";
 import { ExecSignals, suspendSelf } from "./exec-signals.ts";

@@ -1,28 +1,24 @@
 /** The connection to the Paxlock cluster that receives the keys. It retries through failovers and rate limits. */
-import { setTimeout as sleep } from "node:timers/promises";
+import { classify } from "../../admin/errors.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
-import { EXIT } from "../output/complain.ts";
+import { ClusterClient } from "../connection/cluster-client.ts";
 import {
-  NodeClient,
+  errorCode,
+  type NodeClient,
   NodeUnreachable,
-  rotated,
   type NodeAddress,
 } from "../connection/node-client.ts";
-import { TRANSIENT_ERROR } from "../connection/patient-client.ts";
+import { repeat, timeSinceProgress } from "../connection/retry.ts";
+import { CommandFailed, EXIT, Unavailable } from "../output/complain.ts";
 import { PROBE_KEY, PROBE_SCRIPT, RECEIPT_PREFIX, receiptKey, receiptOf } from "./receipts.ts";
 import { textOf } from "./redis.ts";
 import { isCounter, type SourceKey } from "./source-keys.ts";
-import { ImportStopped, throwIfInterrupted } from "./stopped.ts";
+import { ImportStopped } from "./stopped.ts";
 
-/** Exceeds a node's default request timeout, so that the node's own error arrives first. */
-const REPLY_TIMEOUT_MS = 10_000;
 /** How long to retry without any progress. A tenant can be throttled for 30 seconds. */
-const RETRY_LIMIT_MS = 40_000;
+const STALL_LIMIT_MS = 40_000;
 const RETRY_DELAY_MS = 100;
-
-/** Matches the error of a tenant's RATE. */
-const RATE_ERROR = /come back in \d+ ms/;
 
 /**
  * Creates a key and its receipt atomically. Returns 1 if the key has been copied, and 0 if it exists already.
@@ -68,25 +64,30 @@ export function copyCommand(key: string, source: SourceKey, receipt: string): Co
 }
 
 function isUnknownCommand(reply: ClientReply | undefined): boolean {
-  return textOf(reply).includes("unknown command");
+  return classify({ text: textOf(reply) }).kind === "unknown-command";
+}
+
+function isRateLimited(text: string): boolean {
+  return classify({ text }).kind === "rate-limited";
 }
 
 export class Destination {
-  #address: NodeAddress;
+  readonly #cluster: ClusterClient;
   readonly #signal: AbortSignal;
   #client: NodeClient;
   #db = 0;
 
-  private constructor(address: NodeAddress, client: NodeClient, signal: AbortSignal) {
-    this.#address = address;
+  private constructor(cluster: ClusterClient, client: NodeClient, signal: AbortSignal) {
+    this.#cluster = cluster;
     this.#client = client;
     this.#signal = signal;
   }
 
   /** Connects without retries, so that a wrong address fails immediately. */
   static async open(address: NodeAddress, signal: AbortSignal): Promise<Destination> {
+    const cluster = new ClusterClient(address);
     try {
-      return new Destination(address, await NodeClient.open(address, REPLY_TIMEOUT_MS), signal);
+      return new Destination(cluster, await cluster.connect(), signal);
     } catch (thrown) {
       if (!(thrown instanceof NodeUnreachable)) throw thrown;
       throw new ImportStopped(`cannot connect to Paxlock: ${thrown.message}`, EXIT.unavailable);
@@ -100,9 +101,10 @@ export class Destination {
     const [reply = null] = await this.run([["EVAL", PROBE_SCRIPT, "1", PROBE_KEY]]);
     if (!isErrorReply(reply)) return;
     const name = formatEndpoint(this.#client.endpoint);
-    const hint = reply.text.startsWith("NOPERM")
-      ? `; the user needs EVAL, and access to the imported keys and to ${RECEIPT_PREFIX}*`
-      : "";
+    const hint =
+      errorCode(reply.text) === "NOPERM"
+        ? `; the user needs EVAL, and access to the imported keys and to ${RECEIPT_PREFIX}*`
+        : "";
     throw new ImportStopped(`Paxlock ${name} rejected a test write: ${reply.text}${hint}`);
   }
 
@@ -122,29 +124,37 @@ export class Destination {
   async run(commands: readonly Command[]): Promise<ClientReply[]> {
     const replies: ClientReply[] = [];
     const pending = new Map(commands.entries());
-    let progressMs = performance.now();
-    while (pending.size > 0) {
+    if (pending.size === 0) return replies;
+    const limit = timeSinceProgress(STALL_LIMIT_MS);
+    const step = async (): Promise<ClientReply[]> => {
       const before = pending.size;
-      const problem = await this.#attempt(pending, replies);
-      if (problem === null) break;
-      if (pending.size < before) progressMs = performance.now();
-      if (performance.now() - progressMs > RETRY_LIMIT_MS) {
-        throw new ImportStopped(`Paxlock is unavailable: ${problem}`, EXIT.unavailable);
-      }
-      throwIfInterrupted(this.#signal);
-      if (!RATE_ERROR.test(problem)) this.#failOver();
-      await sleep(RETRY_DELAY_MS);
+      const failure = await this.#attempt(pending, replies);
+      if (failure === null) return replies;
+      if (pending.size < before) limit.reset();
+      throw failure;
+    };
+    const onRetry = ({ message }: Unavailable): void => {
+      if (!isRateLimited(message)) this.#cluster.failOver();
+    };
+    try {
+      return await repeat(step, { pauseMs: RETRY_DELAY_MS, limit, onRetry, signal: this.#signal });
+    } catch (thrown) {
+      if (!(thrown instanceof CommandFailed)) throw thrown;
+      const prefix = thrown instanceof Unavailable ? "Paxlock is unavailable: " : "";
+      throw new ImportStopped(prefix + thrown.message, thrown.exitCode);
     }
-    return replies;
   }
 
   close(): void {
-    this.#client.close();
+    this.#cluster.close();
   }
 
   /** Removes the answered commands from `pending`. Returns a transient failure, or null if there was none. */
-  async #attempt(pending: Map<number, Command>, replies: ClientReply[]): Promise<string | null> {
-    let problem: string | null = null;
+  async #attempt(
+    pending: Map<number, Command>,
+    replies: ClientReply[],
+  ): Promise<Unavailable | null> {
+    let failure: Unavailable | null = null;
     try {
       if (!this.#client.isOpen) await this.#reconnect();
       await Promise.all(
@@ -152,10 +162,10 @@ export class Destination {
           const reply = await this.#client.call(...command);
           if (
             isErrorReply(reply) &&
-            [TRANSIENT_ERROR, RATE_ERROR].some((error) => error.test(reply.text))
-          )
-            problem = reply.text;
-          else {
+            (classify(reply).retry === "elsewhere" || isRateLimited(reply.text))
+          ) {
+            failure = new Unavailable(reply.text);
+          } else {
             replies[index] = reply;
             pending.delete(index);
           }
@@ -164,9 +174,9 @@ export class Destination {
     } catch (thrown) {
       if (!(thrown instanceof NodeUnreachable)) throw thrown;
       this.#client.close();
-      return thrown.message;
+      return thrown;
     }
-    return problem;
+    return failure;
   }
 
   #notPaxlock(): ImportStopped {
@@ -175,15 +185,8 @@ export class Destination {
     );
   }
 
-  /** A node that is cut off from its peers still replies, so reconnecting alone would stay with it. */
-  #failOver(): void {
-    if ((this.#address.fallbacks ?? []).length === 0) return;
-    this.#client.close();
-    this.#address = rotated(this.#address);
-  }
-
   async #reconnect(): Promise<void> {
-    this.#client = await NodeClient.open(this.#address, REPLY_TIMEOUT_MS);
+    this.#client = await this.#cluster.connect();
     // The list may include a Redis server by mistake, which would accept the copies.
     if (isUnknownCommand(await this.#client.call("LOCK.HELP"))) throw this.#notPaxlock();
     if (this.#db === 0) return;

@@ -1,14 +1,8 @@
 /** The error that ends an import. */
-import { EXIT } from "../output/complain.ts";
+import { CommandFailed, EXIT } from "../output/complain.ts";
 
-export class ImportStopped extends Error {
-  readonly exitCode: number;
-
-  constructor(message: string, exitCode: number = EXIT.failed) {
-    super(message);
-    this.exitCode = exitCode;
-  }
-}
+/** `importLocks` catches this error to tell the user how to unblock Redis. */
+export class ImportStopped extends CommandFailed {}
 
 export function throwIfInterrupted(signal: AbortSignal): void {
   if (signal.aborted) throw new ImportStopped("interrupted", EXIT.interrupted);

@@ -13,7 +13,7 @@ import { appendFileSync, closeSync, openSync } from "node:fs";
 import type { NodeStatus } from "../../commands/paxos/paxos-status.ts";
 import { rotateLog } from "./local-folder.ts";
 import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
-import { askStatus } from "../admin/status.ts";
+import { askStatus } from "../connection/node-status.ts";
 
 /** How long one question to a node may take. */
 const ASK_TIMEOUT_MS = 2_000;

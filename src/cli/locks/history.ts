@@ -7,12 +7,13 @@ import { inOrder } from "../../history/event-order.ts";
 import { QueryError, TimeZone } from "../../history/times.ts";
 import { historyCommand, readAnswer } from "../../history/typed-query.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
-import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
-import { eventsText, notesOf, stateText } from "./history-text.ts";
-import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
+import { failureOf, withNode } from "../connection/cluster-client.ts";
+import { type NodeClient, NodeUnreachable } from "../connection/node-client.ts";
+import { addressOf, databaseOf } from "../connection/target.ts";
+import { CommandFailed, UsageError, warn } from "../output/complain.ts";
 import { HISTORY_COMMAND, LOCKS_SHOWN } from "../own-commands.ts";
 import { ownNumber, splitOptions, type SplitOptions } from "../own-options.ts";
-import { addressOf, databaseOf } from "../connection/target.ts";
+import { eventsText, notesOf, stateText } from "./history-text.ts";
 
 /** Longer than a node waits for the database, so that the node's error arrives first. */
 const REPLY_MS = 40_000;
@@ -30,16 +31,12 @@ export async function history(argv: readonly string[]): Promise<void> {
   const { default: otherwise, max } = LOCKS_SHOWN;
   const limit = ownNumber(own, { name: "limit", min: 1, max, otherwise });
   const { zone, args } = parseQuery(split);
-  let client: NodeClient | null = null;
   try {
-    client = await NodeClient.open(addressOf(split), REPLY_MS);
-    const answer = await fetchPages(client, args, limit);
-    if (answer !== null) print(answer, zone, split);
+    const fetch = (node: NodeClient): Promise<HistoryAnswer> => fetchPages(node, args, limit);
+    print(await withNode(addressOf(split), fetch, REPLY_MS), zone, split);
   } catch (thrown) {
-    if (!(thrown instanceof NodeUnreachable)) throw thrown;
-    complain(thrown.message, /\bWRONGPASS\b/.test(thrown.message) ? EXIT.failed : EXIT.unavailable);
-  } finally {
-    client?.close();
+    const isRejected = thrown instanceof NodeUnreachable && thrown.codes.includes("WRONGPASS");
+    throw isRejected ? new CommandFailed(thrown.message) : thrown;
   }
 }
 
@@ -68,12 +65,12 @@ function parseQuery(split: SplitOptions): { readonly zone: TimeZone; readonly ar
   }
 }
 
-/** Returns the newest `limit` events as one answer. Reports an error reply and returns null. */
+/** Returns the newest `limit` events as one answer. */
 async function fetchPages(
   client: NodeClient,
   args: readonly string[],
   limit: number,
-): Promise<HistoryAnswer | null> {
+): Promise<HistoryAnswer> {
   const pages: HistoryAnswer[] = [];
   for (let missing = limit; ;) {
     const cursor = pages.at(-1)?.cursor ?? null;
@@ -84,10 +81,7 @@ async function fetchPages(
       ...(cursor === null ? [] : ["CURSOR", cursor]),
     );
     if (isErrorReply(reply)) {
-      const isTemporary = /^(TRYAGAIN|CLUSTERDOWN|LOADING) /.test(reply.text);
-      const message = Buffer.from(reply.text, "latin1").toString("utf8");
-      complain(message, isTemporary ? EXIT.unavailable : EXIT.failed);
-      return null;
+      throw failureOf(reply, Buffer.from(reply.text, "latin1").toString("utf8"));
     }
     const page = readAnswer(String(reply));
     pages.push(page);

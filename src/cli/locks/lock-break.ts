@@ -8,7 +8,7 @@ import { RefusedError } from "../../client/errors.ts";
 import type { InterveneOptions } from "../../client/intervene.ts";
 import type { LockInfo } from "../../client/replies.ts";
 import { quote } from "../../config/values.ts";
-import { withClient } from "../connection/cluster-client.ts";
+import { withClient } from "../connection/lock-client.ts";
 import { complain, EXIT, UsageError } from "../output/complain.ts";
 import { confirm } from "../output/confirm.ts";
 import { fetchLock } from "./lock-info.ts";

@@ -1,6 +1,6 @@
 /** `paxlock info KEY`: shows the details of one lock. */
 import type { Client } from "../../client/client.ts";
-import { withClient } from "../connection/cluster-client.ts";
+import { withClient } from "../connection/lock-client.ts";
 import { infoText, lockJson, type ShownLock } from "./locks-text.ts";
 import { notesText, searchKey } from "./other-namespaces.ts";
 import { INFO_COMMAND } from "../own-commands.ts";

@@ -3,22 +3,22 @@
  *
  * With `--watch`, the table updates in place on a terminal, and is otherwise printed again after each change.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, ListOptions } from "../../client/client.ts";
 import { PaxlockError, RefusedError } from "../../client/errors.ts";
 import type { LockEntry } from "../../client/replies.ts";
 import { patternWarnings } from "../../config/key-patterns.ts";
 import { selectingPatterns } from "../../machine/keyspace/pattern-list.ts";
-import { messageOf, withClient } from "../connection/cluster-client.ts";
+import { messageOf, withClient } from "../connection/lock-client.ts";
+import { untilStopped } from "../connection/retry.ts";
+import { databaseOf } from "../connection/target.ts";
 import { UsageError, warn } from "../output/complain.ts";
+import { Screen } from "../output/screen.ts";
+import { LOCKS_COMMAND, LOCKS_SHOWN } from "../own-commands.ts";
+import { ownNumber, splitOptions } from "../own-options.ts";
+import { unlessStopped } from "../unless-stopped.ts";
 import { lockJson, locksSignature, locksText, moreText, type ShownLock } from "./locks-text.ts";
 import type { Namespace, Namespaces } from "./namespaces.ts";
 import { notesText, searchOthers, type Coverage } from "./other-namespaces.ts";
-import { LOCKS_COMMAND, LOCKS_SHOWN } from "../own-commands.ts";
-import { ownNumber, splitOptions } from "../own-options.ts";
-import { Screen } from "../output/screen.ts";
-import { databaseOf } from "../connection/target.ts";
-import { stopSignal, unlessStopped } from "../unless-stopped.ts";
 
 const WATCH_INTERVAL_MS = 1_000;
 /** A search of the other namespaces may scan all of their keys, so `--watch` repeats it less often. */
@@ -88,18 +88,15 @@ function filterOf(own: ReadonlyMap<string, string>): ListOptions {
 
 /** Keeps polling while no node replies, because the cluster may be failing over. */
 async function watch(query: Query): Promise<void> {
-  const stop = stopSignal();
   const screen = new Screen(process.stdout);
   const inPlace = screen.inPlace && !query.json;
   let last: string | null = null;
-  const isStopped = (): boolean => stop.aborted;
-  while (!isStopped()) {
+  await untilStopped(WATCH_INTERVAL_MS, async (stop) => {
     const [signature, shown] = await pollLocks(query, stop);
-    if (isStopped()) break;
+    if (stop.aborted) return;
     if (inPlace || signature !== last) screen.show(shown);
     last = signature;
-    await sleep(WATCH_INTERVAL_MS, null, { signal: stop }).catch(() => null);
-  }
+  });
 }
 
 /** Fetches the locks. Returns a signature that changes whenever they do, and the text to print. */

@@ -5,6 +5,7 @@ import { ClientClosedError, RefusedError } from "../../client/errors.ts";
 import { clientSettings, type ClientOptions } from "../../client/options.ts";
 import { NODE_PLATFORM, type Platform } from "../../client/platform.ts";
 import { Requester } from "../../client/requester.ts";
+import { notForTenants } from "../../commands/error-replies.ts";
 
 /** The number of a database, or the name of a tenant. */
 export type Namespace = number | string;
@@ -56,7 +57,7 @@ export class Namespaces {
     } catch (thrown) {
       if (
         thrown instanceof RefusedError &&
-        thrown.message.includes("this user belongs to a tenant")
+        thrown.message.includes(notForTenants("tenant|list").text)
       )
         return null;
       throw thrown;

@@ -1,7 +1,7 @@
 /** Searches the namespaces that a command's output does not cover, so that a lock held there is not taken for free. */
 import type { Client } from "../../client/client.ts";
 import { PaxlockError, RefusedError, WrongModeError } from "../../client/errors.ts";
-import { messageOf } from "../connection/cluster-client.ts";
+import { messageOf } from "../connection/lock-client.ts";
 import { plural } from "./locks-text.ts";
 import { namespaceText, type Namespace, type Namespaces } from "./namespaces.ts";
 

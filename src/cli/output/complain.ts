@@ -18,8 +18,29 @@ export const EXIT = {
   interrupted: 130,
 } as const;
 
-/** An invalid command line or configuration. `main.ts` prints the message and exits with `EXIT.usage`. */
-export class UsageError extends Error {}
+/** Ends a command. `main.ts` prints the message and sets the exit code. */
+export class CommandFailed extends Error {
+  readonly exitCode: number;
+
+  constructor(message: string, exitCode: number = EXIT.failed) {
+    super(message);
+    this.exitCode = exitCode;
+  }
+}
+
+/** An invalid command line or configuration. */
+export class UsageError extends CommandFailed {
+  constructor(message: string) {
+    super(message, EXIT.usage);
+  }
+}
+
+/** A transient failure: no node replied, or the node cannot serve now. The request may have taken effect. */
+export class Unavailable extends CommandFailed {
+  constructor(message: string) {
+    super(message, EXIT.unavailable);
+  }
+}
 
 /** Prints the message and sets the exit code. The process keeps running until it has nothing left to do. */
 export function complain(message: string, exitCode: number): void {

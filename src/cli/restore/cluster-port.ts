@@ -1,37 +1,42 @@
 /** Connects the restore driver to a node's client port. */
-import { ByteWriter } from "../../base/bytes.ts";
 import type { RestorePort } from "../../backup/restore-driver.ts";
 import { runSteps } from "../../backup/restore-driver.ts";
 import type { Failure, Steps } from "../../backup/restore-steps.ts";
+import { ByteWriter } from "../../base/bytes.ts";
 import type { GroupId, Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
-import { errorReply, isError, OK } from "../../base/reply.ts";
+import { errorReply, OK } from "../../base/reply.ts";
 import type { Operation } from "../../machine/operation.ts";
 import { writeOperation } from "../../machine/operations/table.ts";
-import { isErrorReply } from "../../resp/reply-parser.ts";
-import type { NodeAddress } from "../connection/node-client.ts";
-import { PatientClient, RETRY_LIMIT_MS } from "../connection/patient-client.ts";
+import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
+import { ClusterClient } from "../connection/cluster-client.ts";
+import { errorCode, NodeUnreachable, type NodeAddress } from "../connection/node-client.ts";
+import { timeSinceFailure } from "../connection/retry.ts";
+import { Unavailable } from "../output/complain.ts";
 import { unlessStopped } from "../unless-stopped.ts";
 
-const LOGIN_ERROR = /\b(NOAUTH|NOPERM|WRONGPASS) /;
+const LOGIN_ERRORS: readonly string[] = ["NOAUTH", "NOPERM", "WRONGPASS"];
 
 export class ClusterPort implements RestorePort {
-  readonly client: PatientClient;
+  readonly client: ClusterClient;
   /** True if the latest request failed because the cluster did not reply or had no leader. */
   isUnavailable = false;
   /** True once a step may have changed the cluster. */
   hasWritten = false;
   readonly #address: NodeAddress;
-  #failingSinceMs: number | null = null;
+  readonly #limit = timeSinceFailure();
   #isClosed = false;
 
   constructor(address: NodeAddress) {
     this.#address = address;
-    this.client = new PatientClient(address);
+    this.client = new ClusterClient(address);
   }
 
   readAll(_: Operation, done: (replies: readonly Reply[]) => void): void {
-    void this.#call([]).then((reply) => done(Array.isArray(reply) ? reply : [reply]));
+    void this.client.attempt("PAXOS.RESTORE").then((outcome) => {
+      const reply = this.#toReply(outcome);
+      done(Array.isArray(reply) ? reply : [reply]);
+    });
   }
 
   write(group: GroupId, operation: Operation, done: (reply: Reply) => void): void {
@@ -42,9 +47,10 @@ export class ClusterPort implements RestorePort {
     const step = Buffer.from(buffer, byteOffset, length).toString("latin1");
     const name = operation.kind === "recovery-step" ? operation.step.name : "";
     const isLast = group === 0 && (name === "finish" || name === "complete");
-    void this.#call([String(group), step]).then(async (reply) => {
+    void this.client.attempt("PAXOS.RESTORE", String(group), step).then(async (outcome) => {
+      const reply = this.#toReply(outcome);
       // The last step restores the default user. If its reply is lost, that user may be unable to repeat it.
-      const isLockedOut = isLast && isError(reply) && LOGIN_ERROR.test(reply.text);
+      const isLockedOut = isLast && errorCodes(outcome).some((code) => LOGIN_ERRORS.includes(code));
       done(isLockedOut && (await this.#isComplete()) ? OK : reply);
     });
   }
@@ -64,26 +70,27 @@ export class ClusterPort implements RestorePort {
     this.client.close();
   }
 
-  async #call(words: readonly string[]): Promise<Reply> {
-    const result = await this.client.call("PAXOS.RESTORE", ...words);
-    this.isUnavailable = typeof result === "string";
-    if (typeof result !== "string") {
-      this.#failingSinceMs = null;
-      return isErrorReply(result.reply) ? errorReply(result.reply.text) : (result.reply as Reply);
+  /** The driver repeats a step while its error is marked as transient. */
+  #toReply(outcome: ClientReply | Unavailable): Reply {
+    this.isUnavailable = outcome instanceof Unavailable;
+    if (outcome instanceof Unavailable) {
+      const error = { kind: "error", text: outcome.message } as const;
+      const retries = !this.#isClosed && this.#limit.allowsRetry();
+      return retries ? { ...error, cause: { type: "transient" } } : error;
     }
-    this.#failingSinceMs ??= performance.now();
-    const givesUp = this.#isClosed || performance.now() - this.#failingSinceMs > RETRY_LIMIT_MS;
-    return { kind: "error", text: result, ...(givesUp ? {} : { cause: { type: "transient" } }) };
+    this.#limit.reset();
+    return isErrorReply(outcome) ? errorReply(outcome.text) : (outcome as Reply);
   }
 
   /** Asks PAXOS.HEALTH, which needs no login. */
   async #isComplete(): Promise<boolean> {
-    const probe = new PatientClient({ ...this.#address, user: undefined, password: "" });
-    const result = await probe.call("PAXOS.HEALTH").finally(() => probe.close());
-    return (
-      typeof result === "object" &&
-      typeof result.reply === "string" &&
-      /^OK(?! restore)/.test(result.reply)
-    );
+    const probe = new ClusterClient({ ...this.#address, user: undefined, password: "" });
+    const health = await probe.attempt("PAXOS.HEALTH").finally(() => probe.close());
+    return typeof health === "string" && /^OK(?! restore)/.test(health);
   }
+}
+
+function errorCodes(outcome: ClientReply | Unavailable): readonly string[] {
+  if (outcome instanceof NodeUnreachable) return outcome.codes;
+  return outcome instanceof Unavailable || !isErrorReply(outcome) ? [] : [errorCode(outcome.text)];
 }

@@ -18,14 +18,13 @@ import { quote } from "../../config/values.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import { readCopy } from "../backup/read-copy.ts";
-import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
-import { confirm } from "../output/confirm.ts";
 import type { NodeAddress } from "../connection/node-client.ts";
-import { NodeUnreachable } from "../connection/node-client.ts";
+import { addressOf } from "../connection/target.ts";
+import { CommandFailed, EXIT, UsageError, warn } from "../output/complain.ts";
+import { confirm } from "../output/confirm.ts";
+import { canAsk } from "../output/plan.ts";
 import { RESTORE_COMMAND } from "../own-commands.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
-import { canAsk } from "../output/plan.ts";
-import { addressOf } from "../connection/target.ts";
 import { stopSignal } from "../unless-stopped.ts";
 import { ClusterPort } from "./cluster-port.ts";
 import { probeOldCluster } from "./old-cluster.ts";
@@ -36,16 +35,6 @@ const FREEZE_MS_MAX = 365 * 24 * 3_600_000;
 const NOT_COMPLETE =
   "The cluster serves no keys until the same command has completed, or you run paxlock restore --cancel";
 const RUN_AGAIN = "Run the same command again";
-
-/** Ends the command. The message is for the operator. */
-class Stopped extends Error {
-  readonly exitCode: number;
-
-  constructor(message: string, exitCode: number = EXIT.failed) {
-    super(message);
-    this.exitCode = exitCode;
-  }
-}
 
 export async function restore(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, RESTORE_COMMAND);
@@ -64,10 +53,7 @@ export async function restore(argv: readonly string[]): Promise<void> {
     // Reading the copy verifies all of it.
     await (own.has("cancel") ? command.cancel() : command.restore(await readCopy(operands), order));
   } catch (thrown) {
-    if (thrown instanceof NodeUnreachable) complain(thrown.message, EXIT.unavailable);
-    else if (thrown instanceof CopyError) complain(thrown.message, EXIT.failed);
-    else if (thrown instanceof Stopped) complain(thrown.message, thrown.exitCode);
-    else throw thrown;
+    throw thrown instanceof CopyError ? new CommandFailed(thrown.message) : thrown;
   } finally {
     command.close();
   }
@@ -128,10 +114,10 @@ class RestoreCommand {
       // The floor must also cover the time for which the question was open.
       if (this.#asks) plan = planRestore(copy, order, await this.#facts(copy));
     }
-    if (plan.kind === "refused") throw new Stopped(plan.reason);
+    if (plan.kind === "refused") throw new CommandFailed(plan.reason);
     if (plan.kind === "load") {
       const outcome = await this.#run(restoreSteps(copy, plan), NOT_COMPLETE);
-      if (outcome.kind === "refused") throw new Stopped(outcome.reason);
+      if (outcome.kind === "refused") throw new CommandFailed(outcome.reason);
       if (outcome.kind === "restored") {
         process.stdout.write(restoreReport(copy, plan, { cluster, keys: outcome.keys }));
         return;
@@ -162,7 +148,7 @@ class RestoreCommand {
       return;
     }
     if (!isGuarded(status)) {
-      throw new Stopped(
+      throw new CommandFailed(
         "a restore can be cancelled only at feature level 9; upgrade all nodes and confirm the upgrade, or start a new cluster",
       );
     }
@@ -210,9 +196,9 @@ class RestoreCommand {
 
   async #status(): Promise<NodeStatus> {
     const reply = await (await this.#port.client.connect()).call("PAXOS.STATUS");
-    if (isErrorReply(reply)) throw new Stopped(reply.text);
+    if (isErrorReply(reply)) throw new CommandFailed(reply.text);
     const status = readStatus(reply);
-    if (status === null) throw new Stopped("the server is not a Paxlock node");
+    if (status === null) throw new CommandFailed("the server is not a Paxlock node");
     return status;
   }
 
@@ -225,7 +211,7 @@ class RestoreCommand {
   }
 
   async #confirm(question: string): Promise<void> {
-    if (!(await confirm(question, process.stderr))) throw new Stopped("nothing was changed");
+    if (!(await confirm(question, process.stderr))) throw new CommandFailed("nothing was changed");
   }
 
   /** `hint` tells the operator what to do if the steps end after a write. */
@@ -233,9 +219,12 @@ class RestoreCommand {
     const port = this.#port;
     const outcome = await port.run(steps, (this.#signal ??= stopSignal()));
     const end = port.hasWritten ? `. ${hint}` : "";
-    if (outcome === null) throw new Stopped(`interrupted${end}`, EXIT.interrupted);
+    if (outcome === null) throw new CommandFailed(`interrupted${end}`, EXIT.interrupted);
     if (!isFailure(outcome)) return outcome;
-    throw new Stopped(outcome.reason + end, port.isUnavailable ? EXIT.unavailable : EXIT.failed);
+    throw new CommandFailed(
+      outcome.reason + end,
+      port.isUnavailable ? EXIT.unavailable : EXIT.failed,
+    );
   }
 }
 
