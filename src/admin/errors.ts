@@ -145,6 +145,14 @@ export function notAMember(node: NodeId): ErrorReply {
   });
 }
 
+export function unknownAdminCommand(name: string): ErrorReply {
+  return errorReply(`ERR this version knows no command '${name}'`);
+}
+
+export function unreachableFrom(node: NodeId, self: NodeId): ErrorReply {
+  return errorReply(`ERR node ${node} cannot be reached from node ${self}`);
+}
+
 export function linkBroke(node: NodeId): ErrorReply {
   return errorReply(`ERR the link to node ${node} broke before it replied; retry`);
 }

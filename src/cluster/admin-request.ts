@@ -1,6 +1,6 @@
 /** A pending administrative command, and the steps that the tasks of such commands share. `admin.ts` runs the tasks. */
 import * as errors from "../admin/errors.ts";
-import type { NodeId } from "../base/ids.ts";
+import type { Millis, NodeId } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
 import type { Group } from "../group/group.ts";
@@ -16,8 +16,6 @@ export type AskNode = (args: readonly string[]) => Task<Reply>;
 
 export interface AdminRequest {
   readonly id: number;
-  /** The command name in lower case. */
-  readonly name: string;
   readonly args: readonly string[];
   /** Ends the request. Only the first reply counts, and the task receives no ticks after it. */
   readonly sink: ReplySink;
@@ -29,8 +27,10 @@ export interface AdminRequest {
   forwardedTo: NodeId;
   /** True if a node disconnected after the command was forwarded to it, so the command may have run there. */
   mayHaveRun: boolean;
-  /** For PAXOS.REMOVENODE, true once this node has seen the drain in the cluster map. */
-  hasSeenDrain: boolean;
+  /** Replaces the default timeout and its reply. */
+  timeout?: { readonly ms: Millis; readonly reply: ErrorReply };
+  /** Called on every tick, even while another node has the command. */
+  onTick?: () => void;
   /** True if another node forwarded the command to this one. A command is never forwarded twice. */
   readonly isFromPeer: boolean;
 }

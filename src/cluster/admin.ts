@@ -1,97 +1,55 @@
 /**
- * Runs administrative commands, such as PAXOS.STATUS and PAXOS.HANDOVER. Any node accepts these commands. Each command
- * is a task, in the directory of its subject.
+ * Dispatches the commands of `commands/paxos/table.ts` and `internal-commands.ts`. Any node accepts these commands.
  *
  * A command that changes a group is forwarded to the group's leader, which replies once the change has taken effect.
  * If the leader fails before it replies, the command is sent to the next leader, which may find the change already
  * made.
  */
-import { causeOf, isError, OK } from "../base/reply.ts";
+import * as errors from "../admin/errors.ts";
+import type { AdminHandler, Outcome } from "../commands/paxos/definition.ts";
+import { isInvalid, RETRY } from "../commands/paxos/definition.ts";
+import { ADMIN_COMMANDS } from "../commands/paxos/table.ts";
+import { causeOf } from "../base/reply.ts";
 import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
-import { REMOVE_SEVERAL } from "../commands/paxos/paxos.ts";
-import { statusReply } from "../commands/paxos/paxos-status.ts";
-import { BEFORE_STOP } from "../commands/paxos/stop-check.ts";
 import type { AdminMessage, AdminReplyMessage, ClientAdminMessage } from "../wire/peer-messages.ts";
 import type { ReplySink } from "../group/request.ts";
 import { wrapSink } from "../group/request.ts";
 import type { NodeContext } from "../router/node-context.ts";
-import * as errors from "../group/error-replies.ts";
+import type { AdminParts, Scope } from "./admin-port.ts";
+import { AdminServices } from "./admin-port.ts";
 import type { AdminRequest, AskNode } from "./admin-request.ts";
-import { forward, isMember, reject } from "./admin-request.ts";
-import { Backups } from "./backup/backups.ts";
-import { OPEN_SNAPSHOT } from "./backup/begin-backup.ts";
-import type { AbandonCommand } from "./abandon/abandon-command.ts";
-import type { Survivors } from "./abandon/survivors.ts";
-import { SURVIVOR, survivorReply } from "./abandon/survivors.ts";
-import { balanceCommand } from "./balance/balance-command.ts";
-import type { Balancer } from "./balance/balancer.ts";
-import { handOver } from "./leaders/handover-command.ts";
-import type { Drains } from "./members/drains.ts";
-import type { FeatureLevels } from "./feature-levels.ts";
-import type { LeadershipPolicy } from "./leaders/leadership-policy.ts";
-import { KEEP_GROUP } from "./leaders/manual-handovers.ts";
-import { isRepeatedRemoval, MemberCommands } from "./members/member-commands.ts";
-import type { PlacementPolicy } from "./placement/placement-policy.ts";
-import type { PreferencePolicy } from "./leaders/preference-policy.ts";
-import { removeSeveral } from "./members/removals.ts";
-import { replicasCommand } from "./placement/replicas-command.ts";
-import { splitCommand } from "./split/split-command.ts";
-import { SURVEY, surveyReply } from "./split/survey.ts";
-import { StopPermit } from "./members/stop-permit.ts";
+import { forward, leadOrForward, isMember } from "./admin-request.ts";
+import { INTERNAL_COMMANDS } from "./internal-commands.ts";
 import type { RunningTask, Task } from "./task.ts";
 import { nextTick, wait, run } from "./task.ts";
 
-interface AdminParts {
-  readonly leadership: LeadershipPolicy;
-  readonly placement: PlacementPolicy;
-  readonly balancer: Balancer;
-  readonly drains: Drains;
-  readonly abandon: AbandonCommand;
-  readonly survivors: Survivors;
-  readonly levels: FeatureLevels;
-  readonly preference: PreferencePolicy;
-}
+type Handler = AdminHandler<unknown, Scope>;
 
-/** A task is not cancelled by a timeout, so a change that it has started can still finish. */
+const HANDLERS = new Map(
+  [...ADMIN_COMMANDS.flatMap(({ handler }) => handler ?? []), ...INTERNAL_COMMANDS].map(
+    (handler) => [handler.name, handler as Handler],
+  ),
+);
+
 interface Pending extends AdminRequest {
+  readonly handler: Handler;
+  readonly input: unknown;
+  /** A timeout does not cancel the task, so a change that it has started can still finish. */
   running?: RunningTask;
 }
 
 export class Admin {
   readonly #context: NodeContext;
-  readonly #leadership: LeadershipPolicy;
-  readonly #placement: PlacementPolicy;
-  readonly #balancer: Balancer;
-  readonly #drains: Drains;
-  readonly #abandon: AbandonCommand;
-  readonly #survivors: Survivors;
-  readonly #levels: FeatureLevels;
-  readonly #preference: PreferencePolicy;
-  readonly #members: MemberCommands;
-  readonly #backups: Backups;
-  readonly #stopPermit: StopPermit;
+  readonly #services: AdminServices;
   readonly #requests = new Map<number, Pending>();
   #nextId = 1;
   readonly ask: AskNode = (args) => wait((resolve) => this.request(args, { resolve }));
 
-  constructor(
-    context: NodeContext,
-    { leadership, placement, balancer, drains, ...parts }: AdminParts,
-  ) {
-    this.#levels = parts.levels;
-    this.#preference = parts.preference;
-    this.#placement = placement;
+  constructor(context: NodeContext, parts: AdminParts) {
     this.#context = context;
-    this.#leadership = leadership;
-    this.#balancer = balancer;
-    this.#drains = drains;
-    this.#abandon = parts.abandon;
-    this.#survivors = parts.survivors;
-    this.#stopPermit = new StopPermit(context, this.ask);
-    this.#members = new MemberCommands(context, leadership, drains);
-    this.#backups = new Backups(context, parts.levels, this.ask);
+    this.#services = new AdminServices(context, parts, this.ask);
   }
 
   /** Runs a command. `args[0]` is the command name. */
@@ -100,27 +58,7 @@ export class Admin {
       sink.resolve(errors.TOO_MANY_ADMIN_REQUESTS);
       return;
     }
-    const id = this.#nextId;
-    const resolve = (reply: Reply): void => {
-      if (!this.#requests.delete(id)) return;
-      sink.resolve(reply);
-      this.#context.wake();
-    };
-    const request: Pending = {
-      id,
-      name: (args[0] ?? "").toLowerCase(),
-      args,
-      sink: wrapSink(sink, resolve),
-      sinceTick: this.#context.tick,
-      isStarted: false,
-      forwardedTo: 0,
-      mayHaveRun: false,
-      hasSeenDrain: false,
-      isFromPeer,
-    };
-    this.#nextId += 1;
-    this.#requests.set(request.id, request);
-    request.running = run(this.#run(request), resolve);
+    this.#start(args, sink, isFromPeer);
     this.#context.wake();
   }
 
@@ -139,19 +77,18 @@ export class Admin {
   replied(from: NodeId, { id, reply }: AdminReplyMessage): void {
     const request = this.#requests.get(id);
     if (request?.forwardedTo !== from) return;
-    // The peer is not the leader. Retry on the next tick, when this node may know the new leader.
-    if (causeOf(reply)?.type === "leader-changed") request.forwardedTo = 0;
-    // The client may use a new feature at once, so this node must have applied the confirmation too.
-    else if (request.name === "paxos.upgrade" && !isError(reply)) request.forwardedTo = 0;
-    else request.sink.resolve(isRepeatedRemoval(request, reply) ? OK : reply);
+    const outcome = forwardingOutcome(request, reply);
+    if (outcome === RETRY) request.forwardedTo = 0;
+    else request.sink.resolve(outcome);
   }
 
-  /** A PAXOS.STATUS that was forwarded to `peer` fails. Other forwarded commands are retried on the next tick. */
+  /** A command that only `peer` can run fails. Other forwarded commands are retried on the next tick. */
   disconnected(peer: NodeId): void {
-    for (const request of [...this.#requests.values()].filter(
+    const forwarded = [...this.#requests.values()].filter(
       ({ forwardedTo }) => forwardedTo === peer,
-    )) {
-      if (request.name === "paxos.status" || request.name === SURVEY || request.name === SURVIVOR) {
+    );
+    for (const request of forwarded) {
+      if (typeof request.handler.runsOn === "function") {
         request.sink.resolve(errors.linkBroke(peer));
       } else {
         request.forwardedTo = 0;
@@ -160,107 +97,81 @@ export class Admin {
     }
   }
 
-  /** Retries the pending commands and fails those that have timed out. */
+  /** Resumes the pending commands and fails those that have timed out. */
   tick(): void {
     const { tick, timings } = this.#context;
-    this.#members.tick();
-    this.#backups.tick();
+    this.#services.tick();
     for (const request of [...this.#requests.values()]) {
-      this.#members.noteDrain(request);
+      request.onTick?.();
       if (request.forwardedTo === 0) request.running?.tick();
-      const timeoutMs = request.hasSeenDrain ? timings.drainTimeoutMs : timings.adminTimeoutMs;
-      if ((tick - request.sinceTick) * timings.tickMs < timeoutMs) continue;
-      request.sink.resolve(timeoutReply(request));
+      const waitedMs = (tick - request.sinceTick) * timings.tickMs;
+      if (waitedMs < (request.timeout?.ms ?? timings.adminTimeoutMs)) continue;
+      request.sink.resolve(request.timeout?.reply ?? timeoutReply(request));
     }
   }
 
-  *#run(request: AdminRequest): Task<Reply> {
-    const context = this.#context;
-    const [name = "", first = "", second = ""] = request.args;
-    switch (request.name) {
-      case "paxos.status":
-        return yield* this.#statusOf(request, first === "" ? context.self : Number(first));
-      case BEFORE_STOP:
-        request.isStarted = true;
-        return yield* this.#stopPermit.request();
-      case "paxos.handover":
-        return yield* handOver(context, request, this.#leadership);
-      case KEEP_GROUP:
-        this.#leadership.manual.completed(Number(first), context.self);
-        return OK;
-      case "paxos.prefer":
-        return yield* this.#preference.command(request);
-      case "paxos.upgrade":
-        return yield* this.#levels.confirmUpgrade(request);
-      case "paxos.replicas":
-        return yield* replicasCommand(context, request, this.#placement);
-      case "paxos.balance":
-        return yield* balanceCommand(context, request, this.#balancer);
-      case "paxos.split":
-        return yield* splitCommand(context, request, { balancer: this.#balancer, ask: this.ask });
-      case "paxos.backup":
-      case OPEN_SNAPSHOT:
-        return yield* this.#backups.command(request);
-      case "paxos.abandon":
-        return yield* this.#abandon.run(request);
-      case SURVEY:
-      case SURVIVOR:
-        return yield* this.#survey(request, Number(first));
-      case "paxos.addnode":
-        return yield* this.#members.addNode(request, Number(first), second);
-      case "paxos.updatenode":
-        return yield* this.#members.updateNode(request, Number(first), second);
-      case "paxos.removenode":
-        return yield* this.#members.removeNode(request, Number(first));
-      case REMOVE_SEVERAL:
-        return yield* removeSeveral(context, request, {
-          balancer: this.#balancer,
-          drains: this.#drains,
-        });
-      default:
-        return reject(`this version knows no command '${name}'`);
-    }
+  #start(args: readonly string[], sink: ReplySink, isFromPeer: boolean): void {
+    const id = this.#nextId;
+    this.#nextId += 1;
+    const [name = ""] = args;
+    const handler = HANDLERS.get(name.toLowerCase());
+    if (handler === undefined) return sink.resolve(errors.unknownAdminCommand(name));
+    const input = handler.parse(args);
+    if (isInvalid(input)) return sink.resolve(input);
+    const resolve = (reply: Reply): void => {
+      if (!this.#requests.delete(id)) return;
+      sink.resolve(reply);
+      this.#context.wake();
+    };
+    const request: Pending = {
+      id,
+      args,
+      handler,
+      input,
+      sink: wrapSink(sink, resolve),
+      sinceTick: this.#context.tick,
+      isStarted: false,
+      forwardedTo: 0,
+      mayHaveRun: false,
+      isFromPeer,
+    };
+    this.#requests.set(id, request);
+    request.running = run(this.#run(request), resolve);
   }
 
-  *#statusOf(request: AdminRequest, node: NodeId): Task<Reply> {
+  /** Forwards the command to the node that its definition names, or runs it here. */
+  *#run(request: Pending): Task<Reply> {
     const context = this.#context;
-    if (node === context.self || request.isFromPeer) {
-      return statusReply({ ...context.status(), isStopping: this.#stopPermit.isMarked });
-    }
+    const { self, outbound } = context;
+    const { handler, input, isFromPeer } = request;
+    const { runsOn } = handler;
+    const node = typeof runsOn === "function" && !isFromPeer ? runsOn(input, self) : self;
+    const scope = this.#services.scopeOf(request);
     for (; ; yield* nextTick()) {
-      if (!isMember(context, node)) return errors.notAMember(node);
-      if (!context.outbound.isConnected(node))
-        return reject(`node ${node} cannot be reached from node ${context.self}`);
-      forward(context, request, node);
-    }
-  }
-
-  *#survey(request: AdminRequest, node: NodeId): Task<Reply> {
-    const context = this.#context;
-    if (node === context.self || request.isFromPeer) {
-      if (request.name === SURVEY) return surveyReply(context, request.args);
-      return survivorReply(context, this.#survivors, request.args);
-    }
-    for (; ; yield* nextTick()) {
-      if (!context.outbound.isConnected(node)) return errors.linkBroke(node);
-      forward(context, request, node);
+      if (runsOn === "leader" && !isMember(context, self)) return errors.NO_MEMBER;
+      const error = handler.check?.(scope, input) ?? null;
+      if (error !== null) return error;
+      if (runsOn === "leader" && leadOrForward(context, request) === null) continue;
+      if (node !== self) {
+        if (!outbound.isConnected(node)) return errors.linkBroke(node);
+        forward(context, request, node);
+        continue;
+      }
+      const outcome = yield* handler.run(scope, input);
+      if (outcome !== RETRY) return outcome;
     }
   }
 }
 
-function timeoutReply({
-  name,
-  args,
-  isStarted,
-  forwardedTo,
-  mayHaveRun,
-  hasSeenDrain,
-}: AdminRequest): Reply {
-  if (hasSeenDrain) return errors.stillDraining(args[1] ?? "");
+function forwardingOutcome({ handler, mayHaveRun }: Pending, reply: Reply): Outcome {
+  // The peer is not the leader. On the next tick, this node may know the new leader.
+  if (causeOf(reply)?.type === "leader-changed") return RETRY;
+  return handler.afterForwarding === undefined ? reply : handler.afterForwarding(reply, mayHaveRun);
+}
+
+function timeoutReply({ handler, input, isStarted, forwardedTo, mayHaveRun }: Pending): Reply {
   if (!isStarted && forwardedTo === 0 && !mayHaveRun) return errors.NO_LEADER_FOR_CHANGE;
-  const isQuery =
-    name === "paxos.status" ||
-    name === "paxos.backup" ||
-    (name === "paxos.balance" && args.length === 1);
-  return isQuery ? errors.noAnswerInTime(forwardedTo) : errors.CHANGE_UNFINISHED;
+  return handler.isQuery?.(input) === true
+    ? errors.noAnswerInTime(forwardedTo)
+    : errors.CHANGE_UNFINISHED;
 }

@@ -9,8 +9,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { KeyCounts } from "../machine/keyspace/slot-counts.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import type { UserRecord } from "../machine/users.ts";
-import type { RestoreStatus } from "../admin/status.ts";
-import type { NodeStatus } from "./paxos/paxos-status.ts";
+import type { NodeStatus, RestoreStatus } from "../admin/status.ts";
 import type { ClientNode } from "./plan.ts";
 import type { Denial, Session, TrackingOptions } from "./session.ts";
 import type {

@@ -68,13 +68,7 @@ import { multiPopSpecs } from "./data/multi-pop.ts";
 import { objectSpec } from "./data/object.ts";
 import { requestError, script } from "../machine/operations/fields.ts";
 import { limitError } from "../machine/operations/table.ts";
-import { paxosSpecs } from "./paxos/paxos.ts";
-import { balanceSpec } from "./paxos/paxos-balance.ts";
-import { moveSpecs } from "./paxos/paxos-moves.ts";
-import { backupSpec } from "./paxos/paxos-backup.ts";
-import { abandonSpec } from "./paxos/paxos-abandon.ts";
-import { restoreSpec } from "./paxos/paxos-restore.ts";
-import { splitSpec } from "./paxos/paxos-split.ts";
+import { ADMIN_COMMANDS } from "./paxos/table.ts";
 import { answer } from "./plans.ts";
 import { isRestricted, pubsubSpecs, WHILE_SUBSCRIBED } from "./redis/pubsub.ts";
 import { redirection } from "./redis/redirect.ts";
@@ -162,13 +156,7 @@ export const ALL: readonly CommandSpec[] = [
   slowlogSpec,
   { ...tenantSpec, subcommands: [tenantCallSpec(CATALOG, planCommand), ...tenantSpec.subcommands] },
   ...serverStateSpecs,
-  ...moveSpecs,
-  balanceSpec,
-  splitSpec,
-  backupSpec,
-  abandonSpec,
-  restoreSpec,
-  ...paxosSpecs,
+  ...ADMIN_COMMANDS,
   ...clusterSpecs,
   sentinelSpec,
 ].sort(byGroupAndName);

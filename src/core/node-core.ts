@@ -35,7 +35,7 @@ import { Outages } from "../cluster/status/outages.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
 import { nodeStatus } from "../cluster/status/status.ts";
-import type { NodeStatus } from "../commands/paxos/paxos-status.ts";
+import type { NodeStatus } from "../admin/status.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { MembershipState } from "../group/context.ts";
 import { SPLIT_INTERRUPTED } from "../group/error-replies.ts";

@@ -10,7 +10,7 @@ import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
 import { crc32c } from "../base/crc32c.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
-import type { MemberNode } from "../commands/paxos/paxos-status.ts";
+import type { MemberNode } from "../admin/status.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import type { GroupStatistics } from "../commands/statistics.ts";
 import { totalKeys } from "../commands/statistics.ts";

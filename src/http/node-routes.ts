@@ -1,7 +1,7 @@
 /** Routes for cluster status and node activity, used by the dashboard. */
 import type { FastifyInstance } from "fastify";
 import { viewCluster } from "../commands/paxos/cluster-view.ts";
-import { readStatus, type NodeStatus } from "../commands/paxos/paxos-status.ts";
+import { readStatus, type NodeStatus } from "../admin/status.ts";
 import { totalKeys } from "../commands/statistics.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
 import * as answers from "./answers.ts";

@@ -1,7 +1,7 @@
 /** The view of a node that `router/` and `cluster/` have. `NodeCore` implements it. */
 import type { GroupId } from "../base/ids.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
-import type { ClientPorts, NodeStatus } from "../commands/paxos/paxos-status.ts";
+import type { ClientPorts, NodeStatus } from "../admin/status.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { Group } from "../group/group.ts";

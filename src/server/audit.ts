@@ -5,22 +5,11 @@
  */
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
+import { ADMIN_COMMANDS } from "../commands/paxos/table.ts";
 import type { Plan } from "../commands/plan.ts";
 
 /** For each command, whether a call with these arguments is recorded. */
-const RECORDED: ReadonlyMap<string, (args: readonly string[]) => boolean> = new Map([
-  ...["addnode", "handover", "move", "cancel", "groups", "replicas", "balance"].map(
-    (name) => [`paxos.${name}`, (args: readonly string[]) => args.length > 1] as const,
-  ),
-  ["paxos.abandon", (args) => args.length > 1 && !args.some((word) => /^dryrun$/i.test(word))],
-  ["paxos.prefer", (args) => args.length > 1],
-  ["paxos.upgrade", () => true],
-  ["paxos.updatenode", () => true],
-  ["paxos.removenode", ([, word = "check"]) => word.toLowerCase() !== "check"],
-  ["paxos.split", ([, word = "check"]) => word.toLowerCase() !== "check"],
-  // A backup changes nothing, but it copies all keys and password hashes.
-  ["paxos.backup", ([, word = ""]) => word.toLowerCase() === "begin"],
-]);
+const RECORDED = new Map(ADMIN_COMMANDS.map(({ name, isAudited }) => [name, isAudited]));
 
 /** Returns the text to record for a command, or null if it is not recorded. */
 export function describeAction(command: string, args: readonly string[]): string | null {

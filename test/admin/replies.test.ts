@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import { KeySlots } from "../../src/base/key-slots.ts";
 import type { MapReply, Reply } from "../../src/base/reply.ts";
-import { readStatus, statusReply } from "../../src/commands/paxos/paxos-status.ts";
+import { readStatus, statusReply } from "../../src/admin/status.ts";
 import { decodeMap } from "../../src/machine/cluster-map.ts";
 import { HOLD, Scene } from "../cluster/abandon/abandon-scene.ts";
 import { SPLIT, SplitWorld } from "../cluster/split/split-world.ts";

@@ -6,7 +6,7 @@ import { appendFileSync, mkdirSync, rmSync, statfsSync, writeFileSync } from "no
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { readStatus, type NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
+import { readStatus, type NodeStatus } from "../../src/admin/status.ts";
 import { until } from "../clients/support.ts";
 import { ManagedProcess, type Exit } from "../support/managed-process.ts";
 import { paxlockCommand, type LogLine } from "../support/paxlock-process.ts";

@@ -6,7 +6,7 @@ import { OK } from "../../src/base/reply.ts";
 import { statusText } from "../../src/cli/admin/status-text.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
 import { parsePrefer } from "../../src/commands/paxos/paxos-prefer.ts";
-import { readStatus, statusReply } from "../../src/commands/paxos/paxos-status.ts";
+import { readStatus, statusReply } from "../../src/admin/status.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { setNx } from "../replica/world.ts";

@@ -5,7 +5,7 @@ import type { NodeId } from "../../src/base/ids.ts";
 import { OK } from "../../src/base/reply.ts";
 import { statusText } from "../../src/cli/admin/status-text.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
-import { readStatus, statusReply } from "../../src/commands/paxos/paxos-status.ts";
+import { readStatus, statusReply } from "../../src/admin/status.ts";
 import { FEATURE_LEVEL, FEATURES, ROLLBACK_LEVEL_MIN } from "../../src/machine/feature-level.ts";
 import { isWrite, levelOf } from "../../src/machine/operations/table.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";

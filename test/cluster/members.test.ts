@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { ReadFailure } from "../../src/base/ports.ts";
 import { OK } from "../../src/base/reply.ts";
-import { readStatus } from "../../src/commands/paxos/paxos-status.ts";
+import { readStatus } from "../../src/admin/status.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { EvalOperation } from "../../src/machine/operation.ts";
 import { raiseRedlockLevel } from "../../src/cluster/redlock-level.ts";

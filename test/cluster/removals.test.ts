@@ -1,7 +1,7 @@
 /** PAXOS.REMOVENODE CHECK and DRAIN. */
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
-import { REMOVE_SEVERAL } from "../../src/commands/paxos/paxos.ts";
+import { REMOVE_SEVERAL } from "../../src/commands/paxos/paxos-members.ts";
 import { hostsOf } from "../../src/machine/placement.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";

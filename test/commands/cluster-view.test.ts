@@ -5,7 +5,7 @@ import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
 import { cannotServe, settledView } from "../../src/cli/admin/status.ts";
 import { ranges, table } from "../../src/cli/output/columns.ts";
 import { statusJson, statusText } from "../../src/cli/admin/status-text.ts";
-import type { GroupStatus, NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
+import type { GroupStatus, NodeStatus } from "../../src/admin/status.ts";
 import { suite } from "../support/suite.ts";
 
 /** A group that node 1 leads, as `node` of three sees it. */

@@ -7,7 +7,7 @@ import { sha1Hex } from "../../src/base/sha1.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { ArgumentSpec } from "../../src/commands/metadata.ts";
 import type { ClientNode, Plan } from "../../src/commands/plan.ts";
-import type { NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
+import type { NodeStatus } from "../../src/admin/status.ts";
 import type { ListenerKind } from "../../src/commands/session.ts";
 import { ALL, planCommand } from "../../src/commands/table.ts";
 import type { LoadInput } from "../../src/config/load.ts";

@@ -2,8 +2,8 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
-import type { NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
-import { readStatus, statusReply } from "../../src/commands/paxos/paxos-status.ts";
+import type { NodeStatus } from "../../src/admin/status.ts";
+import { readStatus, statusReply } from "../../src/admin/status.ts";
 import { NEW_ID_NEEDS_UPGRADE } from "../../src/commands/error-replies.ts";
 import type { Plan } from "../../src/commands/plan.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";

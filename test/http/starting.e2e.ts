@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import * as assert from "uvu/assert";
-import type { NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
+import type { NodeStatus } from "../../src/admin/status.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
 import type { UsersState } from "../../src/commands/access/unconfirmed-users.ts";
 import { loadConfiguration } from "../../src/config/load.ts";

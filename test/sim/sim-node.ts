@@ -6,7 +6,7 @@ import type { NodeId } from "../../src/base/ids.ts";
 import type { Recovery, Scheduler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import { REMOVE_SEVERAL } from "../../src/commands/paxos/paxos.ts";
+import { REMOVE_SEVERAL } from "../../src/commands/paxos/paxos-members.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import type { MachineParts, RecoveryOptions } from "../../src/node/recovery.ts";

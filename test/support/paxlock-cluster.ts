@@ -1,7 +1,7 @@
 /** Several `paxlock serve` processes that form a cluster on loopback, on free ports. */
 import { join } from "node:path";
 import { viewCluster, type ClusterView } from "../../src/commands/paxos/cluster-view.ts";
-import { readStatus, type NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
+import { readStatus, type NodeStatus } from "../../src/admin/status.ts";
 import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import type { FlakyNetwork } from "./flaky-proxy.ts";
 import { Paxlock } from "./paxlock-process.ts";

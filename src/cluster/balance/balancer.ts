@@ -7,7 +7,7 @@ import { namespaceOf } from "../../base/key-slots.ts";
 import { DEFAULT_NODE_CAPACITY } from "../../base/limits.ts";
 import { isError } from "../../base/reply.ts";
 import type { BalanceStatus } from "../../admin/replies.ts";
-import type { Outage } from "../../commands/paxos/paxos-status.ts";
+import type { Outage } from "../../admin/status.ts";
 import { hasLeader } from "../../group/group.ts";
 import type { Group } from "../../group/group.ts";
 import type { LoadReport } from "../../group/load-report.ts";

@@ -1,6 +1,6 @@
 /** Plans the replacement of one replica: on a lost node, on a node that is being removed, or in a crowded zone. */
 import type { GroupId, NodeId } from "../../base/ids.ts";
-import type { Outage } from "../../commands/paxos/paxos-status.ts";
+import type { Outage } from "../../admin/status.ts";
 import type { ClusterMap } from "../../machine/cluster-map.ts";
 import { hostsOf, isBalancing, isDraining, zoneOf } from "../../machine/placement.ts";
 import { isLeaving } from "../../machine/split/sides.ts";

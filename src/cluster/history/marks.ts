@@ -1,7 +1,7 @@
 /** Lets a query find out up to which time a database has the events of each group. See `src/history/README.md`. */
 import type { GroupMarks, StreamMark } from "../../base/history-sink.ts";
 import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
-import { readStatus } from "../../commands/paxos/paxos-status.ts";
+import { readStatus } from "../../admin/status.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { AskNode } from "../admin-request.ts";

@@ -1,5 +1,5 @@
 /** Runs PAXOS.HANDOVER on the leader of the group. */
-import type { NodeId } from "../../base/ids.ts";
+import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import type { Group } from "../../group/group.ts";
@@ -16,8 +16,8 @@ export function* handOver(
   context: NodeContext,
   request: AdminRequest,
   leadership: LeadershipPolicy,
+  { id, node }: { readonly id: GroupId; readonly node: NodeId },
 ): Task<Reply> {
-  const [id = 0, node = 0] = request.args.slice(1).map(Number);
   for (; ; yield* nextTick()) {
     const group = findGroup(context.groups, id);
     if (group === undefined) return reject(`there is no group ${id}`);

@@ -1,7 +1,7 @@
 /** The tasks of PAXOS.ADDNODE, PAXOS.UPDATENODE and PAXOS.REMOVENODE. */
 import type { NodeId } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
-import { causeOf, OK } from "../../base/reply.ts";
+import { OK } from "../../base/reply.ts";
 import * as errors from "../../group/error-replies.ts";
 import type { Group } from "../../group/group.ts";
 import { hasLeader } from "../../group/group.ts";
@@ -43,12 +43,11 @@ export class MemberCommands {
     this.#removals.observe();
   }
 
-  /** Marks a PAXOS.REMOVENODE whose drain has appeared in the cluster map. Ignores other commands. */
-  noteDrain(request: AdminRequest): void {
-    const { name, args } = request;
-    if (name !== "paxos.removenode" || !isDraining(this.#context.routes.map, Number(args[1])))
-      return;
-    request.hasSeenDrain = true;
+  /** Gives a PAXOS.REMOVENODE a longer timeout once its drain has appeared in the cluster map. */
+  #noteDrain(request: AdminRequest, node: NodeId): void {
+    const { routes, timings } = this.#context;
+    if (!isDraining(routes.map, node)) return;
+    request.timeout ??= { ms: timings.drainTimeoutMs, reply: errors.stillDraining(String(node)) };
     request.mayHaveRun = true;
   }
 
@@ -153,6 +152,7 @@ export class MemberCommands {
     const context = this.#context;
     const { self, groups, routes } = context;
     const group = context.group(0);
+    request.onTick = () => this.#noteDrain(request, node);
     const isInGroups = (): boolean =>
       groups.some(({ summary }) => summary.members.some(({ id }) => id === node));
     const leadership = new LeadershipCheck();
@@ -189,7 +189,7 @@ export class MemberCommands {
     const { self, groups, routes, outbound } = context;
     const group = context.group(0);
     for (; ; yield* nextTick()) {
-      this.noteDrain(request);
+      this.#noteDrain(request, node);
       // A removed leader leaves the reply to the node that has the client.
       if (request.isFromPeer && group.hosted?.isLeader !== true) return errors.ASK_ANOTHER;
       if (!isMember(context, self) || outbound.isRemoved) {
@@ -219,8 +219,8 @@ export class MemberCommands {
         removeLeavingNode(context, hosted, node);
         continue;
       }
-      if (request.hasSeenDrain)
-        return reject(`PAXOS.ADDNODE has cancelled the removal of node ${node}`);
+      const hasSeenDrain = request.timeout !== undefined;
+      if (hasSeenDrain) return reject(`PAXOS.ADDNODE has cancelled the removal of node ${node}`);
       const error = this.#drains.start([node], onBehalfOf(request.sink));
       if (error === null) request.isStarted = true;
       else if (groups.every(hasLeader) || hasWaitedEnough(context, request)) return reject(error);
@@ -263,10 +263,4 @@ function isBusy({ progress }: HostedGroup): boolean {
 /** A command replies only once its change is checkpointed, because this node may be the only one that knows of it. */
 function isDurable({ hosted }: Group): boolean {
   return hosted?.membersAreDurable ?? true;
-}
-
-/** True if a retried PAXOS.REMOVENODE failed only because the first attempt had already removed the node. */
-export function isRepeatedRemoval({ name, mayHaveRun }: AdminRequest, reply: Reply): boolean {
-  if (!mayHaveRun || name !== "paxos.removenode") return false;
-  return causeOf(reply)?.type === "not-a-member";
 }

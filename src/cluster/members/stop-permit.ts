@@ -12,7 +12,7 @@ import { STOP_PERMIT_MS } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import { viewCluster } from "../../commands/paxos/cluster-view.ts";
-import { readStatus } from "../../commands/paxos/paxos-status.ts";
+import { readStatus } from "../../admin/status.ts";
 import { stopObstacle } from "../../commands/paxos/stop-check.ts";
 import { mustNotStop } from "../../group/error-replies.ts";
 import type { NodeContext } from "../../router/node-context.ts";

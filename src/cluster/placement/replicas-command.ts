@@ -11,14 +11,13 @@ import type { Task } from "../task.ts";
 import { nextTick, wait } from "../task.ts";
 import type { PlacementPolicy } from "./placement-policy.ts";
 
-/** Sets the replica count. Without an argument, returns it. */
+/** Sets the replica count, or returns it if `count` is null. */
 export function* replicasCommand(
   context: NodeContext,
   request: AdminRequest,
   placement: PlacementPolicy,
+  count: number | null,
 ): Task<Reply> {
-  const [, text = ""] = request.args;
-  const count = text === "" ? null : Number(text);
   for (; ; yield* nextTick()) {
     if (!isMember(context, context.self)) return errors.NO_MEMBER;
     const current = context.routes.map.placement?.replicas ?? 0;

@@ -1,13 +1,13 @@
 /** Builds the reply to PAXOS.STATUS from this node's view of the cluster. */
 import type { HistoryStatus } from "../../base/history-sink.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
-import type { HistoryHealth } from "../../admin/status.ts";
 import type {
   GroupStatus,
+  HistoryHealth,
   MemberNode,
   NodeStatus,
   Outage,
-} from "../../commands/paxos/paxos-status.ts";
+} from "../../admin/status.ts";
 import { hostsOf, zoneOf } from "../../machine/placement.ts";
 import { describeBallot } from "../../paxos/ballot.ts";
 import type { NodeContext } from "../../router/node-context.ts";

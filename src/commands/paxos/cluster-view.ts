@@ -7,8 +7,13 @@
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import { CERTIFICATE_OPTIONS, type CertificateStatus } from "../../base/tls-settings.ts";
 import { ROLLBACK_LEVEL_MIN } from "../../machine/feature-level.ts";
-import type { GroupStatus, NodeStatus, Outage, SinkError } from "./paxos-status.ts";
-import type { RestoreStatus } from "../../admin/status.ts";
+import type {
+  GroupStatus,
+  NodeStatus,
+  Outage,
+  RestoreStatus,
+  SinkError,
+} from "../../admin/status.ts";
 import { restoreWarnings } from "./restore-status.ts";
 import { isBehind, lostGroupProblems, toleranceOf, type Tolerance } from "./tolerance.ts";
 

@@ -5,11 +5,11 @@ import { GROUPS_MAX } from "../../base/limits.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { AbandonedGroup } from "../../machine/cluster-map.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
+import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { parseBounded, readOptions } from "../lock/lock-arguments.ts";
-import { answer } from "../plans.ts";
-import type { CommandSpec } from "../spec.ts";
 import { token } from "../spec.ts";
+import { adminCommand, hasArguments } from "./definition.ts";
 
 /** A freeze cannot be shortened, so a longer one is taken for a mistake in the unit. */
 export const FREEZE_MS_MAX = 30 * 24 * 3_600_000;
@@ -130,12 +130,9 @@ function freezeWarning({ holdMs }: AbandonedGroup): string {
   return `A lost lock can be granted twice if its lease is longer than the hold of ${holdMs} milliseconds: lengthen the hold, or stop the owners of such locks`;
 }
 
-export const abandonSpec: CommandSpec = {
+export const abandonSpec = adminCommand({
   name: "paxos.abandon",
   arity: -1,
-  flags: ["admin", "noscript", "loading", "stale"],
-  tips: ["nondeterministic_output"],
-  group: "paxos",
   since: "0.5.0",
   complexity: "O(N) in the number of nodes and groups; the keys are loaded afterwards",
   level: FEATURES.abandon,
@@ -150,8 +147,7 @@ export const abandonSpec: CommandSpec = {
     token("FORCETOKENS", { optional: true }),
     token("DRYRUN", { optional: true }),
   ],
-  plan: (args) => {
-    const request = parseAbandon(args);
-    return request?.kind === "error" ? answer(request) : { kind: "paxos", args };
-  },
-};
+  parse: parseAbandon,
+  isAudited: (args) => hasArguments(args) && !args.some((word) => isWord(word, "dryrun")),
+  run: ({ workflows }) => workflows.abandon(),
+});

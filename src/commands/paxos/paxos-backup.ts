@@ -4,8 +4,8 @@ import type { ErrorReply } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import * as errors from "../error-replies.ts";
 import { answer } from "../plans.ts";
-import type { CommandSpec } from "../spec.ts";
 import { oneOf, token } from "../spec.ts";
+import { adminCommand } from "./definition.ts";
 
 type BackupRequest =
   /** A partial backup leaves out the groups that have no leader. */
@@ -57,12 +57,9 @@ export function parseBackup(args: readonly string[]): BackupRequest | ErrorReply
   return { kind, node, snapshot: first, block: Number(second) };
 }
 
-export const backupSpec: CommandSpec = {
+export const backupSpec = adminCommand({
   name: "paxos.backup",
   arity: -2,
-  flags: ["admin", "noscript", "loading", "stale"],
-  tips: ["nondeterministic_output"],
-  group: "paxos",
   since: "0.5.0",
   complexity: "O(N) in the number of groups for BEGIN, otherwise O(1)",
   level: FEATURES.backup,
@@ -74,10 +71,12 @@ export const backupSpec: CommandSpec = {
     { name: "snapshot", type: "string", optional: true },
     { name: "block-or-time", type: "integer", optional: true },
   ],
-  plan: (args, _session, server) => {
-    // Such a backup would look complete, although it lacks keys and may lack the token floor.
-    if (server.incompleteRestore() !== null) return answer(errors.NO_BACKUP_BEFORE_RESTORE);
-    const request = parseBackup(args);
-    return request.kind === "error" ? answer(request) : { kind: "paxos", args };
-  },
-};
+  // Such a backup would look complete, although it lacks keys and may lack the token floor.
+  intercept: (_args, server) =>
+    server.incompleteRestore() === null ? null : answer(errors.NO_BACKUP_BEFORE_RESTORE),
+  parse: parseBackup,
+  // A backup changes nothing, but it copies all keys and password hashes.
+  isAudited: ([, word = ""]) => word.toLowerCase() === "begin",
+  isQuery: () => true,
+  run: ({ workflows }) => workflows.backup(),
+});

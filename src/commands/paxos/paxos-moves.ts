@@ -23,8 +23,9 @@ import * as errors from "../error-replies.ts";
 import type { GroupPlan, Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
 import type { ServerPort } from "../server-port.ts";
-import type { CommandSpec } from "../spec.ts";
 import { token } from "../spec.ts";
+import type { AdminSpec } from "./definition.ts";
+import { ADMIN_METADATA, hasArguments } from "./definition.ts";
 
 function planMapOperation(operation: Operation, finish: (reply: Reply) => Reply): GroupPlan {
   return {
@@ -244,15 +245,14 @@ function planCancel([, text = ""]: readonly string[]): Plan {
 }
 
 const shape = {
-  flags: ["admin", "noscript", "loading", "stale"],
-  tips: ["nondeterministic_output"],
-  group: "paxos",
+  ...ADMIN_METADATA,
   since: "0.1.0",
   complexity: "O(N) in the number of groups and moves",
   level: FEATURES.moves,
+  isAudited: hasArguments,
 } as const;
 
-export const moveSpecs: readonly CommandSpec[] = [
+export const moveSpecs: readonly AdminSpec[] = [
   {
     ...shape,
     name: "paxos.groups",

@@ -5,7 +5,7 @@ import * as errors from "../error-replies.ts";
 import type { Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
 import type { ServerPort } from "../server-port.ts";
-import type { CommandSpec } from "../spec.ts";
+import type { AdminSpec } from "./definition.ts";
 
 const REQUEST = /^[\w-]{1,64}$/;
 
@@ -29,7 +29,7 @@ function planNewId(request: string, server: ServerPort): Plan {
   };
 }
 
-export const newIdSpec: CommandSpec = {
+export const newIdSpec: AdminSpec = {
   name: "paxos.newid",
   arity: 2,
   flags: ["admin", "noscript", "no_multi"],
@@ -40,5 +40,6 @@ export const newIdSpec: CommandSpec = {
   level: FEATURES.newNodeIds,
   complexity: "O(1)",
   arguments: [{ name: "request-id", type: "string" }],
+  isAudited: () => false,
   plan: (args, _session, server) => planNewId(args[1] ?? "", server),
 };

@@ -8,8 +8,7 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import { isWord, parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { oneOf, token } from "../spec.ts";
-import { answer } from "../plans.ts";
-import type { CommandSpec } from "../spec.ts";
+import { adminCommand, hasArguments } from "./definition.ts";
 
 export type PreferRequest =
   | { readonly kind: "show" }
@@ -33,12 +32,9 @@ export function preferenceReply(preference: LeaderPreference): Reply {
   return PREFERENCE.encode(preference);
 }
 
-export const preferSpec: CommandSpec = {
+export const preferSpec = adminCommand({
   name: "paxos.prefer",
   arity: -1,
-  flags: ["admin", "noscript", "loading", "stale"],
-  tips: ["nondeterministic_output"],
-  group: "paxos",
   since: "0.5.0",
   complexity: "O(N) in the number of nodes",
   level: FEATURES.leaderPreference,
@@ -55,8 +51,7 @@ export const preferSpec: CommandSpec = {
       { optional: true },
     ),
   ],
-  plan: (args) => {
-    const request = parsePrefer(args);
-    return request.kind === "error" ? answer(request) : { kind: "paxos", args };
-  },
-};
+  parse: parsePrefer,
+  isAudited: hasArguments,
+  run: ({ workflows }) => workflows.prefer(),
+});

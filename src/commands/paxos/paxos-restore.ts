@@ -14,7 +14,7 @@ import * as errors from "../error-replies.ts";
 import type { Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
 import type { ServerPort } from "../server-port.ts";
-import type { CommandSpec } from "../spec.ts";
+import type { AdminSpec } from "./definition.ts";
 
 /** A batch of records, and one more record of the largest size. */
 const STEP_BYTES_MAX = 2 * OPERATION_BYTES_MAX;
@@ -69,7 +69,7 @@ function decodeStep(text: string): OperationOf<"recovery-step"> | null {
   return operation?.kind === "recovery-step" && reader.finished() ? operation : null;
 }
 
-export const restoreSpec: CommandSpec = {
+export const restoreSpec: AdminSpec = {
   name: "paxos.restore",
   arity: -1,
   flags: ["admin", "noscript", "loading", "stale", "no_multi", "skip_slowlog"],
@@ -84,5 +84,6 @@ export const restoreSpec: CommandSpec = {
     { name: "group", type: "integer", optional: true },
     { name: "step", type: "string", optional: true },
   ],
+  isAudited: () => false,
   plan: (args, _session, server) => planRestore(args, server),
 };

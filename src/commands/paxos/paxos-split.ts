@@ -6,11 +6,10 @@ import { NODE_ID_MAX, TENANTS_MAX } from "../../base/limits.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { ForeignPart } from "../../machine/cluster-map.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
-import { isWord, parseInteger } from "../arguments.ts";
+import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
-import { answer } from "../plans.ts";
-import type { CommandSpec } from "../spec.ts";
 import { oneOf, token } from "../spec.ts";
+import { adminCommand, parseNodeId } from "./definition.ts";
 
 /** The nodes and tenants that leave. Both lists are sorted and have no duplicates. */
 export interface SplitRequest {
@@ -42,7 +41,7 @@ export function parseSplit(args: readonly string[]): SplitOrder | ErrorReply {
   const force = rest.length === 1 && isWord(rest[0] ?? "", "force");
   if (kind === "commit" && (force || rest.length === 0)) return { kind, force };
   if (kind === "abandon" && rest.length === 1) {
-    const node = parseNode(rest[0] ?? "");
+    const node = parseNodeId(rest[0] ?? "");
     return typeof node === "number" ? { kind, node } : node;
   }
   const middle = rest.findIndex((one) => isWord(one, "tenants"));
@@ -51,17 +50,12 @@ export function parseSplit(args: readonly string[]): SplitOrder | ErrorReply {
   if ((kind !== "start" && kind !== "check") || !hasLists || !isShort) return errors.SYNTAX_ERROR;
   const nodes = new Set<NodeId>();
   for (const text of rest.slice(1, middle)) {
-    const node = parseNode(text);
+    const node = parseNodeId(text);
     if (typeof node !== "number") return node;
     nodes.add(node);
   }
   const tenants = [...new Set(rest.slice(middle + 1))].sort();
   return { kind, nodes: [...nodes].sort((a, b) => a - b), tenants };
-}
-
-function parseNode(text: string): NodeId | ErrorReply {
-  const id = parseInteger(text);
-  return id === null || id < 1 || id > NODE_ID_MAX ? errors.notANodeId(text) : Number(id);
 }
 
 export function splitReply(status: SplitStatus): Reply {
@@ -72,12 +66,9 @@ export function splitReply(status: SplitStatus): Reply {
   return SPLIT.encode({ ...status, others });
 }
 
-export const splitSpec: CommandSpec = {
+export const splitSpec = adminCommand({
   name: "paxos.split",
   arity: -1,
-  flags: ["admin", "noscript", "loading", "stale"],
-  tips: ["nondeterministic_output"],
-  group: "paxos",
   since: "0.4.0",
   complexity: "O(N) in the number of client connections",
   level: FEATURES.split,
@@ -101,8 +92,7 @@ export const splitSpec: CommandSpec = {
     { name: "tenant", type: "string", token: "TENANTS", optional: true, multiple: true },
     token("FORCE", { optional: true }),
   ],
-  plan: (args) => {
-    const order = parseSplit(args);
-    return order.kind === "error" ? answer(order) : { kind: "paxos", args };
-  },
-};
+  parse: parseSplit,
+  isAudited: ([, word = "check"]) => word.toLowerCase() !== "check",
+  run: ({ workflows }) => workflows.split(),
+});

@@ -1,11 +1,66 @@
-/** The reply to PAXOS.STATUS is defined in `admin/status.ts`. Import it from there. */
-export type {
-  ClientPorts,
-  GroupMember,
-  GroupStatus,
-  MemberNode,
-  NodeStatus,
-  Outage,
-  SinkError,
-} from "../../admin/status.ts";
+/** PAXOS.STATUS and PAXOS.HEALTH. */
+import { notAMember, unreachableFrom } from "../../admin/errors.ts";
+import { statusReply } from "../../admin/status.ts";
+import type { NodeId } from "../../base/ids.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import { isWord } from "../arguments.ts";
+import * as errors from "../error-replies.ts";
+import { answer } from "../plans.ts";
+import { healthyReply } from "./restore-status.ts";
+import { requiredGroups } from "../redis/server-state.ts";
+import { oneOf, token } from "../spec.ts";
+import { BEFORE_STOP } from "./stop-check.ts";
+import type { AdminSpec } from "./definition.ts";
+import { ADMIN_METADATA, adminCommand, NODE_ID, parseNodeId } from "./definition.ts";
+
+export type { GroupStatus, NodeStatus } from "../../admin/status.ts";
 export { readStatus, statusReply } from "../../admin/status.ts";
+
+export const statusSpecs: readonly AdminSpec[] = [
+  adminCommand<NodeId | null>({
+    name: "paxos.status",
+    arity: -1,
+    summary:
+      "Returns a node's view of the cluster: members, feature levels, and each group's leader, ballot, log indexes, lag and lease. BEFORE-STOP returns OK if every group keeps its majority without this node and the other nodes that are about to stop, and then counts this node among them for two minutes. Otherwise it returns TRYAGAIN",
+    since: "0.1.0",
+    complexity: "O(N) in the number of groups and nodes",
+    arguments: [oneOf("subject", [NODE_ID, token("BEFORE-STOP")], { optional: true })],
+    intercept: ([, word = "", ...rest]) => {
+      if (rest.length > 0) return answer(errors.TOO_MANY_STATUS_ARGUMENTS);
+      return isWord(word, "before-stop") ? { kind: "paxos", args: [BEFORE_STOP] } : null;
+    },
+    parse: ([, id]) => (id === undefined ? null : parseNodeId(id)),
+    isAudited: () => false,
+    isQuery: () => true,
+    runsOn: (id, self) => id ?? self,
+    check: (node, id) => {
+      if (id === null || id === node.self) return null;
+      if (!node.isMember(id)) return notAMember(id);
+      return node.isConnected(id) ? null : unreachableFrom(id, node.self);
+    },
+    *run(node) {
+      return statusReply(node.status());
+    },
+  }),
+  /** Needs no login, like `/readyz`: a health check must keep working whatever happens to users and passwords. */
+  {
+    ...ADMIN_METADATA,
+    name: "paxos.health",
+    arity: 1,
+    flags: ["noscript", "loading", "stale", "fast", "no_auth"],
+    summary:
+      "Returns OK if this node knows a leader of every group and accepts writes. Fails with CLUSTERDOWN or MISCONF. With placement, ignores a group that has failed for all nodes. During a restore or its hold, words that describe it follow the OK. Needs no login",
+    complexity: "O(N) in the number of groups",
+    since: "0.2.0",
+    level: FEATURES.healthCommand,
+    isAudited: () => false,
+    plan: (_args, session, server) => {
+      const groups = requiredGroups(server);
+      // Checked first, because failing disks also prevent an election.
+      if (groups.some(({ refusesWrites }) => refusesWrites)) return answer(errors.TOO_FEW_DISKS);
+      if (groups.some(({ leader }) => leader === 0)) return answer(errors.NO_LEADER_HEARD);
+      const isConfirmed = server.usersState(session.user) === "confirmed";
+      return answer(isConfirmed ? healthyReply(server.recovery()) : errors.USERS_UNCONFIRMED);
+    },
+  },
+];

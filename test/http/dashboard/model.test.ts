@@ -1,11 +1,7 @@
 /** The dashboard's decisions that need no browser: what the timeline draws, and what counts as a problem. */
 import * as assert from "uvu/assert";
 import { viewCluster } from "../../../src/commands/paxos/cluster-view.ts";
-import {
-  readStatus,
-  statusReply,
-  type NodeStatus,
-} from "../../../src/commands/paxos/paxos-status.ts";
+import { readStatus, statusReply, type NodeStatus } from "../../../src/admin/status.ts";
 import { present } from "../../../src/base/assert.ts";
 import type { HistoryAnswer, StoredEvent, StoredHold } from "../../../src/base/history-query.ts";
 import {

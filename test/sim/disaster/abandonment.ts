@@ -4,7 +4,7 @@
  */
 import type { GroupId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { REMOVE_SEVERAL } from "../../../src/commands/paxos/paxos.ts";
+import { REMOVE_SEVERAL } from "../../../src/commands/paxos/paxos-members.ts";
 import { pendingAbandons } from "../../../src/machine/abandon/records.ts";
 import { hostsOf } from "../../../src/machine/placement.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
