@@ -1,7 +1,7 @@
 /** Raises the groups to a feature level on request. An idle group would otherwise wait for its next log entry. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
-import * as errors from "../group/error-replies.ts";
+import * as errors from "../admin/errors.ts";
 import type { Group } from "../group/group.ts";
 import { NO_OP } from "../group/no-op.ts";
 import type { NodeContext } from "../router/node-context.ts";

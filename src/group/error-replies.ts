@@ -4,35 +4,7 @@ import { ELEMENT_ANSWER_KEPT_MS, SCRIPT_RERUNS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
 
-export {
-  NO_MEMBER,
-  ASK_ANOTHER,
-  TOO_MANY_ADMIN_REQUESTS,
-  NO_LEADER_FOR_CHANGE,
-  cannotBackUp,
-  BACKUP_SLOTS_MOVING,
-  BACKUP_SNAPSHOT_CLOSED,
-  RAISING_LEVEL,
-  freezeNotLengthened,
-  mustNotStop,
-  splitNotReady,
-  releaseUnknown,
-  CHANGE_UNFINISHED,
-  stillDraining,
-  NO_PLACEMENT,
-  notAMember,
-  linkBroke,
-  noAnswerInTime,
-  tooOldForBackup,
-  abandonUnsupported,
-  SPLIT_NEEDS_PLACEMENT,
-  NO_SPLIT,
-  SPLIT_IS_COMMITTED,
-  otherSplit,
-  releaseTooOld,
-  levelPinned,
-  unknownZone,
-} from "../admin/errors.ts";
+export { NO_MEMBER } from "../admin/errors.ts";
 export { REPLY_TOO_LONG } from "../commands/error-replies.ts";
 
 export const TOO_MANY_IN_FLIGHT = errorReply(

@@ -8,8 +8,8 @@ import { parseEndpoint } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { Task } from "../base/task.ts";
 import { all, run } from "../base/task.ts";
-import type { NodeStatus } from "../commands/paxos/paxos-status.ts";
-import { readStatus } from "../commands/paxos/paxos-status.ts";
+import type { NodeStatus } from "../admin/status.ts";
+import { readStatus } from "../admin/status.ts";
 import type { ClientNode } from "../commands/plan.ts";
 import type { NodeCore } from "../core/node-core.ts";
 

@@ -8,7 +8,7 @@ import {
   type ShownNode,
 } from "../../src/cli/local/local-text.ts";
 import { Screen } from "../../src/cli/output/screen.ts";
-import type { GroupStatus, NodeStatus } from "../../src/commands/paxos/paxos-status.ts";
+import type { GroupStatus, NodeStatus } from "../../src/admin/status.ts";
 import { suite } from "../support/suite.ts";
 
 function status(node: number, leads: readonly number[]): NodeStatus {

@@ -3,7 +3,7 @@ import { cpSync } from "node:fs";
 import { basename, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { readStatus } from "../../src/commands/paxos/paxos-status.ts";
+import { readStatus } from "../../src/admin/status.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { Paxlock, runPaxlock, type PaxlockResult } from "../support/paxlock-process.ts";

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import { NodeClient } from "../../src/cli/connection/node-client.ts";
 import { probeOldCluster } from "../../src/cli/restore/old-cluster.ts";
-import { readStatus } from "../../src/commands/paxos/paxos-status.ts";
+import { readStatus } from "../../src/admin/status.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";

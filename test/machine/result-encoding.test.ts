@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, isError, status } from "../../src/base/reply.ts";
 import * as commandErrors from "../../src/commands/error-replies.ts";
+import * as adminErrors from "../../src/admin/errors.ts";
 import * as groupErrors from "../../src/group/error-replies.ts";
 import { isUnknown, mayHaveFailed } from "../../src/group/reply-outcome.ts";
 import * as machineErrors from "../../src/machine/error-replies.ts";
@@ -19,18 +20,18 @@ function roundTrip(reply: Reply): Reply {
 
 suite("machine/result-encoding", (test) => {
   test("every result has the same type after decoding", () => {
-    const constants = [machineErrors, groupErrors, commandErrors]
+    const constants = [machineErrors, adminErrors, groupErrors, commandErrors]
       .flatMap((module): Reply[] => Object.values(module) as Reply[])
       .filter(isError);
     const results = [
-      ...[QUEUED, scriptNeeds(0), scriptNeeds(EVERY_SLOT), groupErrors.notAMember(7)],
+      ...[QUEUED, scriptNeeds(0), scriptNeeds(EVERY_SLOT), adminErrors.notAMember(7)],
       machineErrors.unknownCommand(["lock.element", "x"]),
       commandErrors.invalidRule("it's", "syntax"),
       commandErrors.invalidRule(`!${"0".repeat(64)}`, "noSuchPassword"),
       ...constants,
     ];
 
-    assert.ok(constants.includes(MOVED) && constants.includes(groupErrors.ASK_ANOTHER));
+    assert.ok(constants.includes(MOVED) && constants.includes(adminErrors.ASK_ANOTHER));
     assert.equal(results.map(roundTrip), results);
   });
 

@@ -5,7 +5,7 @@
 import { formatEndpoint, parseEndpoint, type Endpoint } from "../../base/address.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { viewCluster } from "../../commands/paxos/cluster-view.ts";
-import type { NodeStatus } from "../../commands/paxos/paxos-status.ts";
+import type { NodeStatus } from "../../admin/status.ts";
 import type { ClientReply } from "../../resp/reply-parser.ts";
 import { type ClusterClient, failureOf } from "../connection/cluster-client.ts";
 import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";

@@ -9,7 +9,7 @@ import { formatEndpoint } from "../../base/address.ts";
 import type { ClusterView } from "../../commands/paxos/cluster-view.ts";
 import { viewCluster } from "../../commands/paxos/cluster-view.ts";
 import { historyProblems, historyWarnings } from "../../commands/paxos/history-health.ts";
-import type { GroupStatus, NodeStatus } from "../../commands/paxos/paxos-status.ts";
+import type { GroupStatus, NodeStatus } from "../../admin/status.ts";
 import { stopObstacle } from "../../commands/paxos/stop-check.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import { withNode } from "../connection/cluster-client.ts";

@@ -1,5 +1,5 @@
 /** Fetches the status of nodes. */
-import { readStatus, type NodeStatus } from "../../commands/paxos/paxos-status.ts";
+import { readStatus, type NodeStatus } from "../../admin/status.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import type { NodeClient } from "./node-client.ts";
 

@@ -10,7 +10,7 @@
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { appendFileSync, closeSync, openSync } from "node:fs";
-import type { NodeStatus } from "../../commands/paxos/paxos-status.ts";
+import type { NodeStatus } from "../../admin/status.ts";
 import { rotateLog } from "./local-folder.ts";
 import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
 import { askStatus } from "../connection/node-status.ts";

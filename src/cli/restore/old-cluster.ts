@@ -4,8 +4,8 @@ import type { ClusterCopy } from "../../backup/copy.ts";
 import type { Probe } from "../../backup/restore-plan.ts";
 import type { Endpoint } from "../../base/address.ts";
 import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
-import type { NodeStatus } from "../../commands/paxos/paxos-status.ts";
-import { readStatus } from "../../commands/paxos/paxos-status.ts";
+import type { NodeStatus } from "../../admin/status.ts";
+import { readStatus } from "../../admin/status.ts";
 import type { NodeAddress } from "../connection/node-client.ts";
 import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
 

@@ -12,8 +12,8 @@ import {
   unfinishedRestores,
 } from "../../backup/restore-steps.ts";
 import { formatEndpoint } from "../../base/address.ts";
-import type { NodeStatus } from "../../commands/paxos/paxos-status.ts";
-import { readStatus } from "../../commands/paxos/paxos-status.ts";
+import type { NodeStatus } from "../../admin/status.ts";
+import { readStatus } from "../../admin/status.ts";
 import { quote } from "../../config/values.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";

@@ -10,7 +10,7 @@ import {
   abandonReply,
   parseAbandon,
 } from "../../commands/paxos/paxos-abandon.ts";
-import * as errors from "../../group/error-replies.ts";
+import * as errors from "../../admin/errors.ts";
 import { findGroup } from "../../group/group.ts";
 import type { AbandonEdit } from "../../machine/abandon/records.ts";
 import { abandonedRecord, abandonError, isStricter } from "../../machine/abandon/records.ts";

@@ -3,7 +3,7 @@ import type { NodeId } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import { parseBackup } from "../../commands/paxos/paxos-backup.ts";
-import * as errors from "../../group/error-replies.ts";
+import * as errors from "../../admin/errors.ts";
 import { findGroup } from "../../group/group.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { NodeContext } from "../../router/node-context.ts";

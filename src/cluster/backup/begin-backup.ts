@@ -11,7 +11,7 @@ import { KeySlots } from "../../base/key-slots.ts";
 import { MOVES_PAUSE_MS } from "../../base/limits.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { BeginReply } from "../../commands/paxos/paxos-backup.ts";
-import * as errors from "../../group/error-replies.ts";
+import * as errors from "../../admin/errors.ts";
 import type { Group } from "../../group/group.ts";
 import { hasLeader } from "../../group/group.ts";
 import { IGNORE_REPLY } from "../../group/request.ts";

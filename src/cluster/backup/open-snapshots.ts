@@ -8,7 +8,7 @@ import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, SNAPSHOT_CHUNK_BYTES } from "../../ba
 import { ReadFailure, type SnapshotView, type StoredRow } from "../../base/ports.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { SnapshotReply } from "../../commands/paxos/paxos-backup.ts";
-import * as errors from "../../group/error-replies.ts";
+import * as errors from "../../admin/errors.ts";
 import { findGroup } from "../../group/group.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import { nativeLatin1 } from "../../resp/latin-buffer.ts";

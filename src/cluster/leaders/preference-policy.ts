@@ -9,7 +9,7 @@ import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import type { PreferRequest } from "../../commands/paxos/paxos-prefer.ts";
 import { parsePrefer, preferenceReply } from "../../commands/paxos/paxos-prefer.ts";
-import * as errors from "../../group/error-replies.ts";
+import * as errors from "../../admin/errors.ts";
 import { onBehalfOf } from "../../group/request.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { preferenceOf } from "../../machine/leader-preference.ts";

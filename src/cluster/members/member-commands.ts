@@ -2,7 +2,7 @@
 import type { NodeId } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
-import * as errors from "../../group/error-replies.ts";
+import * as errors from "../../admin/errors.ts";
 import type { Group } from "../../group/group.ts";
 import { hasLeader } from "../../group/group.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";

@@ -5,7 +5,7 @@
 import type { NodeId } from "../../base/ids.ts";
 import { OK } from "../../base/reply.ts";
 import type { Reply } from "../../base/reply.ts";
-import * as errors from "../../group/error-replies.ts";
+import * as errors from "../../admin/errors.ts";
 import { hasLeader } from "../../group/group.ts";
 import { onBehalfOf } from "../../group/request.ts";
 import { isDraining } from "../../machine/placement.ts";

@@ -14,7 +14,7 @@ import { OK } from "../../base/reply.ts";
 import { viewCluster } from "../../commands/paxos/cluster-view.ts";
 import { readStatus } from "../../admin/status.ts";
 import { stopObstacle } from "../../commands/paxos/stop-check.ts";
-import { mustNotStop } from "../../group/error-replies.ts";
+import { mustNotStop } from "../../admin/errors.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { AskNode } from "../admin-request.ts";
 import type { Task } from "../task.ts";

@@ -4,7 +4,7 @@ import type { Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import type { SplitOrder, SplitRequest, SplitStatus } from "../../commands/paxos/paxos-split.ts";
 import { parseSplit, splitReply } from "../../commands/paxos/paxos-split.ts";
-import * as errors from "../../group/error-replies.ts";
+import * as errors from "../../admin/errors.ts";
 import type { ClusterMap, Split } from "../../machine/cluster-map.ts";
 import { mapRefusal } from "../../machine/error-replies.ts";
 import { FEATURES } from "../../machine/feature-level.ts";

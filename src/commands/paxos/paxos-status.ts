@@ -13,9 +13,6 @@ import { BEFORE_STOP } from "./stop-check.ts";
 import type { AdminSpec } from "./definition.ts";
 import { ADMIN_METADATA, adminCommand, NODE_ID, parseNodeId } from "./definition.ts";
 
-export type { GroupStatus, NodeStatus } from "../../admin/status.ts";
-export { readStatus, statusReply } from "../../admin/status.ts";
-
 export const statusSpecs: readonly AdminSpec[] = [
   adminCommand<NodeId | null>({
     name: "paxos.status",
