@@ -117,7 +117,7 @@ function keyCount(step: Step): number {
     case "contended":
       return step.locks;
     case "held":
-      return step.connections * slotsEach(step);
+      return step.connections * keysEach(step);
   }
 }
 
@@ -126,7 +126,7 @@ function keysEach({ workers }: PairsStep): number {
 }
 
 /** A lock is free again before its turn comes anew. */
-function slotsEach({ everyMs, holdMs }: HeldStep): number {
+function keysEach({ everyMs, holdMs }: HeldStep): number {
   return Math.floor(holdMs / everyMs) + 1;
 }
 
@@ -282,7 +282,7 @@ async function measured(
 
 /** One lock of a {@link HeldStep}. */
 interface Held {
-  readonly slot: number;
+  readonly keyIndex: number;
   readonly release: Release;
   readonly untilMs: number;
 }
@@ -297,7 +297,7 @@ const TICK_MS = 1;
 async function runHeld(step: HeldStep, { connections, keys, servers }: Stage): Promise<StepResult> {
   const { everyMs, holdMs } = step;
   const count = step.connections;
-  const slots = slotsEach(step);
+  const keysPerWorker = keysEach(step);
   const tally = new Tally(count);
   /** By connection: whether it waits for a grant. By key: whether it is held or being freed. */
   const asking = new Array<boolean>(count).fill(false);
@@ -321,23 +321,23 @@ async function runHeld(step: HeldStep, { connections, keys, servers }: Stage): P
     pending += 1;
     task.then(succeeded, threw);
   };
-  const take = async (worker: number, slot: number, dueMs: number): Promise<void> => {
+  const take = async (worker: number, keyIndex: number, dueMs: number): Promise<void> => {
     const connection = connections[worker];
     if (connection === undefined) throw new Error("there is no connection");
     asking[worker] = true;
-    taken[slot] = true;
-    const release = await connection.acquire(keys[slot] ?? "");
+    taken[keyIndex] = true;
+    const release = await connection.acquire(keys[keyIndex] ?? "");
     if (release === null) throw new Error("a lock was not waited for");
     asking[worker] = false;
     tally.acquired(performance.now() - dueMs, worker);
-    held.push({ slot, release, untilMs: performance.now() + holdMs });
+    held.push({ keyIndex, release, untilMs: performance.now() + holdMs });
   };
-  const free = async ({ slot, release }: Held): Promise<void> => {
+  const free = async ({ keyIndex, release }: Held): Promise<void> => {
     tally.held -= 1;
     const askedMs = performance.now();
     await release();
     tally.released(performance.now() - askedMs);
-    taken[slot] = false;
+    taken[keyIndex] = false;
   };
 
   const beganMs = performance.now();
@@ -349,10 +349,10 @@ async function runHeld(step: HeldStep, { connections, keys, servers }: Stage): P
       const dueMs = beganMs + (sequence * everyMs) / count;
       if (dueMs > nowMs) break;
       const worker = sequence % count;
-      const slot = worker * slots + (Math.floor(sequence / count) % slots);
-      if (asking[worker] === true || taken[slot] === true) {
+      const keyIndex = worker * keysPerWorker + (Math.floor(sequence / count) % keysPerWorker);
+      if (asking[worker] === true || taken[keyIndex] === true) {
         if (tally.measuring) tally.missed += 1;
-      } else start(take(worker, slot, dueMs));
+      } else start(take(worker, keyIndex, dueMs));
     }
     for (let next = held[0]; next !== undefined; next = held[0]) {
       if (next.untilMs > nowMs && !over) break;
