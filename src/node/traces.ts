@@ -180,6 +180,7 @@ class RequestSpans implements HttpTrace {
     return this.#originMs + performance.now();
   }
 
+  /** The keys of `about` become released attribute names. `slot` is a log index. */
   #step(name: string, about: Readonly<Record<string, number>>): void {
     const attributes = Object.fromEntries(
       Object.entries(about).map(([field, value]) => [`paxlock.${field}`, value]),

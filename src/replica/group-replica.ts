@@ -429,7 +429,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
     const { batch, entry, bytes } = flight;
     if (bytes === value || sameBytes(bytes, value)) {
       if (!this.#machine.isVoid(entry)) {
-        if (this.#context.traces) reportStep(batch.sinks, "chosen", { group: this.id, index });
+        if (this.#context.traces)
+          reportStep(batch.sinks, "chosen", { group: this.id, slot: index });
         this.#reply(batch, this.#run(entry, index, batch), index);
         return;
       }

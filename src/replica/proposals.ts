@@ -209,7 +209,7 @@ export class Proposals {
     const index = paxos.propose(bytes);
     this.#lastIndex = index;
     this.#inFlight.push({ index, sinceMs: this.#context.clock.monotonicMs(), batch, entry, bytes });
-    if (this.#context.traces) reportStep(batch.sinks, "proposed", { index });
+    if (this.#context.traces) reportStep(batch.sinks, "proposed", { slot: index });
   }
 
   /** Removes and returns the batch that this node proposed for a committed log index, if there is one. */
