@@ -117,7 +117,7 @@ function keyCount(step: Step): number {
     case "contended":
       return step.locks;
     case "held":
-      return step.connections * keysEach(step);
+      return step.connections * heldKeysEach(step);
   }
 }
 
@@ -126,7 +126,7 @@ function keysEach({ workers }: PairsStep): number {
 }
 
 /** A lock is free again before its turn comes anew. */
-function keysEach({ everyMs, holdMs }: HeldStep): number {
+function heldKeysEach({ everyMs, holdMs }: HeldStep): number {
   return Math.floor(holdMs / everyMs) + 1;
 }
 
@@ -297,7 +297,7 @@ const TICK_MS = 1;
 async function runHeld(step: HeldStep, { connections, keys, servers }: Stage): Promise<StepResult> {
   const { everyMs, holdMs } = step;
   const count = step.connections;
-  const keysPerWorker = keysEach(step);
+  const keysPerWorker = heldKeysEach(step);
   const tally = new Tally(count);
   /** By connection: whether it waits for a grant. By key: whether it is held or being freed. */
   const asking = new Array<boolean>(count).fill(false);
