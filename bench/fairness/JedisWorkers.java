@@ -58,6 +58,11 @@ public class JedisWorkers {
     for (int port : load.ports) {
       clients.add(clients.isEmpty() || load.mode.equals("separate") ? connect(port, load) : clients.get(0));
     }
+    run(clients, new Gson().fromJson(args[1], Workload.class));
+    System.out.println(new Gson().toJson(run(clients, load)));
+  }
+
+  static List<Result> run(List<RedisClient> clients, Workload load) throws Exception {
     long startMs = nowMs();
     var tasks = new ArrayList<Callable<Result>>();
     for (var client : clients) tasks.add(() -> work(client, load, startMs));
@@ -66,6 +71,6 @@ public class JedisWorkers {
     threads.shutdown();
     var results = new ArrayList<Result>();
     for (var future : futures) results.add(future.get());
-    System.out.println(new Gson().toJson(results));
+    return results;
   }
 }

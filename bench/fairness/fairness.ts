@@ -1,6 +1,6 @@
 /**
  * Fairness for unmodified lock libraries: 20 workers compete for one key, on one Redis server and on three Paxlock nodes
- * with `--nx-wait`. Workers mostly sleep, so all cases of one library and hold time run at once, each on its own key.
+ * with `--nx-wait`. Cases that need a long run for their shares run at the same time, each on its own key.
  */
 import { randomUUID } from "node:crypto";
 import { mkdirSync } from "node:fs";
@@ -14,9 +14,11 @@ import type { LibraryName, Selection } from "./cases.ts";
 import { selected } from "./cases.ts";
 import { LIBRARIES } from "./libraries.ts";
 import type { Workers, Workload } from "./workers.ts";
-import { KEY_PREFIX } from "./workers.ts";
+import { KEY_PREFIX, redisSemaphore, redlock5 } from "./workers.ts";
 
-interface Case extends Pick<Workload, "mode" | "holdMs" | "retriesForever" | "durationMs"> {
+type Load = Pick<Workload, "mode" | "holdMs" | "retriesForever" | "durationMs">;
+
+interface Case extends Load {
   readonly library: LibraryName;
   readonly waitMs: number;
 }
@@ -45,7 +47,13 @@ const LONG_HOLD_MS = 300;
 const LONG_WAIT_MS = 1_000;
 
 /** Grants at the start are not counted, because no lock is kept for a worker until it has retried. */
-const WARM_UP_MS = 500;
+const UNCOUNTED_MS = 500;
+
+const NODE_WARM_UP_MS = 6_000;
+const CLIENT_WARM_UP_MS = 500;
+
+/** Only these keys queue. Clients warm up on another key, so that they need not wait for a queue to drain. */
+const QUEUED_PREFIX = `${KEY_PREFIX}queued:`;
 
 const GRANTS_RATIO_MAX = 1.5;
 const THROUGHPUT_LEAST = 0.7;
@@ -58,25 +66,20 @@ function batchesOf(library: LibraryName, selection: Selection): Case[][] {
   const batches = selected(selection, "hold")
     .map(Number)
     .flatMap((holdMs): Case[][] => {
-      const durationMs = holdMs === LONG_HOLD_MS ? 48_000 : 24_000;
-      const common = {
-        library,
-        holdMs,
-        durationMs,
-        waitMs: NX_WAIT_RECOMMENDED_MS,
-        retriesForever: false,
-      };
-      const cases = modes.map((mode) => ({ ...common, mode }));
+      const common = { library, holdMs, waitMs: NX_WAIT_RECOMMENDED_MS, retriesForever: false };
+      const lasting = (durationMs: number): Case[] =>
+        modes.map((mode) => ({ ...common, mode, durationMs }));
       if (holdMs === LONG_HOLD_MS) {
-        return [
-          [
-            ...cases,
-            ...(givesUpEarly ? cases : []).map((one) => ({ ...one, retriesForever: true })),
-          ],
-        ];
+        const cases = lasting(changesValue ? 12_000 : 32_000);
+        const patient = givesUpEarly ? cases.map((one) => ({ ...one, retriesForever: true })) : [];
+        return [[...cases, ...patient]];
       }
-      const long = cases.filter(({ mode }) => mode === "separate" && !changesValue);
-      return [cases, long.map((one) => ({ ...one, waitMs: LONG_WAIT_MS, durationMs: 6_000 }))];
+      const long = lasting(3_000).filter(({ mode }) => mode === "separate" && !changesValue);
+      return [
+        // Libraries that give up early also sleep longest, so they cause little load and collect grants slowly.
+        ...(givesUpEarly ? [lasting(20_000)] : lasting(8_000).map((one) => [one])),
+        long.map((one) => ({ ...one, waitMs: LONG_WAIT_MS })),
+      ];
     });
   return batches.filter((batch) => batch.length > 0);
 }
@@ -96,11 +99,13 @@ export async function measureFairness(run: {
   }
   const scratch = join(run.directory, "fairness");
   mkdirSync(scratch);
-  const cluster = await PaxlockCluster.prepare({ args: ["--groups", "1"] }, scratch);
+  const args = ["--groups", "1", "--nx-wait", "yes", "--nx-wait-keys", `${QUEUED_PREFIX}*`];
+  const cluster = await PaxlockCluster.prepare({ args }, scratch);
   const server = await LockServer.start(redisSystem(), scratch);
   try {
     await cluster.startAll();
     const ports = cluster.ids.map((id) => cluster.clientPort(id));
+    if (!run.short) await warmUpNodes(ports);
     const compare = async (workers: Workers, planned: Case): Promise<FairnessRow> => {
       const one = run.short ? { ...planned, durationMs: 1_000 } : planned;
       run.progress(`${nameOf(one)}, ${one.mode}, ${one.holdMs} ms holds`);
@@ -127,17 +132,32 @@ export async function measureFairness(run: {
   }
 }
 
+/** Lets the nodes compile the code for SET, scripts, places and blocked attempts. */
+async function warmUpNodes(ports: readonly number[]): Promise<void> {
+  const load = {
+    mode: "separate",
+    holdMs: 1,
+    retriesForever: false,
+    durationMs: NODE_WARM_UP_MS,
+  } as const;
+  await Promise.all(
+    [redisSemaphore, redlock5].map(async (workers) => measure(workers, load, ports)),
+  );
+}
+
 async function call(port: number, ...command: readonly string[]): Promise<unknown> {
   const client = await RespClient.connect({ port });
   return client.call(...command).finally(() => client.close());
 }
 
-async function measure(workers: Workers, one: Case, servers: readonly number[]): Promise<Result> {
+async function measure(workers: Workers, one: Load, servers: readonly number[]): Promise<Result> {
   const ports = Array.from({ length: WORKERS }, (_, index) => servers[index % servers.length] ?? 0);
-  const key = KEY_PREFIX + randomUUID();
-  const results = await workers({ ...one, ports, key, leaseMs: LEASE_MS });
+  const key = QUEUED_PREFIX + randomUUID();
+  const workload = { ...one, ports, key, leaseMs: LEASE_MS };
+  const warmUp = { key: KEY_PREFIX + randomUUID(), holdMs: 0, durationMs: CLIENT_WARM_UP_MS };
+  const results = await workers(workload, { ...workload, ...warmUp });
   const grants = results.map(
-    ({ grantsMs }) => grantsMs.filter((ms) => ms >= WARM_UP_MS && ms < one.durationMs).length,
+    ({ grantsMs }) => grantsMs.filter((ms) => ms >= UNCOUNTED_MS && ms < one.durationMs).length,
   );
   const times = [0, one.durationMs, ...results.flatMap(({ grantsMs }) => grantsMs)].sort(
     (a, b) => a - b,

@@ -1,6 +1,6 @@
 /**
  * Installs the lock libraries of the fairness benchmark, in the versions that the client library tests pin. A program in
- * another language receives the `Workload` as a JSON argument, and prints its workers' results as JSON.
+ * another language receives the two arguments of `Workers` as JSON, and prints its workers' results as JSON.
  */
 import { readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
@@ -87,8 +87,9 @@ async function installJedis(): Promise<Workers> {
 }
 
 function asProgram(command: string, ...args: readonly string[]): Workers {
-  return async (workload) => {
-    const output = await outputOf({ command, args: [...args, JSON.stringify(workload)] });
+  return async (...workloads) => {
+    const texts = workloads.map((workload) => JSON.stringify(workload));
+    const output = await outputOf({ command, args: [...args, ...texts] });
     return JSON.parse(output) as readonly WorkerResult[];
   };
 }

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import redis
 
-load = json.loads(sys.argv[1])
+workload, warm_up = map(json.loads, sys.argv[1:])
 holder = threading.Lock()
 
 
@@ -16,7 +16,7 @@ def now_ms():
     return time.monotonic() * 1000
 
 
-def work(client, start_ms):
+def work(client, load, start_ms):
     # By default, redis-py retries forever.
     result = {"grantsMs": [], "gaveUp": 0, "slowestUnlockMs": 0}
     while now_ms() < start_ms + load["durationMs"]:
@@ -32,13 +32,18 @@ def work(client, start_ms):
 
 
 def connect(port):
-    client = redis.Redis(host="127.0.0.1", port=port, single_connection_client=load["mode"] == "shared")
+    client = redis.Redis(host="127.0.0.1", port=port, single_connection_client=workload["mode"] == "shared")
     client.ping()
     return client
 
 
-ports = load["ports"]
-clients = [connect(port) for port in ports] if load["mode"] == "separate" else [connect(ports[0])] * len(ports)
-start_ms = now_ms()
-with ThreadPoolExecutor(len(clients)) as pool:
-    print(json.dumps(list(pool.map(lambda client: work(client, start_ms), clients))))
+def run(clients, load):
+    start_ms = now_ms()
+    with ThreadPoolExecutor(len(clients)) as pool:
+        return list(pool.map(lambda client: work(client, load, start_ms), clients))
+
+
+ports = workload["ports"]
+clients = [connect(port) for port in ports] if workload["mode"] == "separate" else [connect(ports[0])] * len(ports)
+run(clients, warm_up)
+print(json.dumps(run(clients, workload)))

@@ -3,7 +3,7 @@ require "json"
 require "redis-client"
 require "redlock"
 
-LOAD = JSON.parse(ARGV[0])
+WORKLOAD, WARM_UP = ARGV.map { |text| JSON.parse(text) }
 HOLDER = Mutex.new
 
 # redlock-rb hides a timeout if a later attempt succeeds.
@@ -21,21 +21,21 @@ def now_ms
   Process.clock_gettime(Process::CLOCK_MONOTONIC, :float_millisecond)
 end
 
-def acquire(client)
-  client.lock(LOAD["key"], LOAD["leaseMs"])
+def acquire(client, load)
+  client.lock(load["key"], load["leaseMs"])
 rescue Redlock::LockAcquisitionError => error
   raise unless error.errors.all?(RedisClient::ConnectionError)
 end
 
-def work(client, start_ms)
+def work(client, load, start_ms)
   result = { grantsMs: [], gaveUp: 0, slowestUnlockMs: 0 }
-  while now_ms < start_ms + LOAD["durationMs"]
-    lock = acquire(client)
+  while now_ms < start_ms + load["durationMs"]
+    lock = acquire(client, load)
     next result[:gaveUp] += 1 unless lock
     raise "two workers hold the lock" unless HOLDER.try_lock
 
     result[:grantsMs] << now_ms - start_ms
-    sleep(LOAD["holdMs"] / 1000.0)
+    sleep(load["holdMs"] / 1000.0)
     HOLDER.unlock
     unlock_ms = now_ms
     client.unlock(lock)
@@ -44,16 +44,19 @@ def work(client, start_ms)
   result.merge(timeouts: Thread.current[:timeouts].to_i)
 end
 
-urls = LOAD["ports"].map { |port| "redis://127.0.0.1:#{port}" }
+def run(clients, load)
+  start_ms = now_ms
+  clients.map { |client| Thread.new { work(client, load, start_ms) } }.map(&:value)
+end
+
+urls = WORKLOAD["ports"].map { |port| "redis://127.0.0.1:#{port}" }
 clients =
-  case LOAD["mode"]
+  case WORKLOAD["mode"]
   when "separate" then urls.map { |url| Redlock::Client.new([url]) }
   when "shared" then [Redlock::Client.new([urls[0]])] * urls.size
   else
     pool = RedisClient.config(url: urls[0]).new_pool
     urls.map { Redlock::Client.new([pool]) }
   end
-# Connects, and loads the scripts.
-clients.each { |client| client.unlock(resource: LOAD["key"], value: "") }
-start_ms = now_ms
-puts JSON.generate(clients.map { |client| Thread.new { work(client, start_ms) } }.map(&:value))
+run(clients, WARM_UP)
+puts JSON.generate(run(clients, WORKLOAD))

@@ -31,7 +31,8 @@ export interface WorkerResult {
   slowestUnlockMs: number;
 }
 
-export type Workers = (workload: Workload) => Promise<readonly WorkerResult[]>;
+/** Runs `warmUp` and then `workload` with the same clients, and returns the results of `workload`. */
+export type Workers = (workload: Workload, warmUp: Workload) => Promise<readonly WorkerResult[]>;
 
 /** Resolves to the function that releases the lock, or to null if the library gave up. */
 type Acquire = () => Promise<(() => Promise<unknown>) | null>;
@@ -61,12 +62,14 @@ export const redisSemaphore = inProcess((redis, { key, leaseMs }) => async () =>
 });
 
 function inProcess(open: (redis: Redis, workload: Workload) => Acquire): Workers {
-  return async (workload) => {
-    const { ports, mode, durationMs, holdMs } = workload;
+  return async (workload, warmUp) => {
+    const { ports, mode } = workload;
     const shared = mode === "shared" ? new Redis(ports[0] ?? 0, "127.0.0.1") : null;
     const clients = ports.map((port) => shared ?? new Redis(port, "127.0.0.1"));
     let holders = 0;
-    const work = async (acquire: Acquire, startMs: number): Promise<WorkerResult> => {
+    const work = async (redis: Redis, load: Workload, startMs: number): Promise<WorkerResult> => {
+      const { durationMs, holdMs } = load;
+      const acquire = open(redis, load);
       const result: WorkerResult = { grantsMs: [], gaveUp: 0, slowestUnlockMs: 0 };
       while (performance.now() < startMs + durationMs) {
         const release = await acquire();
@@ -85,10 +88,13 @@ function inProcess(open: (redis: Redis, workload: Workload) => Acquire): Workers
       }
       return result;
     };
-    try {
-      await Promise.all(clients.map(async (redis) => redis.ping()));
+    const run = async (load: Workload): Promise<WorkerResult[]> => {
       const startMs = performance.now();
-      return await Promise.all(clients.map(async (redis) => work(open(redis, workload), startMs)));
+      return Promise.all(clients.map(async (redis) => work(redis, load, startMs)));
+    };
+    try {
+      await run(warmUp);
+      return await run(workload);
     } finally {
       for (const redis of new Set(clients)) redis.disconnect();
     }

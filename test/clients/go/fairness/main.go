@@ -65,11 +65,26 @@ func work(client *redis.Client, load workload, start time.Time) (own result) {
 	return own
 }
 
-func main() {
-	var load workload
-	if err := json.Unmarshal([]byte(os.Args[1]), &load); err != nil {
+func run(clients []*redis.Client, load workload) []result {
+	start := time.Now()
+	results := make([]result, len(clients))
+	var all sync.WaitGroup
+	for index, client := range clients {
+		all.Go(func() { results[index] = work(client, load, start) })
+	}
+	all.Wait()
+	return results
+}
+
+func parse(text string) (load workload) {
+	if err := json.Unmarshal([]byte(text), &load); err != nil {
 		log.Fatal(err)
 	}
+	return load
+}
+
+func main() {
+	load := parse(os.Args[1])
 	var clients []*redis.Client
 	for _, port := range load.Ports {
 		if len(clients) > 0 && load.Mode != "separate" {
@@ -86,14 +101,8 @@ func main() {
 		}
 		clients = append(clients, client)
 	}
-	start := time.Now()
-	results := make([]result, len(clients))
-	var all sync.WaitGroup
-	for index, client := range clients {
-		all.Go(func() { results[index] = work(client, load, start) })
-	}
-	all.Wait()
-	if err := json.NewEncoder(os.Stdout).Encode(results); err != nil {
+	run(clients, parse(os.Args[2]))
+	if err := json.NewEncoder(os.Stdout).Encode(run(clients, load)); err != nil {
 		log.Fatal(err)
 	}
 }
