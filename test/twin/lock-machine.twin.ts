@@ -60,6 +60,7 @@ export class LockMachineTwin {
   #level = 0;
   /** Inside a script nobody waits. */
   #scripted = false;
+  #isReading = false;
   #appliedMs = 0;
 
   /** To be read by tests; nothing but the twin writes to it. */
@@ -125,7 +126,10 @@ export class LockMachineTwin {
   read(operation: Operation, clock: { readonly nowMs: number; readonly wallMs: number }): Expected {
     this.#store.nowMs = clock.nowMs;
     this.#store.wallMs = clock.wallMs;
-    return this.#run(operation);
+    this.#isReading = true;
+    const reply = this.#run(operation);
+    this.#isReading = false;
+    return reply;
   }
 
   /**
@@ -1293,10 +1297,11 @@ export class LockMachineTwin {
     const hasOptions = lock !== undefined && hasAny(lock);
     const says = key !== undefined || queue.length > 0 || this.#isDelayedAt(db, name) || hasOptions;
     if (!says && !lock?.lastBreak) return null;
+    const first = queue.find((one) => !this.#isReading || !isIdle(one));
     return {
       kind: "map",
       fields: {
-        mode: key?.mode ?? queue[0]?.claim.mode ?? "free",
+        mode: key?.mode ?? first?.claim.mode ?? "free",
         limit: this.#store.limitOf(db, name),
         holders,
         waiters: queue.length,

@@ -67,8 +67,7 @@ export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null)
   const delayMs = lock !== null && keyspace.locks.isDelayed(lock) ? lock.delayUntilMs - nowMs : 0;
   const holders = holdersOf(item);
   return [
-    // A free lock shows the mode of its first waiter.
-    ["mode", modeOf(holders) ?? lock?.queue?.first()?.mode ?? "free"],
+    ["mode", modeOf(holders) ?? modeOfFreeLock(keyspace, lock)],
     ["limit", limitOf(lock)],
     ["holders", holders.map((holder) => holderMap(keyspace, holder))],
     ["waiters", lock?.queue?.size ?? 0],
@@ -81,6 +80,15 @@ export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null)
 
 function modeOf(holders: readonly HolderView[]): string | undefined {
   return (holders.find(({ mode }) => mode === "exclusive") ?? holders[0])?.mode;
+}
+
+/**
+ * A free lock shows the mode of the waiter for which it is reserved. An idle place reserves nothing, but it still counts
+ * inside a log entry, where a script could store the reply and all releases must agree on it.
+ */
+function modeOfFreeLock({ reading }: Keyspace, lock: Lock | null): string {
+  const first = lock?.queue?.first() ?? null;
+  return first === null || (first.isIdle && reading) ? "free" : first.mode;
 }
 
 function holderMap(keyspace: Keyspace, holder: HolderView): MapReply {

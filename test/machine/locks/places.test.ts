@@ -4,7 +4,7 @@ import { NX_PLACE_KEPT_MS, NX_TURN_MS_MAX, VALUE_BYTES_MAX } from "../../../src/
 import { isError, OK } from "../../../src/base/reply.ts";
 import { isQueued } from "../../../src/machine/results.ts";
 import { suite } from "../../support/suite.ts";
-import { askingAll, permits, SHARED, WAIT, withOptions } from "./lock-rig.ts";
+import { askingAll, field, permits, SHARED, WAIT, withOptions } from "./lock-rig.ts";
 import { runFleet } from "./polling-fleet.ts";
 import { attempt, PollingRig } from "./polling-rig.ts";
 
@@ -57,6 +57,17 @@ suite("machine/locks/places", (test) => {
     rig.apply(withOptions("k", { maxWaiters: 1 }));
     assert.ok(isQueued(rig.acquire("k", "native", WAIT)));
     assert.is(rig.who("k"), "other < native");
+  });
+
+  test("a free lock with only idle places is shown as free, except inside a log entry", () => {
+    const info = { kind: "lock-info", db: 0, key: "k" } as const;
+    const rig = contended(["a"]);
+    rig.run("del k");
+    assert.is(field(rig.read(info), "mode"), "exclusive");
+    rig.wait(NX_TURN_MS_MAX + 1);
+    assert.is(rig.places(), "a:idle");
+    assert.is(field(rig.read(info), "mode"), "free");
+    assert.is(field(rig.apply(info), "mode"), "exclusive");
   });
 
   test("any number of absent clients or failed nodes cost less than 700 ms", () => {
