@@ -2,6 +2,7 @@
 import type { OutboxView } from "../base/history-sink.ts";
 import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { SnapshotView } from "../base/ports.ts";
+import type { PlaceViews } from "../machine/locks/lock-views.ts";
 import type { Role } from "../paxos/effects.ts";
 import type { MemberChange } from "../paxos/members.ts";
 import type { GroupSummary } from "./summary.ts";
@@ -15,6 +16,8 @@ export interface HostedGroup {
   readonly progress: LogProgress;
   /** A snapshot replaces the outbox, so do not keep it. */
   readonly outbox: OutboxView;
+  /** The places of polling clients. A snapshot replaces them too. */
+  readonly places: PlaceViews;
   /** True if this node has won the election. It may still be applying the entries that it recovered. */
   readonly isLeader: boolean;
   /** True if this node is the leader and has applied the entries that it recovered. */

@@ -14,7 +14,8 @@ import type { Keyspace } from "./keyspace/keyspace.ts";
 import { votesMaxOf } from "./keyspace/redlock-votes.ts";
 import { strandedHolds } from "./legacy/provisional-holds.ts";
 import { formatToken } from "./locks/format-token.ts";
-import type { SessionView } from "./locks/lock-views.ts";
+import type { PlaceViews, SessionView } from "./locks/lock-views.ts";
+import { LocalPlaceViews } from "./locks/polling/place-views.ts";
 import { slotOfTicket } from "./locks/tickets/tickets.ts";
 import type { OwnerVisitor, WaiterVisitor } from "./locks/deadlocks/wait-parties.ts";
 import { visitFronts, visitWaiting } from "./locks/deadlocks/wait-parties.ts";
@@ -187,6 +188,10 @@ export class Inspector {
 
   get outbox(): OutboxView {
     return this.#keyspace.history;
+  }
+
+  get places(): PlaceViews {
+    return new LocalPlaceViews(this.#keyspace);
   }
 
   get hasVotes(): boolean {

@@ -22,6 +22,7 @@ import type { ReplySink } from "../group/request.ts";
 import type { GroupSummary } from "../group/summary.ts";
 import type { Entry } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
+import type { PlaceViews } from "../machine/locks/lock-views.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { Effect } from "../paxos/effects.ts";
@@ -286,6 +287,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   get outbox(): OutboxView {
     return this.#machine.inspect.outbox;
+  }
+
+  get places(): PlaceViews {
+    return this.#machine.inspect.places;
   }
 
   outgoingPacket(): string {

@@ -15,6 +15,7 @@ import { LockRequestTracker } from "./lock-request-tracker.ts";
 import type { LockRequest } from "./lock-request.ts";
 import { BlockedTable } from "./blocked-table.ts";
 import { LockSessions } from "./connection-sessions.ts";
+import { NxOrphans } from "./nx-orphans.ts";
 import { StalenessGuard } from "./staleness-guard.ts";
 import { notifyEndedWaits } from "./wait-notifier.ts";
 
@@ -31,6 +32,7 @@ export class LockService {
   readonly context: NodeContext;
   readonly cleanups: LockCleanups;
   readonly #staleness: StalenessGuard;
+  readonly #nxOrphans: NxOrphans;
   readonly #changes = new Map<GroupId, LockChanges>();
   #stopping: { readonly done: () => void; readonly endsTick: number } | null = null;
 
@@ -48,6 +50,7 @@ export class LockService {
     this.#staleness = new StalenessGuard(context, (group, sinceMs) => {
       this.requests.noteDelay(group, sinceMs);
     });
+    this.#nxOrphans = new NxOrphans(context, this.cleanups);
     notifyEndedWaits(context, this.requests);
   }
 
@@ -74,6 +77,7 @@ export class LockService {
   /** Call this before processing the messages that have arrived from another node. */
   heard(node: NodeId): void {
     this.#staleness.heard(node);
+    this.#nxOrphans.heard(node);
   }
 
   /** Call this before processing further messages from a group's new leader. */
@@ -85,6 +89,7 @@ export class LockService {
     this.#staleness.tick();
     this.blocked.expireWaits(this.context.tick);
     this.requests.tick();
+    this.#nxOrphans.tick();
     this.cleanups.tick();
   }
 

@@ -12,6 +12,7 @@ import type { Millis } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
+import type { Group } from "../group/group.ts";
 import { isUnknown, mayHaveFailed } from "../group/reply-outcome.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Acquisition } from "../machine/locks/lock-operation.ts";
@@ -163,9 +164,14 @@ export class NxWait {
 }
 
 /** Returns the feature level of the keys' own group. An idle group keeps its old level until its next write. */
-export function levelOf(context: NodeContext, { db, keys }: NxAttempt): number {
+export function levelOf(context: NodeContext, attempt: NxAttempt): number {
+  return groupOfAttempt(context, attempt).summary.level;
+}
+
+/** Returns group 0 while this node knows no owner of the keys. */
+export function groupOfAttempt(context: NodeContext, { db, keys }: NxAttempt): Group {
   const group = context.routes.groupOf(db, keys[0] ?? "");
-  return context.group(group === NO_GROUP ? 0 : group).summary.level;
+  return context.group(group === NO_GROUP ? 0 : group);
 }
 
 /** Returns the lock request for an attempt. `LockRequestTracker.ask` fills in the fields that identify the client. */

@@ -10,6 +10,7 @@ import { Answer } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 
 const KEY = "0k";
+const FREE_KEY = "0free";
 
 /** A cluster in which a client of the leader holds the key. */
 function contended(featureLevel = FEATURE_LEVEL): {
@@ -24,8 +25,13 @@ function contended(featureLevel = FEATURE_LEVEL): {
 }
 
 /** Returns once the request is queued. */
-function queue(world: ClusterWorld, node: TestNode, ttlMs = 60_000): [NxWait, Answer] {
-  const attempt = { db: 0, keys: [KEY], value: "me", ttlMs, granted: OK, busy: null };
+function queue(
+  world: ClusterWorld,
+  node: TestNode,
+  ttlMs = 60_000,
+  keys = [KEY],
+): [NxWait, Answer] {
+  const attempt = { db: 0, keys, value: "me", ttlMs, granted: OK, busy: null };
   const answer = new Answer();
   const wait = new NxWait(node.core.locks, attempt, answer);
   const before = waitersOf(world, 0);
@@ -126,6 +132,27 @@ suite("router/nx-wait", (test) => {
     for (let count = 0; count < 10; count += 1) queue(world, follower);
     const [, answer] = queue(world, world.leader(0));
     follower.kill();
+    holder.release(KEY, "holder");
+    assert.is(world.answered(answer, 1_000), OK);
+  });
+
+  test("an attempt for several keys reserves the free ones until its node fails, and for less than a second more", () => {
+    const { world, follower } = contended();
+    queue(world, follower, 60_000, [KEY, FREE_KEY]);
+    const [, answer] = queue(world, world.leader(0), 60_000, [FREE_KEY]);
+    world.pass(3_000);
+    assert.equal(answer.replies, []);
+    follower.kill();
+    assert.is(world.answered(answer, 1_000), OK);
+  });
+
+  test("an attempt for several keys is still granted after its node was briefly silent", () => {
+    const { world, holder, follower } = contended();
+    const [, answer] = queue(world, follower, 60_000, [KEY, FREE_KEY]);
+    world.pass(50);
+    follower.freeze();
+    world.pass(1_000);
+    follower.thaw();
     holder.release(KEY, "holder");
     assert.is(world.answered(answer, 1_000), OK);
   });

@@ -1,4 +1,4 @@
-/** Plain views of lock records, for the deadlock detector and for session cleanup. */
+/** Plain views of lock records, for the deadlock detector, session cleanup and `--nx-wait`. */
 import type { Millis, NodeId } from "../../base/ids.ts";
 
 /** A wait-for edge: `owner` waits for `holder`. */
@@ -23,4 +23,20 @@ export interface SessionView {
   readonly boot: number;
   /** 0 while the session is connected; otherwise the group time until which it may reconnect. */
   readonly endsMs: number;
+}
+
+export interface AttemptView {
+  readonly session: string;
+  readonly node: NodeId;
+  readonly boot: number;
+  readonly request: number;
+}
+
+/** The places of polling clients in one replica. Its state may be stale, so use the results only as hints. */
+export interface PlaceViews {
+  isHeldBy(db: number, key: string, value: string): boolean;
+  /** Estimates whether the turn of the client with this value can come within `waitMs`. */
+  isTurnNear(db: number, key: string, value: string, waitMs: Millis): boolean;
+  /** Lists a node's blocked attempts for several keys. */
+  multiKeyAttempts(node: NodeId): readonly AttemptView[];
 }

@@ -18,6 +18,7 @@ import { isTenantDatabase } from "../../machine/namespace.ts";
 import type { Operation } from "../../machine/operation.ts";
 import type { RoutedSink } from "../../router/lane.ts";
 import type { LockService } from "../../router/lock-service.ts";
+import { ConnectionUse, NxShortWaits } from "../../router/nx-short-waits.ts";
 import type { NxAttempt } from "../../router/nx-wait.ts";
 import { levelOf, nxOperation, NxWait } from "../../router/nx-wait.ts";
 import type { Connection } from "../connection.ts";
@@ -38,16 +39,14 @@ interface NxWaitsParts {
 export class NxWaits {
   readonly #parts: NxWaitsParts;
   readonly #scripts = new AcquireScripts();
-  /**
-   * The time at which each connection's last attempt failed. If the next one follows at once, threads may be queued for
-   * the connection, one of them with the unlock. A short wait is then skipped.
-   */
-  readonly #failedAtMs = new WeakMap<Connection, Millis>();
+  readonly #shortWaits: NxShortWaits;
+  readonly #uses = new WeakMap<Connection, ConnectionUse>();
   #warnedAtMs = -Infinity;
   #longestWaitMs: Millis = NX_WAIT_RECOMMENDED_MS;
 
   constructor(parts: NxWaitsParts) {
     this.#parts = parts;
+    this.#shortWaits = new NxShortWaits(parts.locks);
     this.#warnOfLongWait(parts.settings.values.nxWaitMs);
   }
 
@@ -70,17 +69,32 @@ export class NxWaits {
   }
 
   #sinkOf(attempt: NxAttempt | null, connection: Connection, pending: PendingReply): RoutedSink {
+    this.#shortWaits.flush();
     if (attempt === null) return pending;
     const { commandsProcessed } = connection.session;
     const resolve = (reply: Reply): void => {
       if (reply !== attempt.busy || pending.silent || !this.#mayQueue(attempt, connection)) {
-        pending.resolve(reply);
+        this.#reply(attempt, reply, connection, pending);
         return;
       }
       const isLast = connection.session.commandsProcessed === commandsProcessed;
       this.#queue(attempt, isLast && connection.isQuiet, connection, pending);
     };
     return { context: pending, resolve };
+  }
+
+  #reply(attempt: NxAttempt, reply: Reply, connection: Connection, pending: PendingReply): void {
+    this.#useOf(connection).record(attempt, reply, this.#parts.locks.context.clock.monotonicMs());
+    pending.resolve(reply);
+  }
+
+  #useOf(connection: Connection): ConnectionUse {
+    let use = this.#uses.get(connection);
+    if (use === undefined) {
+      use = new ConnectionUse();
+      this.#uses.set(connection, use);
+    }
+    return use;
   }
 
   /** The configured wait. It is 0 or negative if the connection's commands never wait. */
@@ -120,21 +134,24 @@ export class NxWaits {
     const settingMs = this.#waitMsOf(connection);
     const isLong = settingMs > NX_WAIT_RECOMMENDED_MS;
     if (isLong) this.#warnOfLongWait(settingMs);
-    const failedAtMs = this.#failedAtMs.get(connection) ?? -Infinity;
-    const isBusy = hasPlaces && !isLong && pending.startedAtMs - failedAtMs < settingMs;
-    const totalMs = Math.min(settingMs, attempt.ttlMs * BLOCKED_TTL_PART_MAX);
-    const waitMs = Math.floor(totalMs - (nowMs - pending.startedAtMs));
-    if (mayBlock && !isBusy && waitMs > 0) {
+    const limitMs = Math.min(settingMs, attempt.ttlMs * BLOCKED_TTL_PART_MAX);
+    const waitMs =
+      hasPlaces && !isLong
+        ? this.#shortWaits.waitMs(attempt, this.#useOf(connection), pending.startedAtMs, limitMs)
+        : Math.floor(limitMs - (nowMs - pending.startedAtMs));
+    if (mayBlock && waitMs > 0) {
+      // Clients that failed earlier join the queue first.
+      this.#shortWaits.flush();
       this.#wait(attempt, waitMs, connection, pending);
       return;
     }
     if (hasPlaces) {
       // The reply does not wait for the place, because that would halve the throughput of a busy connection.
       const sink = { context: { client: pending.client }, resolve: () => undefined };
-      new NxWait(locks, attempt, sink).start(0, connection.session.address);
+      this.#shortWaits.keepPlace(attempt, sink, connection.session.address);
+      if (isLong) this.#shortWaits.flush();
     }
-    this.#failedAtMs.set(connection, nowMs);
-    pending.resolve(attempt.busy);
+    this.#reply(attempt, attempt.busy, connection, pending);
   }
 
   #warnOfLevel(level: number): void {
@@ -160,10 +177,8 @@ export class NxWaits {
     const { session } = connection;
     const logEnd = lockLog?.noteWait(session, nxOperation(attempt, waitMs), undefined);
     const resolve = (reply: Reply): void => {
-      if (reply === attempt.busy)
-        this.#failedAtMs.set(connection, locks.context.clock.monotonicMs());
       logEnd?.(reply === attempt.busy ? null : reply);
-      pending.resolve(reply);
+      this.#reply(attempt, reply, connection, pending);
     };
     const wait = new NxWait(locks, attempt, { context: pending, resolve });
     connection.blockUntilInput(pending, wait);

@@ -1,6 +1,8 @@
 /**
  * Clients that poll for one key under `--nx-wait`, and sleep between attempts. They give up, share a value, change nodes
- * and sometimes cannot block. A shared value gives no mutual exclusion, so their calls are not in the history: the
+ * and sometimes share a connection. `NxShortWaits` decides which attempts block.
+ *
+ * A shared value gives no mutual exclusion, so their calls are not in the history: the
  * checkers `LockQueue` and `Places` judge them by the log.
  */
 import type { Prng } from "../../../src/base/prng.ts";
@@ -12,6 +14,7 @@ import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { RoutedSink } from "../../../src/router/lane.ts";
 import { Lane } from "../../../src/router/lane.ts";
+import { ConnectionUse, NxShortWaits } from "../../../src/router/nx-short-waits.ts";
 import { levelOf, NxWait } from "../../../src/router/nx-wait.ts";
 import { setNx } from "../../replica/world.ts";
 import { POLLED_KEY as KEY, SHARED_VALUE } from "../checkers/places.ts";
@@ -23,6 +26,12 @@ const TTL_MS = 400;
 
 type World = FaultyWorld & { readonly clients: Clients };
 
+/** The state that one boot of a node keeps for these clients. */
+interface Server {
+  readonly waits: NxShortWaits;
+  readonly sharedUse: ConnectionUse;
+}
+
 function write(core: NodeCore, operation: Operation, sink: RoutedSink): void {
   core.router.send(core.routes.groupOf(0, KEY), operation, "write", sink);
 }
@@ -30,6 +39,7 @@ function write(core: NodeCore, operation: Operation, sink: RoutedSink): void {
 export class PlaceClients {
   readonly #world: World;
   readonly #random: Prng;
+  readonly #servers = new WeakMap<NodeCore, Server>();
   #values = 0;
 
   constructor(world: World, random: Prng) {
@@ -49,14 +59,28 @@ export class PlaceClients {
 
   #attempt(value: string, attemptsLeft: number): void {
     const attempt = { db: 0, keys: [KEY], value, ttlMs: TTL_MS, granted: OK, busy: null };
-    const waitMs = this.#random.pick([0, 5, 50]);
+    const limitMs = this.#random.pick([10, 50, 50]);
+    const isShared = this.#random.chance(1, 3);
     const send = (core: NodeCore, sink: RoutedSink): void => {
-      const resolve = (reply: Reply): void => {
-        const mayQueue =
-          reply === null && levelOf(core.locks.context, attempt) >= FEATURES.nxPlaces;
-        if (mayQueue) new NxWait(core.locks, attempt, sink).start(waitMs, "poller");
-        else sink.resolve(reply);
+      const { context } = core.locks;
+      const { waits, sharedUse } = this.#serverOf(core);
+      const use = isShared ? sharedUse : new ConnectionUse();
+      const startedAtMs = context.clock.monotonicMs();
+      const end = (reply: Reply): void => {
+        use.record(attempt, reply, context.clock.monotonicMs());
+        sink.resolve(reply);
       };
+      const resolve = (reply: Reply): void => {
+        if (reply !== null || levelOf(context, attempt) < FEATURES.nxPlaces) return end(reply);
+        const waitMs = waits.waitMs(attempt, use, startedAtMs, limitMs);
+        if (waitMs === 0) {
+          waits.keepPlace(attempt, { resolve: () => undefined }, "poller");
+          return end(null);
+        }
+        waits.flush();
+        new NxWait(core.locks, attempt, { ...sink, resolve: end }).start(waitMs, "poller");
+      };
+      waits.flush();
       write(core, setNx(KEY, value, TTL_MS), { context: sink.context, resolve });
     };
     this.#sleepAndCall(send, (reply) => {
@@ -64,6 +88,15 @@ export class PlaceClients {
       else if (attemptsLeft > 1) this.#attempt(value, attemptsLeft - 1);
       else this.#begin();
     });
+  }
+
+  #serverOf(core: NodeCore): Server {
+    const server = this.#servers.get(core) ?? {
+      waits: new NxShortWaits(core.locks),
+      sharedUse: new ConnectionUse(),
+    };
+    this.#servers.set(core, server);
+    return server;
   }
 
   #release(owner: string): void {
