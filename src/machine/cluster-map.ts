@@ -53,7 +53,7 @@ export interface Move extends MoveRequest<EncodedSlots> {
   /** The reason why some slots cannot move, or an empty string. */
   readonly reason: string;
   readonly beganMs: WallMillis;
-  /** It is 0 while the move is in progress. */
+  /** 0 while the move is in progress. */
   readonly endedMs: WallMillis;
   /** The longest time for which a batch of the move's slots was unavailable. */
   readonly longestPauseMs: Millis;
@@ -150,7 +150,7 @@ export interface AbandonedGroup {
     readonly nextRow: number;
     readonly lockVersion: number;
   };
-  /** It is 0 until the stage is `done`. A longer hold moves it. */
+  /** 0 until the stage is `done`. Lengthening the freeze updates this time. */
   readonly endedMs: WallMillis;
   /** The slots that were lost, see `KeySlots.text`. Absent until loading begins, and if it began below level 9. */
   readonly slots?: string;

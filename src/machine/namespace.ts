@@ -14,7 +14,6 @@ import {
   USERS_DATABASE,
 } from "../base/limits.ts";
 
-/** True when a database is that of a tenant. */
 export function isTenantDatabase(db: number): boolean {
   return db >= FIRST_TENANT_DATABASE && db < REDLOCK_LOCKS_DATABASE;
 }
@@ -29,12 +28,15 @@ export function isRecordDatabase(db: number): boolean {
   return db === USERS_DATABASE || db === TENANTS_DATABASE;
 }
 
-/** Returns the database under which observers of locks find the events of `db`: 0 for everything of the Redlock ports. */
+/**
+ * Returns the database under which the lock events of `db` are reported. All Redlock databases map
+ * to 0.
+ */
 export function listingDatabase(db: number): number {
   return isRedlockDatabase(db) || db === REDLOCK_LOCKS_DATABASE ? 0 : db;
 }
 
-/** True when both databases are of one tenant, or neither is of any. */
+/** True if both databases belong to the same tenant, or neither belongs to a tenant. */
 export function isSameTenant(one: number, other: number): boolean {
   return one === other || (!isTenantDatabase(one) && !isTenantDatabase(other));
 }

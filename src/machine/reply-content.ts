@@ -3,19 +3,19 @@ import { unreachable } from "../base/assert.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Digest } from "./digest.ts";
 
-/** The answer of a forwarded operation. */
+/** The reply to a forwarded operation. */
 export interface StoredReply {
   readonly sequence: number;
-  /** Undefined when it was too large to keep. */
+  /** Undefined if the reply was too large to store. */
   readonly reply: Reply | undefined;
 }
 
-/** Bytes that every reply and every part of one counts beside its text: a place in a list. */
+/** The overhead charged for each reply and each nested element, in addition to its text. */
 const PLACE_BYTES = 8;
 
 /**
- * The bytes that a reply counts, or any number above `most` when they are more: a long one is not
- * counted to its end. The same on every replica, since it decides what is kept.
+ * Returns the size charged for a reply. Counting stops once the size exceeds `most`. The result
+ * must be the same on every replica, because it decides which replies are stored.
  */
 export function replyBytes(reply: Reply, most: number): number {
   if (typeof reply === "string") return PLACE_BYTES + reply.length;
@@ -56,7 +56,7 @@ function listBytes(items: readonly Reply[], most: number): number {
   return bytes;
 }
 
-/** Adds a reply; two that differ in anything add something different. */
+/** Adds a reply to the digest. Different replies always contribute different input. */
 export function digestReply(digest: Digest, reply: Reply): void {
   if (reply === null) {
     digest.addString("nil");
@@ -85,7 +85,7 @@ function digestKind(digest: Digest, reply: Extract<Reply, { readonly kind: strin
     case "nil-array":
       return;
     case "double":
-      // The text of minus zero is that of zero.
+      // `String(-0)` is "0", so negative zero needs a special case.
       digest.addString(Object.is(reply.value, -0) ? "-0" : String(reply.value));
       return;
     case "boolean":

@@ -31,13 +31,15 @@ import type { RowLedger } from "./row-ledger.ts";
 import { markOf, NOT_STORED } from "./row-ledger.ts";
 
 export interface ReplyWindowLimits {
-  /** How far a sequence may be above the floor. Default {@link FORWARDED_OPERATIONS_MAX}. */
+  /** How far a sequence number may exceed the floor. Default: {@link FORWARDED_OPERATIONS_MAX}. */
   readonly operationsMax?: number;
-  /** Bytes of the answers of one node. Default {@link REPLY_WINDOW_BYTES_MAX}. */
+  /** The size limit of one node's stored replies. Default: {@link REPLY_WINDOW_BYTES_MAX}. */
   readonly bytesMax?: number;
 }
 
-/** The boot of a window whose node has left: no start of a node comes so far. */
+/**
+ * The boot number that marks a removed node's window as closed. No real boot counter reaches it.
+ */
 const SHUT = Number.MAX_SAFE_INTEGER;
 
 export interface Window {
@@ -45,16 +47,19 @@ export interface Window {
   readonly node: NodeId;
   boot: number;
   floor: number;
-  /** Answers stored since the boot, dropped ones included: tells versions of the row apart. */
+  /**
+   * The number of replies stored during this boot, including dropped ones. It distinguishes
+   * versions of the row.
+   */
   executed: number;
-  /** By sequence. `undefined` is an answer that was not kept. */
+  /** By sequence number. `undefined` marks a reply that was too large to store. */
   replies: SequenceMap<Reply | undefined>;
   bytes: number;
-  /** The mark of the stored version. */
+  /** The fingerprint of the row's stored version, see `row-ledger.ts`. */
   storedMark: number;
 }
 
-/** The answers that one node may still ask for. */
+/** The checkpoint row with the replies that one node may still need. */
 export const REPLY_WINDOW_ROW = rowFormat(
   (fields, from: Omit<Window, "replies"> & { readonly replies: readonly StoredReply[] }) => {
     const row = fields.varint(from.row);
@@ -72,7 +77,7 @@ export type ReplyWindowRow = ReturnType<typeof REPLY_WINDOW_ROW>;
 /** The windows of all nodes that have forwarded operations to a group. */
 export class ReplyWindows {
   readonly #rows: RowLedger;
-  /** In order of row id, which is that of their first operations. */
+  /** In order of row id, which is the order in which the nodes first forwarded an operation. */
   readonly #windows = new Map<NodeId, Window>();
   readonly #dirty = new Set<Window>();
   readonly #operationsMax: number;
@@ -89,7 +94,7 @@ export class ReplyWindows {
     return this.#dirty.size;
   }
 
-  /** How many answers are kept. */
+  /** The number of stored replies. */
   get size(): number {
     let size = 0;
     for (const { replies } of this.#windows.values()) size += replies.size;
@@ -97,8 +102,9 @@ export class ReplyWindows {
   }
 
   /**
-   * The answer of an operation that must not be executed: the stored one of a repeat, or why it is not
-   * executed at all. Undefined for one that must; then {@link keep} takes its answer.
+   * Returns the stored reply for a duplicate, or an error if the operation must not run. Otherwise
+   * returns undefined: the caller must then execute the operation and pass its reply to {@link
+   * keep}.
    */
   answerOf(origin: OperationOrigin): Reply | undefined {
     const { node, boot, sequence, floor } = origin;
@@ -119,7 +125,7 @@ export class ReplyWindows {
     return sequence - window.floor < this.#operationsMax ? undefined : TOO_FAR_AHEAD;
   }
 
-  /** Keeps the answer of an operation that {@link answerOf} let pass. */
+  /** Stores the reply to an operation for which {@link answerOf} returned undefined. */
   keep({ node, sequence }: OperationOrigin, reply: Reply): void {
     const window = this.#windows.get(node);
     assert(window?.replies.has(sequence) === false, "an operation is executed once");
@@ -141,19 +147,19 @@ export class ReplyWindows {
     return this.#windows.get(node)?.boot === SHUT;
   }
 
-  /** Drops the answers of a node; what it has sent is a straggler from now on. */
+  /** Closes a node's window: drops its replies and rejects its delayed operations. */
   retire(node: NodeId): void {
     const window = this.#windows.get(node) ?? this.#add(node, 0, 0);
     this.#begin(window, SHUT, 0);
   }
 
-  /** A retired node is let in again: what it sends is executed from now on. */
+  /** Reopens the window of a removed node, so that its operations are executed again. */
   admit(node: NodeId): void {
     const window = this.#windows.get(node);
     if (window?.boot === SHUT) this.#begin(window, 0, 0);
   }
 
-  /** Hands over the rows that changed. */
+  /** Returns the changed rows and marks them clean. */
   takeChanged(): ReplyWindowRow[] {
     const changed: ReplyWindowRow[] = [];
     for (const window of this.#dirty) {
@@ -167,8 +173,8 @@ export class ReplyWindows {
   }
 
   /**
-   * Takes a row of a checkpoint; rows come in ascending order of row id. Returns false for one that
-   * this machine would never have written.
+   * Restores a checkpoint row. Rows must arrive in ascending order of row id. Returns false if the
+   * row is invalid.
    */
   restoreRow(stored: ReplyWindowRow): boolean {
     const { row, node, boot, floor, executed } = stored;
@@ -188,7 +194,7 @@ export class ReplyWindows {
     return true;
   }
 
-  /** Adds everything that replicas must agree on. */
+  /** Adds the replicated state of the windows to the digest. */
   digest(digest: Digest): void {
     digest.addNumber(this.#windows.size);
     for (const window of this.#windows.values()) {
@@ -224,7 +230,10 @@ export class ReplyWindows {
     this.#dirty.add(window);
   }
 
-  /** Drops what is below the new floor. No answer lies further from the old one than the bound. */
+  /**
+   * Drops the replies below the new floor. All stored replies are within one window size of the old
+   * floor.
+   */
   #raise(window: Window, floor: number): void {
     const { replies, floor: from } = window;
     const end = Math.min(floor, from + this.#operationsMax);
@@ -242,7 +251,7 @@ function drop(window: Window, sequence: number): void {
   window.replies.delete(sequence);
 }
 
-/** In ascending order of sequence, in whatever order they came. */
+/** Returns the replies in ascending order of sequence number. */
 function sorted({ replies }: Window): StoredReply[] {
   const stored = replies.keys().map((sequence) => ({ sequence, reply: replies.get(sequence) }));
   return stored.sort((left, right) => left.sequence - right.sequence);

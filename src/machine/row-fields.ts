@@ -14,40 +14,51 @@
 import type { NodeId } from "../base/ids.ts";
 import type { StoredReply } from "./reply-content.ts";
 
-/** One method for each kind of value. It takes that of `from` and gives that of the new row. */
+/**
+ * One method per value type. Each receives a field of the source and returns the value for the new
+ * row.
+ */
 export interface RowFields {
-  /** A whole number from 0 up. */
+  /** A non-negative integer. */
   varint(value: number): number;
-  /** Any number, as times are. */
+  /** Any number, such as a timestamp. */
   number(value: number): number;
   text(value: string): string;
   /** A string that was added to the end of a released row. It is not stored if empty, so the older bytes stay valid. */
   lastText(value: string): string;
   texts(value: readonly string[]): readonly string[];
-  /** A choice of words, as its place in the list: never change the order, append only. */
+  /**
+   * One of the given words, stored as its index. Add new words at the end, and never reorder them.
+   */
   word<Word extends string>(words: readonly [Word, ...Word[]], value: Word): Word;
-  /** A bit, 0 to 7, of the one byte that the flags of a row share. It is false in a row that was written without it. */
+  /**
+   * One bit (0 to 7) of the row's flag byte. It reads as false in rows written before the flag
+   * existed.
+   */
   flag(bit: number, value: boolean): boolean;
   db(value: number): number;
   node(value: NodeId): NodeId;
-  /** 0 where no node is known. */
+  /** A node id, or 0 for no node. */
   optionalNode(value: NodeId): NodeId;
   part<Part>(format: RowFormat<Part, Part>, value: Part): Part;
   optionalPart<Part>(format: RowFormat<Part, Part>, value: Part | null): Part | null;
-  /** In ascending order of sequence, none below the floor. */
+  /** The replies must be in ascending order of sequence number, and none may be below `floor`. */
   replies(floor: number, value: readonly StoredReply[]): readonly StoredReply[];
 }
 
 export type RowFormat<Source, Row> = (fields: RowFields, from: Source | Row) => Row;
 
-/** The format of a row that is made of a `Source`: a record with the same names for all that the row has. */
+/**
+ * Defines the format of a row that is built from a `Source`, a record that has the row's fields
+ * under the same names.
+ */
 export function rowFormat<Source, Row>(
   describe: (fields: RowFields, from: Source) => Row,
 ): RowFormat<Source, Readonly<Row>> {
   return describe as RowFormat<Source, Readonly<Row>>;
 }
 
-/** Takes the values as they are. */
+/** Copies each value unchanged. */
 export const COPY: RowFields = {
   varint: (value) => value,
   number: (value) => value,

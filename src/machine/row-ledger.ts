@@ -6,10 +6,10 @@
  * which per-row checksums cannot reveal.
  */
 
-/** The sum of a row's mark where the row is not stored. */
+/** The mark of a row that is not stored. */
 export const NOT_STORED = 0;
 
-/** The fields that tell one stored version of a row from all others. */
+/** The fields that identify one stored version of a row. */
 export interface RowVersion {
   readonly row: number;
   readonly tokenCounter: number;
@@ -18,8 +18,9 @@ export interface RowVersion {
 }
 
 /**
- * The mark of a stored row, 32 bits, never {@link NOT_STORED}. A write of another value takes a new
- * token, and one of the same value changes the deadline or the time, so the rest need not be read.
+ * Returns a row's *mark*: a 32-bit fingerprint that is never {@link NOT_STORED}. These fields
+ * suffice, because writing a new value takes a new token, and rewriting the same value changes the
+ * deadline or the write time.
  */
 export function markOf({ row, tokenCounter, deadlineMs, writtenMs }: RowVersion): number {
   let hash = mix(0x2545f491, row);
@@ -46,12 +47,12 @@ export class RowLedger {
   /** The marks of the removed rows, in the same order. */
   #removedMarks: number[] = [];
 
-  /** How many rows the storage holds once it has taken all that was handed over. */
+  /** The number of rows on disk once all checkpoints taken so far have been written. */
   get storedRows(): number {
     return this.#storedRows;
   }
 
-  /** The sum of their marks, modulo 2^32: it does not depend on the order in which they came. */
+  /** The sum of the stored rows' marks, modulo 2^32. It is independent of the write order. */
   get storedDigest(): number {
     return this.#storedDigest;
   }
@@ -61,32 +62,34 @@ export class RowLedger {
     return this.#removed.length;
   }
 
-  /** A new row id, above all others. */
+  /** Allocates a row id that is higher than all earlier ones. */
   take(): number {
     const row = this.next;
     this.next += 1;
     return row;
   }
 
-  /** Notes that a row is handed over; `before` is the mark of the version it replaces. */
+  /**
+   * Records that a checkpoint writes a row. `before` is the mark of the version that it replaces.
+   */
   store(before: number, mark: number): void {
     if (before === NOT_STORED) this.#storedRows += 1;
     this.#storedDigest = (this.#storedDigest - before + mark) >>> 0;
   }
 
-  /** Notes that a stored row is gone. */
+  /** Schedules a stored row for deletion in the next checkpoint. */
   remove(row: number, mark: number): void {
     this.#removed.push(row);
     this.#removedMarks.push(mark);
   }
 
-  /** Takes back the youngest {@link remove}. */
+  /** Undoes the most recent {@link remove}. */
   unremove(): void {
     this.#removed.pop();
     this.#removedMarks.pop();
   }
 
-  /** Hands over the rows that are gone. */
+  /** Returns and clears the list of row ids to delete. */
   takeRemoved(): number[] {
     const taken = this.#removed;
     this.#storedRows -= taken.length;

@@ -9,12 +9,12 @@ import {
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 
-/** The largest string that there can be with its key, as it counts. */
+/** The memory charged for a key and a string value of the maximum sizes. */
 const LARGEST_BYTES = KEY_BYTES_MAX + VALUE_BYTES_MAX + ITEM_OVERHEAD_BYTES;
 
 /**
- * The share of the heap that a stored state may take without a warning. Half as much again as a node
- * fills: pages are not full, so the stored bytes come out too high by up to that.
+ * The share of the heap that stored state may take without a warning. It is 1.5 times the normal
+ * limit, because partly filled pages inflate the stored size by up to that factor.
  */
 const LOADED_HEAP_SHARE = 1.5 * STATE_HEAP_SHARE;
 
@@ -22,26 +22,27 @@ const LOADED_HEAP_SHARE = 1.5 * STATE_HEAP_SHARE;
 export interface MemoryLimits {
   /** The heap limit of V8, without the excess of a large young generation. */
   readonly heapBytes: number;
-  /** Of the container or, without one, of the machine. */
+  /** The container's memory limit, or the machine's memory outside a container. */
   readonly memoryBytes: number;
 }
 
-/** The most that all keys and values may take on a node with so much memory. */
+/** Returns a node's memory limit for all keys and values. */
 export function nodeStateBytesMax({ heapBytes, memoryBytes }: MemoryLimits): number {
   const room = Math.min(heapBytes, memoryBytes - OUTSIDE_HEAP_BYTES) - HEAP_BASE_BYTES;
   const bytes = Math.floor(room * STATE_HEAP_SHARE);
   return Math.min(Math.max(bytes, LARGEST_BYTES), NODE_STATE_BYTES_MAX);
 }
 
-/** Rows in a data folder, and bytes of the pages that they lie on. */
+/** The number of rows in a data directory, and the size of the pages that store them. */
 export interface StoredState {
   readonly rows: number;
   readonly bytes: number;
 }
 
 /**
- * The heap in MB that a node wants for what its folder holds, when loading that may end the process;
- * null when it fits. A folder may be fuller than a node fills it: by an older release, or with more heap.
+ * Returns the required heap size in MB if loading the stored state may run out of memory, or null
+ * if it fits. An older release or a process with a larger heap may have stored more than the
+ * current limit.
  */
 export function missingHeapMb(stored: StoredState, heapBytes: number): number | null {
   const bytes = stored.bytes + stored.rows * ITEM_OVERHEAD_BYTES;
@@ -50,18 +51,25 @@ export function missingHeapMb(stored: StoredState, heapBytes: number): number | 
 }
 
 /**
- * The share of one of so many groups in what a node may take. One string of the largest size fits into any group, also where a thousand of them share.
+ * Returns one group's share of the node's memory limit. A string of the maximum size always fits,
+ * even with a thousand groups.
  */
 export function groupStateBytesMax(groups: number, nodeBytes = NODE_STATE_BYTES_MAX): number {
   return Math.max(Math.floor(nodeBytes / groups), LARGEST_BYTES);
 }
 
-/** Bytes that a key counts, the same on every replica, whatever it takes there. */
+/**
+ * Returns the memory charged for a key. It is the same on every replica, regardless of actual
+ * memory use.
+ */
 export function bytesOf(keyLength: number, valueLength: number): number {
   return keyLength + valueLength + ITEM_OVERHEAD_BYTES;
 }
 
-/** The share of a group once slots have moved: what it has, and an even part of what no group has. */
+/**
+ * Returns a group's memory limit after slots have moved: its current usage plus an equal share of
+ * the unused memory.
+ */
 export function movedGroupBytesMax(
   own: number,
   node: { readonly bytes: number; readonly bytesMax: number; readonly groups: number },

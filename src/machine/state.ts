@@ -29,7 +29,10 @@ import { SCRIPT_ROW, TENANT_SCRIPT_ROW } from "./script-cache.ts";
 
 export type { StoredReply } from "./reply-content.ts";
 
-/** The kinds of rows. The place here, from 1, is the byte in front of a row: append only. */
+/**
+ * The row kinds. A row's first byte is its position in this list, counted from 1, so only append to
+ * the list.
+ */
 export const ROW_FORMATS = {
   string: STRING_ROW,
   script: SCRIPT_ROW,
@@ -58,38 +61,43 @@ export type StateRow = ReturnType<(typeof ROW_FORMATS)[keyof typeof ROW_FORMATS]
 export interface MachineMeta {
   /** The highest feature level of all entries, see `feature-level.ts`. */
   readonly level: number;
-  /** The last applied stamp. A new leader's group time goes on from here. */
+  /** The group time of the last applied entry. A new leader continues from this time. */
   readonly nowMs: Millis;
   readonly nextRow: number;
-  /** The fencing token: 16 bits of group changes and 48 of the group's grant counter. */
+  /** The upper 16 bits of fencing tokens. The lower 48 bits are the group's grant counter. */
   readonly tokenEpoch: number;
-  /** The last grant counter handed out. */
+  /** The grant counter of the last issued token. */
   readonly tokenCounter: number;
-  /** The newest proposal that was executed, null before the first that had a name. */
+  /** The proposal ID of the last executed entry that had one, or null. */
   readonly lastProposal: ProposalName | null;
-  /** Per db (16): rows of that db with a lower id were flushed and may still lie on disk. */
+  /** For each database, rows with a lower id were flushed but may still be on disk. */
   readonly flushedBelow: readonly number[];
-  /** Script rows with a lower id were flushed and may still lie on disk. */
+  /** Script rows with a lower id were flushed but may still be on disk. */
   readonly scriptsFlushedBelow: number;
-  /** The bound for all keys and values that the last entry named; 0 below the level that keeps it. */
+  /** The memory limit that the last entry set. 0 below the feature `keptStateBytesMax`. */
   readonly stateBytesMax: number;
-  /** What tenants owe for their work, by ascending database; left out if there is nothing. */
+  /** The tenants' debts (see `tenant-work.ts`), by ascending database. Absent if there are none. */
   readonly tenantDebts?: readonly TenantDebt[];
   /** The last deadlocks that were broken, oldest first. */
   readonly deadlocks: readonly DeadlockRecord[];
-  /** The last look for deadlocks that came to the group; 0 before the first. */
+  /** The number of the latest deadlock search that reached the group, or 0. */
   readonly deadlockLook: number;
-  /** How many rows are stored with this checkpoint, those below a watermark included. */
+  /**
+   * The number of rows on disk after this checkpoint, including flushed rows that are not deleted
+   * yet.
+   */
   readonly storedRows: number;
-  /** The sum of their marks, 32 bits, see `row-ledger.ts`: a start checks that these are the rows. */
+  /**
+   * The 32-bit sum of the stored rows' marks (see `row-ledger.ts`), which is verified at startup.
+   */
   readonly storedDigest: number;
 }
 
-/** Changes since the last {@link Checkpoint}; handed over, never shared. */
+/** The changes since the previous checkpoint. The receiver owns this data exclusively. */
 export interface Checkpoint {
   readonly meta: MachineMeta;
   readonly changed: readonly StateRow[];
-  /** Row ids that were checkpointed before and are gone now. */
+  /** The ids of previously stored rows that must be deleted. */
   readonly removed: readonly number[];
 }
 

@@ -126,7 +126,9 @@ export class TenantWork {
   }
 }
 
-/** The database of the tenant that pays for an operation; null if the operation is cheap or no tenant's. */
+/**
+ * Returns the database of the tenant to charge, or null if the operation is cheap or has no tenant.
+ */
 export function payerOf(operation: Operation): number | null {
   if (operation.kind === "transaction") {
     for (const part of operation.operations) {

@@ -33,7 +33,7 @@ export function removeTenant(keyspace: Keyspace, name: string): boolean {
   return removeRecord(keyspace, TENANTS_DATABASE, name);
 }
 
-/** The database of a tenant by its record. */
+/** Returns the database number in a tenant's record. */
 export function databaseOf(record: TenantRecord): number {
   const db = Number(record.get("database"));
   assert(isTenantDatabase(db), "a tenant has a database");
@@ -41,9 +41,9 @@ export function databaseOf(record: TenantRecord): number {
 }
 
 /**
- * A database that no tenant has; null where there are as many as may be. It is none that was given up a moment ago, as
- * long as there are others: a node that is behind may still have connections to that. It is in none of the
- * `reserved` namespaces.
+ * Returns an unused tenant database outside the `reserved` namespaces, or null if none is left. It
+ * avoids the database of a just-deleted tenant, because a lagging node may still have connections
+ * to it.
  */
 export function freeDatabase(keyspace: Keyspace, reserved: readonly number[]): number | null {
   const taken = new Set(recordsOf(keyspace).map(([, record]) => databaseOf(record)));
@@ -56,8 +56,8 @@ export function freeDatabase(keyspace: Keyspace, reserved: readonly number[]): n
 }
 
 /**
- * Takes over what group 0 has noted of a tenant. The database is emptied first if it was another one's, or is new: so
- * nothing is ever found in it that is not the tenant's own.
+ * Stores a copy of group 0's tenant record. A new or reassigned database is cleared first, so that
+ * the tenant never sees another tenant's data.
  */
 export function adoptTenant(keyspace: Keyspace, name: string, record: TenantRecord): void {
   const db = databaseOf(record);
@@ -69,7 +69,7 @@ export function adoptTenant(keyspace: Keyspace, name: string, record: TenantReco
   writeTenant(keyspace, name, new Map([...record, ["emptied", id]]));
 }
 
-/** Empties the database of a tenant, and forgets the tenant. */
+/** Clears a tenant's database and deletes its record. */
 export function forgetTenant(keyspace: Keyspace, name: string): void {
   const record = findTenant(keyspace, name);
   if (record === null) return;
@@ -77,7 +77,10 @@ export function forgetTenant(keyspace: Keyspace, name: string): void {
   removeTenant(keyspace, name);
 }
 
-/** Leaves nothing in a database: not even who waits, and what FLUSHDB leaves of locks, their options among it. */
+/**
+ * Clears a database completely, including the waiters and lock state, such as options, that FLUSHDB
+ * keeps.
+ */
 export function clearDatabase(keyspace: Keyspace, db: number): void {
   const { locks } = keyspace;
   keyspace.flush(db);

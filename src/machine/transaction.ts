@@ -16,8 +16,9 @@ import { isWrite } from "./operations/table.ts";
 import { replyBytes } from "./reply-content.ts";
 
 /**
- * All replies; nil, and no effect, where a watched key has changed. If the keyspace keeps an undo journal, a limit
- * ends the transaction with a single error, and the caller must roll it back.
+ * Returns the replies of all operations, or nil without running any if a watched key has changed.
+ * With an undo journal, exceeding a limit ends the transaction with a single error, and the caller
+ * must roll it back.
  */
 export function executeTransaction(
   keyspace: Keyspace,

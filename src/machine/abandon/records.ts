@@ -84,7 +84,10 @@ function edited(keyspace: Keyspace, map: ClusterMap, edit: AbandonEdit): Cluster
   return { ...map, abandoned: abandoned.map(advance) };
 }
 
-/** A later round finds only the slots that are still lost. A list that would lack the earlier ones is not begun. */
+/**
+ * A later round finds only the slots that are still lost. If earlier rounds recorded no list, none
+ * is started, because it would be incomplete.
+ */
 function withSlots(record: AbandonedGroup, lost: string): AbandonedGroup {
   const known = record.stage === "surveying" ? "" : record.slots;
   if (known === undefined) return record;

@@ -10,7 +10,7 @@ export interface SlotCopy {
   /** The slots to load from the packet. If this and {@link tooLarge} are empty, the replica has none of those wanted. */
   readonly slots: KeySlots;
   readonly tooLarge: KeySlots;
-  /** It may also have rows of other slots. */
+  /** The packet may also contain rows of other slots. */
   readonly packet: string;
 }
 

@@ -64,7 +64,10 @@ export function acquire(keyspace: Keyspace, sent: LockAcquireOperation): Reply {
   return reply;
 }
 
-/** An NX request that returns nil has a place. The command that it repeats was already reported as rejected. */
+/**
+ * An NX request that returns nil keeps a queue position. The command that it repeats was already
+ * reported as rejected.
+ */
 function isRejection(request: AcquireRequest, reply: Reply): boolean {
   return reply === null ? !isNxRequest(request) : isError(reply);
 }
@@ -218,7 +221,7 @@ function tryAcquireNx(keyspace: Keyspace, request: AcquireRequest, keys: readonl
       phase,
     });
   }
-  // The place leaves first, because it has reserved the memory for the grant.
+  // Remove the client's queue entry first, to free the memory that it reserved for the grant.
   if (place !== null) locks.leave(place);
   locks.notifier.granting = place;
   const reply = checkGrantLimits(keyspace, terms, keys) ?? grantNow(keyspace, terms, keys);

@@ -163,7 +163,8 @@ function cancel(keyspace: Keyspace, id: string): Reply {
   const { restoreState, ownership, tokenCounter } = keyspace;
   const loading = restoreState.loading?.id === id ? restoreState.loading : null;
   const finished = restoreState.finished?.id === id ? restoreState.finished : null;
-  // The entry of group 0 completes a restore, and another group must not lose a lock that it has granted since its own.
+  // A restore is complete once group 0 has finished. Any other group must keep the locks that it
+  // has granted since it finished.
   if (finished !== null && (ownership.group === 0 || finished.tokenCounter !== tokenCounter)) {
     return errors.RESTORE_NOT_CANCELLABLE;
   }

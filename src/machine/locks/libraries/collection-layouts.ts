@@ -70,7 +70,7 @@ class HashLayout implements Layout {
     const writes = this.#isReadWrite ? this.#count(owner + WRITE_SUFFIX) : 0;
     const holds = writes + (this.ownerOf(owner) === owner ? this.#count(owner) : 0);
     if (holds === 0) return null;
-    // A holder whose companions have left has not upgraded, so it stays shared.
+    // A holder stays shared when the other holders leave, because it has not upgraded.
     const isSole = !this.#isReadWrite && this.#fields.size === 1 && before?.mode !== "shared";
     const mode = writes > 0 || isSole ? "exclusive" : "shared";
     return { mode, holds, permits: 1, earlierMs: null };
