@@ -19,7 +19,10 @@ interface Layout {
   readonly isCounted: boolean;
 }
 
-/** By SHA-1. Any other version of these scripts still runs correctly, after a tie. */
+/**
+ * By SHA-1. Other versions of these scripts still run correctly, after their slots have been moved
+ * into one group.
+ */
 const LAYOUTS: ReadonlyMap<string, Layout> = new Map([
   // Redisson 3.44 to 4.8: RLock, and the fair, fenced and write locks.
   ["6a3d31570dc6f4b0bd32bcdc8e75667747c6f635", { hasPrefix: false, isCounted: false }],

@@ -22,7 +22,10 @@ export interface RouterOptions {
   readonly compiles: (sha: string, body: string) => boolean;
   /** The node's failure domain. @default "" */
   readonly zone?: string;
-  /** Turns placement on with this replica count, once all nodes have the same value. @default 0, which does not */
+  /**
+   * Turns placement on with this replica count, once all nodes have the same value. @default 0,
+   * which leaves placement unchanged
+   */
   readonly replicas?: number;
   /** If false, a group returns to its preferred leader after PAXOS.HANDOVER, which simulations use. @default true */
   readonly keepsHandovers?: boolean;

@@ -281,7 +281,8 @@ export class Router {
       return true;
     }
     const group = routes.groupOfSlots(slots, db);
-    // A request that needs a tie is rejected only after it, so that the client's retry finds its slots in one group.
+    // If the request's slots must be moved into one group, reject it only after that move, so that
+    // the client's retry finds them together.
     if ((group !== NO_GROUP || isSplittable(operation)) && lane.hasConflictAfter(request)) {
       this.#takeFirst(lane).sink.resolve(MOVED);
       return true;

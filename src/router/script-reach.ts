@@ -25,7 +25,7 @@ export class ScriptReach {
     this.#context = context;
   }
 
-  /** The reach that the request has if it is sent now. */
+  /** Returns which slots the request may access if it is sent now. */
   of(request: RoutedRequest): Reach {
     const { operation, lane } = request;
     if (operation.kind === "transaction") {

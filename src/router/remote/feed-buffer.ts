@@ -76,7 +76,7 @@ export class FeedBuffer {
     );
     const origins = this.#since.has("keys-read") ? allOrigins : [];
     const { version, versionBase } = summary.ownership;
-    // A recovery raises the lock versions without moving any slot.
+    // A restore or abandon raises the lock versions without moving any slot.
     const hasMoved =
       version !== this.#ownership.version || versionBase !== this.#ownership.versionBase;
     if (events.length + origins.length === 0 && !hasMoved) return;

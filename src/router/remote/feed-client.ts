@@ -139,7 +139,7 @@ export class FeedClient {
     const isLagging = (tick - this.#target.tick) * timings.tickMs > leaseMs;
     const isSilent =
       !this.#needsPoll && (tick - this.#polledTick) * timings.tickMs > SILENT_LEASES * leaseMs;
-    // The leader serves the feed only until a follower is worth another try.
+    // The leader serves the feed only temporarily. After a while, a follower is tried again.
     const usedMs = (tick - this.#hostSinceTick) * timings.tickMs;
     const sparesLeader = this.#host === leader && usedMs > LEADER_LEASES * leaseMs;
     if (isLagging || isSilent || sparesLeader || !isReachable(this.#context, this.#host))
@@ -232,7 +232,7 @@ export class FeedClient {
     };
   }
 
-  /** Waits without a poll, so that {@link tick} finds the host silent. */
+  /** Sends no further poll, so that {@link tick} treats the host as silent and replaces it. */
   #giveUpHost(): void {
     this.#needsPoll = false;
     this.#polledTick = -Infinity;

@@ -29,7 +29,7 @@ export class FeedInterest {
   widens = false;
   readonly #context: PeerContext;
   readonly #onChange: (hasNewKind: boolean) => void;
-  /** By their joined kinds. */
+  /** Keyed by the clause's event kinds, joined into one string. */
   #clauses = new Map<string, Clause>();
   /** For each wanted kind, the version that added it. */
   readonly #kindVersions = new Map<EventKind, number>();

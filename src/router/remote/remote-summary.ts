@@ -101,7 +101,7 @@ export class RemoteSummary {
     this.#counts = counts ?? this.#counts;
   }
 
-  /** Takes over what a local replica knows, before that replica is dropped. */
+  /** Copies the summary of a local replica before that replica is dropped. */
   copyFrom(local: GroupSummary): void {
     const summary = this.#summary;
     if (local.ownership.version > summary.ownership.version) {
