@@ -43,7 +43,7 @@ export class GroupCheckpoints {
     return this.#group.machine.appliedIndex > this.#takenIndex;
   }
 
-  /** The size of those entries. */
+  /** The size of the entries applied since the last checkpoint. */
   get logBytes(): number {
     return this.#logBytes;
   }

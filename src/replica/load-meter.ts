@@ -26,7 +26,10 @@ const SAMPLES_PER_ADJUSTMENT = 64;
 const LINKS_MAX = 4_096;
 const LINKS_PER_SAMPLE_MAX = 64;
 
-/** A namespace is tangled if this many samples of the last half interval had a new link. */
+/**
+ * A namespace is reported in `LoadReport.tangled` if this many samples of the last half interval
+ * combined slots in a new way.
+ */
 const TANGLED_SAMPLES = 10;
 
 /** Large enough to make sampling rare while it is off, and still a small integer for V8. */
@@ -164,7 +167,10 @@ export class LoadMeter {
     this.#scheduleAtRandom();
   }
 
-  /** A fixed distance could fall into step with a client that cycles through its keys. */
+  /**
+   * Randomises the sampling interval, because a fixed one could synchronise with a client that
+   * cycles through its keys.
+   */
   #scheduleAtRandom(): void {
     this.#schedule(1 + this.#random.below(2 * this.#meanDistance - 1));
   }
