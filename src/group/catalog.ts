@@ -20,7 +20,7 @@ export interface Catalog {
   readonly counterMark: string;
   /** The same object until the roster changes. */
   readonly roster: Roster;
-  /** Its identity changes when SCRIPT FLUSH is applied, or may have been applied. */
+  /** This object is replaced whenever SCRIPT FLUSH is applied, or may have been applied. */
   readonly scriptGeneration: object;
   /** The number of groups with which the cluster was bootstrapped. */
   readonly foundingGroups: number;

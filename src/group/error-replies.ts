@@ -203,7 +203,10 @@ export function levelNotInUse(level: number): ErrorReply {
   );
 }
 
-/** It begins like the reply of an older release, so that a client needs one check to fall back. */
+/**
+ * The text begins like the error of an older release, so that a client can detect both with one
+ * check.
+ */
 export function lockOptionNotInUse(option: string, level: number): ErrorReply {
   return errorReply(
     `ERR syntax error: ${option} needs feature level ${level}; start and upgrade all nodes, and confirm the upgrade if it is held`,

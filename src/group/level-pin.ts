@@ -35,7 +35,7 @@ export class LevelPin {
   levelUnder(pin: number, releaseLevel: number): number {
     if (pin === Infinity || releaseLevel <= this.#released) return releaseLevel;
     this.release(this.#levelInUse());
-    // A new cluster uses the least level until all of its nodes have connected.
+    // A new cluster uses the minimum feature level until all of its nodes have connected.
     const isNew = this.#startedEmpty && this.#released <= LEAST_FEATURE_LEVEL;
     return Math.min(releaseLevel, isNew ? pin : Math.max(LEAST_FEATURE_LEVEL, this.#released));
   }
