@@ -10,8 +10,8 @@ const INT32_MAX = 2 ** 31 - 1;
 const INT32_MIN = -(2 ** 31);
 
 /**
- * The number of a database, or the error: Redis reads a 32-bit integer first. On a Redlock port there is one alone,
- * which is `current`.
+ * Parses a database number, first as a 32-bit integer, as Redis does. Redlock ports and tenants
+ * have only database 0, which maps to `current`.
  */
 export function parseDatabase(text: string, current: number): number | ErrorReply {
   const value = parseInteger(text);
@@ -34,8 +34,8 @@ export function isWord(text: string, lower: string): boolean {
 }
 
 /**
- * A lease in whole seconds or milliseconds, as milliseconds: positive and in bounds, or the error
- * for the command `name`. A `number` is a duration or a point of the wall clock, as the option says.
+ * Parses an integer duration or Unix time and converts it to milliseconds. Returns an error for the
+ * command `name` if the value is not positive or exceeds the limit.
  */
 export function parseExpireTime(text: string, unit: "s" | "ms", name: string): number | ErrorReply {
   const value = parseInteger(text);

@@ -9,7 +9,7 @@ export interface FoundKey {
   readonly flags: readonly string[];
 }
 
-/** The keys of a call in order, or null where its count of keys makes no sense. */
+/** Returns the keys of a call in order, or null if its key count is invalid. */
 export function findKeys(spec: CommandSpec, args: readonly string[]): readonly FoundKey[] | null {
   const found: FoundKey[] = [];
   for (const keySpec of spec.keySpecs ?? []) {
@@ -33,7 +33,10 @@ interface Range {
   readonly first: number;
   readonly last: number;
   readonly step: number;
-  /** Redis finds such keys by other means, and says nothing of what is done with them. */
+  /**
+   * True if the key count is not a strict non-negative integer. Redis then uses a fallback parser
+   * and reports no key flags.
+   */
   readonly guessed: boolean;
 }
 
@@ -51,7 +54,7 @@ function rangeOf({ begin, find }: KeySpec, args: readonly string[]): Range | nul
   return { first: begin + 1, last: begin + count, step: 1, guessed };
 }
 
-/** As C's `atoi` reads a number: digits until something else, and the low 32 bits of it. */
+/** Parses like C's `atoi`: stops at the first non-digit and keeps the low 32 bits. */
 function leadingInteger(text: string): number {
   const digits = /^[ \t\n\v\f\r]*([+-]?\d{1,40})/.exec(text)?.[1];
   if (digits === undefined) return 0;

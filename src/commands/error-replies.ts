@@ -78,7 +78,7 @@ export function wrongArity(name: string): ErrorReply {
   return errorReply(`ERR wrong number of arguments for '${name}' command`);
 }
 
-/** A container command that has no such subcommand. */
+/** The error for an unknown subcommand. */
 export function unknownSubcommand(parent: string, sub: string): ErrorReply {
   return errorReply(
     `ERR unknown subcommand '${cText(sub, 128)}'. Try ${parent.toUpperCase()} HELP.`,
@@ -496,7 +496,7 @@ export const UNKNOWN_SUBSCRIPTION_QUERY = errorReply(
   "ERR another version of Paxlock asks about subscribers; update all nodes",
 );
 
-/** PUBLISH to a channel of the server's own. */
+/** The error for PUBLISH to a channel that is reserved for the server. */
 export function reservedChannel(prefix: string): ErrorReply {
   return errorReply(
     `ERR channels that begin with ${prefix} carry what the server tells of its locks; publish to another channel`,
@@ -521,7 +521,6 @@ export const TIMEOUT_TOO_LONG = errorReply(
   `ERR timeout is out of range: at most ${LOCK_WAIT_MS_MAX} ms (24 days), then ask again`,
 );
 
-/** Empty owners are rejected, because all clients that used one would share their locks. */
 export const BAD_SEQUENCE_ID = errorReply(
   `ERR the ID of SEQ must have 1 to ${SEQUENCE_ID_BYTES_MAX} bytes`,
 );
@@ -530,6 +529,7 @@ export function needsSequence(option: string): ErrorReply {
   return errorReply(`ERR ${option} requires SEQ in this command`);
 }
 
+/** Empty owners are rejected, because all clients that used one would share their locks. */
 export const EMPTY_OWNER = errorReply(
   "ERR the owner is empty; give each client a name of its own, such as a random UUID",
 );
@@ -537,7 +537,7 @@ export const TOO_MANY_LOCKS = limitReply(
   `LIMIT a request for more than ${LOCK_KEYS_MAX} locks at once; ask for a lock that stands for all of them`,
 );
 
-/** PERMITS n OF m with n above m. */
+/** The error for `PERMITS n OF m` if n exceeds m. */
 export function permitsAboveLimit(permits: number, limit: number): ErrorReply {
   return errorReply(
     `ERR ${permits} permits of ${limit} can never be granted; ask for ${limit} at most`,

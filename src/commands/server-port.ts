@@ -120,7 +120,10 @@ export interface ServerPort {
   lastBackupSeconds(): number;
 }
 
-/** Returns the error for what a split has given to another cluster, or null. */
+/**
+ * Each method returns an error if a split has given the database, user or tenant to another
+ * cluster, or null.
+ */
 export interface ForeignPort {
   databaseError(db: number): ErrorReply | null;
   userError(name: string): ErrorReply | null;

@@ -6,10 +6,10 @@ import { DENIED_IN_SCRIPT } from "../error-replies.ts";
 import type { AclLogPort, Refusal, ServerPort } from "../server-port.ts";
 import type { Session } from "../session.ts";
 
-/** As in an untouched Redis. */
+/** The default of Redis's `acllog-max-len`. */
 const ENTRIES_MAX = 128;
 
-/** Refusals that are alike count as one for so long. */
+/** Matching denials within this interval are merged into one entry. */
 const ALIKE_MS = 60_000;
 
 interface Entry extends Refusal {
@@ -20,20 +20,22 @@ interface Entry extends Refusal {
   client: string;
 }
 
-/** A key or a name that a client has made up is kept up to this length. */
+/** Client-supplied keys and names are truncated to this length. */
 const SHOWN_BYTES = 128;
 
-/** A text of its own: a slice would keep all megabytes of the argument. */
+/**
+ * Returns a truncated copy. A slice would keep the whole argument, possibly megabytes, in memory.
+ */
 function startOf(text: string): string {
   return text.length <= SHOWN_BYTES ? text : [...text.slice(0, SHOWN_BYTES)].join("");
 }
 
-/** Where a command of a session is refused that the connection has sent. */
+/** Returns the ACL LOG context of a command that the client sent directly, not from a script. */
 export function contextOf({ transaction }: Session): Refusal["context"] {
   return transaction === null ? "toplevel" : "multi";
 }
 
-/** Notes what a script was refused that `command` has run, where its answer says so. */
+/** Adds an ACL LOG entry if `reply` is a permission error from the script that `command` ran. */
 export function noteScriptDenial(
   reply: Reply,
   command: string,

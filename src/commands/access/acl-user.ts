@@ -14,29 +14,31 @@ import type { RuleFault } from "../error-replies.ts";
 import type { ServerPort } from "../server-port.ts";
 import type { Session } from "../session.ts";
 
-/** The user of connections that name none. It is always there. */
+/** The user of connections that do not specify one. This user always exists. */
 export const DEFAULT_USER = "default";
 
 /**
- * The passwords of a user that nobody has given any: the default user's are those of the node. As a rule it goes before the
- * first one that changes them, with the hash of that password or nothing for none.
+ * As a stored value, means that the default user still uses each node's `--requirepass`. As a rule,
+ * precedes the first password change and carries the hash of that password, if there is one.
  */
 const REQUIREPASS = "requirepass";
 
-/** Rules of Redis that ask for what is so in any case: no command takes a payload, and there are no selectors. */
+/**
+ * Redis rules that have no effect here, because Paxlock has neither payload commands nor selectors.
+ */
 const SETTLED: ReadonlySet<string> = new Set(["", "sanitize-payload", "clearselectors"]);
 
-/** A tenant, as its users know it. */
+/** The tenant that a user belongs to. */
 export interface UserTenant {
   readonly name: string;
-  /** The only database that its users see. */
+  /** The only database that the tenant's users can access. */
   readonly db: number;
 }
 
 export class User {
   #fields: UserRecord = new Map();
   #isOn = false;
-  /** Null where the node's own counts. */
+  /** Null if the node's `--requirepass` applies. */
   #passwords: readonly string[] | null = [];
   #needsNone = false;
   #access = new Access();
@@ -56,7 +58,7 @@ export class User {
     return user;
   }
 
-  /** The default user until somebody changes it. */
+  /** Returns the default user in its initial state. */
   static default(): User {
     const user = new User();
     user.#isOn = true;
@@ -78,7 +80,7 @@ export class User {
     return fields;
   }
 
-  /** The tenant that it belongs to, or null. */
+  /** The user's tenant, or null. */
   get tenant(): UserTenant | null {
     return this.#tenant;
   }
@@ -95,28 +97,31 @@ export class User {
     return this.#access;
   }
 
-  /** The rules that sessions of the user are checked against; null where nothing is refused. */
+  /** The user's permissions, or null if the user is unrestricted. */
   get bounds(): Access | null {
     return this.#access.isUnbounded ? null : this.#access;
   }
 
-  /** True when its passwords are those that each node was started with. */
+  /** True if the user's password is each node's `--requirepass`. */
   get hasNodePassword(): boolean {
     return this.#passwords === null;
   }
 
-  /** Any password is right, and connections are this user's from their beginning if it is the default one. */
+  /**
+   * False if any password is accepted. For the default user, new connections are then logged in
+   * automatically.
+   */
   needsPassword({ password }: Pick<ServerPort, "password">): boolean {
     return this.#passwords === null ? password() !== "" : !this.#needsNone;
   }
 
-  /** Its passwords as rules, `#` and a hash each. */
+  /** Returns the user's passwords as `#hash` rules. */
   passwords({ password, sha256 }: Pick<ServerPort, "password" | "sha256">): readonly string[] {
     if (this.#passwords !== null) return this.#passwords;
     return password() === "" ? [] : [`#${sha256(password())}`];
   }
 
-  /** True when it may log in with this password. */
+  /** True if the user may log in with this password. */
   accepts(password: string, server: Pick<ServerPort, "password" | "sha256">): boolean {
     if (!this.#isOn) return false;
     if (!this.needsPassword(server)) return true;
@@ -124,7 +129,10 @@ export class User {
     return this.passwords(server).some((known) => isSame(sent, known));
   }
 
-  /** Goes by one rule more; answers why it is none. Passwords are hashed before they come here. */
+  /**
+   * Applies one rule. Returns the reason if the rule is invalid, or null. Passwords must already be
+   * hashed.
+   */
   change(rule: string): RuleFault | null {
     const word = rule.toLowerCase();
     if (SETTLED.has(word)) return null;
@@ -160,7 +168,7 @@ export class User {
   }
 }
 
-/** In a time that does not tell where two texts of one length differ. */
+/** Compares strings of equal length in constant time, to prevent timing attacks. */
 function isSame(one: string, other: string): boolean {
   let difference = one.length ^ other.length;
   for (let index = 0; index < one.length; index += 1) {
@@ -169,17 +177,17 @@ function isSame(one: string, other: string): boolean {
   return difference === 0;
 }
 
-/** The rule that goes before others which change passwords of the default user. */
+/** Returns the rule that must precede any rule that changes the default user's passwords. */
 export function nodePasswordRule(server: Pick<ServerPort, "password" | "sha256">): string {
   return `${REQUIREPASS}${User.default().passwords(server).join("")}`;
 }
 
-/** True when a client sends what only a node may. */
+/** True for an internal rule, which clients may not send. */
 export function isReservedRule(rule: string): boolean {
   return rule.startsWith(REQUIREPASS);
 }
 
-/** By their records, which never change. */
+/** Caches parsed users by their records, which are immutable. */
 const KNOWN = new WeakMap<UserRecord, User>();
 const UNTOUCHED = User.default();
 
@@ -192,7 +200,7 @@ export function userOf(record: UserRecord): User {
   return user;
 }
 
-/** The user as this node knows it; null where there is none of that name. */
+/** Returns this node's copy of the user, or null if there is no such user. */
 export function findUser(name: string, server: Pick<ServerPort, "user">): User | null {
   const record = server.user(name);
   if (record !== null) return userOf(record);

@@ -23,8 +23,8 @@ export function argumentsCost(args: readonly string[]): number {
 }
 
 /**
- * The cost of a reply that the node makes itself, and of a listing. Listings are charged here because the state cannot
- * tell a tenant's own from those of an administrator.
+ * Returns the cost of a listing or a locally generated reply. Listings are charged here because the
+ * state machine cannot distinguish a tenant's requests from an administrator's.
  */
 export function replyCost(plan: Plan, db: number, tenants: TenantPort): number {
   if (plan.kind === "reply") {

@@ -50,7 +50,7 @@ import { CONTAINER, helpSubcommand } from "../spec.ts";
 
 const LIMITS = ["rate", "locks", "waiters", "lease", "bytes"] as const;
 
-/** The least and the greatest value of each numeric option of TENANT SET. */
+/** The minimum and maximum of each numeric option of TENANT SET. */
 const RANGES: ReadonlyMap<string, readonly [number, number]> = new Map([
   ...LIMITS.map((limit): [string, [number, number]] => [limit, [0, TENANT_LIMIT_MAX]]),
   ["nxwait", [-1, NX_WAIT_MS_MAX]],

@@ -23,7 +23,10 @@ function specNamed(specs: readonly CommandMetadata[], name: string): CommandMeta
 
 const SELECT = specNamed(connectionSpecs, "select");
 const TENANT_GET = specNamed(tenantSpec.subcommands, "tenant|get");
-/** It has the same ACL categories as TENANT GET. Its own definition needs the command table, which imports this file. */
+/**
+ * ACL LOG has the same categories as TENANT GET. Its real definition needs the command table, which
+ * imports this file.
+ */
 const ACL_LOG: CommandMetadata = { ...TENANT_GET, name: "acl|log" };
 /** A pseudo-command that checks only the read permission for its key, because `no_auth` skips the command check. */
 const READ_KEY: CommandMetadata = {

@@ -10,10 +10,10 @@ import * as errors from "../error-replies.ts";
 
 const COUNT_MAX = 2n ** 63n - 1n;
 
-/** The names of all elements, by place. */
+/** The names of all elements, by index. */
 type Names = Pick<readonly string[], "length" | "at" | "slice">;
 
-/** So many names, each once; all where there are no more. */
+/** Picks the requested number of distinct random names, or all names if there are too few. */
 function drawOnce(keyspace: Keyspace, names: Names, count: number): readonly string[] {
   if (count >= names.length) return names.slice();
   if (count === 1) return drawAgain(keyspace, names, count);
@@ -27,19 +27,22 @@ function drawOnce(keyspace: Keyspace, names: Names, count: number): readonly str
   return all.slice(0, count);
 }
 
-/** So many names, any of them again and again. */
+/** Picks the requested number of random names, allowing repeats. */
 function drawAgain(keyspace: Keyspace, names: Names, count: number): readonly string[] {
   if (names.length === 0) return [];
   return Array.from({ length: count }, () => names.at(keyspace.draw(names.length)) ?? "");
 }
 
-/** The values that elements have beside their names, and the option that asks for them. */
+/** The elements' values or scores, and the option that includes them in the reply. */
 interface More<T> {
   readonly word: string;
   readonly of: (value: T, name: string) => Reply;
 }
 
-/** HRANDFIELD and its kin: one element, or so many; below 0 they may come again. */
+/**
+ * Builds the handler of HRANDFIELD and similar commands, which return one element or `count`
+ * elements. A negative count allows repeats.
+ */
 export function drawing<T extends Content>(
   type: new () => T,
   namesOf: (value: T) => Names,
@@ -55,7 +58,7 @@ export function drawing<T extends Content>(
     if (args.length > 4 || (shown !== null && !isWord(option, shown.word))) {
       return errors.SYNTAX_ERROR;
     }
-    // As in Redis, for its reply has two elements for each.
+    // As in Redis, the limit is halved because the reply has two items per element.
     const most = COUNT_MAX / 2n;
     if (shown !== null && (count > most || count < -most)) return errors.OUT_OF_RANGE;
     return reading(type, (value) => {

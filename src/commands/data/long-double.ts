@@ -4,26 +4,32 @@
  * The implementation uses integer arithmetic, so that all replicas compute the same result.
  */
 
-/** `digits` times a power of two; at most 64 binary digits. */
+/** The value is `digits * 2^exponent`. `digits` has at most 64 bits. */
 export interface LongDouble {
   readonly digits: bigint;
   readonly exponent: number;
 }
 
 const PRECISION = 64;
-/** A number of 2 to this power and above is infinite, one below the other is 0. */
+/**
+ * Values from 2^EXPONENT_MAX up overflow to infinity, and values below 2^EXPONENT_MIN underflow to
+ * 0.
+ */
 const EXPONENT_MAX = 16_384;
 const EXPONENT_MIN = -16_445;
-/** Redis reads no longer text. */
+/** The longest input that Redis parses. */
 const TEXT_MAX = 5 * 1024 - 1;
-/** Powers of ten far beyond both ends. */
+/** A limit on decimal exponents, far outside the representable range in both directions. */
 const POWER_MAX = 12_000;
 
 const DECIMAL = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i;
 const HEXADECIMAL = /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i;
 const INFINITE = /^[+-]?inf(inity)?$/i;
 
-/** The number that a text is for C, `infinite`, or null for no number or one out of range. */
+/**
+ * Parses like C's `strtold`. Returns `infinite` for infinity, and null for invalid or out-of-range
+ * input.
+ */
 export function parseLongDouble(text: string): LongDouble | "infinite" | null {
   if (text.length > TEXT_MAX) return null;
   if (INFINITE.test(text)) return "infinite";
@@ -42,14 +48,14 @@ export function parseLongDouble(text: string): LongDouble | "infinite" | null {
   return number === "infinite" || number.digits === 0n ? null : number;
 }
 
-/** The sum, or `infinite`. */
+/** Returns the sum, or `infinite` on overflow. */
 export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble | "infinite" {
   const exponent = Math.min(a.exponent, b.exponent);
   const digitsOf = (one: LongDouble): bigint => one.digits << BigInt(one.exponent - exponent);
   return rounded(digitsOf(a) + digitsOf(b), exponent);
 }
 
-/** With 17 places behind the point, of which zeros at the end are left out. */
+/** Formats with 17 decimal places and removes trailing zeros. */
 export function formatLongDouble({ digits, exponent }: LongDouble): string {
   const scaled = digits * 10n ** 17n;
   const places = exponent >= 0 ? scaled << BigInt(exponent) : halfEven(scaled, -exponent);
@@ -62,7 +68,7 @@ function timesTen(digits: bigint, power: number): LongDouble | "infinite" {
   if (Math.abs(power) > POWER_MAX) return power > 0 ? "infinite" : { digits: 0n, exponent: 0 };
   if (power >= 0) return rounded(digits * 10n ** BigInt(power), 0);
   const divisor = 10n ** BigInt(-power);
-  // Two digits more than are kept, and one that says whether anything is left.
+  // Compute two guard bits, and a sticky bit that records a non-zero remainder.
   const more = Math.max(0, PRECISION + 2 + lengthOf(divisor) - lengthOf(digits));
   const dividend = digits << BigInt(more);
   const isExact = dividend % divisor === 0n;
@@ -73,7 +79,7 @@ function timesTen(digits: bigint, power: number): LongDouble | "infinite" {
 
 function rounded(digits: bigint, exponent: number): LongDouble | "infinite" {
   const length = digits === 0n ? 0 : lengthOf(digits);
-  // Next to 0 fewer digits are left.
+  // Subnormal numbers have fewer significant bits.
   const surplus = Math.max(length - PRECISION, EXPONENT_MIN - exponent, 0);
   const kept = halfEven(digits, surplus);
   if (kept === 0n) return { digits: 0n, exponent: 0 };
@@ -81,7 +87,7 @@ function rounded(digits: bigint, exponent: number): LongDouble | "infinite" {
   return lengthOf(kept) + number.exponent > EXPONENT_MAX ? "infinite" : number;
 }
 
-/** `digits` without its last `count` binary digits, rounded to the nearest, and from half-way to the even one. */
+/** Drops the lowest `count` bits, rounding to nearest with ties to even. */
 function halfEven(digits: bigint, count: number): bigint {
   if (count === 0) return digits;
   const size = digits < 0n ? -digits : digits;
@@ -94,7 +100,7 @@ function halfEven(digits: bigint, count: number): bigint {
   return digits < 0n ? -result : result;
 }
 
-/** How many binary digits a number has that is not 0. */
+/** Returns the bit length of a non-zero number. */
 function lengthOf(digits: bigint): number {
   const text = (digits < 0n ? -digits : digits).toString(16);
   return 4 * text.length - Math.clz32(parseInt(text[0] ?? "0", 16)) + 28;

@@ -5,12 +5,13 @@ import { parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { parseLongDouble } from "./long-double.ts";
 
-/** The number that a text is for C, or null: anything but a number, and one that is out of range. */
+/** Parses like C's `strtod`. Returns null for invalid or out-of-range input. */
 export function parseScore(text: string): number | null {
   const exact = parseLongDouble(text);
   if (exact === null) return null;
   if (exact === "infinite") return text.startsWith("-") ? -Infinity : Infinity;
-  // The nearest double to a decimal number is not always that to its long double.
+  // Parse decimal input directly, because rounding to a long double first can give a different
+  // double.
   const score = /x/i.test(text) ? Number(exact.digits) * 2 ** exact.exponent : Number(text);
   if (!Number.isFinite(score) || (score === 0 && exact.digits !== 0n)) return null;
   return score;
@@ -20,14 +21,14 @@ export function double(value: number): Reply {
   return { kind: "double", value };
 }
 
-/** Members, each with its score where that is wanted. */
+/** Builds a reply that lists the members, optionally with their scores. */
 export function shown(found: readonly Scored[], withScores: boolean): Reply {
   if (!withScores) return found.map(({ member }) => member);
   const entries = found.map(({ member, score }) => [member, double(score)] as const);
   return { kind: "map", entries, pairs: true };
 }
 
-/** The first place of a range, and the one behind its last. */
+/** Returns the start index and the exclusive end index of a range. */
 export type Range = (set: SortedSet) => readonly [start: number, end: number];
 
 interface Bound<T> {
@@ -35,7 +36,7 @@ interface Bound<T> {
   readonly isOpen: boolean;
 }
 
-/** From one score to another, as in `(1 +inf`. */
+/** Parses a score range, such as `(1 +inf`. */
 export function scoreRange(low: string, high: string): Range | ErrorReply {
   const from = scoreBound(low);
   const to = scoreBound(high);
@@ -58,10 +59,12 @@ function scoreBound(text: string): Bound<number> | null {
   return value === null ? null : { value, isOpen };
 }
 
-/** Longer bounds are no numbers. */
+/** A longer range bound is rejected as invalid. */
 const BOUND_MAX = 5 * 1024;
 
-/** A bound may have blanks in front, be empty, which is 0, or be out of range. */
+/**
+ * Unlike a score, a range bound may have leading spaces, be empty (meaning 0) or be out of range.
+ */
 function boundOf(text: string): number | null {
   if (text === "") return 0;
   const digits = text.replace(/^[ \t\n\v\f\r]+/, "");
@@ -70,7 +73,7 @@ function boundOf(text: string): number | null {
   return isDecimal ? Number(digits) : parseScore(digits);
 }
 
-/** True when something stands before a bound; `strictly` where what equals it does not. */
+/** True if `one` is below the bound. Equality also counts unless `strictly` is set. */
 function isBelow<T>(one: T, { value }: Bound<T>, strictly: boolean): boolean {
   return strictly ? one < value : one <= value;
 }
@@ -78,7 +81,9 @@ function isBelow<T>(one: T, { value }: Bound<T>, strictly: boolean): boolean {
 const LOWEST = "-";
 const HIGHEST = "+";
 
-/** From one member to another where all have one score, as in `[a (b`. */
+/**
+ * Parses a lexicographic range, such as `[a (b`. It assumes that all members have the same score.
+ */
 export function lexRange(low: string, high: string): Range | ErrorReply {
   const from = lexBound(low);
   const to = lexBound(high);
@@ -95,8 +100,9 @@ export function lexRange(low: string, high: string): Range | ErrorReply {
 }
 
 /**
- * How many members from the first one on are so, by looks at the middle of what is left. Where scores differ, members are
- * in no order of their own, and each replica must come to the same place: this depends on nothing but the members.
+ * Counts the leading members that satisfy `holds`, by binary search. If scores differ, the members
+ * are not in lexicographic order, but all replicas still agree because the result depends only on
+ * the set's contents.
  */
 function searched({ size, sorted }: SortedSet, holds: (one: Scored) => boolean): number {
   let low = 0;
@@ -115,7 +121,7 @@ function lexBound(text: string): Bound<string> | string | null {
   return isOpen || text.startsWith("[") ? { value: text.slice(1), isOpen } : null;
 }
 
-/** From one place to another; below 0 they count from the end, and `reversed` they all do. */
+/** Parses a rank range. Negative ranks count from the end, and `reversed` reverses the order. */
 export function rankRange(first: string, last: string, reversed: boolean): Range | ErrorReply {
   const start = parseInteger(first);
   const end = parseInteger(last);

@@ -28,7 +28,7 @@ type Use = "stored" | "shown" | "counted";
 
 type Scores = ReadonlyMap<string, number>;
 
-/** Members with their scores; null for another type. */
+/** Returns the members with their scores, or null if the key has the wrong type. */
 function scoresOf(item: Item | null): Scores | null {
   if (item === null) return new Map();
   const { content } = item;

@@ -23,7 +23,9 @@ import {
 import type { ArgumentSpec } from "../metadata.ts";
 import { oneOf, token } from "../spec.ts";
 
-/** The client of a request that has none: in a script, and until the server fills it in. */
+/**
+ * A placeholder for the client fields. Scripts keep it; for other requests the server replaces it.
+ */
 export const NOBODY: Asker = { session: "", node: 0, boot: 0, request: 0, address: "" };
 
 const COMMON = [
@@ -38,7 +40,7 @@ const COMMON = [
   ["data", 1],
 ] as const;
 
-/** Those that answer a ticket are for one lock only. */
+/** The ticket options are valid only for a single lock. */
 const WITH_TICKET = [...COMMON, ["async", 0], ["claim", 1]] as const;
 
 /** A script cannot number its requests: it runs once, and may be rolled back. */
@@ -48,19 +50,19 @@ const NUMBERED_WITH_TICKET = [...WITH_TICKET, ["seq", 2], ["token", 1]] as const
 type Word = (typeof NUMBERED_WITH_TICKET)[number][0];
 type Given = GivenOptions<Word | `${Word} of`>;
 
-/** Where the owner is, and what is asked of it. */
+/** Describes the calling command to {@link parseClaim}. */
 export interface ClaimForm {
-  /** Of the command, for Redis's text about leases. */
+  /** The command name, for the invalid-expiry error. */
   readonly name: string;
   readonly db: number;
   /** The index of the owner; the lease and the options follow. */
   readonly ownerIndex: number;
   readonly tickets: boolean;
-  /** Nobody can wait there, and there is no connection to bind anything to. */
+  /** A script cannot wait, and has no connection to bind a lock to. */
   readonly inScript: boolean;
 }
 
-/** The claim, and whether and how a ticket stands for it. */
+/** A parsed lock request, including its ticket and SEQ options. */
 export interface ParsedAcquisition extends Acquisition {
   readonly kind: "claim";
   readonly async: boolean;
@@ -70,8 +72,8 @@ export interface ParsedAcquisition extends Acquisition {
 }
 
 /**
- * Owner, lease and options. The syntax of all is looked at first, as Redis does, then the values in
- * the order of the command's documentation.
+ * Parses the owner, lease and options. As in Redis, the syntax is checked first. The values are
+ * then checked in their documented order.
  */
 export function parseClaim(
   args: readonly string[],
@@ -90,7 +92,7 @@ export function parseClaim(
   const lease = args[ownerIndex + 1] ?? "";
   const ttlMs = bind && lease === "0" ? 0 : parseExpireTime(lease, "ms", form.name);
   if (typeof ttlMs !== "number") return ttlMs;
-  // A ticket that waits for nothing would be of no use: it waits until it is granted or cancelled.
+  // Without WAIT, an ASYNC request waits until it is granted or cancelled.
   const waitMs = valueOr(given.get("wait"), isAsync ? LOCK_WAIT_MS_MAX : 0, parseWait);
   if (typeof waitMs !== "number") return waitMs;
   const mode = parseMode(given);
@@ -177,7 +179,7 @@ function parsePriority(text: string): number | ErrorReply {
   return parseBounded(text, "PRIORITY", [0, LOCK_PRIORITY_MAX]);
 }
 
-/** A DELAY in milliseconds. */
+/** Parses the DELAY option, in milliseconds. */
 export function parseDelay(text: string): number | ErrorReply {
   return parseBounded(text, "DELAY", [0, LOCK_WAIT_MS_MAX]);
 }
@@ -186,7 +188,7 @@ function parseClaimTime(text: string): number | ErrorReply {
   return parseBounded(text, "CLAIM", [1, LOCK_WAIT_MS_MAX]);
 }
 
-/** A DELAY, for COMMAND DOCS. */
+/** The DELAY option, for COMMAND DOCS. */
 export const DELAY: ArgumentSpec = {
   name: "delay-ms",
   type: "integer",

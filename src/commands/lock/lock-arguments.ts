@@ -6,21 +6,22 @@ import { isWord, parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import type { ArgumentSpec } from "../metadata.ts";
 
-/** The options of a command, and how many arguments follow: none, one, two, or the three of `PERMITS n OF m`. */
+/** A command's options, each with its number of arguments. `PERMITS n OF m` has three. */
 export type OptionList<Word extends string> = readonly (readonly [
   word: Word,
   followers: 0 | 1 | 2 | 3,
 ])[];
 
-/** The options that were given, with the argument that follows; of a bare word, an empty string. */
+/** Maps each given option to its argument, or to an empty string if it takes none. */
 export type GivenOptions<Word extends string> = ReadonlyMap<Word, string>;
 
 /** Shared, since most commands come without options. */
 const NONE_GIVEN: GivenOptions<never> = new Map<never, string>();
 
 /**
- * The options from an index on. The second value of `PERMITS n OF m` or `SEQ id n` is stored under the word
- * followed by ` of`. An option that is unknown, repeated or incomplete is a syntax error.
+ * Parses the options, starting at the given index. The second value of `PERMITS n OF m` or `SEQ id
+ * n` is stored under the option's name followed by ` of`. An unknown, repeated or incomplete option
+ * is a syntax error.
  */
 export function readOptions<Word extends string>(
   args: readonly string[],
@@ -52,7 +53,7 @@ function optionNamed<Word extends string>(
   return null;
 }
 
-/** A whole number within bounds, or the error that names them. */
+/** Parses an integer within a range. The out-of-range error states the limits. */
 export function parseBounded(
   text: string,
   what: string,
@@ -63,7 +64,7 @@ export function parseBounded(
   return value < least || value > most ? errors.outOfBounds(what, least, most) : Number(value);
 }
 
-/** A WAIT in milliseconds, with Redis's texts for the timeouts of blocking commands. */
+/** Parses the WAIT option, in milliseconds. Errors match those of Redis for blocking timeouts. */
 export function parseWait(text: string): number | ErrorReply {
   const value = parseInteger(text);
   if (value === null) return errors.TIMEOUT_NOT_AN_INTEGER;
@@ -73,7 +74,7 @@ export function parseWait(text: string): number | ErrorReply {
 
 const TOKEN_MAX = 2n ** 64n - 1n;
 
-/** The error for what is no decimal token, or null. */
+/** Returns an error if the text is not a decimal fencing token, or null. */
 export function tokenError(text: string): ErrorReply | null {
   if (/^(?:0|[1-9][0-9]{0,19})$/.test(text) && BigInt(text) <= TOKEN_MAX) return null;
   return errors.notAToken(text);

@@ -24,7 +24,7 @@ const OPTIONS = [
   ["count", 1],
 ] as const;
 
-/** The pattern of all keys. */
+/** The pattern that matches all keys. */
 const ALL = "*";
 
 /** Parses LOCK.LIST into the cursor and the operation to send to each group. */

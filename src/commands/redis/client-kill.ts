@@ -17,7 +17,7 @@ interface Filters {
   address: string | null;
   localAddress: string | null;
   user: string | null;
-  /** Seconds that a connection must be old. */
+  /** The minimum age of a matching connection, in seconds. */
   age: number | bigint | null;
   skipMe: boolean;
 }
@@ -112,7 +112,7 @@ function ageSeconds(session: Session, server: ServerPort): number {
   return Math.floor((server.monotonicMs() - session.connectedAtMs) / 1000);
 }
 
-/** A connection that kills itself still gets its answer. */
+/** A connection that kills itself still receives the reply. */
 function killAll(
   sessions: readonly Session[],
   me: Session,

@@ -9,10 +9,10 @@ import { isSubscriber } from "./pubsub.ts";
 import type { ServerPort } from "../server-port.ts";
 import type { Session } from "../session.ts";
 
-/** The kinds of clients that Redis knows; here there are normal ones and subscribers. */
+/** Redis's client types. Paxlock has only normal and Pub/Sub clients. */
 export type ClientType = "normal" | "master" | "replica" | "pubsub";
 
-/** The kind that a word names, or the error. */
+/** Parses a client type, or returns an error. */
 export function parseClientType(text: string): ClientType | ErrorReply {
   if (isWord(text, "normal")) return "normal";
   if (isWord(text, "slave") || isWord(text, "replica")) return "replica";
@@ -21,17 +21,16 @@ export function parseClientType(text: string): ClientType | ErrorReply {
   return errors.unknownClientType(text);
 }
 
-/** The kind of a connection. */
 export function clientType(session: Session): ClientType {
   return isSubscriber(session) ? "pubsub" : "normal";
 }
 
-/** CLIENT INFO: the line of this connection. */
+/** CLIENT INFO: describes the current connection. */
 export function planInfo(session: Session, server: ServerPort): Plan {
   return answer(verbatim(clientLine(session, server)));
 }
 
-/** CLIENT LIST, of all connections, of those of one kind, or of those with the given ids. */
+/** CLIENT LIST: describes all connections, optionally filtered by type or id. */
 export function planList(args: readonly string[], server: ServerPort): Plan {
   const filter = args[2];
   if (filter === undefined) return answer(listed(server, () => true));
@@ -64,7 +63,8 @@ function verbatim(text: string): Reply {
 }
 
 /**
- * Redis's fields as far as there is something to tell: no descriptors and no buffer sizes.
+ * Formats the Redis fields that apply to Paxlock. File descriptors and buffer sizes are not
+ * reported.
  */
 export function clientLine(session: Session, server: ServerPort): string {
   const nowMs = server.monotonicMs();

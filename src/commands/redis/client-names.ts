@@ -12,14 +12,17 @@ export function isPrintable(text: string): boolean {
   return true;
 }
 
-/** The error for a client name, or null for a good one; the empty name takes the name away. */
+/**
+ * Returns an error if the client name is invalid, or null. An empty name is valid and clears the
+ * name.
+ */
 export function nameError(name: string): ErrorReply | null {
   const tooLong = nameLengthError(name);
   if (tooLong !== null || isPrintable(name)) return tooLong;
   return errors.notPrintable("Client names");
 }
 
-/** The error for a name of a client or of its library that is too long, or null. */
+/** Returns an error if a client or library name is too long, or null. */
 export function nameLengthError(name: string): ErrorReply | null {
   if (name.length <= CLIENT_NAME_BYTES_MAX) return null;
   return errors.overLimit("a client name", name.length, CLIENT_NAME_BYTES_MAX);
