@@ -16,7 +16,7 @@ const QUEUE_MS = POSTGRES_STATEMENT_MS + GRACE_MS;
 
 export class PostgresConnection {
   readonly #sessions: readonly PooledSession[];
-  /** The last one is used next, so that the others become idle and close. */
+  /** Used as a stack, so that surplus connections become idle and close. */
   readonly #free: PooledSession[];
   readonly #waiting = new Set<(result: PooledSession | Error) => void>();
   readonly #running = new Set<Promise<unknown>>();

@@ -1,8 +1,8 @@
 /**
- * One place in a pool: a session that opens on demand and closes when idle.
+ * One pool entry: a session that opens on demand and closes when idle.
  *
  * No timeout ends a commit that waits for a synchronous standby or a hung disk, and the server keeps that session even
- * after its client has left. A place therefore runs nothing new until the server has finished its last statement.
+ * after its client has left. An entry therefore runs nothing new until the server has finished its last statement.
  */
 import { randomInt } from "node:crypto";
 import type { Socket } from "node:net";

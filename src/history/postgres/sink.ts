@@ -123,7 +123,10 @@ export class PostgresSink implements HistorySink {
     }
   }
 
-  /** Returns false if the statement found another cursor or schema version, and so did nothing. */
+  /**
+   * Returns false if the statement had no effect because the cursor or schema version did not
+   * match.
+   */
   async #advance(statement: string, values: readonly unknown[]): Promise<boolean> {
     for (let attempt = 1; ; attempt += 1) {
       try {

@@ -36,7 +36,10 @@ export async function withinDeadline<Result>(
   }
 }
 
-/** If it is free, the advisory lock `marker` is held until a statement has committed or failed. */
+/**
+ * Each statement takes the advisory lock `marker`, if it is free, and holds it until the statement
+ * commits or fails.
+ */
 export async function statementRunner(
   client: Client,
   parameters: ConnectionParameters,

@@ -82,7 +82,8 @@ export function planTls(parameters: ConnectionParameters, host: string): TlsPlan
   const revocations = [read(sslcrl, "root.crl"), ...revocationsIn(sslcrldir)].join("\n");
   const verification = verificationOf(mode, ca !== undefined);
   const secureContext = createSecureContext({
-    // In a list, an empty file means that no authority is trusted. Alone, it would select the public ones.
+    // Inside an array, an empty CA file trusts no authority. Passed directly, it would select the
+    // public authorities.
     ca: ca === undefined ? undefined : [ca],
     crl: revocations.match(/-----BEGIN X509 CRL-----[^-]+-----END X509 CRL-----/g) ?? undefined,
     cert,
