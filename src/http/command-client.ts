@@ -26,30 +26,35 @@ export interface CommandClient {
   close(): void;
 }
 
-/** The user that a client speaks for. */
+/** The user on whose behalf a client runs commands. */
 export interface ClientUser {
   readonly user: string;
   readonly address: string;
-  /** The database of a tenant that the user does not belong to. */
+  /** The tenant database to use, if the user accesses a tenant that it does not belong to. */
   readonly visits?: number;
 }
 
-/** Makes a client; a trace is told how far its commands come. */
+/** Creates a client. `trace` receives the progress of its commands. */
 export type ConnectClient = (user: ClientUser, trace?: HttpTrace) => CommandClient;
 
 export interface ServingNode extends MetricsSource, TrendSource {
   readonly connect: ConnectClient;
-  /** Null where requests are not traced. */
+  /** Null if tracing is disabled. */
   readonly traces: HttpTraces | null;
 }
 
-/** Sends one command; an error reply ends the request with its problem. */
+/**
+ * Sends one command. An error reply ends the HTTP request with the corresponding error response.
+ */
 export type Call = (...args: readonly string[]) => Promise<ClientReply>;
 
 /** Returns a {@link Call} in a tenant's database. The caller must check that the user may see the tenant. */
 export type Visit = (db: number) => Call;
 
-/** Runs `body` with a client that ends with the request, and sends what it returns. `waits` is true where it may take long. */
+/**
+ * Runs `body` with a client that lives as long as the request, and sends the result as the
+ * response. Set `waits` if the request may block.
+ */
 export type Answer = (
   request: FastifyRequest,
   reply: FastifyReply,
@@ -72,7 +77,7 @@ const TOO_MANY_OF_TENANT: Problem = {
     "the tenant has used up its share of waiting HTTP requests on this node; retry later, or queue with the header `Prefer: respond-async`",
 };
 
-/** `serving` is null until the node serves. */
+/** `serving` returns null until the node has started. */
 export function answering(serving: () => ServingNode | null, connections: HttpConnections): Answer {
   return async (request, reply, body, waits = false) => {
     const node = serving();
@@ -134,8 +139,8 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
 }
 
 /**
- * The database of the tenant that the query names; undefined where that is the user's own. Others are open to users who may
- * ask for the limits of tenants.
+ * Returns the database of the tenant in `?tenant=`, or undefined if that is absent or the user's
+ * own. Access to another tenant requires the permission for TENANT GET.
  */
 function visitedDatabase(
   request: FastifyRequest,

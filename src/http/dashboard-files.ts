@@ -8,13 +8,13 @@ const FILES = [
   ["/dashboard.js", "dashboard.js", "text/javascript"],
 ] as const;
 
-/** Keys and owners are text of users: nothing that is not of this page may run or be loaded. */
+/** Keys and owners are untrusted, so the page may load and run only its own resources. */
 const HEADERS = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
   "referrer-policy": "no-referrer",
   "x-content-type-options": "nosniff",
-  // After an upgrade the page fits the node again.
+  // Makes browsers load the matching dashboard version after an upgrade.
   "cache-control": "no-cache",
 } as const;
 

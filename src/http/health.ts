@@ -1,4 +1,7 @@
-/** Readiness: a node that cannot serve all groups says why, and gets no clients. */
+/**
+ * Readiness checks. A node that cannot serve the required groups reports the reason, so that
+ * clients are routed elsewhere.
+ */
 import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { requiredGroups } from "../commands/redis/server-state.ts";
@@ -12,8 +15,8 @@ export interface Readiness {
 }
 
 /**
- * `node` is null until it serves. A node that `wasReady` stays ready during a failover. Any other node must
- * know a leader of every required group first.
+ * `node` is null during startup. A node that `wasReady` stays ready during a failover. Any other
+ * node must first know a leader of every required group.
  */
 export function readiness(
   phase: Phase,

@@ -57,7 +57,8 @@ const schema = {
 export function historyRoutes(routes: FastifyInstance, answer: Answer): void {
   routes.get<{ Querystring: Query }>("/v1/history", { schema }, async (request, reply) => {
     const { query } = request;
-    // The command selects the tenant and the database itself, because a past tenant cannot be visited.
+    // The command selects the tenant and the database itself, because the tenant may have been
+    // deleted.
     request.query = {};
     const { zone, args } = parseQuery(query);
     return answer(request, reply, async (call) => {

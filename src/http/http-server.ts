@@ -90,7 +90,9 @@ export class HttpServer {
     this.#requestTimeoutMs = options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS;
   }
 
-  /** Takes the port on every address; rejects with the system's error and listens nowhere then. */
+  /**
+   * Listens on every address. If one fails, closes all listeners and rejects with the system error.
+   */
   async listen(
     port: number,
     addresses: readonly string[],
@@ -101,7 +103,8 @@ export class HttpServer {
       for (const host of addresses) {
         const listener = await this.#routes(tls);
         opened.push(listener);
-        // Two nodes on one port would each answer for the other.
+        // Bind exclusively, because two nodes that shared a port would receive each other's
+        // requests.
         await listener.listen({ port, host, exclusive: true });
       }
       this.#listeners.push(...opened);
@@ -111,7 +114,7 @@ export class HttpServer {
     }
   }
 
-  /** The node serves from now on. */
+  /** Starts to serve requests. Call it once the node has started. */
   serve(source: ServingNode): void {
     const trends = new Trends(source);
     this.#trendTimer = setInterval(() => trends.record(Date.now()), TREND_INTERVAL_MS).unref();
@@ -120,7 +123,7 @@ export class HttpServer {
     this.#phase = "serving";
   }
 
-  /** Says from now on that the node is not ready, so that nobody is sent to it any more. */
+  /** Makes readiness checks fail, so that no new clients are routed to this node. */
   stopping(): void {
     this.#phase = "stopping";
     clearInterval(this.#trendTimer);
@@ -147,7 +150,7 @@ export class HttpServer {
       forceCloseConnections: true,
       // Each byte of a key may take three characters.
       routerOptions: { maxParamLength: 3 * KEY_BYTES_MAX },
-      // A path that cannot be decoded reaches no route, nor the handler of errors.
+      // A path that cannot be decoded reaches neither a route nor the error handler.
       frameworkErrors: ({ code, statusCode = 400, message }, _, reply) => {
         const detail =
           code === "FST_ERR_BAD_URL" ? "the path is not percent-encoded UTF-8" : message;

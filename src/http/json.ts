@@ -30,7 +30,7 @@ export function toJson(reply: ClientReply, decode = textOf): Json {
   );
 }
 
-/** `remaining-ms` is `remainingMs`. */
+/** Converts `remaining-ms` to `remainingMs`. */
 function camelCase(name: string): string {
   return name.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
 }

@@ -60,7 +60,7 @@ const HOLDER_CHANGED: Problem = {
   detail: "no holder has this token; the lock has been released or has changed hands",
 };
 
-/** Registers the routes of locks and of the tenants that have some; `serving` is null until the node serves. */
+/** Registers the lock and tenant routes. `serving` returns null until the node has started. */
 export function lockRoutes(
   routes: FastifyInstance,
   serving: () => ServingNode | null,
@@ -115,7 +115,7 @@ export function lockRoutes(
       answer(request, reply, async (call, node, db, visit) => {
         const scope = scopeOf(request, request.query, node.server, db);
         const [first = 0] = scope.databases;
-        // Refused for a user who may not see every lock.
+        // This call fails unless the user may see every lock.
         await (scope.tenants.has(first) ? visit(first) : call)("LOCK.LIST", "QUEUED", "COUNT", "1");
         return hottestLocks(node, scope, notationOf(request.query));
       }),

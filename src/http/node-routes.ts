@@ -9,7 +9,7 @@ import { STARTING, type ServingNode } from "./command-client.ts";
 import { historyFor, userOf } from "./login.ts";
 import { problemOf, sendProblem } from "./problem.ts";
 
-/** Registers the routes; `serving` is null until the node serves. */
+/** Registers the routes. `serving` returns null until the node has started. */
 export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode | null): void {
   routes.get(
     "/v1/cluster",

@@ -21,7 +21,7 @@ export async function serveOpenApi(routes: FastifyInstance): Promise<void> {
       openapi: "3.1.0",
       info: { title: "Paxlock", version: VERSION },
       components: { securitySchemes: LOGINS },
-      // Without a password for the default user, none is needed.
+      // Credentials are optional if the default user has no password.
       security: [{ basic: [] }, { bearer: [] }, {}],
     },
     transformObject: (document) =>

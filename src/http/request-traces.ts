@@ -6,7 +6,7 @@ import type { RequestTrace } from "../group/request-trace.ts";
 /** The data of a request that is known when its headers have arrived. */
 export interface HttpRequestInfo {
   readonly method: string;
-  /** With placeholders, as `/v1/locks/:key`. */
+  /** The route pattern, such as `/v1/locks/:key`. */
   readonly route: string;
   readonly path: string;
   readonly headers: IncomingHttpHeaders;
@@ -14,25 +14,28 @@ export interface HttpRequestInfo {
 }
 
 export interface HttpTrace extends RequestTrace {
-  /** The body has arrived and was checked: its command begins. */
+  /** Called when the body has been received and validated, before the command starts. */
   received(): void;
-  /** The answer is written; `status` is 0 when the client has gone before that. */
+  /** Called when the response has been written. `status` is 0 if the client disconnected first. */
   ended(status: number): void;
 }
 
 export interface HttpTraces {
-  /** Null where the client wants no trace. */
+  /** Returns null if the client has opted out of tracing. */
   begin(request: HttpRequestInfo): HttpTrace | null;
 }
 
 const traceByRequest = new WeakMap<FastifyRequest, HttpTrace>();
 
-/** The trace of a request; undefined for none. */
+/** Returns undefined if the request is not traced. */
 export function traceOf(request: FastifyRequest): HttpTrace | undefined {
   return traceByRequest.get(request);
 }
 
-/** Traces all routes. To be called behind the hook that refuses strangers, who could make any number of spans. */
+/**
+ * Traces all routes. Call it after adding the authentication hook, so that unauthenticated clients
+ * cannot create spans.
+ */
 export function traceRequests(routes: FastifyInstance, traces: () => HttpTraces | null): void {
   routes.addHook("onRequest", (request, reply, done) => {
     const { method, url, headers, ip, routeOptions } = request;

@@ -6,9 +6,9 @@
  */
 import type { MetricObjectWithValues, MetricValueWithName, Registry } from "prom-client";
 
-/** Times of one kind. */
+/** One series of a histogram. */
 export class Times {
-  /** By bound, and those above the last one. */
+  /** One count per bucket, followed by the count above the highest bucket. */
   readonly counts: number[];
   readonly #bounds: readonly number[];
   sum = 0;
@@ -34,7 +34,10 @@ export class TimeHistogram {
   readonly #label: string | null;
   readonly #times = new Map<string, Times>();
 
-  /** With a `label`, there are times for each of its values. `bounds` ascend, in seconds. */
+  /**
+   * With a `label`, each label value has its own series. `bounds` are the buckets' upper limits in
+   * seconds, in ascending order.
+   */
   constructor(
     registry: Registry,
     about: {
@@ -48,11 +51,11 @@ export class TimeHistogram {
     this.#help = about.help;
     this.#bounds = about.bounds;
     this.#label = about.label ?? null;
-    // The registry asks nothing of a metric but its name, and what `get` gives.
+    // The registry uses only a metric's name and its `get` method.
     registry.registerMetric(this as unknown as Parameters<Registry["registerMetric"]>[0]);
   }
 
-  /** Those of a value of the label, to be kept by whoever adds to them. */
+  /** Returns the series for a label value. Callers should cache it. */
   of(value = ""): Times {
     let times = this.#times.get(value);
     if (times === undefined) {

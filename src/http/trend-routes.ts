@@ -44,7 +44,7 @@ const OF_TENANT = {
   response: answers.tenantTrends,
 } as const;
 
-/** `serving` returns null until the node serves. */
+/** `serving` returns null until the node has started. */
 export function trendRoutes(routes: FastifyInstance, serving: () => Serving | null): void {
   const handler = async (request: FastifyRequest<Route>): Promise<object> => {
     const node = serving();
@@ -56,7 +56,7 @@ export function trendRoutes(routes: FastifyInstance, serving: () => Serving | nu
   routes.get<Route>("/v1/trends/:tenant", { schema: OF_TENANT }, handler);
 }
 
-/** The past values need the permission for the command that returns the current ones. */
+/** Reading past values requires the permission for the command that returns the current values. */
 function pointsFor(
   request: FastifyRequest<Route>,
   { server, trends }: Serving,

@@ -33,7 +33,7 @@ export interface Batch {
   readonly next: string | null;
   /** True if the batch has every matching lock that has waiters. */
   readonly hasAllQueues: boolean;
-  /** True if loading it again every few seconds would be a noticeable load. */
+  /** True if reloading the batch every few seconds would put noticeable load on the server. */
   readonly isCostly: boolean;
 }
 

@@ -148,7 +148,9 @@ function LongestQueues({ context }: Props): VNode {
   );
 }
 
-/** A lock that is held only for a moment at a time is seldom in a list. */
+/**
+ * Shows the most frequently acquired locks, because briefly held locks rarely appear in a listing.
+ */
 function Hottest({ context: { tenant } }: Props): VNode {
   type Response = {
     readonly locks: readonly {
