@@ -5,7 +5,7 @@
 #       checkout: copies dist and node_modules from the checkout, for builders without network
 #       access; first run: npm ci && npm run build && npm prune --omit=dev
 #       and, for history in MongoDB: npm install --omit=dev --save-prod mongodb@6
-ARG BASE=node:22-bookworm-slim
+ARG BASE=node:26-bookworm-slim
 ARG APP=build
 
 FROM ${BASE} AS build

@@ -38,7 +38,7 @@ services:
       context: ..
       dockerfile: docker/Dockerfile
       args:
-        BASE: ${PAXLOCK_BASE:-node:22-bookworm-slim}
+        BASE: ${PAXLOCK_BASE:-node:26-bookworm-slim}
     environment:
       <<: *environment
       PAXLOCK_NODE_ID: 1
