@@ -34,6 +34,7 @@ const FULL = { workers: 2_000, held: 1_000_000, packets: 100, settleMs: 1_000, c
 const SHORT = { workers: 60, held: 10_000, packets: 3, settleMs: 50, calmMs: 100 };
 const LEASE_MS = 3_600_000;
 const ADDED_WAIT: Target = { relation: "at most", bound: 200 };
+const MOVE_SECONDS: Target = { relation: "at most", bound: 20 };
 const NONE_FAILS: Target = { relation: "at most", bound: 0 };
 
 const counted = (value: number): string => value.toLocaleString("en-US");
@@ -101,7 +102,7 @@ async function measureLoad(
     ["- longest wait without a move", "ms", ({ calm }) => quantile(calm, 1)],
     ["- longest wait during the moves", "ms", ({ moving }) => quantile(moving, 1)],
     ["- longest pause of a packet", "ms", ({ pausesMs }) => Math.max(...pausesMs)],
-    ["- time of a move", "s", ({ elapsedMs }) => median(elapsedMs) / 1000],
+    ["- time of a move", "s", ({ elapsedMs }) => median(elapsedMs) / 1000, MOVE_SECONDS],
   ];
   return [
     row(run, [`${name}: a request fails`, "times", [workers.failed], NONE_FAILS]),

@@ -11,11 +11,14 @@ import type { PeersScale } from "./scale.ts";
 import type { RunningService } from "./servers/contract.ts";
 import { paxlockService } from "./servers/paxlock.ts";
 import { untilQuiet } from "./services.ts";
+import type { Settling } from "./warm-up.ts";
 
 export interface GrowthRun {
   readonly directory: string;
   readonly rounds: number;
   readonly growth: PeersScale["growth"];
+  /** Applies to the first round. */
+  readonly settling: Settling;
   readonly progress: (line: string) => void;
 }
 
@@ -61,7 +64,8 @@ interface Axis {
 }
 
 async function compare(run: GrowthRun, axis: Axis): Promise<Growth> {
-  const { directory, rounds, growth, progress } = run;
+  const { directory, rounds, growth, settling, progress } = run;
+  const first = { ...growth, duration: { ...growth.duration, settling } };
   const services: RunningService[] = [];
   const costs = axis.sizes.map((): number[] => []);
   try {
@@ -74,7 +78,7 @@ async function compare(run: GrowthRun, axis: Axis): Promise<Growth> {
     await untilQuiet(services);
     for (let round = 1; round <= rounds; round += 1) {
       for (const [index, service] of services.entries()) {
-        const cost = await costOf(service, growth);
+        const cost = await costOf(service, round === 1 ? first : growth);
         costs[index]?.push(cost);
         const micros = (cost * 1000).toFixed(1);
         progress(`round ${round}: ${axis.sizes[index] ?? 0} ${axis.what}: ${micros} µs of servers`);

@@ -7,6 +7,7 @@ import { runLoad } from "../redis/redis-benchmark.ts";
 import { summarize, type Summary } from "../statistics.ts";
 import type { PeersScale } from "./scale.ts";
 import type { Cluster, RunningService } from "./servers/contract.ts";
+import { untilSteady } from "./warm-up.ts";
 
 export interface LoadRun {
   readonly paxlock: Cluster;
@@ -32,22 +33,31 @@ export const LOAD_NAMES = [
   "50 connections × pipeline 16, through a follower",
 ] as const;
 
+const CLIENTS = 50;
+const PIPELINE = 16;
+
+/** Together, these runs send as many requests as one round. */
+const WARM_UP_RUNS_MAX = 6;
+
 export async function measureLoads(run: LoadRun): Promise<LoadComparison[]> {
   const { paxlock, redis, sketch, load } = run;
   const rate = async ({ ports }: RunningService, index = 0, share = 1): Promise<number> => {
     const { requestsPerSecond } = await runLoad({
       port: ports[index % ports.length] ?? NaN,
-      clients: 50,
-      pipeline: 16,
-      requests: Math.round(load.requests * share),
+      clients: CLIENTS,
+      pipeline: PIPELINE,
+      requests: Math.max(CLIENTS * PIPELINE, Math.round(load.requests * share)),
       keyspace: load.keyspace,
       command: acquireOwn(),
     });
     return requestsPerSecond;
   };
-  // Let V8 compile the code of both servers first.
-  await rate(paxlock, (await paxlock.leader()) + 1, 1 / 3);
-  await rate(sketch, 0, 1 / 3);
+  const warmUp = (service: RunningService, index = 0): Promise<boolean> =>
+    untilSteady(WARM_UP_RUNS_MAX, () => rate(service, index, 1 / WARM_UP_RUNS_MAX));
+  // The rounds use every node.
+  for (const index of paxlock.ports.keys()) await warmUp(paxlock, index);
+  await warmUp(sketch);
+  if (redis !== null) await warmUp(redis);
   const leaderRates: number[] = [];
   const followerRates: number[] = [];
   const redisRates: number[] = [];

@@ -1,10 +1,13 @@
 /** What a client process is asked to do, and what it answers: one line of JSON for each step. */
 import type { ClientKind, Login } from "./clients/contract.ts";
 import type { Latency } from "./latency.ts";
+import type { Settling } from "./warm-up.ts";
 
 /** How long a step runs before and while it is measured. */
 export interface Duration {
   readonly warmUpMs: number;
+  /** Extends the warm-up until the throughput is steady. */
+  readonly settling?: Settling;
   readonly measureMs: number;
 }
 
@@ -72,6 +75,8 @@ export interface StepResult {
   readonly heldAtEnd: number;
   /** Locks that were due and not asked for, since the connection was not done with an earlier one. */
   readonly missed: number;
+  /** True if the throughput was still rising when {@link Duration.settling} reached its limit. */
+  readonly wasRising: boolean;
 }
 
 /** What a client process is asked to do while the parent kills a server. */

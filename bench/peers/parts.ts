@@ -6,6 +6,7 @@ export const PARTS = [
   "connections",
   "pipeline",
   "failover",
+  "fresh",
   "locks",
   "groups",
   "million",

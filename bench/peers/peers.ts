@@ -8,6 +8,7 @@
 import { missingPrograms } from "../../test/support/programs.ts";
 import { findDevice } from "./device.ts";
 import { measureFailover, type FailoverContender } from "./failover.ts";
+import { measureFresh } from "./fresh.ts";
 import { measureGroupGrowth, measureLockGrowth } from "./growth.ts";
 import { measureLoads, type LoadComparison } from "./load.ts";
 import { measureMillion } from "./million.ts";
@@ -19,8 +20,10 @@ import { FULL_SCALE, SHORT_SCALE, type PeersScale } from "./scale.ts";
 import type { Cluster, ServiceId } from "./servers/contract.ts";
 import { missingSentences, Services, serviceTitle, untilQuiet } from "./services.ts";
 import { startSketch } from "../sketch/sketch.ts";
+import { idOf, titleOf } from "./step-names.ts";
 import { serviceOf, SYSTEMS, type System } from "./systems.ts";
 import { targetRows } from "./targets.ts";
+import type { Settling } from "./warm-up.ts";
 
 export interface PeersRun {
   /** Empty folder for the data of all. */
@@ -126,7 +129,14 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
       failed,
     });
     await services.stop();
-    const growthRun = { directory, rounds, growth: scale.growth, progress };
+    const fresh = await measure("fresh", () => measureFresh(directory, scale.fresh));
+    const growthRun = {
+      directory,
+      rounds,
+      growth: scale.growth,
+      settling: scale.settling.pairs,
+      progress,
+    };
     const growth = {
       locks: await measure("locks", () => measureLockGrowth(growthRun)),
       groups: await measure("groups", () => measureGroupGrowth(growthRun)),
@@ -138,6 +148,7 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
       idleShare,
       device,
       workloads,
+      fresh: fresh ?? [],
       failover,
       loads: loads ?? [],
       growth: [growth.locks, growth.groups].filter((each) => each !== null),
@@ -220,8 +231,9 @@ class Bench {
   async warmUp(): Promise<void> {
     const { warmUp } = this.#setup.scale;
     if (warmUp === null) return;
-    for (const system of this.#systems.filter(({ service }) => JIT_SERVICES.includes(service))) {
-      const [result] = await this.#run(system, { steps: [warmUp], round: 0, name: "warm-up" });
+    for (const system of this.#systems) {
+      const steps = [{ ...warmUp, settling: this.#settling(system, "pairs") }];
+      const [result] = await this.#run(system, { steps, round: 0, name: "warm-up" });
       if (result !== undefined) this.#setup.progress(`warm-up: ${describe(system, result)}`);
     }
   }
@@ -254,7 +266,17 @@ class Bench {
     );
   }
 
-  async #take(system: System, { kind, steps }: Batch, round: number): Promise<void> {
+  #settling({ service }: System, kind: keyof PeersScale["settling"]): Settling {
+    return this.#setup.scale.settling[JIT_SERVICES.includes(service) ? kind : "brief"];
+  }
+
+  async #take(system: System, batch: Batch, round: number): Promise<void> {
+    const { kind } = batch;
+    // Contention warms up within its first step, because draining the queues of a separate run takes many seconds.
+    const settling = this.#settling(system, round === 1 ? "contended" : "brief");
+    const steps = batch.steps.map((step, index) =>
+      kind === "contended" && index === 0 ? { ...step, settling } : step,
+    );
     const results = await this.#run(system, { steps, round, name: kind });
     for (const [index, result] of results.entries()) {
       const step = steps[index];
@@ -300,37 +322,9 @@ class Bench {
   }
 }
 
-function idOf(step: Step): string {
-  switch (step.kind) {
-    case "pairs":
-      return `pairs-${step.workers}`;
-    case "contended":
-      return `contended-${step.holdMs}`;
-    case "held":
-      return "held";
-  }
-}
-
-function titleOf(step: Step): string {
-  switch (step.kind) {
-    case "pairs":
-      return `${thousands(step.workers)} ${step.workers === 1 ? "worker" : "workers"}`;
-    case "contended":
-      return `${thousands(step.workers)} workers on ${step.locks} locks, each kept ${step.holdMs} ms`;
-    case "held":
-      return (
-        `${thousands(step.connections)} connections, each takes a lock every ` +
-        `${thousands(step.everyMs)} ms and keeps it ${thousands(step.holdMs)} ms`
-      );
-  }
-}
-
-function thousands(value: number): string {
-  return value.toString().replace(/\B(?=(\d{3})+$)/g, ",");
-}
-
-function describe({ id }: System, { pairs, seconds, acquire }: StepResult): string {
+function describe({ id }: System, { pairs, seconds, acquire, wasRising }: StepResult): string {
   const { p50Ms, p99Ms } = acquire;
   const rate = (pairs / seconds).toFixed(0);
-  return `${id} ${rate} pairs/s, p50 ${p50Ms.toFixed(3)} ms, p99 ${p99Ms.toFixed(3)} ms`;
+  const note = wasRising ? " (still rising after the warm-up)" : "";
+  return `${id} ${rate} pairs/s${note}, p50 ${p50Ms.toFixed(3)} ms, p99 ${p99Ms.toFixed(3)} ms`;
 }

@@ -82,6 +82,8 @@ export interface PeersReport {
   /** The file with the counts of the device that holds all data; null where not known. */
   readonly device: string | null;
   readonly workloads: readonly Workload[];
+  /** Paxlock without a warm-up. */
+  readonly fresh: readonly Workload[];
   readonly failover: readonly FailoverRow[];
   readonly loads: readonly LoadComparison[];
   readonly growth: readonly Growth[];

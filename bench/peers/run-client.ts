@@ -60,7 +60,8 @@ function clientFailed(child: ManagedProcess): Error {
 
 function limitMs(steps: readonly Step[]): number {
   return steps.reduce(
-    (sum, { warmUpMs, measureMs }) => sum + warmUpMs + measureMs,
+    (sum, { warmUpMs, settling, measureMs }) =>
+      sum + warmUpMs + measureMs + (settling ? settling.windowMs * settling.windowsMax : 0),
     LIMIT_BEYOND_STEPS_MS,
   );
 }

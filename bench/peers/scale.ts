@@ -1,12 +1,17 @@
 /** How much, and how long, a comparison of peers measures. */
 import type { ContendedStep, Duration, HeldStep, PairsStep } from "./order.ts";
+import type { Settling } from "./warm-up.ts";
 
 export interface PeersScale {
   readonly pairs: readonly PairsStep[];
   readonly contended: readonly ContendedStep[];
   readonly held: readonly HeldStep[];
-  /** Run once before the rounds on each system whose servers have a just-in-time compiler. */
+  /** Run once before the rounds on each system. */
   readonly warmUp: PairsStep | null;
+  /** `pairs` and `contended` apply when servers with a just-in-time compiler first get that workload. */
+  readonly settling: Readonly<Record<"pairs" | "contended" | "brief", Settling>>;
+  /** Each runs on a Paxlock cluster that has just started. */
+  readonly fresh: { readonly pairs: PairsStep; readonly contended: ContendedStep };
   /** Client processes that run at once; more than one is for runs that are not judged. */
   readonly clientsAtOnce: number;
   readonly failover: {
@@ -28,6 +33,7 @@ export interface PeersScale {
 }
 
 const CONTENDED: Duration = { warmUpMs: 700, measureMs: 1_500 };
+const FRESH: Duration = { warmUpMs: 0, measureMs: 10_000 };
 const HELD: Duration = { warmUpMs: 3_500, measureMs: 4_000 };
 
 export const FULL_SCALE: PeersScale = {
@@ -45,7 +51,17 @@ export const FULL_SCALE: PeersScale = {
     ...CONTENDED,
   })),
   held: [{ kind: "held", connections: 5_000, everyMs: 1_000, holdMs: 2_000, ...HELD }],
-  warmUp: { kind: "pairs", workers: 100, warmUpMs: 2_000, measureMs: 1_000 },
+  warmUp: { kind: "pairs", workers: 100, warmUpMs: 0, measureMs: 200 },
+  settling: {
+    pairs: { windowMs: 1_500, windowsMax: 8 },
+    // Contention completes few pairs per second, so its code takes longest to be compiled.
+    contended: { windowMs: 4_000, windowsMax: 5 },
+    brief: { windowMs: 300, windowsMax: 8 },
+  },
+  fresh: {
+    pairs: { kind: "pairs", workers: 100, ...FRESH },
+    contended: { kind: "contended", workers: 1_500, locks: 15, holdMs: 0, ...FRESH },
+  },
   clientsAtOnce: 1,
   failover: { trials: 5, workers: 60, warmUpMs: 1_000 },
   growth: {
@@ -58,6 +74,7 @@ export const FULL_SCALE: PeersScale = {
 };
 
 const MOMENT: Duration = { warmUpMs: 100, measureMs: 200 };
+const MOMENTS: Settling = { windowMs: 30, windowsMax: 3 };
 
 export const SHORT_SCALE: PeersScale = {
   pairs: [1, 10].map((workers) => ({ kind: "pairs", workers, ...MOMENT })),
@@ -80,6 +97,11 @@ export const SHORT_SCALE: PeersScale = {
     },
   ],
   warmUp: null,
+  settling: { pairs: MOMENTS, contended: MOMENTS, brief: MOMENTS },
+  fresh: {
+    pairs: { kind: "pairs", workers: 10, ...MOMENT },
+    contended: { kind: "contended", workers: 12, locks: 3, holdMs: 0, ...MOMENT },
+  },
   clientsAtOnce: 4,
   failover: { trials: 1, workers: 6, warmUpMs: 0 },
   growth: { workers: 10, duration: MOMENT, locks: [100, 1_000], groups: [1, 4] },

@@ -12,7 +12,7 @@ export function peersText(report: PeersReport): string {
     `All services together, idle: ${(report.idleShare * 100).toFixed(0)} % of one processor. ` +
       `The run took ${show(report.seconds, "s")}.`,
     deviceSentence(report.device),
-    ...report.workloads.map(workloadSection),
+    ...[...report.workloads, ...report.fresh].map(workloadSection),
   ];
   if (report.failover.length > 0) {
     sections.push(

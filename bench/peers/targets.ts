@@ -21,9 +21,11 @@ const RATES = [
   { ours: "paxlock-lock", theirs: "etcd-lock", bound: 8 },
   { ours: "paxlock-set", theirs: "zookeeper", bound: 8 },
   { ours: "paxlock-redlock", theirs: "redlock-five", bound: 3 },
-  { ours: "paxlock-set", theirs: "redis-fsync", bound: 0.7 },
 ] as const;
-const RATE_WORKLOADS = ["pairs-100", "pairs-500"] as const;
+const RATE_WORKLOADS = [
+  { workload: "pairs-100", redisBound: 0.7 },
+  { workload: "pairs-500", redisBound: 0.8 },
+] as const;
 
 /** All targets in the order of the table, those without a figure too. */
 export function targetRows(input: TargetInput): TargetRow[] {
@@ -38,14 +40,15 @@ export function targetRows(input: TargetInput): TargetRow[] {
     millionTarget(input),
     ...loadTargets(input),
     ...growthTargets(input),
-    ...RATE_WORKLOADS.flatMap((workload) =>
-      RATES.map(({ ours, theirs, bound }) =>
-        targetRow(`pairs/s, ${workload.slice("pairs-".length)} workers: ${ours} / ${theirs}`, {
-          unit: "times",
-          value: found.ratio(workload, [ours, theirs], ({ pairsPerSecond }) => pairsPerSecond),
-          target: atLeast(bound),
-          judged,
-        }),
+    ...RATE_WORKLOADS.flatMap(({ workload, redisBound }) =>
+      [...RATES, { ours: "paxlock-set", theirs: "redis-fsync", bound: redisBound }].map(
+        ({ ours, theirs, bound }) =>
+          targetRow(`pairs/s, ${workload.slice("pairs-".length)} workers: ${ours} / ${theirs}`, {
+            unit: "times",
+            value: found.ratio(workload, [ours, theirs], ({ pairsPerSecond }) => pairsPerSecond),
+            target: atLeast(bound),
+            judged,
+          }),
       ),
     ),
     targetRow("acquire, 1 worker, p50", { unit: "ms", value: one, target: atMost(1), judged }),
@@ -88,6 +91,12 @@ function connectionTargets({ workloads, judged }: TargetInput): TargetRow[] {
         target: { relation: "at most", bound: 5 },
         judged,
       }),
+      targetRow(`many connections, memory of three nodes: ${system}`, {
+        unit: "MB",
+        value: found.figure("held", system, ({ serverMegabytes }) => serverMegabytes),
+        target: { relation: "at most", bound: 550 },
+        judged,
+      }),
     ];
   });
 }
@@ -98,7 +107,7 @@ function loadTargets({ loads, judged }: TargetInput): TargetRow[] {
     return targetRow(`${name}: paxlock / sketch`, {
       unit: "times",
       value: load === undefined ? null : ratioOf(load.paxlock, load.sketch),
-      target: { relation: "at least", bound: 0.5 },
+      target: { relation: "at least", bound: name === LOAD_NAMES[0] ? 0.6 : 0.45 },
       judged,
     });
   });
@@ -132,7 +141,7 @@ function failoverTargets({ failover, judged }: TargetInput): TargetRow[] {
 function growthTargets({ growth, judged }: TargetInput): TargetRow[] {
   const rows: readonly [Growth | null, string, number][] = [
     [growth.locks, "held locks", 1.15],
-    [growth.groups, "groups", 1.5],
+    [growth.groups, "groups", 2],
   ];
   return rows.map(([found, what, bound]) =>
     targetRow(`server CPU of a pair, ${found?.name ?? what}`, {

@@ -4,6 +4,7 @@ import type { LockClient, LockConnection, Release } from "./clients/contract.ts"
 import { LatencyRecorder } from "./latency.ts";
 import type { ClientOrder, ContendedStep, HeldStep, PairsStep, Step, StepResult } from "./order.ts";
 import { residentBytes, usageOf, usedSince, type Usage } from "./usage.ts";
+import { untilSteady } from "./warm-up.ts";
 
 /** Connections opened at once: a crowd that comes at a moment would overflow the listen queue. */
 const CONNECTED_AT_ONCE = 100;
@@ -20,6 +21,8 @@ class Tally {
   readonly release = new LatencyRecorder();
   readonly turns: number[];
   pairs = 0;
+  /** Includes the pairs of the warm-up. */
+  allPairs = 0;
   missed = 0;
   held = 0;
   measuring = false;
@@ -36,6 +39,7 @@ class Tally {
   }
 
   released(ms: number): void {
+    this.allPairs += 1;
     if (!this.measuring) return;
     this.release.record(ms);
     this.pairs += 1;
@@ -238,7 +242,7 @@ async function unlessEnded<T>(
 
 /** Waits for the warm-up, then for the time that is measured. */
 async function measured(
-  { warmUpMs, measureMs }: Step,
+  { warmUpMs, settling, measureMs }: Step,
   {
     tally,
     servers: { serverPids: pids, device },
@@ -248,7 +252,15 @@ async function measured(
   const pause = async (ms: number): Promise<void> => {
     await sleep(ms, null, { signal });
   };
+  const rateOver = async (ms: number): Promise<number> => {
+    const [pairs, startMs] = [tally.allPairs, performance.now()];
+    await pause(ms);
+    return (tally.allPairs - pairs) / (performance.now() - startMs);
+  };
   await pause(warmUpMs);
+  const wasRising =
+    settling !== undefined &&
+    !(await untilSteady(settling.windowsMax, () => rateOver(settling.windowMs)));
   const serversBefore = usageOf(pids, device);
   const clientBefore = process.cpuUsage();
   const beganMs = performance.now();
@@ -277,6 +289,7 @@ async function measured(
     mostTurns: Math.max(...tally.turns),
     heldAtEnd: tally.held,
     missed: tally.missed,
+    wasRising,
   };
 }
 

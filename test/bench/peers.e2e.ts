@@ -134,6 +134,11 @@ suite(
           peers.failover.map(({ system }) => system),
           ["paxlock", "etcd", "zookeeper"].filter((id) => clusters.has(id)),
         );
+        assert.equal(
+          peers.fresh.map(({ id }) => id),
+          ["fresh-pairs-10", "fresh-contended-0"],
+        );
+        assert.match(text, "10 workers: the first 0.2 s of fresh nodes");
         assert.is(peers.loads.length, 2);
         assert.is(peers.growth.length, 2);
         // 200 ms of 500 renewals and 100 pairs per second.

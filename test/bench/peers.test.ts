@@ -23,6 +23,7 @@ import { missingSentences, serviceTitle, untilQuiet } from "../../bench/peers/se
 import { SYSTEMS, type System } from "../../bench/peers/systems.ts";
 import { peersText, spread, workloadTable } from "../../bench/peers/tables.ts";
 import { targetRows } from "../../bench/peers/targets.ts";
+import { untilSteady } from "../../bench/peers/warm-up.ts";
 import { keysOf } from "../../bench/peers/workloads.ts";
 import { ratioOf, summarize } from "../../bench/statistics.ts";
 import { suite } from "../support/suite.ts";
@@ -52,6 +53,7 @@ function stepResult(changes: Partial<StepResult> = {}): StepResult {
     mostTurns: 5,
     heldAtEnd: 7,
     missed: 0,
+    wasRising: false,
     ...changes,
   };
 }
@@ -63,6 +65,7 @@ function report(changes: Partial<PeersReport> = {}): PeersReport {
     idleShare: 0.1,
     device: null,
     workloads: [],
+    fresh: [],
     failover: [],
     loads: [],
     growth: [],
@@ -85,6 +88,18 @@ function service(name: string, missing: readonly string[]): Service {
 }
 
 suite("benchmark of peers", (test) => {
+  test("a warm-up ends after two windows without a gain, or at its limit", async () => {
+    const warmUp = async (...rates: number[]) => {
+      let windows = 0;
+      const isSteady = await untilSteady(6, () => Promise.resolve(rates[windows++] ?? 0));
+      return [isSteady, windows];
+    };
+    assert.equal(await warmUp(100, 101, 99), [true, 3]);
+    assert.equal(await warmUp(100, 90, 200, 204, 190), [true, 5]);
+    assert.equal(await warmUp(1, 2, 3, 4, 5, 6, 7), [false, 6]);
+    assert.equal(await warmUp(), [false, 6]);
+  });
+
   test("latencies have three digits, whatever their size", () => {
     fc.assert(
       fc.property(fc.double({ min: 0.01, max: 10_000, noNaN: true }), (ms) => {
@@ -206,7 +221,8 @@ suite("benchmark of peers", (test) => {
         ["failover, longest gap: paxlock / etcd", 0.2, false],
         ["many connections, missed in the worst round: paxlock-set", 20, false],
         ["many connections, p99: paxlock-set / redis-fsync", 5, true],
-        [`${LOAD_NAMES[0]}: paxlock / sketch`, 0.5, true],
+        ["many connections, memory of three nodes: paxlock-set", 2, true],
+        [`${LOAD_NAMES[0]}: paxlock / sketch`, 0.5, false],
       ],
     );
   });

@@ -1,0 +1,27 @@
+/** Keeps a service under load until its throughput stops rising, so that measurements run on compiled code. */
+
+export interface Settling {
+  /** Throughput is compared between windows of this length. */
+  readonly windowMs: number;
+  readonly windowsMax: number;
+}
+
+/** A smaller gain counts as noise. */
+const GAIN_MIN = 1.05;
+
+/**
+ * Calls `measureRate` until two rates in a row are no better than the best before them. Returns false if that has not
+ * happened after `windowsMax` calls.
+ */
+export async function untilSteady(
+  windowsMax: number,
+  measureRate: () => Promise<number>,
+): Promise<boolean> {
+  const rates: number[] = [];
+  while (rates.length < windowsMax) {
+    rates.push(await measureRate());
+    const earlier = Math.max(0, ...rates.slice(0, -2));
+    if (Math.max(...rates.slice(-2)) < earlier * GAIN_MIN) return true;
+  }
+  return false;
+}
