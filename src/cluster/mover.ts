@@ -6,7 +6,9 @@
  *
  * A group sends packets back to back for a short burst, and then pauses. Client requests run between the steps of every
  * packet, but a tie needs a packet of its own and can only start during a pause. While ties are frequent, the group
- * therefore pauses after each packet.
+ * therefore pauses after each packet, and without ties the bursts grow.
+ *
+ * Within a burst, the next `leave` is written right behind `forget`, so a packet takes two commits instead of three.
  */
 import { HASH_SLOTS } from "../base/hash-slot.ts";
 import type { GroupId } from "../base/ids.ts";
@@ -40,6 +42,10 @@ const BACKOFF_MS = 2_000;
  */
 const BURST_MS = 200;
 
+/** A burst may also last for this part of the time that the move has run without a tie, up to {@link BURST_MS_MAX}. */
+const BURST_PART = 0.25;
+const BURST_MS_MAX = 1_000;
+
 /** After a multi-key command has needed a slot moved, the group pauses between all batches for this long. */
 const RECENT_TIE_MS = 1_000;
 
@@ -57,6 +63,8 @@ export class Mover {
   readonly #pausedUntilTick = new Map<GroupId, number>();
   readonly #bursts = new Map<GroupId, Burst>();
   readonly #lastTieTick = new Map<GroupId, number>();
+  /** For each group that has slots to send, the tick of its first packet. */
+  readonly #sendingSinceTick = new Map<GroupId, number>();
   /** For each group, the slots that did not fit in a packet. They are skipped until the group's next backoff. */
   readonly #tooLarge = new Map<GroupId, KeySlots>();
   readonly #pendingFences = new Set<GroupId>();
@@ -120,11 +128,14 @@ export class Mover {
           resolve: (reply) => {
             const hasEnded = typeof reply === "number";
             this.#nextDeliveryTick.set(from, hasEnded ? 0 : this.#context.tick + 1);
+            if (!hasEnded || this.#context.isStopping) return;
+            this.deliver(group);
             // Except during its pauses, a requested move has priority over the automatic moves for multi-key
             // commands, which could otherwise starve it.
-            if (hasEnded && !this.#context.isStopping) this.#sendNext(group);
+            this.#sendNext(group);
           },
         });
+        if (decision === TAKEN && !this.#context.isStopping) this.#sendNext(group, number);
       },
     });
   }
@@ -157,19 +168,27 @@ export class Mover {
     });
   }
 
-  #sendNext({ id: from, summary, leads }: HostedGroup): void {
+  /** For `follows`, see {@link SlotTransfer.follows}. */
+  #sendNext({ id: from, summary, leads }: HostedGroup, follows?: number): void {
     const { tick } = this.#context;
-    if (!leads || !this.#isIndexed || summary.ownership.outgoing !== null) return;
-    this.#endBurstIfDue(from);
+    if (!leads || !this.#isIndexed || summary.ownership.outgoing?.number !== follows) return;
+    const burst = this.#bursts.get(from);
+    if (burst !== undefined && this.#isOver(from, burst)) {
+      // Ties need the whole pause, so it starts only when no packet is left.
+      if (follows === undefined) this.#pauseAfter(from, burst);
+      return;
+    }
     if ((this.#pausedUntilTick.get(from) ?? 0) > tick) return;
     const transfer = this.#nextTransfer(from);
     if (transfer === null) {
       this.#bursts.delete(from);
+      this.#sendingSinceTick.delete(from);
       if (this.#tooLarge.has(from)) this.#backOff(from);
       return;
     }
-    const startTick = this.#bursts.get(from)?.startTick ?? tick;
-    this.#departures.ask(transfer, ({ number, tooLarge }) => {
+    const startTick = burst?.startTick ?? tick;
+    if (!this.#sendingSinceTick.has(from)) this.#sendingSinceTick.set(from, tick);
+    this.#departures.ask({ ...transfer, follows }, ({ number, tooLarge }) => {
       if (number !== 0) this.#bursts.set(from, { startTick, packetTick: tick });
       if (tooLarge.size === 0) return;
       this.#tooLarge.set(from, tooLarge.union(this.#tooLarge.get(from) ?? KeySlots.NONE));
@@ -180,15 +199,28 @@ export class Mover {
     });
   }
 
-  #endBurstIfDue(from: GroupId): void {
-    const burst = this.#bursts.get(from);
-    if (burst === undefined) return;
+  #ticksSinceTie(from: GroupId): number {
+    return this.#context.tick - (this.#lastTieTick.get(from) ?? -Infinity);
+  }
+
+  #hasTies(from: GroupId): boolean {
+    return this.#ticksSinceTie(from) < this.#ticks(RECENT_TIE_MS);
+  }
+
+  #isOver(from: GroupId, burst: Burst): boolean {
+    if (this.#hasTies(from)) return true;
     const { tick } = this.#context;
-    const hasTies = tick - (this.#lastTieTick.get(from) ?? -Infinity) < this.#ticks(RECENT_TIE_MS);
-    if (!hasTies && tick - burst.startTick < this.#ticks(BURST_MS)) return;
+    const sendingTicks = tick - (this.#sendingSinceTick.get(from) ?? tick);
+    const quietTicks = Math.min(sendingTicks, this.#ticksSinceTie(from));
+    const grownTicks = Math.min(quietTicks * BURST_PART, this.#ticks(BURST_MS_MAX));
+    return tick - burst.startTick >= Math.max(this.#ticks(BURST_MS), grownTicks);
+  }
+
+  #pauseAfter(from: GroupId, burst: Burst): void {
+    const { tick } = this.#context;
     this.#bursts.delete(from);
     // Two ticks guarantee one whole tick of pause. On an overloaded node, the pause is as long as the last packet took.
-    const pauseTicks = Math.max(hasTies ? 1 : 2, tick - burst.packetTick);
+    const pauseTicks = Math.max(this.#hasTies(from) ? 1 : 2, tick - burst.packetTick);
     const untilTick = tick + Math.min(pauseTicks, this.#ticks(BACKOFF_MS));
     this.#pausedUntilTick.set(from, Math.max(untilTick, this.#pausedUntilTick.get(from) ?? 0));
   }

@@ -22,6 +22,8 @@ export interface SlotTransfer {
   readonly tiedFor?: number | undefined;
   /** If a multi-key command needs the transfer: the command's other slots, which are already in the target group. */
   readonly partners?: KeySlots;
+  /** The number of the source's outgoing packet, if the caller has already written the `forget` step for it. */
+  readonly follows?: number | undefined;
 }
 
 export class Departures {
@@ -40,12 +42,12 @@ export class Departures {
    * must retry on the next tick or route change.
    */
   ask(transfer: SlotTransfer, done: (departure: Departure) => void): void {
-    const { from, to } = transfer;
+    const { from, to, follows } = transfer;
     const source = findGroup(this.#context.groups, from);
     const target = findGroup(this.#context.groups, to);
     // Slots are unavailable in transit, so they must not leave for a group without a leader.
     if (source === undefined || target === undefined || target.summary.leader === 0) return;
-    if (target.summary.leaderless || source.summary.ownership.outgoing !== null) return;
+    if (target.summary.leaderless || source.summary.ownership.outgoing?.number !== follows) return;
     // A move changes groups that have finished their part of a restore, which could then not be cancelled.
     if (this.#context.group(0).hosted?.restoreStage === "loading") return;
     if (this.hasOlderLeaver(to)) return;

@@ -309,6 +309,21 @@ suite("router/moves", (test) => {
     assert.ok(leader.core.tick - tick <= 3, `${leader.core.tick - tick} ticks`);
   });
 
+  test("the next packet leaves in the log entry that forgets the previous one", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    fill(world, 6);
+    changeMap(world, { kind: "groups", count: 2, spread: null });
+    move(world, KeySlots.ALL, 1);
+    const { machine } = world.leader(1).group(1);
+    const before = machine.appliedIndex;
+
+    move(world, KeySlots.ALL, 0);
+
+    const { sent } = machine.inspect.ownership.facts;
+    assert.ok(sent >= 6);
+    assert.is(machine.appliedIndex - before, sent + 1);
+  });
+
   test("a ticket of a group that a node does not know is looked for, and not found", () => {
     const world = ClusterWorld.ready();
     const client = new LockClient(world.node(1));

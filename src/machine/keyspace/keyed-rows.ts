@@ -11,6 +11,12 @@ import { RowList } from "./row-list.ts";
 /** The number of hash slots per index bucket. With a million rows, a bucket holds about a thousand. */
 export const BUCKET_SLOTS = 16;
 
+/**
+ * A removal shifts the rest of a chunk, and V8's write barrier reads the heap page of each shifted row. The rows of a
+ * bucket are on different pages, so each of them is a cache miss.
+ */
+const BUCKET_CHUNK = 16;
+
 export class KeyedRows<
   T extends { readonly row: number; readonly key: string },
 > extends RowList<T> {
@@ -62,6 +68,8 @@ export class KeyedRows<
   }
 
   #bucketFor({ key }: T): RowList<T> {
-    return (this.#buckets[Math.floor(hashSlot(key) / BUCKET_SLOTS)] ??= new RowList<T>());
+    return (this.#buckets[Math.floor(hashSlot(key) / BUCKET_SLOTS)] ??= new RowList<T>(
+      BUCKET_CHUNK,
+    ));
   }
 }

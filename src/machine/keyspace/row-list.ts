@@ -2,7 +2,7 @@
  * A list of items ordered by row ID, which supports resumable iteration.
  *
  *     firsts:   1          130         412            lower bounds of the chunks, ascending
- *     chunks:  [1 2 5 …]  [130 131 …] [412 413 …]     up to CHUNK items each, ascending
+ *     chunks:  [1 2 5 …]  [130 131 …] [412 413 …]     of limited length, ascending
  *
  * A cursor is a row ID. Resuming after it takes two binary searches, even if items were deleted in between,
  * so SCAN needs no server-side state. New items have the highest ID and are appended. A `Map` could neither
@@ -20,7 +20,12 @@ interface Row {
 export class RowList<T extends Row> {
   readonly #firsts: number[] = [];
   readonly #chunks: T[][] = [];
+  readonly #chunkMax: number;
   #size = 0;
+
+  constructor(chunkMax = CHUNK) {
+    this.#chunkMax = chunkMax;
+  }
 
   get size(): number {
     return this.#size;
@@ -34,7 +39,7 @@ export class RowList<T extends Row> {
   /** Adds an item with a row id above all others. */
   append(item: T): void {
     const last = this.#chunks[this.#chunks.length - 1];
-    if (last !== undefined && last.length < CHUNK) {
+    if (last !== undefined && last.length < this.#chunkMax) {
       if (last.length === 0) this.#firsts[this.#firsts.length - 1] = item.row;
       else assert((last[last.length - 1] as T).row < item.row, "row ids ascend");
       last.push(item);
@@ -42,7 +47,10 @@ export class RowList<T extends Row> {
       // old-generation array incurs write barrier work for each item.
       if (item.row % CHUNK === 0) this.#chunks[this.#chunks.length - 1] = last.slice();
     } else {
-      assert(last === undefined || (last[CHUNK - 1] as T).row < item.row, "row ids ascend");
+      assert(
+        last === undefined || (last[this.#chunkMax - 1] as T).row < item.row,
+        "row ids ascend",
+      );
       this.#chunks.push([item]);
       this.#firsts.push(item.row);
     }
@@ -63,8 +71,8 @@ export class RowList<T extends Row> {
     assert(chunk[index]?.row !== item.row, "a row id is in the list once");
     chunk.splice(index, 0, item);
     this.#size += 1;
-    if (chunk.length <= CHUNK) return;
-    const upper = chunk.splice(CHUNK >> 1);
+    if (chunk.length <= this.#chunkMax) return;
+    const upper = chunk.splice(this.#chunkMax >> 1);
     this.#chunks.splice(at + 1, 0, upper);
     this.#firsts.splice(at + 1, 0, (upper[0] as T).row);
   }
@@ -82,7 +90,7 @@ export class RowList<T extends Row> {
     chunk.pop();
     this.#size -= 1;
     // The last chunk is kept even if it is empty, because new items are appended to it.
-    if (chunk.length < CHUNK / 4 && at < this.#chunks.length - 1) this.#join(at, chunk);
+    if (chunk.length < this.#chunkMax / 4 && at < this.#chunks.length - 1) this.#join(at, chunk);
   }
 
   /** Calls `visit` with the items after row id `row`, in order, until it returns false. */
@@ -130,7 +138,7 @@ export class RowList<T extends Row> {
       return;
     }
     const next = this.#chunks[at + 1] as T[];
-    if (chunk.length + next.length > CHUNK / 2) return;
+    if (chunk.length + next.length > this.#chunkMax / 2) return;
     for (const item of next) chunk.push(item);
     this.#chunks.splice(at + 1, 1);
     this.#firsts.splice(at + 1, 1);

@@ -112,7 +112,7 @@ class PacketBuilder {
     readonly records: readonly MovedRecord[];
     readonly sessions: ReadonlySet<Session>;
   } {
-    const records = new Set<MovedRecord>([...items, ...tickets, ...sequences, ...elementWaiters]);
+    const records = new Set<MovedRecord>([...tickets, ...sequences, ...elementWaiters]);
     const sessions = new Set<Session>();
     const belongsTo = (session: Session | null): void => {
       if (session !== null && !this.#sessions.has(session)) sessions.add(session);
@@ -131,7 +131,7 @@ class PacketBuilder {
     }
     for (const session of sessions)
       for (const one of [session, ...session.others]) records.add(one);
-    return { records: [...records].sort((a, b) => a.row - b.row), sessions };
+    return { records: [...items, ...records].sort((a, b) => a.row - b.row), sessions };
   }
 
   /** Converts ticket numbers to ids, so that clients can keep using their tickets. */
