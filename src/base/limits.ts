@@ -250,7 +250,7 @@ export const FORWARDED_BYTES_MAX = 128 * 1024 * 1024;
 export const FORWARDED_NODE_OPERATIONS_MAX = 131_072;
 
 /**
- * Size of the applied entries that a node keeps in memory and on disk, across all groups, for peers that were briefly
+ * Size of the applied entries that a node keeps in memory, across all groups, for peers that were briefly
  * away. A peer that missed more receives a snapshot.
  */
 export const CATCH_UP_BYTES_MAX = 32 * 1024 * 1024;

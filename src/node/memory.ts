@@ -36,30 +36,14 @@ function flagValue(name: string): number {
   return Number([...flags.matchAll(new RegExp(`-${name}[= ]"?([\\d.]+)`, "g"))].at(-1)?.[1] ?? 0);
 }
 
+const AMPLE_MEMORY_BYTES = 1024 * MB;
+
 export function tuneGarbageCollector(): void {
   // After a burst of requests, V8 concludes that request objects live long, and from then on allocates them in the old
   // generation. At 14,000 requests per second, that makes 6 MB per second that only a full collection can free.
   setFlagsFromString("--no-allocation-site-pretenuring");
-  slackenHeap();
-}
-
-/** With ample memory, a heap below this size may grow to four times the live data, and a larger one to twice. */
-const SMALL_HEAP_BYTES = 96 * 1024 * 1024;
-const AMPLE_MEMORY_BYTES = 1024 * 1024 * 1024;
-const HEAP_LOOK_MS = 1_000;
-
-/**
- * Lets the heap grow to a fixed multiple of the live data between two full collections. V8's own rule allows as
- * little as 10 % growth and aims to spend 3 % of the time collecting, which is enough to determine the p99 latency.
- */
-function slackenHeap(): void {
-  if (memoryLimits().memoryBytes < AMPLE_MEMORY_BYTES) return;
-  let wasSmall: boolean | null = null;
-  const look = (): void => {
-    const isSmall = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES;
-    if (isSmall !== wasSmall) setFlagsFromString(`--heap-growing-percent=${isSmall ? 300 : 100}`);
-    wasSmall = isSmall;
-  };
-  look();
-  setInterval(look, HEAP_LOOK_MS).unref();
+  // Let the heap double between two full collections. V8's own rule allows as little as 10 % growth and aims to spend
+  // 3 % of the time collecting, which is enough to determine the p99 latency.
+  if (memoryLimits().memoryBytes >= AMPLE_MEMORY_BYTES)
+    setFlagsFromString("--heap-growing-percent=100");
 }

@@ -17,6 +17,11 @@ export class CatchUpWindow {
     this.#cut = cut;
   }
 
+  /** The log index of the truncation point. */
+  get cut(): LogIndex {
+    return this.#cut;
+  }
+
   /** Records the size of the next applied entry. */
   applied(bytes: number): void {
     this.#bytes.push(bytes);

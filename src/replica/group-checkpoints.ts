@@ -13,13 +13,21 @@ import { CatchUpWindow } from "./catch-up-window.ts";
 import type { GroupState } from "./group-state.ts";
 import type { ReplicaOptions } from "./options.ts";
 
+/**
+ * The part of the catch-up window's bytes that stays on disk. Peers catch up only from the Paxos log, which a restart
+ * does not refill, and the storage keeps a second copy in memory of all that it retains.
+ */
+const STORED_PART = 1 / 8;
+
 export class GroupCheckpoints {
   /** The log index of the last checkpoint that is known to be on disk. */
   durableIndex: LogIndex;
   readonly #group: GroupState;
   readonly #logBytesMax: number;
   readonly #keptEntries: number;
+  /** The applied entries that stay in the Paxos log, and the newer ones among them that also stay on disk. */
   readonly #window: CatchUpWindow;
+  readonly #storedWindow: CatchUpWindow;
   /** The log index of the last checkpoint, which may still be on its way to the disk. */
   #takenIndex: LogIndex;
   /** The group time of that checkpoint. */
@@ -36,6 +44,7 @@ export class GroupCheckpoints {
     this.#takenIndex = this.durableIndex;
     this.#takenMs = group.machine.nowMs;
     this.#window = new CatchUpWindow(this.durableIndex);
+    this.#storedWindow = new CatchUpWindow(this.durableIndex);
   }
 
   /** True if entries were applied since the last checkpoint. */
@@ -61,6 +70,7 @@ export class GroupCheckpoints {
 
   entryApplied(bytes: number): void {
     this.#window.applied(bytes);
+    this.#storedWindow.applied(bytes);
     this.#logBytes += bytes;
   }
 
@@ -76,12 +86,14 @@ export class GroupCheckpoints {
     const keep = alone
       ? { operations: 0, bytes: 0 }
       : { operations: this.#keptEntries, bytes: keepBytes };
+    this.#window.advance(keep);
+    const stored = { operations: keep.operations, bytes: keep.bytes * STORED_PART };
     return {
       group: id,
       appliedIndex: this.#takenIndex,
       meta: encodeGroupMeta({ machine: checkpoint.meta, members }),
       rows,
-      cutThrough: this.#window.advance(keep),
+      cutThrough: this.#storedWindow.advance(stored),
     };
   }
 
@@ -90,7 +102,8 @@ export class GroupCheckpoints {
     const { paxos } = this.#group;
     // A snapshot that was installed in the meantime may be further ahead.
     this.durableIndex = Math.max(this.durableIndex, appliedIndex);
-    if (cutThrough > paxos.cutIndex) paxos.compact(cutThrough);
+    const cut = Math.min(cutThrough, this.#window.cut);
+    if (cut > paxos.cutIndex) paxos.compact(cut);
   }
 
   snapshotInstalled(index: LogIndex): void {
@@ -98,5 +111,6 @@ export class GroupCheckpoints {
     this.durableIndex = index;
     this.#logBytes = 0;
     this.#window.restart(index);
+    this.#storedWindow.restart(index);
   }
 }

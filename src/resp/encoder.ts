@@ -271,7 +271,7 @@ export class ReplyWriter {
     if (wanted <= this.#block.length) return;
     const size = Math.max(wanted, this.#block.length * 2, this.#firstBlockBytes);
     const larger = Buffer.allocUnsafe(size) as LatinBuffer;
-    this.#block.copy(larger, 0, 0, this.#length);
+    if (this.#length > 0) this.#block.copy(larger, 0, 0, this.#length);
     this.#block = larger;
   }
 }

@@ -22,6 +22,9 @@ import {
 /** The initial buffer size. Under load, a commit has tens of kilobytes. */
 const BUFFER_BYTES = 256 * 1024;
 
+/** The threads keep their data in buffers, so V8's default of 48 MB or more would hold only garbage. */
+const THREAD_LIMITS = { maxYoungGenerationSizeMb: 3 };
+
 /** How long an exiting process waits for a write before it kills itself. */
 const EXIT_WAIT_MS = 10_000;
 
@@ -99,7 +102,11 @@ export class WorkThread {
     const { port1, port2 } = new MessageChannel();
     const { directory } = this.#options;
     const data: ThreadData = { directory, control: this.#control, buffers: port2 };
-    const worker = newWorker(this.#name, { workerData: data, transferList: [port2] });
+    const worker = newWorker(this.#name, {
+      workerData: data,
+      transferList: [port2],
+      resourceLimits: THREAD_LIMITS,
+    });
     port1.unref();
     worker.on("message", (message: ThreadMessage) => {
       if (typeof message === "number") this.writeUs += message;

@@ -507,7 +507,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the log is cut beyond what the checkpoint holds",
     file: "replica/group-checkpoints.ts",
-    find: "cutThrough: this.#window.advance(keep),",
+    find: "cutThrough: this.#storedWindow.advance(stored),",
     replace: "cutThrough: this.#group.paxos.nextIndex - 1,",
     known: "mutant-2",
   },
