@@ -1,0 +1,282 @@
+/** The options that the help lists under "Cluster". */
+import { CLUSTER_NODES_MAX, DEFAULT_NODE_CAPACITY } from "../../base/limits.ts";
+import { FEATURE_LEVEL } from "../../machine/feature-level.ts";
+import { PEER_ADDRESS } from "../network-values.ts";
+import { MB, GB, MILLISECONDS, SIZE, YES_OR_NO, FILE } from "./common.ts";
+import type { Option } from "./kinds.ts";
+
+/** The default cluster name of nodes with peers. */
+export const DEFAULT_CLUSTER_ID = "paxlock";
+
+export const CLUSTER_OPTIONS = [
+  {
+    name: "peers",
+    section: "Cluster",
+    kind: "peers",
+    placeholder: "nodes",
+    default: [],
+    countMax: CLUSTER_NODES_MAX,
+    meaning:
+      "Peer addresses of all initial members, including this node: 1=host:port,2=host:port,3=host:port. Host names are resolved on every connection attempt. Change members later with paxlock member. To move a node, restart it with a new address in its own entry.",
+    zero: "empty: a single node",
+    danger:
+      "At their first start, all initial members need the same list. Use an odd number of nodes. Without peer-tls-cert, anyone who can reach the peer ports can change every lock.",
+  },
+  {
+    name: "join",
+    section: "Cluster",
+    ...YES_OR_NO,
+    default: false,
+    meaning:
+      "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. In --peers, list the running nodes and this node.",
+    danger:
+      "A node that has lost its data must join under a new ID, because it has forgotten its Paxos votes.",
+  },
+  {
+    name: "auto-join",
+    section: "Cluster",
+    kind: "secret",
+    placeholder: "addresses",
+    default: "",
+    bytesMax: 4_096,
+    meaning:
+      "Client addresses or redis:// URLs of the cluster, separated by commas. Replaces --node-id and --join. An empty node that may not bootstrap, or that --peers does not list, obtains a new ID there. A starting node that is not a member adds itself, and removes a lost member that has its --peer-address. The node logs in with its own password, or with the login in a URL.",
+    zero: "empty: an operator adds and removes nodes",
+    danger:
+      "A removed node joins again under a new ID if it is started with an empty data directory.",
+  },
+  {
+    name: "peer-address",
+    section: "Cluster",
+    kind: "syntax",
+    syntax: PEER_ADDRESS,
+    placeholder: "address",
+    default: "",
+    meaning: "Address at which other nodes reach this node. Required with --auto-join.",
+    zero: "empty: this node's address in --peers",
+    danger: "Each node needs its own address. For an initial member, write it as in --peers.",
+  },
+  {
+    name: "replicas",
+    section: "Cluster",
+    kind: "integer",
+    placeholder: "count",
+    default: 0,
+    min: 0,
+    max: 5,
+    meaning:
+      "Number of nodes that host each Paxos group: 3 or 5. Turns on placement once all nodes have the same value. Only PAXOS.REPLICAS can change the count later.",
+    zero: "does not turn on placement",
+    danger:
+      "Placement cannot be turned off. With 3 replicas, two failed nodes can stop a group, however large the cluster is.",
+  },
+  {
+    name: "zone",
+    section: "Cluster",
+    kind: "text",
+    placeholder: "name",
+    default: "",
+    lengthMax: 64,
+    meaning:
+      "The node's failure domain, such as a rack. Placement spreads each group's replicas across zones, and PAXOS.PREFER can choose the zone of the leaders.",
+    zero: "empty: the node shares a zone with no other node",
+    danger: "Use at least three zones.",
+  },
+  {
+    name: "hold-feature-level",
+    section: "Cluster",
+    kind: "integer",
+    placeholder: "level",
+    default: 0,
+    min: 0,
+    max: FEATURE_LEVEL - 1,
+    meaning:
+      "Keeps the cluster at this feature level until PAXOS.UPGRADE CONFIRM, so that an upgrade can be rolled back. Use the level that paxlock status shows before the upgrade. An existing cluster keeps its level even if this one is higher.",
+    zero: "the level rises as soon as all nodes are upgraded",
+    danger: "Features of higher levels are unavailable until you confirm.",
+  },
+  {
+    name: "bootstrap",
+    section: "Cluster",
+    kind: "choice",
+    placeholder: "yes|no|restore",
+    default: "yes",
+    choices: ["yes", "no", "restore"],
+    synonyms: { true: "yes", false: "no" },
+    meaning:
+      "Whether a node with an empty data directory may start a new cluster. If set to no, an empty node exits unless it is joining a cluster (--join yes). The value restore starts a new cluster that serves no keys until paxlock restore has completed. In production, set bootstrap to no once every initial member has connected.",
+    danger:
+      "If set to yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
+  },
+  {
+    name: "bootstrap-wait",
+    section: "Cluster",
+    ...MILLISECONDS,
+    // Peers redial within 1 s, or within 3 s while their packets are dropped (transport/timing.ts).
+    default: 3_500,
+    min: 0,
+    max: 600_000,
+    meaning:
+      "Before starting a new cluster, an empty node waits this long in case an existing cluster contacts it. If every peer confirms that this node is new, the node waits only a third as long. So does the only voter of a cluster when it restarts.",
+    zero: "skip the wait, but still ask the nodes in --peers whether a cluster exists",
+    danger:
+      "If the wait is too short, a node that lost its data may start a second cluster before its peers reach it. Allow for DNS caching.",
+  },
+  {
+    name: "peer-bind",
+    section: "Cluster",
+    kind: "listen-address",
+    placeholder: "address",
+    default: "",
+    meaning: "Address to listen on for peers, as host:port or *:port.",
+    zero: "empty: this node's address in --peers",
+    danger:
+      "Set this option behind NAT or Docker port mapping, or if the node's host name resolves to a loopback address.",
+  },
+  {
+    name: "peer-tls-cert",
+    section: "Cluster",
+    ...FILE,
+    meaning:
+      "PEM or DER file with the certificate chain for mutual TLS between nodes. The certificate must name this node's host as written in --peers. The certificate's extended key usage must include serverAuth and clientAuth. If you replace the file, new connections use it without a restart.",
+    zero: "empty: no TLS between nodes",
+    danger:
+      "Enable peer TLS on all nodes at the same time. Nodes cannot reconnect to each other once the certificate expires.",
+  },
+  {
+    name: "peer-tls-key",
+    section: "Cluster",
+    ...FILE,
+    meaning: "PEM or DER file with the unencrypted private key of peer-tls-cert.",
+    zero: "empty: no TLS between nodes",
+    danger: "Anyone who can read the key file can impersonate this node.",
+  },
+  {
+    name: "peer-tls-ca",
+    section: "Cluster",
+    ...FILE,
+    meaning: "PEM or DER file with the CA certificates that verify peers.",
+    zero: "empty: no TLS between nodes",
+    danger: "Any certificate from these CAs is accepted as a node, so use a dedicated CA.",
+  },
+  {
+    name: "request-timeout",
+    section: "Cluster",
+    ...MILLISECONDS,
+    default: 5_000,
+    min: 100,
+    max: 600_000,
+    meaning:
+      "How long a command waits for a leader's reply before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
+    danger:
+      "Keep this timeout above the failover time (about three times election-timeout) and below client timeouts.",
+  },
+  {
+    name: "session-grace",
+    section: "Cluster",
+    ...MILLISECONDS,
+    default: 1_000,
+    min: 0,
+    max: 600_000,
+    meaning:
+      "How long a client's session survives after its connection closes. A client that sends LOCK.SESSION RESUME to any node within the grace period keeps its queue positions and BIND locks.",
+    zero: "the session ends with the connection",
+    danger:
+      "Allow enough time for a client to reconnect. Locks that a crashed client acquired with BIND stay held for the grace period.",
+  },
+  {
+    name: "session-timeout",
+    section: "Cluster",
+    ...MILLISECONDS,
+    default: 5_000,
+    min: 500,
+    max: 600_000,
+    meaning:
+      "How long a node may be unreachable before its clients lose their sessions, BIND locks and queue positions.",
+    danger:
+      "Use the same value on all nodes. Choose a timeout longer than a failover or process pause. A longer timeout delays the release of BIND locks after a node dies.",
+  },
+  {
+    name: "balance-interval",
+    section: "Cluster",
+    ...MILLISECONDS,
+    default: 10_000,
+    min: 200,
+    max: 600_000,
+    meaning:
+      "The balancer's measurement period. Load is averaged over 3 periods, and a moved slot stays in place for 60 periods.",
+    danger:
+      "Use the same value on all nodes. With a short interval, brief bursts of load cause moves.",
+  },
+  {
+    name: "replace-after",
+    section: "Cluster",
+    ...MILLISECONDS,
+    default: 600_000,
+    min: 1_000,
+    max: 86_400_000,
+    meaning:
+      "How long a node may be unreachable, or unable to write to its disk, before the balancer moves its replicas to other nodes.",
+    danger: "Use the same value on all nodes. Allow enough time for a restart.",
+  },
+  {
+    name: "node-capacity",
+    section: "Cluster",
+    kind: "integer",
+    placeholder: "requests",
+    default: DEFAULT_NODE_CAPACITY,
+    min: 1,
+    max: 10_000_000,
+    meaning:
+      "Requests per second that one node can serve, used to compute paxlock_desired_nodes. Below 5% of this rate, the balancer spreads stored data instead of requests.",
+    danger: "Use the same value on all nodes. It does not limit requests.",
+  },
+  {
+    name: "heartbeat-interval",
+    section: "Cluster",
+    ...MILLISECONDS,
+    default: 100,
+    min: 10,
+    max: 10_000,
+    meaning:
+      "How often a leader sends heartbeats. Choose an interval of a few network round trips.",
+    danger:
+      "The interval must be at most a third of election-timeout and of leader-lease, so that two heartbeats may be lost. An interval above 200ms must be the same on all nodes, unless leader-lease is set. Shorter intervals use more CPU, especially with many Paxos groups.",
+  },
+  {
+    name: "election-timeout",
+    section: "Cluster",
+    ...MILLISECONDS,
+    default: 600,
+    min: 50,
+    max: 60_000,
+    meaning:
+      "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds of this timeout, so that nodes rarely start elections at the same time.",
+    danger:
+      "This timeout must not be shorter than --leader-lease. Low values cause needless elections under load, and high values slow failover.",
+  },
+  {
+    name: "leader-lease",
+    section: "Cluster",
+    ...MILLISECONDS,
+    default: 0,
+    min: 0,
+    max: 60_000,
+    zero: "no lease",
+    meaning:
+      "Without a lease, the leader confirms reads with a majority, which takes one round trip. With a lease, followers promise after each heartbeat not to elect another leader for this long, and the leader answers reads without contacting them.",
+    danger:
+      "A failover waits until the lease has expired, and reads depend on the nodes' clock rates. A rolling restart can change between 0 and 600ms. Nodes reject each other if their values differ in any other way, so stop all nodes for such a change.",
+  },
+  {
+    name: "peer-queue-bytes",
+    section: "Cluster",
+    ...SIZE,
+    default: 64 * MB,
+    min: MB,
+    max: 4 * GB,
+    meaning:
+      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. A message larger than this limit is still sent if the queue is empty.",
+    danger: "A larger queue uses more memory when a peer stalls.",
+  },
+] as const satisfies readonly Option[];

@@ -1,0 +1,62 @@
+/** The options that the help lists under "Data". */
+import { GROUPS_MAX, NODE_ID_MAX, CLUSTER_ID_LENGTH_MAX } from "../../base/limits.ts";
+import { DEFAULT_CLUSTER_ID } from "./cluster.ts";
+import { YES_OR_NO } from "./common.ts";
+import type { Option } from "./kinds.ts";
+
+export const DATA_OPTIONS = [
+  {
+    name: "dir",
+    section: "Data",
+    kind: "path",
+    placeholder: "directory",
+    default: "./paxlock-data",
+    meaning: "Directory for this node's log and state, created if missing.",
+    danger: "Use a local disk, because network file systems may not honour fsync.",
+  },
+  {
+    name: "groups",
+    section: "Data",
+    kind: "integer",
+    placeholder: "count",
+    default: 1,
+    min: 1,
+    max: GROUPS_MAX,
+    meaning:
+      "Number of Paxos groups in a new cluster. Add or remove groups later with PAXOS.GROUPS. A joining node must set --groups to the cluster's original group count. When restarting a node, omit --groups or leave it unchanged.",
+    danger: "More groups increase CPU time per lock operation.",
+  },
+  {
+    name: "ties",
+    section: "Data",
+    ...YES_OR_NO,
+    default: true,
+    meaning:
+      "Allows commands, scripts and transactions whose keys are in several Paxos groups. If a command's keys span groups, Paxlock first moves their hash slots into the lowest-numbered of those groups. If set to no, commands that span groups fail with CROSSSLOT.",
+    danger: "Multi-key commands on unrelated keys can eventually gather all hash slots in group 0.",
+  },
+  {
+    name: "node-id",
+    section: "Data",
+    kind: "integer",
+    placeholder: "number",
+    default: 1,
+    min: 1,
+    max: NODE_ID_MAX,
+    meaning:
+      "ID of this node, required if --peers is set without --auto-join. The ID is stored in the data directory and cannot change.",
+    danger: "Two nodes with the same ID break all guarantees.",
+  },
+  {
+    name: "cluster-id",
+    section: "Data",
+    kind: "text",
+    placeholder: "name",
+    default: "",
+    lengthMax: CLUSTER_ID_LENGTH_MAX,
+    meaning:
+      "Cluster name, stored in the data directory. A node rejects data directories and peers with a different cluster name. A split gives the leaving nodes a new name, and they accept both names here.",
+    zero: `empty: "${DEFAULT_CLUSTER_ID}" for a node with --peers. A standalone node generates a name at its first start`,
+    danger: "Give clusters on the same network different names.",
+  },
+] as const satisfies readonly Option[];

@@ -1,0 +1,96 @@
+/** The options that the help lists under "History". */
+import { HISTORY_PATTERN_BYTES_MAX } from "../../base/limits.ts";
+import { KB, MB, GB, SECONDS_MAX, keyPatterns, SECONDS, SIZE, YES_OR_NO } from "./common.ts";
+import type { Option } from "./kinds.ts";
+
+export const HISTORY_OPTIONS = [
+  {
+    name: "history",
+    section: "History",
+    kind: "sinks",
+    placeholder: "url",
+    default: [],
+    meaning:
+      "Records lock events and administrative actions in PostgreSQL, in MongoDB, or as JSON lines in a file or on standard output. With paxlock local, embedded needs no database server. Repeat the option for several sinks. A sink is in use for as long as any node of the cluster names it.",
+    zero: "empty: no history",
+    danger:
+      "Use the same value on all nodes. Other users of the machine can read a command line, so put a URL with a password in the environment or the configuration file.",
+  },
+  {
+    name: "history-read-url",
+    section: "History",
+    kind: "sinks",
+    onlyPostgres: true,
+    placeholder: "url",
+    default: [],
+    meaning: "PostgreSQL database that answers history queries, such as a read replica.",
+    zero: "empty: the first PostgreSQL sink of --history",
+    danger: "A replica that lags returns incomplete answers.",
+  },
+  {
+    name: "history-keep",
+    section: "History",
+    ...SECONDS,
+    default: 90 * 86_400,
+    min: 0,
+    max: SECONDS_MAX,
+    meaning:
+      "How long PostgreSQL and MongoDB keep history, such as 30d, 6mo or 7y. If nodes disagree, the longest time applies.",
+    zero: "forever",
+    danger:
+      "Older events are deleted permanently. With an ambiguous value such as 6M or 30, the node logs a warning and deletes nothing.",
+  },
+  {
+    name: "history-allow-short-keep",
+    section: "History",
+    ...YES_OR_NO,
+    default: false,
+    meaning: "Confirms a history-keep of less than a day, which otherwise deletes nothing.",
+    danger: "Nearly all of the history is deleted permanently.",
+  },
+  {
+    name: "history-keys",
+    section: "History",
+    kind: "syntax",
+    syntax: keyPatterns(HISTORY_PATTERN_BYTES_MAX),
+    placeholder: "patterns",
+    default: "",
+    meaning:
+      "Limits history to the keys that match one of these patterns. If nodes disagree, a key that matches any node's pattern is recorded.",
+    zero: "empty: all keys",
+    danger:
+      "The value of a recorded string key is stored as its owner, so exclude keys that hold secrets.",
+  },
+  {
+    name: "history-owners",
+    section: "History",
+    kind: "choice",
+    choices: ["text", "digest"],
+    placeholder: "form",
+    default: "text",
+    meaning:
+      "How history stores owners, which include the values of string keys: as text, or as a SHA-256 digest. Queries by owner find both forms.",
+    danger:
+      "It applies to the events that this node exports, so use the same value on all nodes. A digest does not hide a value that can be guessed.",
+  },
+  {
+    name: "history-renewals",
+    section: "History",
+    ...YES_OR_NO,
+    default: false,
+    meaning: "Also records each renewal of a lease. It applies if any node enables it.",
+    danger: "Renewals can far outnumber all other events.",
+  },
+  {
+    name: "history-buffer",
+    section: "History",
+    ...SIZE,
+    default: 64 * MB,
+    min: 64 * KB,
+    max: 4 * GB,
+    meaning:
+      "Memory for events that a sink has not stored yet, divided evenly among the groups. An event takes about 100 bytes. When the buffer is full, the oldest events are dropped and the sink records a gap. If nodes disagree, the smallest size applies.",
+    danger:
+      "It limits the database outage that history survives, and adds to the memory that each node needs.",
+  },
+] as const satisfies readonly Option[];

@@ -1,0 +1,113 @@
+/** The options that the help lists under "Limits". */
+import {
+  OPERATION_BYTES_MAX,
+  REQUEST_BULK_BYTES_MAX,
+  REQUEST_BYTES_MAX,
+  VALUE_BYTES_MAX,
+} from "../../base/limits.ts";
+import { MB, GB, SECONDS_MAX, SECONDS, SIZE } from "./common.ts";
+import type { Option } from "./kinds.ts";
+
+export const LIMITS_OPTIONS = [
+  {
+    name: "maxclients",
+    section: "Limits",
+    kind: "integer",
+    placeholder: "count",
+    default: 10_000,
+    min: 1,
+    max: 1_000_000,
+    meaning:
+      "Maximum number of Redis client connections. At the limit, a new connection replaces the oldest unauthenticated one, or is rejected if there is none.",
+    danger: "The open file limit (ulimit -n) must be higher than maxclients.",
+  },
+  {
+    name: "proto-max-bulk-len",
+    section: "Limits",
+    ...SIZE,
+    default: REQUEST_BULK_BYTES_MAX,
+    min: MB,
+    max: REQUEST_BULK_BYTES_MAX,
+    meaning: "Command arguments longer than this size cause a protocol error.",
+    danger: `Raising this option does not raise the ${VALUE_BYTES_MAX / MB}mb limit on stored values.`,
+  },
+  {
+    name: "client-query-buffer-limit",
+    section: "Limits",
+    ...SIZE,
+    default: REQUEST_BYTES_MAX,
+    min: MB,
+    max: 256 * MB,
+    meaning: "A client is disconnected if one request exceeds this size.",
+    danger: `Use at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that a client exceeding the fixed ${OPERATION_BYTES_MAX / MB}mb command limit receives an error instead of being disconnected.`,
+  },
+  {
+    name: "output-buffer-limit",
+    section: "Limits",
+    ...SIZE,
+    default: 256 * MB,
+    min: 0,
+    max: 64 * GB,
+    meaning:
+      "A client is disconnected if its unread replies and unprocessed requests exceed this size.",
+    zero: "no limit",
+    danger: "Without a limit, one client can exhaust memory.",
+  },
+  {
+    name: "output-buffer-soft-limit",
+    section: "Limits",
+    ...SIZE,
+    default: 64 * MB,
+    min: 0,
+    max: 64 * GB,
+    meaning:
+      "A client is disconnected if its unread replies exceed this size for longer than output-buffer-soft-time.",
+    zero: "no limit",
+    danger: "Low values disconnect slow clients.",
+  },
+  {
+    name: "output-buffer-soft-time",
+    section: "Limits",
+    ...SECONDS,
+    default: 60,
+    min: 0,
+    max: SECONDS_MAX,
+    meaning: "How long a client may exceed output-buffer-soft-limit.",
+    zero: "disconnect immediately",
+    danger: "High values cost memory.",
+  },
+  {
+    name: "pubsub-output-buffer-limit",
+    section: "Limits",
+    ...SIZE,
+    default: 32 * MB,
+    min: 0,
+    max: 64 * GB,
+    meaning: "A subscriber is disconnected if its unread messages and replies exceed this size.",
+    zero: "no limit",
+    danger: "Without a limit, one subscriber can exhaust memory.",
+  },
+  {
+    name: "pubsub-output-buffer-soft-limit",
+    section: "Limits",
+    ...SIZE,
+    default: 8 * MB,
+    min: 0,
+    max: 64 * GB,
+    meaning:
+      "A subscriber is disconnected if its unread messages exceed this size for longer than pubsub-output-buffer-soft-time.",
+    zero: "no limit",
+    danger: "Low values disconnect slow subscribers.",
+  },
+  {
+    name: "pubsub-output-buffer-soft-time",
+    section: "Limits",
+    ...SECONDS,
+    default: 60,
+    min: 0,
+    max: SECONDS_MAX,
+    meaning: "How long a subscriber may exceed pubsub-output-buffer-soft-limit.",
+    zero: "disconnect immediately",
+    danger: "High values cost memory.",
+  },
+] as const satisfies readonly Option[];

@@ -1,0 +1,102 @@
+/** The options that the help lists under "Logs". */
+import { SECONDS_MAX, MILLISECONDS, YES_OR_NO } from "./common.ts";
+import type { Option } from "./kinds.ts";
+
+/** Log levels, from most to least verbose. */
+export const LOG_LEVELS = ["trace", "debug", "info", "warn", "error", "fatal", "silent"] as const;
+
+export const LOG_FORMATS = ["auto", "json", "pretty"] as const;
+
+export const LOGS_OPTIONS = [
+  {
+    name: "slowlog-log-slower-than",
+    section: "Logs",
+    kind: "duration",
+    unit: "microseconds",
+    placeholder: "time",
+    default: 10_000,
+    min: -1,
+    max: SECONDS_MAX * 1_000_000,
+    minusOne: "log nothing",
+    meaning: "Commands slower than this threshold are recorded in SLOWLOG.",
+    zero: "log every command",
+    danger: "Recording many commands slows the node.",
+  },
+  {
+    name: "slowlog-max-len",
+    section: "Logs",
+    kind: "integer",
+    placeholder: "count",
+    default: 128,
+    min: 0,
+    max: 1_000_000,
+    meaning: "Number of recent entries that SLOWLOG keeps.",
+    zero: "none",
+    danger: "Each entry keeps a command's arguments in memory.",
+  },
+  {
+    name: "log-lock-waits-longer-than",
+    section: "Logs",
+    ...MILLISECONDS,
+    default: 0,
+    min: 0,
+    max: SECONDS_MAX,
+    meaning:
+      "Logs the name and address of any client of this node whose wait for a lock exceeds this threshold.",
+    zero: "disabled",
+    danger: "At most 20 lines per second are logged.",
+  },
+  {
+    name: "log-lock-holds-longer-than",
+    section: "Logs",
+    ...MILLISECONDS,
+    default: 0,
+    min: 0,
+    max: SECONDS_MAX,
+    meaning:
+      "Logs a line when a client of this node has held a lock this long, and another when the lock is released or lost. Keys written by SET without NX are not tracked.",
+    zero: "disabled",
+    danger: "Tracking costs CPU and memory, so a node tracks at most 100,000 locks.",
+  },
+  {
+    name: "log-level",
+    section: "Logs",
+    kind: "choice",
+    placeholder: "level",
+    default: "info",
+    choices: LOG_LEVELS,
+    meaning: "Lowest severity that is logged.",
+    danger: "Levels above warn hide some failures. Trace and debug logging slow the node.",
+  },
+  {
+    name: "log-format",
+    section: "Logs",
+    kind: "choice",
+    placeholder: "format",
+    default: "auto",
+    choices: LOG_FORMATS,
+    meaning:
+      "Log format. The value auto writes human-readable lines to a terminal, and JSON otherwise.",
+    danger: "Log collectors need json.",
+  },
+  {
+    name: "otlp-endpoint",
+    section: "Logs",
+    kind: "url",
+    placeholder: "url",
+    default: "",
+    meaning:
+      "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces to the URL. HTTP requests with a traceparent header are traced.",
+    zero: "empty: no tracing",
+    danger: "Traces contain lock names. A collector outage does not affect locks.",
+  },
+  {
+    name: "trace-slow-commands",
+    section: "Logs",
+    ...YES_OR_NO,
+    default: false,
+    meaning:
+      "Sends an OpenTelemetry span for each Redis command slower than slowlog-log-slower-than, up to 100 per second.",
+    danger: "Tracing many commands slows the node.",
+  },
+] as const satisfies readonly Option[];
