@@ -15,7 +15,7 @@ export type Until = <T>(
 ) => Promise<Exclude<T, false | null>>;
 
 /** Returns {@link until} with other defaults, such as a limit that must end before a lease or the test's timeout. */
-export function untilWith({ limitMs: defaultLimitMs = 60_000, everyMs = 10 }): Until {
+export function untilWith({ limitMs: defaultLimitMs = 60_000, everyMs = 10 } = {}): Until {
   return async <T>(what: Description, probe: () => T | Promise<T>, limitMs = defaultLimitMs) => {
     for (const endMs = ownClockMs() + limitMs; ; await sleep(everyMs)) {
       // The last probe starts after the limit, so a stall during a probe cannot fail the wait.
@@ -29,4 +29,4 @@ export function untilWith({ limitMs: defaultLimitMs = 60_000, everyMs = 10 }): U
   };
 }
 
-export const until = untilWith({});
+export const until = untilWith();
