@@ -11,9 +11,8 @@ import { SIMULATOR_NODE } from "./simulator-node.ts";
 
 const RUNS = 100;
 const CLIENT_RUNS = 150;
-/** Ends a simulation that hangs. It limits CPU time, because a background process may wait long for a core. */
-const CPU_SECONDS_MAX = 1_200;
-const LIMIT_MS = 3_600_000;
+/** Ends what hangs: they run at a low priority, beside the tests that have to run alone. */
+const LIMIT_MS = 1_200_000;
 const root = fileURLToPath(new URL("../../", import.meta.url));
 
 interface Ended {
@@ -22,8 +21,7 @@ interface Ended {
 }
 
 function simulate(program: string, flags: readonly string[]): Promise<Ended> {
-  const limited = `ulimit -t ${CPU_SECONDS_MAX} && exec "$0" "$@"`;
-  const child = spawn("sh", ["-c", limited, SIMULATOR_NODE, program, ...flags], {
+  const child = spawn(SIMULATOR_NODE, [program, ...flags], {
     cwd: root,
     stdio: ["ignore", "pipe", "inherit"],
   });

@@ -14,6 +14,7 @@
  *
  * The other directories come from `record-directories.ts`, each with the results of its own build.
  */
+// runner: timed-light (each replay must finish within the default timeout)
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -35,20 +36,16 @@ const expected = {
   ...Object.fromEntries(recordings().map(({ name, groups }) => [name, groups])),
 };
 
-suite(
-  "upgrade/old-folders",
-  (test) => {
-    for (const [name, states] of Object.entries(expected)) {
-      test(`every lock of the folder ${name} is what it was, and so is the digest`, async () => {
-        await withTemporaryDirectory(async (directory) => {
-          execFileSync("tar", ["-xzf", join(FOLDERS, `${name}.tar.gz`), "-C", directory]);
+suite("upgrade/old-folders", (test) => {
+  for (const [name, states] of Object.entries(expected)) {
+    test(`every lock of the folder ${name} is what it was, and so is the digest`, async () => {
+      await withTemporaryDirectory(async (directory) => {
+        execFileSync("tar", ["-xzf", join(FOLDERS, `${name}.tar.gz`), "-C", directory]);
 
-          const found = await replay(join(directory, name));
+        const found = await replay(join(directory, name));
 
-          assert.equal(JSON.parse(JSON.stringify(found)), states);
-        });
+        assert.equal(JSON.parse(JSON.stringify(found)), states);
       });
-    }
-  },
-  { timeoutMs: 60_000 },
-);
+    });
+  }
+});

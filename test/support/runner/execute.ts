@@ -90,7 +90,7 @@ async function unitWorker(
     args,
     output,
     results,
-    watch: (pid) => watch.check(pid, { isBackground }),
+    watch: (pid) => watch.check(pid),
     isBackground,
     node,
   });

@@ -4,8 +4,6 @@ import { ResultsReader, Tally, type TestRecord } from "../results.ts";
 
 /** Added to a test's timeout, for loading the file and for exiting. */
 const graceMs = Number(process.env["PAXLOCK_TEST_GRACE_MS"] ?? 30_000);
-/** At the lowest priority, the main thread also waits for starved loader threads, which its clock cannot subtract. */
-const backgroundGraceMs = 600_000;
 
 export class Watch {
   readonly #reader: ResultsReader;
@@ -30,12 +28,12 @@ export class Watch {
   }
 
   /** Returns the reason to kill the process, or null. */
-  check(pid: number, { isBackground = false } = {}): string | null {
+  check(pid: number): string | null {
     const nowMs = ownClockMs(pid);
     if (this.take()) this.#lastMs = nowMs;
     const { unsettled, timeoutMs } = this.#tally;
     const silentMs = Math.round(nowMs - this.#lastMs);
-    const limitMs = (isBackground ? backgroundGraceMs : graceMs) + (unsettled > 0 ? timeoutMs : 0);
+    const limitMs = graceMs + (unsettled > 0 ? timeoutMs : 0);
     if (silentMs <= limitMs) return null;
     return unsettled > 0
       ? `killed: no test settled for ${silentMs} ms`
