@@ -123,7 +123,10 @@ export async function measureFairness(run: {
     };
     const rows: FairnessRow[] = [];
     for (const [workers, batch] of batches) {
-      rows.push(...(await Promise.all(batch.map(async (one) => compare(workers, one)))));
+      const running = batch.map(async (one) => compare(workers, one));
+      // After a failure, the other cases still need the servers, or their workers would retry forever.
+      await Promise.allSettled(running);
+      rows.push(...(await Promise.all(running)));
     }
     return rows;
   } finally {

@@ -26,7 +26,7 @@ export interface WorkerResult {
   readonly grantsMs: number[];
   /** The number of calls that used up the library's retries. */
   gaveUp: number;
-  /** The number of timeouts that the library hides. Any error that reaches a worker fails the run. */
+  /** The number of timeouts, for libraries that retry after one. Any other error fails the run. */
   readonly timeouts?: number;
   slowestUnlockMs: number;
 }

@@ -28,6 +28,7 @@ type workload struct {
 type result struct {
 	GrantsMs        []int64 `json:"grantsMs"`
 	GaveUp          int     `json:"gaveUp"`
+	Timeouts        int     `json:"timeouts"`
 	SlowestUnlockMs int64   `json:"slowestUnlockMs"`
 }
 
@@ -43,7 +44,9 @@ func work(client *redis.Client, load workload, start time.Time) (own result) {
 	for time.Since(start) < load.DurationMs*time.Millisecond {
 		mutex := locks.NewMutex(load.Key, options...)
 		err := mutex.Lock()
-		if unanswered := (*redsync.RedisError)(nil); errors.As(err, &unanswered) {
+		if errors.Is(err, context.DeadlineExceeded) {
+			own.Timeouts++
+		} else if unanswered := (*redsync.RedisError)(nil); errors.As(err, &unanswered) {
 			log.Fatal(err)
 		}
 		if err != nil {
