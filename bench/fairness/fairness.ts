@@ -70,7 +70,9 @@ function batchesOf(library: LibraryName, selection: Selection): Case[][] {
       const lasting = (durationMs: number): Case[] =>
         modes.map((mode) => ({ ...common, mode, durationMs }));
       if (holdMs === LONG_HOLD_MS) {
-        const cases = lasting(changesValue ? 12_000 : 32_000);
+        // Workers with long, random sleeps miss some turns, so their shares need more rounds to settle.
+        const sharesMs = givesUpEarly ? 48_000 : 24_000;
+        const cases = lasting(changesValue ? 12_000 : sharesMs);
         const patient = givesUpEarly ? cases.map((one) => ({ ...one, retriesForever: true })) : [];
         return [[...cases, ...patient]];
       }
