@@ -1,7 +1,7 @@
 /** Clients that poll under `--nx-wait` keep their places on real nodes. */
-import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { clientScripts } from "../script/client-scripts.ts";
+import { untilQueued } from "../support/lock-queue.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
@@ -19,14 +19,6 @@ const redlock = (key: string, value: string): Command => ["EVAL", REDLOCK, 1, ke
 async function queueOf(client: RespClient, key: string, field = "owner"): Promise<unknown[]> {
   const waiters = (await client.call("LOCK.QUEUE", key)) as unknown[][];
   return waiters.map((waiter) => waiter[waiter.indexOf(field) + 1]);
-}
-
-async function untilQueued(client: RespClient, key: string, count: number): Promise<void> {
-  const deadlineMs = performance.now() + 20_000;
-  while ((await queueOf(client, key)).length !== count) {
-    assert.ok(performance.now() < deadlineMs, `${count} requests wait for ${key}`);
-    await sleep(10);
-  }
 }
 
 /** The second command keeps the attempt from blocking, as on a connection that workers share. */

@@ -6,7 +6,7 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { until } from "./until.ts";
+import { until, type Probed } from "./until.ts";
 
 export interface Exit {
   readonly code: number | null;
@@ -119,7 +119,7 @@ export class ManagedProcess {
   }
 
   /** Calls `probe` until it gives something, for as long as the process runs, within `limitMs`. */
-  async until<T>(
+  async until<T extends Probed>(
     probe: () => T | Promise<T>,
     limitMs = WAIT_LIMIT_MS,
   ): Promise<Exclude<T, false | null>> {

@@ -4,11 +4,14 @@ import { ownClockMs } from "./own-clock.ts";
 
 type Description = string | (() => string);
 
+/** Excludes `undefined`, which would end the wait, so that a probe such as `list.find(…)` does not compile. */
+export type Probed = NonNullable<unknown> | null;
+
 /**
  * Calls `probe` until it returns something other than `false` or `null`, and returns that value. `what` describes
  * the condition in the timeout error. Time that this process spends waiting for a CPU does not count towards the limit.
  */
-export type Until = <T>(
+export type Until = <T extends Probed>(
   what: Description,
   probe: () => T | Promise<T>,
   limitMs?: number,
@@ -16,11 +19,15 @@ export type Until = <T>(
 
 /** Returns {@link until} with other defaults, such as a limit that must end before a lease or the test's timeout. */
 export function untilWith({ limitMs: defaultLimitMs = 60_000, everyMs = 10 } = {}): Until {
-  return async <T>(what: Description, probe: () => T | Promise<T>, limitMs = defaultLimitMs) => {
+  return async <T extends Probed>(
+    what: Description,
+    probe: () => T | Promise<T>,
+    limitMs = defaultLimitMs,
+  ) => {
     for (const endMs = ownClockMs() + limitMs; ; await sleep(everyMs)) {
       // The last probe starts after the limit, so a stall during a probe cannot fail the wait.
       const isLast = ownClockMs() > endMs;
-      const found = await probe();
+      const found: unknown = await probe();
       if (found !== false && found !== null) return found as Exclude<T, false | null>;
       if (isLast) {
         throw new Error(`not within ${limitMs} ms: ${typeof what === "string" ? what : what()}`);
