@@ -1,7 +1,8 @@
-/** PAXOS.REMOVENODE CHECK and DRAIN. */
+/** PAXOS.REMOVENODE CHECK and DRAIN, and a removal that overlaps the start of placement. */
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { REMOVE_SEVERAL } from "../../src/commands/paxos/paxos-members.ts";
+import { NO_OP } from "../../src/group/no-op.ts";
 import { hostsOf } from "../../src/machine/placement.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";
@@ -14,6 +15,25 @@ function several(world: ClusterWorld, words: string): string {
 }
 
 suite("cluster/removals", (test) => {
+  test("a removal waits for every group, even if placement is turned on meanwhile", () => {
+    const world = ClusterWorld.ready({ nodes: 4, groups: 4 });
+    world.pass(2_000);
+    // PAXOS.REPLICAS starts at once only if every group has logged its feature level.
+    for (const { id } of world.node(1).core.groups) world.answered(world.node(1).write(id, NO_OP));
+    world.pass(500);
+    const leader = world.leader(0);
+    const leaving = world.follower(0).id;
+
+    const removal = leader.admin("paxos.removenode", String(leaving));
+    const placement = leader.admin("paxos.replicas", "3");
+
+    assert.equal([world.answered(placement), world.answered(removal)], [OK, OK]);
+    const staying = [1, 2, 3, 4].filter((id) => id !== leaving);
+    for (const { summary } of leader.core.groups) {
+      assert.equal([summary.members.map(({ id }) => id), summary.clusterNodes], [staying, staying]);
+    }
+  });
+
   test("no replica moves to a node that leaves with the others", () => {
     const world = balanced(6);
     const leaving = [1, 4, 5];

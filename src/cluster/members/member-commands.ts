@@ -179,7 +179,9 @@ export class MemberCommands {
       if (hasWaitedEnough(context, request)) return reject(obstacle);
     }
     // Reply only when the node has left every group. Until then, a group may need it for a majority.
-    yield* awaitChange(context, request, () => !isInGroups() && groups.every(isDurable));
+    // A concurrent PAXOS.REPLICAS may turn placement on, and the groups then have node lists too.
+    const hasLeft = (): boolean => !isInGroups() && !isListed(groups, node);
+    yield* awaitChange(context, request, () => hasLeft() && groups.every(isDurable));
     return OK;
   }
 
@@ -198,11 +200,7 @@ export class MemberCommands {
       const hosted = leadOrForward(context, request);
       if (hosted === null) continue;
       if (!isMember(context, node)) {
-        // Until a group has logged the new node list, it still runs the node's requests [G3].
-        const isListed = groups.some(
-          ({ summary }) => !summary.leaderless && summary.clusterNodes.includes(node),
-        );
-        if (isListed) request.mayHaveRun = true;
+        if (isListed(groups, node)) request.mayHaveRun = true;
         else if (request.mayHaveRun && isDurable(group)) return OK;
         else if (!request.mayHaveRun && leadership.hasPassed(group)) return errors.notAMember(node);
         continue;
@@ -258,6 +256,11 @@ export class MemberCommands {
  */
 function isBusy({ progress }: HostedGroup): boolean {
   return progress.isReconfiguring;
+}
+
+/** Until a group has logged the new node list, it still runs a removed node's requests [G3]. */
+function isListed(groups: readonly Group[], node: NodeId): boolean {
+  return groups.some(({ summary }) => !summary.leaderless && summary.clusterNodes.includes(node));
 }
 
 /** A command replies only once its change is checkpointed, because this node may be the only one that knows of it. */
