@@ -46,6 +46,9 @@ const BURST_MS = 200;
 const BURST_PART = 0.25;
 const BURST_MS_MAX = 1_000;
 
+/** A tie can wait for a whole burst, so a burst grows to at most this part of the request timeout. */
+const BURST_TIMEOUT_PART = 0.2;
+
 /** After a multi-key command has needed a slot moved, the group pauses between all batches for this long. */
 const RECENT_TIE_MS = 1_000;
 
@@ -209,10 +212,11 @@ export class Mover {
 
   #isOver(from: GroupId, burst: Burst): boolean {
     if (this.#hasTies(from)) return true;
-    const { tick } = this.#context;
+    const { tick, requestTicks } = this.#context;
     const sendingTicks = tick - (this.#sendingSinceTick.get(from) ?? tick);
     const quietTicks = Math.min(sendingTicks, this.#ticksSinceTie(from));
-    const grownTicks = Math.min(quietTicks * BURST_PART, this.#ticks(BURST_MS_MAX));
+    const ticksMax = Math.min(this.#ticks(BURST_MS_MAX), requestTicks * BURST_TIMEOUT_PART);
+    const grownTicks = Math.min(quietTicks * BURST_PART, ticksMax);
     return tick - burst.startTick >= Math.max(this.#ticks(BURST_MS), grownTicks);
   }
 

@@ -324,6 +324,22 @@ suite("router/moves", (test) => {
     assert.is(machine.appliedIndex - before, sent + 1);
   });
 
+  test("a tie during a long move completes within a short request timeout", () => {
+    const world = ClusterWorld.ready({ groups: 1, timings: { requestTimeoutMs: 700 } });
+    fill(world, 50);
+    changeMap(world, { kind: "groups", count: 2, spread: null });
+    const leader = world.leader(0);
+    beginMove(world, KeySlots.ALL, 1);
+    world.until("the first packet has left", () => hasPacket(leader, 0));
+    world.linkMs = 20;
+    world.pass(2_500);
+    world.until("the move pauses", () => !hasPacket(leader, 0));
+    world.until("the next burst starts", () => hasPacket(leader, 0));
+    assert.equal([groupOf(leader, "a"), groupOf(leader, "b")], [0, 1]);
+
+    assert.is(textOf(world.answered(send(leader, mset({ a: "1", b: "2" })))), textOf(OK));
+  });
+
   test("a ticket of a group that a node does not know is looked for, and not found", () => {
     const world = ClusterWorld.ready();
     const client = new LockClient(world.node(1));
