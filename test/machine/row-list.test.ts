@@ -38,7 +38,8 @@ suite("machine/row-list", (test) => {
     const changes = fc.array(change, { maxLength: 40, size: "max" });
     fc.assert(
       fc.property(changes, fc.array(fc.nat(3_000)), (list, cursors) => {
-        checkAgainstArray(list, cursors);
+        checkAgainstArray(new RowList(), list, cursors);
+        checkAgainstArray(new RowList(16), list, cursors);
       }),
       { numRuns: 60 },
     );
@@ -131,10 +132,10 @@ suite("machine/row-list", (test) => {
 
 /** Removals come in runs of neighbours, so that chunks empty and merge. */
 function checkAgainstArray(
+  list: RowList<Row>,
   changes: readonly { kind: string; at: number; times: number }[],
   cursors: readonly number[],
 ): void {
-  const list = new RowList<Row>();
   let present: Row[] = [];
   let absent: Row[] = [];
   let next = 1;
