@@ -129,7 +129,7 @@ async function checkRecovered(port: number, ledger: Ledger, table: string): Prom
   }
 }
 
-/** Leaves the cluster as a restore does that is interrupted when every group but group 0 has finished. */
+/** Simulates a restore that is interrupted after every group except group 0 has finished. */
 async function restoreAllButLastStep(port: number, file: string): Promise<void> {
   const cluster = new (class extends ClusterPort {
     override write(...[group, operation, done]: Parameters<ClusterPort["write"]>): void {
