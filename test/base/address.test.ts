@@ -1,4 +1,4 @@
-/** Addresses of nodes: what is read, what is refused and why, and the canonical text. */
+/** Parsing of node addresses: accepted forms, error messages and the canonical form. */
 import * as fc from "fast-check";
 import { isIP } from "node:net";
 import * as assert from "uvu/assert";

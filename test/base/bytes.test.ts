@@ -1,4 +1,4 @@
-/** The byte primitives: round trips at their borders, malformed input, latin-1 texts, CRC-32C. */
+/** Byte primitives: round trips of boundary values, malformed input, Latin-1 strings and CRC-32C. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
 import { BugError } from "../../src/base/assert.ts";
@@ -12,7 +12,7 @@ function written(write: (writer: ByteWriter) => void): Uint8Array {
   return writer.take();
 }
 
-/** The definition: one bit at a time. */
+/** Reference implementation, which processes one bit at a time. */
 function slowCrc32c(bytes: Uint8Array): number {
   let crc = ~0;
   for (const byte of bytes) {

@@ -1,4 +1,4 @@
-/** The list in chunks against an array. */
+/** Compares the chunked list with an array. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { CHUNK_ITEMS_MAX, ChunkedList } from "../../src/base/chunked-list.ts";
@@ -10,7 +10,7 @@ suite("base/chunked-list", (test) => {
       place: fc.double({ min: 0, max: 1, noNaN: true }),
       taken: fc.oneof(fc.nat(2), fc.nat(4 * CHUNK_ITEMS_MAX)),
       added: fc.oneof(fc.nat(2), fc.nat(4 * CHUNK_ITEMS_MAX)),
-      /** Steps of one kind, so that chunks fill and empty. */
+      /** Repeats an operation so that chunks fill up and become empty. */
       times: fc.oneof(fc.constant(1), fc.nat(2 * CHUNK_ITEMS_MAX)),
     });
     fc.assert(

@@ -1,4 +1,4 @@
-/** What is said of an error, with the one that Node makes when no address of a host can be reached. */
+/** Formatting of errors, including the error that Node throws when all addresses of a host are unreachable. */
 import { once } from "node:events";
 import { connect, type LookupFunction } from "node:net";
 import * as assert from "uvu/assert";

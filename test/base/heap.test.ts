@@ -1,4 +1,4 @@
-/** The heap against a sorted array. */
+/** Compares the heap with a sorted array. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { HeapItem } from "../../src/base/heap.ts";

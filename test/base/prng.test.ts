@@ -1,4 +1,4 @@
-/** The seeded random source: the same numbers everywhere, evenly spread, streams apart. */
+/** The seeded random number generator: reproducibility, uniform distribution and independent streams. */
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import { suite } from "../support/suite.ts";
@@ -10,7 +10,7 @@ const draw = (random: Prng, count: number): number[] =>
 
 suite("base/prng", (test) => {
   test("a seed yields the same numbers for ever", () => {
-    // Fixed here on purpose: a change would make every recorded seed of the simulator worthless.
+    // The values are pinned because a change would invalidate every recorded simulator seed.
     assert.equal(draw(new Prng(1), 8), GOLDEN);
     assert.equal(draw(new Prng("1"), 8), GOLDEN);
   });

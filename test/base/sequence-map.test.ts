@@ -1,4 +1,4 @@
-/** The map by sequence against a Map, which does the same. */
+/** Compares the sequence map with a `Map`. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
 import { SequenceMap } from "../../src/base/sequence-map.ts";

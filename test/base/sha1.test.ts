@@ -1,4 +1,4 @@
-/** SHA-1 against the vectors of FIPS 180 and against Node's, around the ends of blocks. */
+/** Checks SHA-1 against the FIPS 180 vectors, and against Node's implementation at block boundaries. */
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import * as assert from "uvu/assert";

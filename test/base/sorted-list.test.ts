@@ -1,4 +1,4 @@
-/** The sorted list against an array that is sorted anew at each step. */
+/** Compares the sorted list with an array that is sorted again after each step. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { SortedList } from "../../src/base/sorted-list.ts";
@@ -16,7 +16,7 @@ function sorted(items: readonly Ranked[]): Ranked[] {
   return [...items].sort((a, b) => (before(a, b) ? -1 : 1));
 }
 
-/** Every answer of the list against that of the sorted array. */
+/** Checks every query of the list against the sorted array. */
 function compare(list: SortedList<Ranked>, items: readonly Ranked[]): void {
   const order = sorted(items);
   assert.is(list.size, order.length);
@@ -58,7 +58,7 @@ suite("base/sorted-list", (test) => {
             if (item === undefined) break;
             items.splice(items.indexOf(item), 1);
             list.remove(item);
-            // What is not in the list may get another rank, and is not looked at any more.
+            // A removed item may change its rank, because the list no longer reads it.
             item.rank = (pick * 31) % 30_011;
           }
           compare(list, items);
@@ -74,7 +74,7 @@ suite("base/sorted-list", (test) => {
     assert.is(list.indexOf(stranger), -1);
     for (let rank = 0; rank < 10; rank++) list.insert({ rank, id: 1 });
 
-    // The same rank and id as one that is in it, and yet another.
+    // A different object with the same rank and id as an item in the list.
     assert.is(list.indexOf(stranger), -1);
     assert.is(list.indexOf({ rank: 99, id: 1 }), -1);
     assert.throws(() => {
@@ -104,7 +104,7 @@ suite("base/sorted-list", (test) => {
     const items: Ranked[] = [];
     for (let id = 0; id < 100_000; id++) items.push({ rank: (id * 7_919) % 100_003, id });
     for (const item of items) list.insert(item);
-    // Twice the depth of a tree of as many items, for chunks that are a quarter full.
+    // Allows twice the depth of a balanced tree per item, because chunks may be only a quarter full.
     const enough = items.length * 2 * Math.ceil(Math.log2(items.length));
     assert.ok(comparisons < enough, `${comparisons} comparisons to put them in`);
     comparisons = 0;

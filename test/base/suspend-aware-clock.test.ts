@@ -1,4 +1,4 @@
-/** A clock that notices suspends, on system clocks that the test sets. */
+/** Tests the suspend-aware clock with fake system clocks. */
 import * as assert from "uvu/assert";
 import { SuspendAwareClock } from "../../src/base/suspend-aware-clock.ts";
 import { suite } from "../support/suite.ts";
@@ -8,7 +8,7 @@ class Machine {
   monotonic = 5_000;
   wall = 1_700_000_000_000;
   uptime = 900_000;
-  /** Questions for the time since boot, which cost a system call. */
+  /** The number of uptime reads. Each one costs a system call. */
   uptimeReadings = 0;
   readonly clock = new SuspendAwareClock({
     monotonicMs: () => this.monotonic,
