@@ -1,4 +1,4 @@
-/** `npm run bench` as users call it, in its short form: figures are not judged here. */
+/** Runs the short form of `npm run bench` from the command line. Performance is not checked. */
 // runner: release
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -19,7 +19,7 @@ function bench(args: readonly string[], env: NodeJS.ProcessEnv = process.env): M
   return new ManagedProcess({ command: process.execPath, args: [bundle, ...args], env });
 }
 
-/** Runs to the end, which must be a success. */
+/** Runs the benchmark, asserts that it succeeds, and returns its output. */
 async function output(args: readonly string[]): Promise<string> {
   const child = bench(args);
   const { code } = await child.waitForExit(LIMIT_MS);
@@ -36,14 +36,14 @@ function rows(markdown: string): string[][] {
     .map((cells) => cells.slice(1, -1));
 }
 
-/** Running processes that work in this folder or were given it; Linux only. */
+/** Lists the processes that have `directory` in their command line or working directory. Linux only. */
 function serversIn(directory: string): string[] {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
     .flatMap((pid) => {
       try {
         const line = readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ");
-        // Redis writes over its command line, but its data folder is its working directory.
+        // Redis overwrites its command line, but its data directory is its working directory.
         return [`${pid} ${line} in ${readlinkSync(`/proc/${pid}/cwd`)}`];
       } catch {
         return [];

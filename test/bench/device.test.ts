@@ -1,4 +1,4 @@
-/** The block device whose written sectors a comparison of peers shows. */
+/** Finding the block device whose written sectors the peer comparison reports. */
 import { randomBytes } from "node:crypto";
 import {
   closeSync,
@@ -89,7 +89,7 @@ suite("benchmark's device", (test) => {
     await withTemporaryDirectory((directory) => {
       const device = findDevice(directory);
       assert.equal(readdirSync(directory), []);
-      // Nothing more can be said in a container without a disk of its own.
+      // A container without its own disk has no device to check.
       if (device === null) return;
       const before = deviceBytes(device);
       writeSynced(join(directory, "file"), randomBytes(MEBIBYTE));

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- peers` as users call it, in its short form: figures are not judged here. What is
- * not installed has to be reported, and only that: once with Paxlock alone, once with all that there is.
+ * Runs the short form of `npm run bench -- peers`, once with Paxlock alone and once with every installed
+ * system. Exactly the systems that are not installed must be reported as missing. Performance is not checked.
  */
 // runner: release
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
@@ -30,7 +30,7 @@ function bench(args: readonly string[], env: NodeJS.ProcessEnv = process.env): M
   });
 }
 
-/** Processes that work below this folder or were given it, but for the benchmark itself. */
+/** Lists the processes, other than the benchmark, that have `directory` in their command line or working directory. */
 function serversIn(directory: string): string[] {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
@@ -45,7 +45,7 @@ function serversIn(directory: string): string[] {
     .filter((line) => line.includes(directory) && !line.includes(bundle));
 }
 
-/** What a run without a failure has found. */
+/** Runs the comparison, asserts that it succeeds, and returns its results. */
 async function measured(
   directory: string,
   parts: readonly Part[],
@@ -120,7 +120,7 @@ suite(
           for (const { system, pairsPerSecond, p50Ms, serverSeconds, ...row } of rows) {
             for (const { median } of [pairsPerSecond, p50Ms]) assert.ok(median > 0, system);
             assert.ok(serverSeconds.median >= 0, system);
-            // Several are under load at once, so none can be told apart on the disk.
+            // Several systems are under load at once, so disk writes cannot be attributed to one of them.
             assert.is(row.deviceBytesPerPair, null, system);
           }
           for (const { title: name } of rows) assert.match(text, name);

@@ -1,4 +1,4 @@
-/** What a comparison of peers computes, reads and draws. */
+/** Calculations, parsing and charts of the peer comparison. */
 import { spawnSync } from "node:child_process";
 import fc from "fast-check";
 import * as assert from "uvu/assert";

@@ -1,4 +1,4 @@
-/** What is read from a profile of V8. */
+/** Parsing of V8 profiles. */
 import * as assert from "uvu/assert";
 import { selfTimes } from "../../bench/profile.ts";
 import { suite } from "../support/suite.ts";

@@ -1,4 +1,4 @@
-/** What is asked of `redis-benchmark`, and how its answer is read. */
+/** The arguments passed to `redis-benchmark`, and the parsing of its output. */
 import * as assert from "uvu/assert";
 import { loadArguments, parseCsv } from "../../bench/redis/redis-benchmark.ts";
 import { suite } from "../support/suite.ts";

@@ -1,4 +1,4 @@
-/** The sketches beside which Paxlock is measured: they must do the work that they show. */
+/** Checks that the sketches, the minimal servers used as benchmark baselines, do the work that they claim to do. */
 // runner: release
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

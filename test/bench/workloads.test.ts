@@ -1,4 +1,4 @@
-/** The workloads of a comparison of peers, on lock services of a few lines. */
+/** Runs the workloads of the peer comparison against minimal fake lock services. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -12,7 +12,7 @@ import { runOrder } from "../../bench/peers/workloads.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
-/** A service whose locks are taken by `acquire`; it counts the connections that are open. */
+/** A fake service that takes locks by calling `acquire` and counts open connections. */
 class FakeClient implements LockClient {
   connections = 0;
   connectionsMax = 0;
@@ -45,7 +45,7 @@ class FakeClient implements LockClient {
   }
 }
 
-/** Locks that are kept, with a queue each. */
+/** Mutually exclusive locks, each with a wait queue. */
 function queueingLocks(): (key: string) => Promise<Release> {
   const tails = new Map<string, Promise<void>>();
   return async (key) => {
@@ -66,7 +66,7 @@ function queueingLocks(): (key: string) => Promise<Release> {
   };
 }
 
-/** Grants whatever is asked for after a time. */
+/** Grants every request after `ms` milliseconds. */
 function grantsAfter(ms: number): (key: string) => Promise<Release> {
   return async () => {
     await sleep(ms);
@@ -167,7 +167,7 @@ suite("benchmark workloads", (test) => {
       const [unknown] = await run(client, step);
 
       assert.ok(result !== undefined && result.deviceBytes !== null);
-      // The pairs at both ends of the time are in it with one half only.
+      // The pairs at the start and end of the measurement are only half inside it.
       assert.ok(Math.abs(result.deviceBytes / 4_096 - result.pairs) <= 1);
       assert.is(unknown?.deviceBytes, null);
     });
