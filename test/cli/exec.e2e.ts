@@ -1,6 +1,6 @@
 /**
- * `paxlock exec` as a process: exit codes, signals, and what becomes of the command when the lock is
- * lost. The loss is shown with listeners that keep silent at a given moment, the rest with real nodes.
+ * Runs `paxlock exec` as a process: exit codes, signals, and what happens to the command when the lock is lost.
+ * Lock loss is tested with fake nodes that stop replying at a chosen moment. The other tests use real nodes.
  */
 // runner: timed-light (a job must stop before its lease ends)
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -22,8 +22,8 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
 
 /**
- * Declares tests that mostly wait: a few of them run at once. With `ONLY` they run one by one, for it is not known
- * here which ones are left out.
+ * Declares tests that mostly wait, and runs a few of them concurrently. With `ONLY` they run sequentially,
+ * because this function does not know which tests are skipped.
  */
 function together(declare: (test: Test) => void, lanes = 4): (test: Test) => void {
   return (test) => {
@@ -44,7 +44,7 @@ function together(declare: (test: Test) => void, lanes = 4): (test: Test) => voi
           await run.catch(() => undefined);
         });
       });
-      // It may fail before its turn to tell so.
+      // Avoids an unhandled rejection if the test fails before its result is awaited.
       ended.catch(() => undefined);
       test(title, async () => {
         for (; toBegin > 0; toBegin -= 1) void lane();
@@ -72,26 +72,26 @@ function startExec({ addresses }: FakeCluster, ...args: readonly string[]): Mana
   return new ManagedProcess(paxlockCommand(execArgs(addresses, ...args)));
 }
 
-/** The letter that proc(5) has for what a process does. */
+/** Returns the state letter of a process, as described in proc(5). */
 function stateOf(pid: number): string {
   const file = `/proc/${pid}/status`;
   return existsSync(file) ? (/^State:\s(.)/m.exec(readFileSync(file, "utf8"))?.[1] ?? "") : "";
 }
 
-/** The lock "a" is released, also where nobody waits for `paxlock` itself. */
+/** Waits until the lock "a" is released. Needed by tests that do not wait for `paxlock` to exit. */
 async function untilFree(cluster: FakeCluster): Promise<void> {
   await until("the lock is released", () => cluster.owner("a") === null, 20_000);
 }
 
-/** Writes into `file` all the time and does not mind SIGTERM, and neither does what it started. */
+/** A command that writes to `file` continuously. Both the command and its child survive SIGTERM. */
 function stubborn(file: string): string[] {
   const loop = `trap "echo term >> ${file}" TERM; while :; do echo x >> ${file}; sleep 0.02; done`;
   return ["sh", "-c", `trap ":" TERM; sh -c '${loop.replaceAll("'", "'\\''")}'; true`];
 }
 
 /**
- * Arguments for a command whose first process ends at SIGTERM, while a worker behind it goes on: it
- * writes "term" into `file`, and then "x" all the time, `more` times or for ever. `worker` starts it.
+ * A command whose first process exits on SIGTERM while a worker process keeps running. The worker writes "term"
+ * to `file`, and then "x", either `more` times or forever. `worker` is the program that starts the worker.
  */
 function pipeline(file: string, more = Infinity, worker = "sh"): string[] {
   const item = more === Infinity ? "while :" : `for i in ${"x ".repeat(more)}`;
@@ -101,7 +101,7 @@ function pipeline(file: string, more = Infinity, worker = "sh"): string[] {
   return ["sh", "-c", `${worker} ${file}.sh | cat`];
 }
 
-/** Loaded before a program, it has the machine suspended for an hour as soon as `file` exists. */
+/** Returns a preload script that simulates a one-hour machine suspend as soon as `file` exists. */
 function suspendedOnce(file: string): string {
   return `
     const os = require("node:os");
@@ -113,7 +113,7 @@ function suspendedOnce(file: string): string {
     require("node:module").syncBuiltinESMExports();`;
 }
 
-/** Loaded before `paxlock`, it has that killed in the call that starts its command, once `file` exists. */
+/** Returns a preload script that kills `paxlock` inside the call that spawns its command, once `file` exists. */
 function killedInSpawn(file: string): string {
   return `
     const childProcess = require("node:child_process");
@@ -129,14 +129,14 @@ function killedInSpawn(file: string): string {
 }
 
 /**
- * A pause for a shell that is to be seen stopped. Without brackets dash uses vfork, and stays in state D,
- * not T, when its child is stopped before exec.
+ * A sleep for a shell that the test must observe as stopped. Without the parentheses dash uses vfork, and stays
+ * in state D instead of T if its child is stopped before exec.
  */
 const STOPPABLE_SLEEP = "(sleep 0.05)";
 
 const TELL_PIDS = 'echo "on $PPID $$;"';
 
-/** A command that says which signals it gets, but for those that suspend it, and ends by SIGTERM. */
+/** A command that prints the signals it receives, except those that suspend it, and exits on SIGTERM. */
 function hearing(column: 0 | 1): string[] {
   const traps = Object.entries(EFFECTS)
     .filter(([, effects]) => effects[column] !== "suspend")
@@ -145,7 +145,7 @@ function hearing(column: 0 | 1): string[] {
   return ["sh", "-c", script];
 }
 
-/** The pids of `paxlock` and of its command, once that has told them by `TELL_PIDS`. */
+/** Returns the pids of `paxlock` and its command, once the command has printed them with `TELL_PIDS`. */
 async function pidsFrom(child: ManagedProcess): Promise<[number, number]> {
   return child.until(() => {
     const [, parent, pid] = /on (\d+) (\d+);/.exec(child.stdout) ?? [];
@@ -154,8 +154,8 @@ async function pidsFrom(child: ManagedProcess): Promise<[number, number]> {
 }
 
 /**
- * Sends each signal that has a rule to `paxlock` alone, SIGTERM last, which ends both. Until then the command gets
- * it, or nobody minds it, or both stop and go on together.
+ * Sends each signal in `EFFECTS` to `paxlock` only. A signal must be forwarded to the command, be ignored, or
+ * suspend both processes until they resume together. SIGTERM is sent last and terminates both.
  */
 async function sendAll(
   child: ManagedProcess,
@@ -180,14 +180,14 @@ async function sendAll(
   process.kill(paxlock, "SIGTERM");
 }
 
-/** How `paxlock exec` is started on a terminal: behind which words, and where its streams lead. */
+/** How `paxlock exec` is started on a terminal: its command prefix and its stream redirections. */
 interface OnTerminal {
   readonly before?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly streams?: string;
 }
 
-/** Only where a shell is in charge of the terminal does SIGTSTP stop anything. It stays until there is a file "end". */
+/** SIGTSTP only stops a process if a shell controls the terminal. The shell runs until the file "end" exists. */
 function startUnderShell({ command, args, ...rest }: SpawnOptions): ManagedProcess {
   const shell = 'set -m; "$@"; until [ -e end ]; do sleep 0.05; done';
   return startOnTerminal({ ...rest, command: "sh", args: ["-c", shell, "sh", command, ...args] });
@@ -275,7 +275,7 @@ suite(
     test("exec forwards every catchable signal to the command", async () => {
       await withFakeCluster(1, async (cluster) => {
         const args = execArgs(cluster.addresses, "--kill-after", "1m", "a", "--", ...hearing(0));
-        // What starts the test may have been started with nohup.
+        // The test runner may have been started with nohup.
         const child = new ManagedProcess(paxlockCommand(args, { _: "" }));
         await sendAll(child, 0);
 
@@ -325,7 +325,7 @@ suite(
             const written = readFileSync(file, "utf8");
             await sleep(300);
 
-            // Timeout passes it on to its child, and to its group with the child in it.
+            // `timeout` forwards the signal both to its child and to the child's process group.
             assert.match(written, /^term\n(term\n|x\n)+$/, signal);
             assert.is(readFileSync(file, "utf8"), written, signal);
             cluster.breakLock("a", "");
@@ -355,7 +355,7 @@ suite(
       await withTemporaryDirectory(async (directory) => {
         await withFakeCluster(1, async (cluster) => {
           const file = join(directory, "written");
-          // A renewal would find it out after 20 minutes.
+          // A renewal would detect the break only after 20 minutes.
           const times = ["--ttl", "1h", "--kill-after", KILL_AFTER];
           const child = startExec(cluster, ...times, "a", "--", ...pipeline(file));
           await child.until(() => child.stdout === "on\n" && cluster.listeners("a") === 1);
@@ -410,11 +410,11 @@ suite(
       await withTemporaryDirectory(async (directory) => {
         await withFakeCluster(1, async (cluster) => {
           const file = join(directory, "written");
-          // Of this lease it would have three seconds to stop, had it been awake.
+          // Without the suspend, this lease would leave the job three seconds to stop.
           const times = ["--ttl", "9s", "--kill-after", "20s"];
           const command = ["sh", "-c", `echo $$; exec "$@"`, "sh", ...stubborn(file)];
           const child = startExec(cluster, ...times, "a", "--", ...command);
-          // Without the pid, the group would be 0: that of the test itself.
+          // Wait for the pid. Without it the group would be 0, which is the test's own process group.
           await child.until(() => existsSync(file) && child.stdout.endsWith("\n"));
           const group = -Number(child.stdout);
           process.kill(group, "SIGSTOP");
@@ -455,7 +455,7 @@ suite(
           }
           writeFileSync(suspended, "");
 
-          // Their output ends with the last process that has it.
+          // The output pipes close only when the last process that inherited them exits.
           for (const { child } of jobs) await child.waitForExit(10_000);
         });
       });
@@ -517,7 +517,7 @@ suite(
   { timeoutMs: 60_000 },
 );
 
-// They are about leases of a few seconds, which a busy machine could use up.
+// These tests use leases of a few seconds, which could expire on a busy machine.
 suite(
   "cli/exec in time",
   (test) => {
@@ -579,7 +579,7 @@ suite(
                 await sleep(300);
               }
               if (key !== "lost") child.signal("SIGKILL");
-              // Its output ends with the last process that has it.
+              // The output pipe closes only when the last process that inherited it exits.
               await child.waitForExit(15_000);
               const lateMs = statSync(file).mtimeMs - endsMs;
 
@@ -750,14 +750,14 @@ suite(
             const [file, end] = [join(cwd, "heard"), join(cwd, "end")];
             const script = `trap "echo hup >> heard; exit" HUP; echo $PPID > pid; : > heard; until [ -e end ]; do sleep 0.02; done`;
             const args = execArgs(cluster.addresses, "a", "--", "sh", "-c", script);
-            // What starts the test may have been started with nohup itself.
+            // The test runner may itself have been started with nohup.
             const paxlock = paxlockCommand(args, { _: "", ...env }, cwd);
             const [command = "", ...words] = [...before, paxlock.command, ...paxlock.args];
             const terminal = startOnTerminal({ ...paxlock, command, args: words }, streams);
             await terminal.until(() => existsSync(file));
             await terminal.end("SIGKILL");
             if (heard === "") {
-              // As a shell does whose terminal is closed.
+              // A shell sends this signal when its terminal is closed.
               process.kill(Number(readFileSync(join(cwd, "pid"), "utf8")), "SIGHUP");
               await sleep(500);
               assert.is.not(cluster.owner("a"), null);
@@ -813,11 +813,11 @@ suite(
           await withFakeCluster(1, async (cluster) => {
             const file = join(directory, "written");
             writeFileSync(file, "");
-            // Nobody asks for what ends after its parent.
+            // No process reaps orphans here.
             const container = start(cluster, ...pipeline(file, 10));
             await container.until(() => container.stdout === "on\n");
             process.kill(firstOf(container), signal);
-            // Its output ends with the last process that has it.
+            // The output pipe closes only when the last process that inherited it exits.
             const exit = await container.waitForExit(15_000);
 
             if (end !== null) assert.is(exit.code, end, container.describe());
@@ -842,7 +842,7 @@ suite(
             new ManagedProcess(paxlockCommand(execArgs(addresses, ...args)));
           const client = new Client({ addresses: addresses.slice(1) });
           try {
-            // For as long as the test wants, however slow the machine is.
+            // The job runs until the test creates this file, however slow the machine is.
             const may = join(directory, "may-end");
             const script = `until [ -e '${may}' ]; do sleep 0.05; done; echo $PAXLOCK_TOKEN`;
             const holder = start("--ttl", "6s", "a", "--", "sh", "-c", script);

@@ -1,7 +1,4 @@
-/**
- * The help texts. `REWRITE=1` replaces the recorded help: read the difference like a change of code,
- * it is what users see.
- */
+/** The help texts. `REWRITE=1` replaces the recorded help. Review the diff like a code change, because users see it. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";

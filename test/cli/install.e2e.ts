@@ -1,6 +1,7 @@
 /**
- * The package as others get it, from a git address and from `npm pack`. npm does all of it, with what a
- * registry has or its cache holds; the git address is that of a new repository with the files of this one.
+ * Installs the package with npm as users do: from a git URL and from the output of `npm pack`. Dependencies
+ * come from the registry or npm's cache. The git URL points to a new repository that contains a copy of this
+ * one's files.
  */
 // runner: slow
 // runner: online
@@ -29,10 +30,12 @@ const SOURCES = [
   "src",
   "docs",
 ];
-/** npm fetches and builds a package from git with all that its tests need: a minute on an idle machine. */
+/**
+ * To build a package from git, npm also installs its development dependencies. This takes a minute on an idle machine.
+ */
 const INSTALL_MS = 900_000;
 
-/** The variables of this process, without the options of `paxlock`. */
+/** The environment of this process, without the `PAXLOCK_` variables. */
 const env = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !name.startsWith("PAXLOCK_")),
 );

@@ -1,4 +1,4 @@
-/** Whether anything is left of a job, with processes that are there, over, and gone. */
+/** Detecting whether a job still has processes, with running, zombie and reaped processes. */
 import { execFileSync, spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import * as assert from "uvu/assert";
@@ -13,7 +13,7 @@ suite("cli/job-processes", (test) => {
     const gone = once(child, "exit");
     assert.is(jobRuns(job), true);
 
-    // Node asks for its child when it comes to it, which is not before this function lets go.
+    // The child stays a zombie, because Node cannot reap it until this function returns to the event loop.
     process.kill(pid, "SIGKILL");
     execFileSync("sleep", ["0.2"]);
     assert.is(process.kill(-pid, 0), true);

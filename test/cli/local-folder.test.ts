@@ -1,4 +1,4 @@
-/** The folder of a cluster on one machine: it is told from a lone node's, and stays what it is. */
+/** The data directory of a local cluster is distinguished from that of a single node, and keeps its layout. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";

@@ -1,4 +1,4 @@
-/** What `paxlock local` shows, on a terminal and in lines. */
+/** The output of `paxlock local`, both on a terminal and as plain lines. */
 import * as assert from "uvu/assert";
 import {
   changes,

@@ -1,4 +1,4 @@
-/** `paxlock local` as real processes: three nodes that come, are shown, and go together. */
+/** Runs `paxlock local` with real processes: three nodes are started, displayed and stopped together. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
@@ -15,14 +15,14 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 const READY_LIMIT_MS = 60_000;
 const STOP_LIMIT_MS = 40_000;
 
-/** A port for three nodes. */
+/** Returns the first port of a free range for three nodes. */
 const freeRange = async (): Promise<number> => freePortRange(3, 10_000);
 
 interface Local {
   readonly process: ManagedProcess;
   readonly port: number;
   readonly directory: string;
-  /** Process ids of the nodes, by what was printed. */
+  /** The process ids of the nodes, parsed from the output. */
   readonly pids: readonly number[];
 }
 
@@ -36,7 +36,7 @@ async function startLocal(cwd: string, port: number, more: readonly string[] = [
   return { process: child, port, directory: join(cwd, "data"), pids };
 }
 
-/** Runs `body` with three nodes, and ends them by force if it did not. */
+/** Runs `body` with three nodes, and kills them if they are still running afterwards. */
 async function withLocal(body: (local: Local, cwd: string) => Promise<void>): Promise<void> {
   await withTemporaryDirectory(async (cwd) => {
     const local = await startLocal(cwd, await freeRange());
@@ -57,7 +57,7 @@ function isRunning(pid: number): boolean {
   }
 }
 
-/** Waits until no such process runs; kills what is left, and then fails. */
+/** Waits until the processes have exited. On timeout, kills the remaining ones and fails. */
 async function untilGone(pids: readonly number[], limitMs = STOP_LIMIT_MS): Promise<void> {
   const endMs = performance.now() + limitMs;
   while (pids.some(isRunning)) {
@@ -242,7 +242,7 @@ suite(
           {},
         );
         const line = [command, ...args].map((word) => `'${word}'`).join(" ");
-        // What a person sees, and types in answer to it.
+        // A script that acts as the user: it watches the screen and types in response.
         const person = [
           'see() { until tail -n 14 screen | grep -qE "$1"; do sleep 0.1; done; }',
           "see 'with a leader'",
@@ -254,7 +254,7 @@ suite(
           "until grep -q COMMAND_EXIT_CODE screen; do sleep 0.1; done",
         ].join("; ");
         const program = findProgram("script") ?? "script";
-        // With `exec`, since Ctrl-C reaches the shell too: dash dies of it, whatever its child exits with.
+        // Use `exec`, because Ctrl-C also reaches the shell and would kill dash regardless of its child's exit code.
         const shell = `touch screen; (${person}) | ${program} -qefc "stty cols 100; exec ${line}" screen`;
         const child = new ManagedProcess({
           command: "/bin/sh",
@@ -263,7 +263,7 @@ suite(
           ...(env && { env }),
         });
 
-        // Four starts and a stop.
+        // Allows time for four node starts and one shutdown.
         await child.waitForExit(3 * READY_LIMIT_MS);
 
         const screen = readFileSync(join(cwd, "screen"), "utf8");

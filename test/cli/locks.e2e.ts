@@ -1,4 +1,4 @@
-/** `paxlock locks`, `info` and `break` against real nodes: what they show, ask and end with. */
+/** Runs `paxlock locks`, `info` and `break` against real nodes: output, prompts and exit codes. */
 // runner: slow
 import { once } from "node:events";
 import { connect, createServer } from "node:net";

@@ -1,4 +1,4 @@
-/** `paxlock log dump`: what a stopped node has on its disk, in words; a node that runs is refused. */
+/** `paxlock log dump` prints the stored data of a stopped node as text, and fails if the node is running. */
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
@@ -58,7 +58,7 @@ suite(
           some.filter((line) => line.kind === "record").map(({ group, slot }) => [group, slot]),
           [[1, last]],
         );
-        // Nothing has changed: the node has all of it.
+        // The dump changed nothing: the node still has all its data.
         await paxlock.restart();
         assert.is(await (await paxlock.client()).call("GET", "lock-5"), '\xff owner "5"');
 

@@ -1,4 +1,4 @@
-/** `paxlock log dump` in words, for every kind of value that a log may hold. */
+/** The text that `paxlock log dump` prints for every kind of log value. */
 import * as assert from "uvu/assert";
 import type { AcceptedRecord, Recovery } from "../../src/base/ports.ts";
 import { dump, lineText, type DumpLine, type DumpRange } from "../../src/cli/log-text.ts";
@@ -50,7 +50,7 @@ const LOG: readonly AcceptedRecord[] = [
   record(1, 10, MEMBERS.subarray(0, 4)),
 ];
 
-/** Gives the records of a group to whoever reads its log. */
+/** Returns a log reader that passes a group's records to the visitor. */
 function visitOf(records: readonly AcceptedRecord[]): Recovery["log"] {
   return (group, visit) => {
     for (const each of records) if (each.group === group) visit(each);

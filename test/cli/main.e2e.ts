@@ -1,4 +1,4 @@
-/** The `paxlock` command as users call it: help, version and complaints, without a node. */
+/** Runs the `paxlock` command without a node: help, version and usage errors. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** Moves and the slots of groups in words, and the options of `paxlock move`. */
+/** Formatting of moves and of each group's slots, and the options of `paxlock move`. */
 import * as assert from "uvu/assert";
 import type { GroupSlots, MoveProgress } from "../../src/cli/admin/layout.ts";
 import { orderOf } from "../../src/cli/admin/move.ts";

@@ -1,4 +1,4 @@
-/** `paxlock move` against real nodes, and what the other commands and the HTTP port show of founded groups. */
+/** Runs `paxlock move` against real nodes, and checks how other commands and the HTTP port report the new groups. */
 import * as assert from "uvu/assert";
 import type { Layout, MoveProgress } from "../../src/cli/admin/layout.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
@@ -10,10 +10,10 @@ import { suite } from "../support/suite.ts";
 import { startOnTerminal } from "../support/terminal.ts";
 import { until } from "../support/until.ts";
 
-/** Two ticks a second, and a packet at most in each: a move of all of {@link fill} takes half a minute. */
+/** With two ticks per second and at most one packet per tick, moving the data of {@link fill} takes half a minute. */
 const SLOW = ["--heartbeat-interval", "1s", "--election-timeout", "6s", "--leader-lease", "6s"];
 
-/** Values in group 0, of which each is a packet. */
+/** Writes values to group 0, each large enough to fill a packet. */
 async function fill(client: RespClient): Promise<void> {
   const value = "x".repeat(530_000);
   for (let index = 0; index < 60; index += 1)
@@ -48,7 +48,7 @@ suite(
         assert.is(await groupOf(client, "hot"), 1);
         const slots = await run("move", "--slots", "0-9,20", "--to", "2", "--json");
         const last = JSON.parse(slots.stdout.trimEnd().split("\n").at(-1) ?? "") as MoveProgress;
-        // The tenant has these eleven, too.
+        // These eleven slots also move in the tenant's database.
         assert.equal([slots.code, last.state, last.arrived, last.to], [0, "done", 22, 2]);
         assert.is((await run("move", "--tenant", "orders", "--to", "2")).code, 0);
         const late = await run("move", "--cancel", "1");

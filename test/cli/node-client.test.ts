@@ -1,4 +1,4 @@
-/** The connection of `paxlock` commands to a node: replies in any pieces, and nothing else's. */
+/** The CLI's connection to a node: it accepts arbitrarily fragmented replies, and rejects other protocols. */
 import { createServer, type AddressInfo, type Socket } from "node:net";
 import * as assert from "uvu/assert";
 import { move } from "../../src/cli/admin/move.ts";
@@ -9,7 +9,7 @@ import { ClusterPort } from "../../src/cli/restore/cluster-port.ts";
 import { parseReply } from "../../src/resp/reply-parser.ts";
 import { suite } from "../support/suite.ts";
 
-/** Runs `body` with the port of a server that answers each piece of input with what `answer` gives. */
+/** Runs `body` with the port of a server that calls `answer` for each chunk of input. */
 async function withServer(
   answer: (input: string, socket: Socket) => void,
   body: (port: number) => Promise<void>,

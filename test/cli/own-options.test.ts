@@ -1,4 +1,4 @@
-/** Options of the commands beside `serve`: told apart, or refused in one line. */
+/** Options of commands other than `serve` are either recognised or rejected with a one-line error. */
 import * as assert from "uvu/assert";
 import {
   BREAK_COMMAND,

@@ -1,4 +1,4 @@
-/** What a person is told when the node is ready. */
+/** The message that is printed when the node is ready. */
 import * as assert from "uvu/assert";
 import type { Ready } from "../../src/cli/ready.ts";
 import { readyText, tryLine } from "../../src/cli/ready.ts";

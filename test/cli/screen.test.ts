@@ -1,11 +1,11 @@
-/** A text that is drawn over itself: how far up the terminal it begins anew. */
+/** Redrawing text in place: how many terminal rows the cursor moves up. */
 import * as assert from "uvu/assert";
 import { Screen } from "../../src/cli/output/screen.ts";
 import { suite } from "../support/suite.ts";
 
 const ESCAPE = "\u001b[";
 
-/** What is written for the second of two texts of which the first has these lines. */
+/** Draws `lines`, then draws a second text and returns the output of that redraw. */
 function second(columns: number | undefined, lines: readonly string[]): string {
   const written: string[] = [];
   const size = columns === undefined ? {} : { columns };

@@ -1,4 +1,4 @@
-/** `paxlock serve` as a real process: how it greets, how it refuses to start, and how it ends. */
+/** Runs `paxlock serve` as a real process: startup message, startup errors and shutdown. */
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
@@ -233,7 +233,7 @@ suite(
         const end = await refused(["--port", "0", "--bind", "192.0.2.1"], cwd);
 
         assert.match(end, "192.0.2.1 is not an address of this machine");
-        // As in Redis, the minus sign lets it be missing, but some other must be there.
+        // As in Redis, the minus sign makes an address optional, but at least one address must be available.
         const none = await refused(["--port", "0", "--bind=-192.0.2.1"], cwd);
         assert.match(none, "192.0.2.1 is not an address of this machine");
         assert.equal(await contents(cwd), []);
@@ -244,8 +244,8 @@ suite(
       await withTemporaryDirectory(async (cwd) => {
         const file = join(cwd, "file");
         writeFileSync(file, "mine");
-        // No rights stop root, but nobody makes a folder of a file or in a file.
-        // Under /proc the system answers "no such file" for a folder whose parent is there.
+        // Permissions do not restrict root, so use paths that fail for every user: a file, a path inside a
+        // file, and a path under /proc, where mkdir returns "no such file" although the parent exists.
         for (const folder of [file, join(file, "data"), "/proc/paxlock-data"]) {
           const end = await refused(["--port", "0", "--dir", folder], cwd);
           assert.match(end, folder);
@@ -285,7 +285,7 @@ suite(
           assert.match(await refused(["--port", "0", "--dir", "data", ...args], cwd), expected);
           assert.equal(await contents(cwd), before, args.join(" "));
         }
-        // What was fixed when the folder was made need not be said again.
+        // Settings that were fixed when the data directory was created need not be repeated.
         const again = await Paxlock.start({ directory }, cwd);
         assert.is(again.log.find(({ msg }) => msg === "ready")?.["groups"], 3);
         await again.stop();
@@ -323,7 +323,7 @@ suite(
   { timeoutMs: 60_000 },
 );
 
-/** Runs a node that must not start, and returns the one line it says. */
+/** Runs a node that must fail to start, and returns its one-line error. */
 async function refused(args: readonly string[], cwd: string): Promise<string> {
   const { code, stdout, stderr } = await runPaxlock(["serve", ...args], { cwd });
   assert.is(code, 1, `${stdout}${stderr}`);
@@ -332,7 +332,7 @@ async function refused(args: readonly string[], cwd: string): Promise<string> {
   return stderr;
 }
 
-/** Gives the folder the format number of the next one. */
+/** Marks the data directory with the next storage format version. */
 function makeNewer(directory: string): void {
   const state = StateFile.open(join(directory, DATA_FILE));
   state.append((transaction) => {
@@ -342,8 +342,8 @@ function makeNewer(directory: string): void {
 }
 
 /**
- * Every file below a folder with its content, or what stands for a long one, to see that nothing was
- * touched. The numbered record of the owner is left out: looking is enough to change it.
+ * Lists every file under a directory with its content, or a digest of a long one, to check that nothing was
+ * modified. The numbered owner record is excluded, because merely opening the directory changes it.
  */
 async function contents(folder: string): Promise<string[]> {
   const names = await readdir(folder, { recursive: true });
@@ -359,11 +359,11 @@ async function contents(folder: string): Promise<string[]> {
 
 interface Ended {
   readonly exit: Exit;
-  /** How much longer it took than a process that a signal ends without more ado. */
+  /** How much longer the exit took than that of a process that exits immediately on the signal. */
   readonly longerMs: number;
 }
 
-/** A node that has something to wait for is stopped, and before it has, it is told again. */
+/** Signals a node whose graceful shutdown has to wait, then signals it again before the shutdown completes. */
 async function endedByTwoSignals(signal: "SIGTERM" | "SIGINT"): Promise<Ended> {
   for (let attempt = 1; ; attempt += 1) {
     const ended = await withPaxlock({}, async (paxlock) =>
@@ -382,12 +382,12 @@ async function endedByTwoSignals(signal: "SIGTERM" | "SIGINT"): Promise<Ended> {
         return { exit, longerMs };
       }),
     );
-    // On a busy machine all that it waits for may be over before the second signal.
+    // On a busy machine the graceful shutdown may complete before the second signal arrives.
     if (ended.exit.code !== 0 || attempt === 5) return ended;
   }
 }
 
-/** A process that a signal ends at once. */
+/** Starts a process that exits immediately on a signal. */
 async function startBystander(): Promise<ManagedProcess> {
   const code = `
     for (const name of ["SIGTERM", "SIGINT"]) process.on(name, () => process.exit());
@@ -398,7 +398,7 @@ async function startBystander(): Promise<ManagedProcess> {
   return bystander;
 }
 
-/** Keeps replies waiting in the node, so that stopping in order takes its time. */
+/** Leaves unread replies in the node, to delay its graceful shutdown. */
 async function withClientThatDoesNotRead<T>(port: number, body: () => Promise<T>): Promise<T> {
   const client = await RespClient.connect({ port });
   const watcher = await RespClient.connect({ port });
@@ -407,8 +407,8 @@ async function withClientThatDoesNotRead<T>(port: number, body: () => Promise<T>
     const id = String(await client.call("CLIENT", "ID"));
     client.pause();
     await client.send("GET big\r\n".repeat(60));
-    // The node reads the requests, and its system takes what it can of the replies: it is asked for
-    // other things again and again, and takes up none of these any more.
+    // Wait until the socket buffers are full: the node keeps serving other requests, but has stopped executing
+    // this client's.
     let [taken, looks] = [2, 0];
     const endMs = performance.now() + 20_000;
     while (looks < 20 && performance.now() < endMs) {

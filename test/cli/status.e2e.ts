@@ -21,8 +21,8 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
 
 /**
- * What `paxlock status` prints, once that matches: on a busy machine a group may be without a leader
- * or a lease for a moment, which is told, rightly.
+ * Repeats `paxlock status` until its output matches. On a busy machine it may correctly report that a group
+ * briefly has no leader or lease.
  */
 async function statusUntil(
   expected: RegExp,

@@ -1,4 +1,4 @@
-/** Work that a command waits for until it is to stop. */
+/** Waiting for work that is abandoned when the command is asked to stop. */
 import { getEventListeners } from "node:events";
 import * as assert from "uvu/assert";
 import { unlessStopped } from "../../src/cli/unless-stopped.ts";
