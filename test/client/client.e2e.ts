@@ -1,6 +1,6 @@
 /**
- * The client with real nodes: every mode, waits in order, and the kill of the node that it is
- * connected to, which costs it neither a lock nor its place in a queue.
+ * Tests the client with real nodes: every lock mode, queue order, and failover. When the connected node is
+ * killed, the client must keep its locks and queue positions.
  */
 // runner: timed-light (limits the duration of calls)
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
@@ -204,7 +204,7 @@ suite(
     test("an owner that gives up a wait and asks again at once is the only one to hold the lock", async () => {
       await withOneNode(async (client, other) => {
         const terms = { owner: "me", waitMs: 1_000 };
-        // Connections that are there already: the second request is as fast as the end of the first.
+        // Open the connections in advance, so that the second request races with the cancellation of the first.
         await client.acquire("c");
         const warm = [0, 1].map(async (index) => client.acquire(`b${index}`, terms));
         for (const lock of await Promise.all(warm)) await lock.release();
@@ -382,7 +382,7 @@ suite(
 
     test("a holder is notified immediately of a revoke and of a break", async () => {
       await withOneNode(async (client, other, at) => {
-        // A renewal would find it out after twenty minutes.
+        // A renewal would detect the revoke or break only after twenty minutes.
         const lock = await client.acquire("a", { ttlMs: HOUR_MS });
         const election = client.elect("b", { candidate: "one", ttlMs: HOUR_MS });
         const [shared, set] = [
@@ -398,7 +398,7 @@ suite(
           assert.is(held.revoked.reason?.key, key);
           assert.is(held.signal.aborted, false, key);
         };
-        // Just after the grant, and so perhaps before anybody listens.
+        // This happens right after the grant, possibly before the client has subscribed.
         await hears("b", leader);
         for (const key of ["a", "c", "e"]) await untilSubscribed(client, key, at);
         await hears("a", lock);
@@ -520,7 +520,7 @@ suite(
         assert.is(((await given) as Error).message, "enough");
         await untilQueued(other, "a", 0);
         assert.equal([lock.mode, lock.signal.aborted], ["shared", false]);
-        // It may begin again at once.
+        // A new upgrade may start immediately.
         const again = lock.upgrade({ waitMs: 60_000 });
         await untilQueued(other, "a", 1);
         const released = lock.release();
@@ -765,7 +765,7 @@ suite(
           }
           await untilQueued(other, key, 0);
         }
-        // The reason may be the loss of another lock, which says nothing of this one.
+        // The abort reason may be the loss of another lock, which must not be taken for a loss of this one.
         const first = await client.acquire("first", { ttlMs: HOUR_MS });
         const second = rejection(client.acquire("a", { waitMs: 60_000, signal: first.signal }));
         await untilQueued(other, "a", 1);
@@ -948,7 +948,7 @@ suite(
             const terms = { ttlMs: HOUR_MS, waitMs: 60_000, signal: stop.signal };
             const before = rejection(client.acquire("held", terms));
             await untilQueued(other, "held", 1);
-            // Connections that are there already take what follows.
+            // Open connections in advance, so that the following requests reuse them.
             await client.withLock("a", {}, async () => Promise.resolve());
             await Promise.all(
               [1, 2].map(async () =>
@@ -1009,7 +1009,7 @@ suite(
               for (const key of keys) await untilQueued(watcher, key, 2);
 
               await cluster.node(1).kill();
-              // Longer than the leases and the grace of the session.
+              // Longer than the leases and the session's grace period.
               await sleep(8_000);
               for (const lock of held) {
                 assert.is(lock.signal.aborted, false, lock.key);
@@ -1040,7 +1040,7 @@ suite(
 
     test("a client whose first address is dead from the start uses the next", async () => {
       await threeNodes(async (cluster) => {
-        // Its first node was killed, or is none at all.
+        // The first address belongs to a killed node, or to no node at all.
         const dead = `127.0.0.1:${await freePort()}`;
         const addresses = [dead, ...addressesOf(cluster)];
         await withClients(addresses, async (client, other) => {

@@ -1,32 +1,32 @@
 /**
- * A small cluster that is none: some listeners on loopback with one lock state behind them, for what
- * real nodes cannot be made to show at will: an answer that is lost, late or never given, a node that
- * is silent and keeps its connections, a clock that stands elsewhere.
+ * A fake cluster: several loopback listeners that share one lock state. It injects faults that real nodes
+ * cannot produce on demand: lost, late or missing replies, an unresponsive node with open connections, and
+ * clock offsets.
  *
- * It supports only locks with one holder, and rejects numbered requests like a server older than 0.6.0. Numbered
- * requests are tested by `client.e2e.ts` and by the simulator.
+ * It supports only locks with one holder, and rejects numbered requests like a server older than 0.6.0.
+ * Numbered requests are tested by `client.e2e.ts` and by the simulator.
  */
 import type { AddressInfo, Server, Socket } from "node:net";
 import { createServer } from "node:net";
 import RedisParser from "redis-parser";
 
-/** What becomes of one request. */
+/** How the fake cluster handles one request. */
 export type Fate =
   | "answered"
-  /** Done, and the connection is cut before the answer. */
+  /** The request is executed, and the connection is closed before the reply. */
   | "reply-lost"
-  /** The connection is cut before it is done. */
+  /** The connection is closed before the request is executed. */
   | "request-lost"
-  /** Neither done nor answered, and nothing behind it is; the connection stays. */
+  /** The request is not executed. The connection stays open but sends no further replies. */
   | "silent"
-  /** Done at once and answered after so many ms. */
+  /** The request is executed immediately, and the reply is delayed by this time. */
   | { readonly answeredAfterMs: number }
-  /** Done after so many ms, answered then. */
+  /** Both the execution and the reply are delayed by this time. */
   | { readonly doneAfterMs: number }
-  /** Not done; this error is the answer. */
+  /** The request is not executed, and gets this error as its reply. */
   | { readonly error: string };
 
-/** One request as a node got it. */
+/** A request that a node has received. */
 export interface Seen {
   readonly node: number;
   readonly args: readonly string[];
@@ -61,12 +61,12 @@ interface Link {
   readonly node: number;
   readonly socket: Socket;
   readonly channels: Set<string>;
-  /** Settles when all that was asked so far has been answered: answers come in order. */
+  /** Resolves when all earlier requests have been answered. This keeps the replies in order. */
   answered: Promise<unknown>;
   session: string;
 }
 
-/** Runs `body` with a fake cluster of some nodes. */
+/** Runs `body` with a fake cluster of `nodes` nodes. */
 export async function withFakeCluster(
   nodes: number,
   body: (cluster: FakeCluster) => Promise<void>,
@@ -82,9 +82,9 @@ export async function withFakeCluster(
 
 export class FakeCluster {
   readonly seen: Seen[] = [];
-  /** Decides over each request, the answer to everything by default. */
+  /** Decides how each request is handled. By default, every request is answered. */
   fate: (seen: Seen) => Fate = () => "answered";
-  /** What LOCK.GETOPTIONS says; a test refuses what is longer by its {@link fate}. */
+  /** The limit that LOCK.GETOPTIONS reports. To enforce it, a test must set {@link fate}. */
   maxTtlMs = 0;
   /** The reply of a node to LOCK.ROUTES. */
   routes = (node: number): Reply => ["cluster", "fake", "node", node + 1, "routes", []];
@@ -92,7 +92,7 @@ export class FakeCluster {
   readonly #links = new Set<Link>();
   readonly #held = new Map<string, Grant>();
   readonly #queues = new Map<string, Waiter[]>();
-  /** What frozen nodes do when they go on, in order. */
+  /** For each frozen node, the actions to run in order when it resumes. */
   readonly #frozen = new Map<number, (() => void)[]>();
   /** The last break of a key, as LOCK.INFO shows it. */
   readonly #breaks = new Map<string, { readonly reason: string; readonly atMs: number }>();
@@ -123,12 +123,11 @@ export class FakeCluster {
     return this.#servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
   }
 
-  /** The requests that began with this command. */
+  /** Returns the received requests with this command name. */
   sent(command: string): Seen[] {
     return this.seen.filter(({ args }) => args[0] === command);
   }
 
-  /** Who holds a key. */
   owner(key: string): string | null {
     return this.#grant(key)?.owner ?? null;
   }
@@ -146,7 +145,7 @@ export class FakeCluster {
     return this.#queues.get(key)?.length ?? 0;
   }
 
-  /** Somebody else takes a key for ever. */
+  /** Grants the lock to another owner, with no expiry. */
   occupy(key: string, owner = "other"): void {
     this.#tokens += 1;
     const token = this.#tokens;
@@ -154,7 +153,7 @@ export class FakeCluster {
     this.#held.set(key, { owner, token, isShared, holds: 1, endsMs, session: "" });
   }
 
-  /** A key is taken away from its holder, and its channel tells so. */
+  /** Breaks the lock and publishes the event on its channel. */
   breakLock(key: string, reason: string): void {
     const token = this.#grant(key)?.token ?? 0;
     this.#breaks.set(key, { reason, atMs: performance.now() });
@@ -162,7 +161,7 @@ export class FakeCluster {
     this.tell(key, { event: "broken", owner: "", token: String(token), slot: 1, reason });
   }
 
-  /** Tells something about a key to whoever is subscribed to its channel. */
+  /** Publishes a message on the key's channel. */
   tell(key: string, message: object): void {
     const channel = `__lock@0__:${key}`;
     const text = encode(["message", channel, JSON.stringify(message)]);
@@ -174,24 +173,24 @@ export class FakeCluster {
     return [...this.#links].filter(({ channels }) => channels.has(`__lock@0__:${key}`)).length;
   }
 
-  /** The key is free; who waits is next. */
+  /** Releases the lock and grants it to the next waiter. */
   free(key: string): void {
     this.#held.delete(key);
     this.#settle(key);
   }
 
-  /** The node is gone, with all its connections. */
+  /** Closes the node's listener and all its connections. */
   kill(node: number): void {
     this.#servers[node]?.close();
     for (const link of this.#links) if (link.node === node) link.socket.destroy();
   }
 
-  /** The node stands still, as a process that is stopped: it keeps its connections and what it gets. */
+  /** Pauses the node as SIGSTOP would: connections stay open and requests are buffered. */
   freeze(node: number): void {
     this.#frozen.set(node, []);
   }
 
-  /** It goes on, with all that it got meanwhile. */
+  /** Resumes a frozen node, which then processes the buffered requests. */
   thaw(node: number): void {
     const kept = this.#frozen.get(node) ?? [];
     this.#frozen.delete(node);
@@ -392,7 +391,7 @@ export class FakeCluster {
       timer: undefined,
     };
     waiter.timer = setTimeout(() => {
-      // The queue is another one since a connection was closed.
+      // Look the queue up again, because closing a connection replaces it.
       const present = this.#queues.get(key) ?? [];
       const place = present.indexOf(waiter);
       if (place < 0) return;

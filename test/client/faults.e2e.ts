@@ -1,7 +1,7 @@
 /**
- * The client against a cluster that does what real nodes cannot be made to do at will: lose answers,
- * keep silent, answer late. What is asked is always the same: is a lock that is counted on held? Leases and
- * timeouts are short, so the tests use a clock that leaves out stalls of the process.
+ * Tests the client against a fake cluster that loses, withholds or delays replies. Every test checks that a
+ * lock is really held for as long as the program relies on it. Leases and timeouts are short, so the tests use
+ * a clock that excludes stalls of the process.
  */
 // runner: timed-light (checks when leases are renewed and lost)
 import { execFile } from "node:child_process";
@@ -32,7 +32,7 @@ import { hideStalls } from "./stall-free-time.ts";
 
 hideStalls();
 
-/** Short, so that a test of patience is over soon. */
+/** Short timeouts, so that the tests that wait for them finish quickly. */
 const PATIENCE = { requestTimeoutMs: 600, attemptTimeoutMs: 100, connectTimeoutMs: 100 };
 
 interface World {
@@ -56,7 +56,7 @@ async function withClient(
   });
 }
 
-/** One fate for the first so many requests of a command, the usual one for the rest. */
+/** Applies `fate` to the first `count` requests of a command. Other requests are answered normally. */
 function first(count: number, command: string, fate: Fate): (seen: Seen) => Fate {
   let rest = count;
   return ({ args }) => {
@@ -73,7 +73,7 @@ async function rejection(work: Promise<unknown>): Promise<unknown> {
   );
 }
 
-/** What Node warns of during `work`. */
+/** Returns the process warnings emitted during `work`. */
 async function warningsOf(work: () => Promise<void>): Promise<string[]> {
   const warnings: string[] = [];
   const note = ({ message }: Error): void => {
@@ -373,7 +373,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
 
   test("a loss is reported before the cluster can grant the lock to another owner", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
-      // Long enough that one percent of it is more than a pause of this process, which is both sides.
+      // One percent of this lease must exceed any pause of this process, which runs both client and cluster.
       const lock = await client.acquire("a", { ttlMs: 4_000 });
       cluster.fate = ({ args }) => (args[0] === "LOCK.RENEW" ? "silent" : "answered");
       let heldAtLoss: string | null = null;
@@ -391,7 +391,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
   test("a lease counts from before the request was sent, not from its answer", async () => {
     await withClient({ attemptTimeoutMs: 1_000 }, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { ttlMs: 1_200, renew: false });
-      // Done at once, told 150 ms later: what is left is less by that.
+      // The renewal takes effect immediately. Its reply takes 150 ms, which are lost from the lease.
       cluster.fate = first(1, "LOCK.RENEW", { answeredAfterMs: 150 });
       const startMs = performance.now();
       await lock.renew();
@@ -470,7 +470,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
       const client = new Client({ addresses: cluster.addresses, ...PATIENCE }, { clock });
       const lock = await client.acquire("a", { ttlMs: 10_000 });
       lock.throwIfLost();
-      // As when the event loop, the process or the machine stood still.
+      // Simulates a pause of the event loop, the process or the machine.
       aheadMs = 10_000;
 
       assert.is(lock.remainingMs, 0);
@@ -730,7 +730,7 @@ suite("client/lock: giving up", (test) => {
       await withClient({ nodes: 2 }, async ({ cluster, client }) => {
         const terms = { owner: "me", waitMs: 1_000 };
         const stop = new AbortController();
-        // So the first is withdrawn while the second is granted the same.
+        // With this delay, the first request is cancelled while the second receives the same grant.
         cluster.fate = first(2, "LOCK.ACQUIRE", { answeredAfterMs: 50 });
         const given = rejection(client.acquire("a", { ...terms, signal: stop.signal }));
         await until("it is granted", () => cluster.owner("a") === "me");
@@ -776,7 +776,7 @@ suite("client/lock: giving up", (test) => {
     test(`a request that a frozen node has not answered leaves no lock behind (${counts})`, async () => {
       for (const waitMs of [0, 1_000]) {
         await withClient({ nodes: 2 }, async ({ cluster, client }) => {
-          // A connection that is there already takes the request.
+          // Open a connection in advance, so that the request reuses it.
           await client.withLock("b", { waitMs }, async () => Promise.resolve());
           cluster.freeze(0);
           const terms = { reentrant, waitMs, ttlMs: 60_000 };
@@ -869,7 +869,7 @@ suite("client/lock: giving up", (test) => {
   });
 
   test("one signal may end any number of waits, without a warning of a leak", async () => {
-    // Each wait opens a connection, and thirty take this one process longer than the usual patience.
+    // Each wait opens a connection, and opening thirty in one process exceeds the usual test timeouts.
     const patient = { requestTimeoutMs: 4_000, attemptTimeoutMs: 4_000, connectTimeoutMs: 4_000 };
     await withClient(patient, async ({ cluster, client }) => {
       cluster.occupy("a");
@@ -1167,7 +1167,7 @@ suite("client/lock: bound to the connection", (test) => {
     await withClient({ nodes: 2, sessionGraceMs: 400 }, async ({ cluster, client }) => {
       const lock = await client.acquire("a", bound);
       const cutOff = new Set([0]);
-      // Such a node answers whatever it can answer by itself.
+      // A partitioned node still answers commands that need no leader.
       cluster.fate = ({ node, args }) =>
         cutOff.has(node) && args[0]?.startsWith("LOCK.") === true
           ? { error: "CLUSTERDOWN no leader" }
@@ -1247,7 +1247,7 @@ suite("client/lock: news of it", (test) => {
       for (let round = 0; round < 20; round += 1) await (await client.acquire("a")).release();
       await sleep(200);
 
-      // A machine that stands still for longer than the moment may make one.
+      // A stall of the machine may prolong a hold enough to cause one subscription.
       assert.ok(cluster.sent("subscribe").length <= 1);
       assert.is(cluster.listeners("a"), 0);
     });
@@ -1567,7 +1567,7 @@ suite("client/elect", (test) => {
       const leadership = await election.campaign();
       assert.is(leadership.epoch, 1n);
       cluster.fate = ({ args }) => (args[0] === "LOCK.RENEW" ? "silent" : "answered");
-      // Timers fire in the order of their times, however late this process gets its turn.
+      // Timers fire in deadline order, however late this process is scheduled.
       await sleep(cluster.endsMs("leader") - 130 - performance.now());
 
       assert.is(leadership.signal.aborted, true);

@@ -1,6 +1,6 @@
 /**
- * `paxlock/client` as others get it: built, found by its name, with types that hold for a strict user,
- * and connections that need the password.
+ * Tests the built `paxlock/client` package: import by name, types under strict compiler settings, and password
+ * authentication.
  */
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
@@ -49,14 +49,14 @@ const SETTINGS = {
     exactOptionalPropertyTypes: true,
     module: "NodeNext",
     target: "ES2022",
-    // Without the DOM, which is most of what there would be to check.
+    // Omits the DOM types, which would take most of the checking time.
     lib: ["ES2023"],
     types: ["node"],
   },
   include: ["user.ts"],
 };
 
-/** How projects compile that have not moved to modules: no `exports`, and `require`. */
+/** Compiler settings of older CommonJS projects, which use `require` and ignore `exports`. */
 const OLD_SETTINGS = {
   compilerOptions: {
     ...{ strict: true, module: "commonjs", moduleResolution: "node10", target: "ES2020" },
@@ -77,12 +77,15 @@ console.log(typeof createClient);
 
 const compiler = join(root, "node_modules/typescript/bin/tsc");
 
-/** Node as it is before 20.19, where `require` loads no ES module. */
+/** Flags that make Node behave as before 20.19, when `require` could not load ES modules. */
 const OLD_NODE = ["--no-experimental-require-module"].filter((flag) =>
   process.allowedNodeEnvironmentFlags.has(flag),
 );
 
-/** One program of both kinds of module. Classes have private fields: two copies of their types would not fit. */
+/**
+ * A program that mixes CommonJS and ES modules. The classes have private fields, so two copies of their types
+ * would be incompatible.
+ */
 const MIXED = {
   "required.cts": `import client = require("paxlock/client");
 export = client;
@@ -96,10 +99,10 @@ console.log(typeof create, same);
 `,
 };
 
-/** The runner has made the build, unless this file is run by hand. */
+/** The test runner has already built the package, unless this file is run by hand. */
 let isBuilt = process.env["PAXLOCK_TEST_BUILT"] !== undefined;
 
-/** Makes `paxlock/client` a package of the project in `folder`. */
+/** Installs `paxlock/client` in the project in `folder`. */
 function install(folder: string): void {
   const built = join(folder, "node_modules/paxlock");
   mkdirSync(built, { recursive: true });
@@ -147,7 +150,7 @@ suite(
       await withTemporaryDirectory((folder) => {
         install(folder);
         for (const [name, text] of Object.entries(MIXED)) writeFileSync(join(folder, name), text);
-        // Node16 has the types of the package checked, too.
+        // The Node16 run also checks the package's own type declarations.
         for (const more of [
           { module: "Preserve", moduleResolution: "bundler", skipLibCheck: true, noEmit: true },
           { module: "Node16" },

@@ -1,9 +1,9 @@
 /**
- * Something that takes long to start, for several tests of a file: started by the first that uses it,
- * and stopped when no other follows. A test that runs alone gets its own.
+ * Shares a slow-starting resource between the tests of a file. The first test that uses the resource starts it,
+ * and it stops when no other test follows. A test that runs alone gets its own instance.
  */
 
-/** How long it is kept for the next test, in ms; tests follow one another at once. */
+/** How long the resource is kept for the next test, which normally starts immediately. */
 const KEPT_MS = 100;
 
 export interface Started<T> {
@@ -11,10 +11,10 @@ export interface Started<T> {
   readonly stop: () => Promise<void>;
 }
 
-/** Runs `body` with what `start` gives, which may have been started for an earlier test. */
+/** Runs `body` with the shared resource, which an earlier test may have started. */
 export type Use<T> = (body: (value: T) => Promise<void>) => Promise<void>;
 
-/** A way to use one and the same thing in several tests, one after the other. */
+/** Returns a function through which consecutive tests share one resource. */
 export function shared<T>(start: () => Promise<Started<T>>): Use<T> {
   let running: Promise<Started<T>> | null = null;
   let timer: NodeJS.Timeout | undefined;
@@ -27,14 +27,14 @@ export function shared<T>(start: () => Promise<Started<T>>): Use<T> {
     } finally {
       timer = setTimeout(() => {
         running = null;
-        // A stop that fails ends the process, and so the file fails.
+        // If `stop` fails, the unhandled rejection ends the process and fails the test file.
         void mine.then(async ({ stop }) => stop());
       }, KEPT_MS);
     }
   };
 }
 
-/** What a `with…` helper gives, until `stop`, which rejects if the end of the helper does. */
+/** Keeps the resource of a `with…` helper alive until `stop` is called. `stop` rejects if the helper's cleanup fails. */
 export async function started<T>(
   helper: (body: (value: T) => Promise<void>) => Promise<void>,
 ): Promise<Started<T>> {

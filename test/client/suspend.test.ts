@@ -1,4 +1,4 @@
-/** What a lease says when the machine wakes up: before any timer, and before anything is sent. */
+/** The state of a lease right after a machine suspend, before any timer fires or any request is sent. */
 import { createRequire, syncBuiltinESMExports } from "node:module";
 import type * as Os from "node:os";
 import * as assert from "uvu/assert";
@@ -11,7 +11,7 @@ import { until } from "../support/until.ts";
 
 const os = createRequire(import.meta.url)("node:os") as typeof Os;
 
-/** The machine is suspended for `ms`: all clocks of the system go on by that, except the monotonic one. */
+/** Simulates a machine suspend: all system clocks except the monotonic one advance by `ms`. */
 function suspend(ms: number): void {
   const { now } = Date;
   const { uptime } = os;
@@ -20,7 +20,7 @@ function suspend(ms: number): void {
   syncBuiltinESMExports();
 }
 
-/** A lease that is renewed by itself, and what it asks for and tells. */
+/** Creates a self-renewing lease, and exposes its requests and its abort signal. */
 function held(ttlMs: number): {
   lease: Lease;
   signal: AbortSignal;
