@@ -1,4 +1,4 @@
-/** Locks by hand over hiredis, the C library, which comes in the source package of its Python wrapper. */
+/** Hand-written locks on the C library hiredis, which is taken from the source package of its Python wrapper. */
 import { access } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { installing, language, sumOf, type LibraryRun } from "./library.ts";

@@ -1,4 +1,4 @@
-/** Clients that expect Redlock's several servers, Sentinel, or a Redis Cluster, on the ports that are made for them. */
+/** Tests Redlock, Sentinel and Redis Cluster clients on their dedicated ports. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Cluster, Redis } from "ioredis";
 import { createCluster, createSentinel } from "redis";
@@ -11,7 +11,7 @@ import { suite } from "../support/suite.ts";
 
 const HOST = "127.0.0.1";
 
-/** A connection to the Redlock port of each node; one that is down refuses at once. */
+/** Connects to the Redlock port of each node. Requests to a node that is down fail immediately. */
 function redlockClients(cluster: PaxlockCluster): Redis[] {
   return cluster.ids.map((id) => {
     const port = cluster.doorPort(id, "redlock");
@@ -26,7 +26,7 @@ async function connected(clients: readonly Redis[], least: number): Promise<void
   while (clients.filter(({ status }) => status === "ready").length < least) await sleep(20);
 }
 
-/** Takes a lock, extends it, lets go. */
+/** Acquires, extends and releases a lock. */
 type Turn = (clients: Redis[], work: () => Promise<void>) => Promise<void>;
 
 const turns: Readonly<Record<string, Turn>> = {
@@ -47,8 +47,8 @@ const turns: Readonly<Record<string, Turn>> = {
 };
 
 /**
- * Where votes are split, each retry of `redlock` 5 finds its own vote in the way, until its lease is over. It takes
- * its votes back once it gives up, so it gives up at once here.
+ * After a split vote, the retries of `redlock` 5 are blocked by its own votes until the lease expires. It
+ * releases the votes only when it gives up, so it is configured to give up immediately and is retried here.
  */
 async function untilTaken<T>(take: () => Promise<T>): Promise<T> {
   for (;;) {
@@ -61,7 +61,7 @@ async function untilTaken<T>(take: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Six clients that work in turns, three times each; how many worked at once at most. */
+/** Six clients take the lock three times each. Returns the maximum number of simultaneous holders. */
 async function contend(cluster: PaxlockCluster, up: number, turn: Turn): Promise<number> {
   let inside = 0;
   let most = 0;
@@ -100,7 +100,7 @@ suite(
         const [first] = last;
         if (first === undefined) throw new Error("there are three");
         await connected([first], 1);
-        // Nothing is left, and nothing of it is seen elsewhere.
+        // No key remains, and keys of the Redlock port are not visible on other ports.
         assert.is(await first.dbsize(), 0);
         await first.set("k", "here");
         const plain = new Redis({ host: HOST, port: cluster.clientPort(1) });
@@ -171,7 +171,7 @@ suite(
   { timeoutMs: 150_000 },
 );
 
-/** Else a server that answers late is sent the acquisition once more, behind the release. */
+/** Without preloaded scripts, a slow server would receive the acquire request again after the release. */
 async function loadScripts(cluster: PaxlockCluster): Promise<void> {
   const clients = redlockClients(cluster);
   await connected(clients, clients.length);
@@ -189,7 +189,7 @@ async function assertRejects(promise: Promise<unknown>, text: RegExp): Promise<v
   assert.match(String(error), text);
 }
 
-/** What a client answers when it has found its way after a failure. */
+/** Retries `ask` until the client has recovered from a failure, and returns the result. */
 async function patiently<T>(ask: () => Promise<T>): Promise<T> {
   const endMs = performance.now() + 40_000;
   for (;;) {

@@ -26,11 +26,11 @@ const MODULES = {
 
 type Library = keyof typeof MODULES;
 
-/** Tests that know an address: in its place comes a variable. */
+/** A library's own tests, whose hard-coded address is replaced with a variable. */
 interface OwnTests {
   readonly library: Library;
   readonly folder: string;
-  /** What the package of the tests is called. */
+  /** The Go package name of the tests. */
   readonly name: string;
   readonly address: string;
   readonly variable: "paxlock" | "firstPort";
@@ -53,8 +53,8 @@ const OWN_TESTS: readonly OwnTests[] = [
     name: "redsync",
     address: "51200",
     variable: "firstPort",
-    // Each client is tested on servers that nobody has used.
-    // TestTryLock asks once, with 400 ms for the answers, and sleeps for ever if that fails: on a starved machine.
+    // Each client is tested on fresh servers. TestTryLock makes one attempt with a 400 ms timeout, and hangs if
+    // that fails, which can happen on an overloaded machine.
     patterns: [
       "^Test(Scripts|Err)",
       "/^redigo$",
@@ -71,8 +71,9 @@ const OWN_TESTS: readonly OwnTests[] = [
     name: "rueidislock",
     address: '"127.0.0.1:6379"',
     variable: "paxlock",
-    // The second group gives up a request after 20 ms. With NOLOOP nothing tells it that it has freed the lock by
-    // that, and it waits for ever: also with Redis, whenever an answer takes as long. So NOLOOP is left out there.
+    // The second group of tests cancels a request after 20 ms. With NOLOOP the client is not notified that this
+    // freed the lock, and waits forever. The same happens with an equally slow Redis, so that group skips
+    // NOLOOP.
     patterns: [
       "New|Multiple|ClientSideCaching|Force|Try",
       "(AutoExtend|(Dead|Cancel|Timeout)Context|MissingPeers|Cleanup|Close|Flush)/(^Tracking_Loop|#01)$",
@@ -80,10 +81,10 @@ const OWN_TESTS: readonly OwnTests[] = [
   },
 ];
 
-/** Go ends a test that hangs after this, and prints where it stands. */
+/** After this time Go aborts a hanging test and prints its stack. */
 const OWN_TESTS_LIMIT = "5m";
 
-/** As many as the tests of redsync start, each at a port of its own. */
+/** The number of servers that the redsync tests start, each on its own port. */
 const REDSYNC_SERVERS = 48;
 let firstPort = 0;
 
@@ -149,7 +150,7 @@ function ownTests({ library, patterns }: OwnTests): LibraryRun {
           .join("\n"),
       ],
       env: {
-        // Tests that start a redis-server find that of `go/redis-server`.
+        // Tests that start redis-server get the substitute in `go/redis-server`.
         PATH: `${join(cache, "bin")}:${process.env["PATH"] ?? ""}`,
         PAXLOCK: `127.0.0.1:${ports[0] ?? 0}`,
         FIRST_PORT: String(firstPort),

@@ -1,6 +1,6 @@
 /**
- * What an application finds true of ioredis on a Paxlock node, whichever version it uses: the
- * versions differ in their handshake (RESP3 or RESP2), and not in what they promise.
+ * Tests shared by all ioredis versions. The versions differ in their handshake (RESP3 or RESP2), but must
+ * behave the same for an application.
  */
 import { createHash } from "node:crypto";
 import { once } from "node:events";
@@ -13,7 +13,7 @@ import { EXTEND, RECONNECT_MS, rejection, SEVERAL_GROUPS, TAG, UNLOCK, until } f
 export type RedisClass = new (options: RedisOptions) => Redis;
 
 export interface IoredisVersion {
-  /** As the client reports itself, such as `6.0.0`. */
+  /** The version that the client reports, such as `6.0.0`. */
   readonly version: string;
   readonly protocol: 2 | 3;
 }
@@ -40,7 +40,7 @@ export function withIoredis(
     const clients: Redis[] = [];
     const connect = (clientOptions: RedisOptions = {}): Redis => {
       const client = new Client({ port: paxlock.port, ...clientOptions });
-      // Without a listener the library prints what a test provokes.
+      // Without a listener the library prints the errors that the tests provoke.
       client.on("error", () => undefined);
       clients.push(client);
       return client;
@@ -53,7 +53,7 @@ export function withIoredis(
   });
 }
 
-/** A client that knows the scripts as its own commands. */
+/** Defines the lock scripts as custom commands of the client. */
 function withCommands(client: Redis): Redis & LockCommands {
   client.defineCommand("unlock", { numberOfKeys: 1, lua: UNLOCK });
   client.defineCommand("extend", { numberOfKeys: 1, lua: EXTEND });
@@ -80,7 +80,7 @@ export function ioredisSuite(
           await once(redis, "ready");
 
           assert.is(await redis.ping(), "PONG");
-          // It tells its name without waiting for the answer.
+          // The client sends its library name and version without waiting for the reply.
           await until("the library version is set", async () =>
             /lib-ver=\d/.test(String(await redis.client("INFO"))),
           );
@@ -194,7 +194,7 @@ export function ioredisSuite(
           const error = await rejection(redis.evalsha(absent, 1, "key"));
           assert.is(error.name, "ReplyError");
           assert.is(error.message, "NOSCRIPT No matching script. Please use EVAL.");
-          // EVAL leaves the script behind for EVALSHA.
+          // EVAL caches the script for EVALSHA.
           const body = "return #KEYS .. ARGV[1]";
           assert.is(await redis.eval(body, 1, "key", "a"), "1a");
           const bodyDigest = createHash("sha1").update(body).digest("hex");
@@ -330,9 +330,9 @@ export function ioredisSuite(
 
           await paxlock.kill();
           await until("the client disconnects", () => redis.status !== "ready");
-          // Given while there is no node; the client sends it once there is one.
+          // The node is down, so the client queues this command until it reconnects.
           const contended = redis.set("lock", "you", "PX", 60_000, "NX");
-          // It is awaited below; a failure before that is the one to be told.
+          // The promise is awaited below. Its rejection must not hide an earlier failure.
           contended.catch(() => undefined);
           await paxlock.restart();
 

@@ -1,4 +1,4 @@
-/** Lock libraries of Java. What their users do is in `java/LockUse.java`, the same for all. */
+/** Java lock libraries. All of them run the scenarios in `java/LockUse.java`. */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { SpawnOptions } from "../support/managed-process.ts";
@@ -15,7 +15,7 @@ import {
 
 const folder = fileURLToPath(new URL("java/", import.meta.url));
 
-/** The kind of lock that its workers contend for. */
+/** For each library, the kind of lock that its workers contend for. */
 const CONTENDED = {
   Redisson: "RLock",
   "Spring Integration": "registry that asks again",
@@ -34,7 +34,7 @@ const artifacts = {
 
 type Library = keyof typeof artifacts;
 
-/** As `pom.xml` pins it. */
+/** Returns the version pinned in `pom.xml`. */
 function versionOf(library: Library): string {
   const pom = readFileSync(`${folder}pom.xml`, "utf8");
   const pinned = new RegExp(`<artifactId>${artifacts[library]}</artifactId>\\s*<version>([^<]+)<`);
@@ -50,7 +50,7 @@ async function install(cache: string): Promise<void> {
 
 function java(cache: string, args: readonly string[]): SpawnOptions {
   const classes = `${cache}build/classes:${readFileSync(`${cache}classpath`, "utf8")}`;
-  // Programs that run for a minute are compiled in vain.
+  // Full JIT optimisation is wasted on programs that run for only a minute.
   const options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
   const log = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn";
   return { command: "java", args: [...options, log, "-cp", classes, ...args] };

@@ -1,7 +1,7 @@
 /**
- * Lock libraries as teams have them. A language has a file, `*.clients.ts`, which brings the libraries from
- * their registry into an ignored cache, and runs their own tests, or programs beside the file, on three
- * nodes: calm, and while leaders are killed. Each run is a test, and a row in `results.tsv`.
+ * Harness for unmodified lock libraries. Each language has a `*.clients.ts` file that installs its libraries
+ * into a git-ignored cache. The file runs the libraries' own tests, or our programs, against three nodes, both
+ * without faults and while leaders are killed. Each run is one test and one row in `results.tsv`.
  */
 import { mkdir } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -26,11 +26,11 @@ import { until } from "./support.ts";
 export type { Mode };
 
 export interface Place {
-  /** Where `install` has put the libraries; stays from run to run. */
+  /** The directory where `install` put the libraries. It is kept between runs. */
   readonly cache: string;
-  /** On 127.0.0.1, one of each node; a client of one address takes the first. */
+  /** One port per node, on 127.0.0.1. A single-address client uses the first. */
   readonly ports: readonly number[];
-  /** An empty folder for this run: whoever has the lock creates a file in it that must not exist yet. */
+  /** An empty directory for this run. To detect double grants, each lock holder exclusively creates a file in it. */
   readonly scratch: string;
 }
 
@@ -38,7 +38,7 @@ export interface LibraryRun {
   readonly library: string;
   readonly version: string;
   readonly mode: Mode;
-  /** For the table: `its own tests of locks`, `a user's walk`, `contention`. */
+  /** The title in the results table, such as `its own tests of locks`, `a user's walk` or `contention`. */
   readonly what: string;
   /** A leader is killed every few seconds, and started again. */
   readonly leadersDie?: boolean;
@@ -46,22 +46,22 @@ export interface LibraryRun {
   readonly scales?: "out and in" | "out and split";
   /** 0 for a program that starts its own. @default 3 */
   readonly nodes?: 0 | 3 | 5;
-  /** So many of the last nodes are dead before the program starts, and stay so. */
+  /** The number of nodes, counted from the last, that are down for the whole run. */
   readonly down?: 0 | 1 | 2;
   readonly command: (place: Place) => SpawnOptions;
-  /** How many tests or steps of the output passed; none is a failure, as is an exit code other than 0. */
+  /** Counts the passed tests or steps in the output. The run fails if the count is 0 or the exit code is not 0. */
   readonly passed: (output: string) => number;
   /** Acts on the cluster while the program runs, before any leader is killed. */
   readonly prelude?: (cluster: PaxlockCluster, program: ManagedProcess) => Promise<void>;
-  /** More options of each node. */
+  /** Additional options for each node. */
   readonly args?: readonly string[];
 }
 
 export interface Language {
-  /** As in the table. */
+  /** The language's name in the results table. */
   readonly name: string;
   readonly needs: readonly Program[];
-  /** Brings libraries of pinned versions; quick when they are there. */
+  /** Installs the pinned library versions. Returns quickly if they are cached. */
   readonly install?: (cache: string) => Promise<void>;
   readonly runs: readonly LibraryRun[];
 }
@@ -86,7 +86,7 @@ export function language({ name, needs, install, runs }: Language): void {
     `clients in ${name}`,
     (test) => {
       let installed: Promise<void> | null = null;
-      /** Once, also when `ONLY` leaves the first test out; if it fails, all do. */
+      /** Installs once, even if `ONLY` skips the first test. If the installation fails, all tests fail. */
       const withLibraries = async (): Promise<void> =>
         (installed ??= mkdir(cache, { recursive: true }).then(async () => install?.(cache)));
       if (install !== undefined) test("the libraries come from their registry", withLibraries);
@@ -105,12 +105,12 @@ export function language({ name, needs, install, runs }: Language): void {
   );
 }
 
-/** A run of a Redlock client on three and on five nodes, with each number of them down that leaves a majority. */
+/** Returns variants of a Redlock run on three and five nodes, with every size of minority down. */
 export function withMinoritiesDown(run: LibraryRun): LibraryRun[] {
   return [run, { ...run, down: 1 }, { ...run, nodes: 5, down: 1 }, { ...run, nodes: 5, down: 2 }];
 }
 
-/** The tests of an `*.e2e.ts` beside this file, as a row. */
+/** Runs an `*.e2e.ts` file of this directory as one row of the results. */
 export function endToEnd(library: string, version: string, file: string): LibraryRun {
   const path = fileURLToPath(new URL(`${file}.e2e.ts`, import.meta.url));
   // The runner counts the row, not the tests in it, and `ONLY` chooses among rows.
@@ -143,7 +143,7 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
       door === null ? cluster.clientPort(id) : cluster.doorPort(id, door),
     );
     for (const id of cluster.ids.slice(nodes - down)) await cluster.node(id).kill();
-    // A walk does not ask again, so it begins after the election.
+    // A walk does not retry, so it must start after the election.
     if (down > 0)
       await until(
         "the remaining nodes serve",
@@ -224,7 +224,7 @@ async function killLeaders(cluster: PaxlockCluster, program: ManagedProcess): Pr
     if (program.exit !== null) return killed;
     const view = await cluster.view();
     const leader = view?.groups[0]?.leader;
-    // 0 stands for none, during an election.
+    // The leader id is 0 during an election.
     if (typeof leader !== "number" || leader === 0) continue;
     await cluster.node(leader).kill();
     await sleep(500);
@@ -233,14 +233,14 @@ async function killLeaders(cluster: PaxlockCluster, program: ManagedProcess): Pr
   }
 }
 
-/** Runs a step of an installation, which must end well. */
+/** Runs an installation step and asserts that it succeeds. */
 export async function installing(command: SpawnOptions): Promise<void> {
   const program = new ManagedProcess(command);
   const { code } = await program.waitForExit(LIMIT_MS);
   if (code !== 0) throw new Error(program.describe());
 }
 
-/** The number that a pattern finds in the output, all of its matches added up. */
+/** Returns a function that sums the numbers that `pattern` captures in the output. */
 export function sumOf(pattern: RegExp): (output: string) => number {
   return (output) =>
     [...output.matchAll(pattern)].reduce((sum, [, digits]) => sum + Number(digits ?? 0), 0);

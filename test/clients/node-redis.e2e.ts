@@ -1,4 +1,4 @@
-/** node-redis 6, unmodified: RESP3 without a way back, and notices of maintenance asked for. */
+/** node-redis 6, unmodified. It uses RESP3 with no fallback, and requests maintenance notifications. */
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import {
@@ -54,7 +54,7 @@ type ClientOptions = Omit<NonNullable<Parameters<typeof createClient>[0]>, "RESP
 function newClient(port: number, options: ClientOptions = {}) {
   const client = createClient({
     ...options,
-    // By its default the client gives a command up after 5 s, in which a busy machine starts no node.
+    // The default command timeout of 5 s is too short for a node restart on a busy machine.
     commandOptions: { timeout: RECONNECT_MS },
     socket: { port, host: "127.0.0.1", ...options.socket },
     scripts,
@@ -66,7 +66,7 @@ function newClient(port: number, options: ClientOptions = {}) {
 
 type Client = ReturnType<typeof newClient>;
 
-/** What can be ended, be it a client or a pool. */
+/** A client or pool that can be closed. */
 interface Ended {
   readonly isOpen: boolean;
   destroy(): void;
@@ -74,9 +74,9 @@ interface Ended {
 
 interface Connections {
   readonly paxlock: Paxlock;
-  /** A connected client, ended at the end. */
+  /** Connects a client, which is closed after the test. */
   readonly connect: (options?: ClientOptions) => Promise<Client>;
-  /** Ends a client of another kind with the rest. */
+  /** Registers another kind of client to be closed after the test. */
   readonly ending: <T extends Ended>(client: T) => T;
 }
 
@@ -143,7 +143,7 @@ suite(
     test("hears of a wrong and of a missing password", () =>
       session(
         async ({ connect }) => {
-          // By its default the client tries again for ever.
+          // By default the client retries forever.
           const socket = { reconnectStrategy: false } as const;
           const wrong = await rejection(connect({ socket, password: "wrong" }));
           const missing = await rejection(connect({ socket }));
@@ -262,7 +262,7 @@ suite(
     test("commands given in one turn go in one pipeline and are answered in order", () =>
       session(async ({ connect }) => {
         const client = await connect();
-        // The client sends a script that is not loaded behind the rest of the pipeline.
+        // If the script were not loaded, the client would resend it after the rest of the pipeline.
         assert.is(await client.scriptLoad(UNLOCK), scripts.unlock.SHA1);
         const replies = await Promise.allSettled([
           client.set("n", "1"),
@@ -330,9 +330,9 @@ suite(
 
         await paxlock.kill();
         await until("the client disconnects", () => !client.isReady);
-        // Given while there is no node; the client sends it once there is one.
+        // The node is down, so the client queues this command until it reconnects.
         const contended = client.set("lock", "you", { condition: "NX" });
-        // It is awaited below; a failure before that is the one to be told.
+        // The promise is awaited below. Its rejection must not hide an earlier failure.
         contended.catch(() => undefined);
         await paxlock.restart();
 

@@ -1,4 +1,4 @@
-/** Lock libraries for Node: their own tests, a user's walk, contention, and the `*.e2e.ts` beside this file. */
+/** Node.js lock libraries: their own tests, a walk through each operation, contention, and the `*.e2e.ts` files here. */
 import { readFileSync } from "node:fs";
 import { copyFile, mkdir } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
@@ -15,7 +15,7 @@ import {
 
 const folder = fileURLToPath(new URL("node/", import.meta.url));
 
-/** Libraries whose packages have their tests; the folders name what these need. */
+/** Libraries whose packages include their tests. Each has a directory that lists the tests' dependencies. */
 const tested = { redlock: "test.js", "redis-lock": "test/test.js" } as const;
 const REDIS_LOCK = "1.0.0";
 

@@ -1,6 +1,6 @@
 /**
- * Clients that lock as one does on a Redis, unmodified, beside clients of LOCK.ACQUIRE on the same
- * keys: an application can move from the one to the other a process at a time.
+ * Unmodified Redis lock clients share keys with clients that use LOCK.ACQUIRE, so an application can migrate
+ * one process at a time.
  */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -17,10 +17,10 @@ const LEASE_MS = 30_000;
 const WAIT_MS = 20_000;
 const KEY = "order:7";
 
-/** A lock taken the old way. */
+/** A lock taken with Redis commands. */
 interface OldLock {
   readonly owner: string;
-  /** Whether it was still this client's. */
+  /** Returns whether this client still held the lock. */
   readonly release: () => Promise<boolean>;
 }
 
@@ -51,7 +51,7 @@ function byRedlock4(redis: Redis): TakeOld {
 
 function byRedlock5(redis: Redis): TakeOld {
   const redlock = new Redlock5([redis], { retryCount: 0 });
-  // It tells of each refusal here too.
+  // The library also emits each failed attempt as an error event.
   redlock.on("error", () => undefined);
   return async (leaseMs = LEASE_MS) => {
     const lock = await orNull(redlock.acquire([KEY], leaseMs));
@@ -76,7 +76,7 @@ async function succeeds(promise: PromiseLike<unknown>): Promise<boolean> {
   }
 }
 
-/** One connection that locks the new way. */
+/** A connection that takes locks with LOCK.ACQUIRE. */
 class NewClient {
   readonly owner: string;
   readonly #redis: Redis;
@@ -86,7 +86,7 @@ class NewClient {
     this.owner = owner;
   }
 
-  /** The token, or null when the lock is not to be had within the wait. */
+  /** Returns the token, or null if the wait times out. */
   async take(options: { leaseMs?: number; waitMs?: number } = {}): Promise<bigint | null> {
     const { leaseMs = LEASE_MS, waitMs = 0 } = options;
     const wait = waitMs === 0 ? [] : ["WAIT", waitMs];
@@ -105,11 +105,11 @@ class NewClient {
 interface Connections {
   readonly takeOld: TakeOld;
   readonly newClient: (owner: string) => NewClient;
-  /** Another connection, which looks. */
+  /** A separate connection for inspecting the lock. */
   readonly redis: Redis;
 }
 
-/** How many wait for the lock. */
+/** Returns the number of waiters for the lock. */
 async function waiting(redis: Redis): Promise<number> {
   return ((await redis.call("LOCK.QUEUE", KEY)) as unknown[]).length;
 }
@@ -158,7 +158,7 @@ for (const [name, over] of oldWays) {
         session(async ({ takeOld, newClient, redis }) => {
           let startedMs = performance.now();
           let old = await takeOld(500);
-          // What took longer than its lease redlock 4 calls no lock.
+          // redlock 4 reports a failure if acquiring took longer than the lease.
           while (old === null) {
             startedMs = performance.now();
             old = await takeOld(500);
@@ -216,7 +216,7 @@ for (const [name, over] of oldWays) {
       test("the old way frees a lock that its owner took the new way, and lets in who waits", () =>
         session(async ({ takeOld, newClient, redis }) => {
           const old = await taken(takeOld());
-          // The same process has been given the new client meanwhile, and took the lock anew by it.
+          // The same owner has switched to LOCK.ACQUIRE and takes the lock again.
           assert.is(await redis.call("LOCK.RELEASE", KEY, old.owner), 1);
           assert.ok((await newClient(old.owner).take()) !== null);
           const grant = newClient("next").take({ waitMs: WAIT_MS });

@@ -1,6 +1,6 @@
 /**
- * Publish and subscribe through clients as they are: ioredis 5 (RESP2) and 6 (RESP3), node-redis 6. The
- * subscriber is at one node of three, the others do the work.
+ * Pub/sub with unmodified clients: ioredis 5 (RESP2), ioredis 6 (RESP3) and node-redis 6. The subscriber
+ * connects to one of three nodes, and the commands go to the other two.
  */
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -18,7 +18,7 @@ import { undisturbed } from "../support/undisturbed.ts";
 import type { RedisClass } from "./ioredis-rules.ts";
 import { RECONNECT_MS, until } from "./support.ts";
 
-/** What a subscriber was sent: channel and message, latin-1. */
+/** The channels and messages that a subscriber received, decoded as Latin-1. */
 type Heard = (readonly [channel: string, message: string])[];
 
 /** A subscriber of any library. */
@@ -113,7 +113,7 @@ async function publishers(cluster: PaxlockCluster): Promise<RespClient[]> {
   return Promise.all(cluster.ids.map((id) => cluster.node(id).client()));
 }
 
-/** Publishes until the subscriber of another node has heard of it: subscriptions take a moment. */
+/** Publishes until a subscriber on another node receives the message, because subscriptions take time to propagate. */
 async function heardFrom(
   client: RespClient,
   subscriber: Subscriber,
@@ -235,7 +235,7 @@ suite(
         const script =
           "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('del', KEYS[1]) " +
           "redis.call('publish', KEYS[2], ARGV[1]) return 1";
-        // Groups return to the nodes that are to lead them one by one.
+        // Leadership returns to the preferred nodes one group at a time.
         const { groups } = await cluster.until("node 3 leads a group", (view) =>
           view.groups.some(({ leader }) => leader === 3) ? null : "not yet",
         );
@@ -321,7 +321,7 @@ suite(
             assert.equal(counted, [channel, 2]);
             heard.length = 0;
             await client?.call("SPUBLISH", channel, "from a client");
-            // The count is that of the node, which is the one that both are subscribed at.
+            // The reply counts only this node's subscribers, and both clients are subscribed on this node.
             assert.is(await nodeCluster.sPublish(channel, "in cluster mode"), 2);
             const script = "return redis.call(ARGV[1], KEYS[1], ARGV[2])";
             await client?.call("EVAL", script, "1", channel, "SPUBLISH", "from a script");

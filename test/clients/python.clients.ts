@@ -78,7 +78,7 @@ function testsOfRedisPy(protocol: 2 | 3): LibraryRun {
   };
 }
 
-/** They start a server for themselves: the one on their path passes everything on to Paxlock. */
+/** These tests start their own redis-server. The substitute on their PATH forwards everything to Paxlock. */
 function testsOfPythonRedisLock(): LibraryRun {
   return {
     library: "python-redis-lock",
@@ -99,7 +99,7 @@ function testsOfPythonRedisLock(): LibraryRun {
           PAXLOCK_PORT: String(ports[0]),
           PYTHONPATH: join(sources, "tests"),
           DJANGO_SETTINGS_MODULE: "test_project.settings",
-          // In seconds. A quarter of it has to be less than the 5 for which redis-py waits for an answer.
+          // In seconds. A quarter of this value must be less than redis-py's reply timeout of 5 s.
           REDIS_LOCK_TEST_TIMEOUT: "16",
         },
       };
@@ -116,7 +116,7 @@ const TITLES = {
   keeping: "keeps its lock",
 } as const;
 
-/** The program beside this file that uses the library. */
+/** Returns the runs of our test program for the library. */
 function programs(
   library: string,
   mode: Mode,
@@ -134,7 +134,7 @@ function programs(
       args: ["-B", program, task, mode, scratch, ...ports.map(String)],
     }),
     passed,
-    // redis-py finds no master of another name.
+    // redis-py finds the master only if the names match.
     ...(mode === "Sentinel" ? { args: ["--sentinel-master", "locks"] } : {}),
   }));
 }

@@ -1,4 +1,4 @@
-/** redis-benchmark, as Debian ships it: it finds what it asks for and warns of nothing. */
+/** redis-benchmark, as Debian ships it, runs without errors or warnings. */
 import * as assert from "uvu/assert";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
@@ -7,7 +7,7 @@ import { runProgram, UNLOCK } from "./support.ts";
 /** On one line, since the tool shows the command as the name of the test. */
 const RELEASE = UNLOCK.trim().replaceAll(/\s+/g, " ");
 
-/** Runs it quietly; it must end well and without a warning. What it prints last of each test. */
+/** Runs redis-benchmark quietly, and asserts success without warnings. Returns the final line of each test. */
 async function benchmark(
   { port }: Paxlock,
   args: readonly (string | number)[],
@@ -22,12 +22,12 @@ async function benchmark(
   assert.is(stderr, "");
   assert.is(code, 0, stdout);
   assert.not.match(stdout, /warning|error|could not/i);
-  // It writes over its own line while it runs.
+  // Progress updates overwrite the current line.
   const lines = stdout.split("\n").map((line) => line.split("\r").at(-1)?.trim() ?? "");
   return lines.filter((line) => line !== "");
 }
 
-/** The name of each test, which must have had answers at some rate. */
+/** Returns the name of each test, and asserts that each reported a request rate. */
 function names(lines: readonly string[]): string[] {
   return lines.map((line) => {
     const found = /^(.*): (\d+\.\d\d) requests per second, p50=\d+\.\d+ msec$/.exec(line);

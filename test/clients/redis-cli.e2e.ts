@@ -14,7 +14,7 @@ type Run = (
   options?: Parameters<typeof runProgram>[2],
 ) => Promise<string>;
 
-/** Runs redis-cli against a node; it must end with code 0 and say nothing on the error stream. */
+/** Runs redis-cli against a node, and asserts exit code 0 and an empty standard error. */
 function commandLine({ port }: Paxlock): Run {
   return async (args, options) => {
     const { code, stdout, stderr } = await runProgram("redis-cli", ["-p", port, ...args], options);
@@ -32,7 +32,7 @@ const session = (
 interface Terminal {
   /** Types text, as from a keyboard. */
   readonly type: (text: string) => void;
-  /** Waits until the screen has shown the text, or what matches. */
+  /** Waits until the screen has shown the text or a match of the pattern. */
   readonly shows: (expected: string | RegExp) => Promise<unknown>;
   readonly ended: () => Promise<void>;
 }
@@ -192,7 +192,7 @@ suite(
         await run(["SET", "a", "1"]);
         await onTerminal(["-p", port, "--stat", "-i", 0.1], "dumb", async (terminal) => {
           await terminal.shows(/keys +mem +clients +blocked +requests +connections/);
-          // One key, memory, one client, none blocked, requests that grow by its own asking.
+          // Columns: one key, memory, one client, none blocked, and a request count raised by redis-cli's own polling.
           await terminal.shows(/^1 +\d+(\.\d\d[KMG]|B) +1 +0 +\d+ \(\+1\) +\d+/m);
         });
       }));
@@ -239,7 +239,7 @@ suite(
           await paxlock.kill();
           await paxlock.restart();
           type("GET lock\r");
-          // It says so once, and the next command finds the node again.
+          // redis-cli reports the disconnect once, and reconnects for the next command.
           await shows("Error: Server closed the connection");
           await shows("not connected> ");
           type("GET lock\r");

@@ -67,7 +67,7 @@ suite(
         const redis = connect();
         let lost: Error | undefined;
         const mutex = new Mutex(redis, "work", {
-          // A busy machine may hold it up for some refreshments.
+          // A busy machine may cause several refreshes to be missed.
           lockTimeout: 4_000,
           refreshInterval: 250,
           onLockLost: (error) => {

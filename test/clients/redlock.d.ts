@@ -1,6 +1,6 @@
 /**
- * What the tests use of redlock 4, which has no types, and of redlock 5, whose package does not let
- * the compiler find its types.
+ * Type declarations for the parts of redlock that the tests use. redlock 4 has no types, and the compiler
+ * cannot resolve those of redlock 5.
  */
 declare module "redlock4" {
   import type { EventEmitter } from "node:events";
@@ -23,7 +23,7 @@ declare module "redlock4" {
   }
 
   export interface Disposer {
-    /** A promise of the kind that the library makes. */
+    /** Returns an instance of the library's own promise class. */
     promise(): Promise<Lock>;
   }
 
@@ -84,7 +84,7 @@ declare module "redlock5" {
   export type RedlockAbortSignal = AbortSignal & { readonly error?: Error };
 
   class Redlock extends EventEmitter {
-    /** By what each does. */
+    /** The Lua scripts, keyed by operation. */
     readonly scripts: Readonly<Record<string, { readonly value: string }>>;
     constructor(clients: Iterable<unknown>, settings?: Partial<Settings>);
     acquire(

@@ -9,7 +9,7 @@ import { suite } from "../support/suite.ts";
 import { withIoredis, type RedisClass } from "./ioredis-rules.ts";
 import { RECONNECT_MS, rejection, SEVERAL_GROUPS, until } from "./support.ts";
 
-/** Refused at once instead of after ten attempts. */
+/** Fails immediately instead of retrying ten times. */
 const IMPATIENT: Settings = { retryCount: 0 };
 /** Longer than any test waits. */
 const PATIENT: Settings = { retryCount: 600, retryDelay: 20, retryJitter: 10 };
@@ -19,7 +19,7 @@ const clients: [string, RedisClass][] = [
   ["ioredis 6", Redis6],
 ];
 
-/** `Promise.using` of the promises that the library makes. */
+/** Calls `Promise.using` of the library's own promise class. */
 function using<T>(disposer: Disposer, routine: (lock: Lock) => Promise<T>): Promise<T> {
   const { using: run } = disposer.promise().constructor as unknown as {
     using(disposer: Disposer, routine: (lock: Lock) => Promise<T>): Promise<T>;
@@ -105,7 +105,7 @@ for (const [name, Client] of clients) {
 
       test("a lease ends by itself, not before its time, and cannot be extended then", () =>
         session(async ({ newRedlock }) => {
-          // What took longer than its lease the library calls no lock, and tries again.
+          // The library retries if acquiring took longer than the lease.
           const [one, other] = [newRedlock(PATIENT), newRedlock(PATIENT)];
           const startedMs = performance.now();
           const lock = await one.acquire("lock", 400);

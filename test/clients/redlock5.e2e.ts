@@ -1,4 +1,4 @@
-/** redlock 5 (its beta, which most use), unmodified, over ioredis 5 and 6. */
+/** The widely used beta of redlock 5, unmodified, over ioredis 5 and 6. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis as Redis6, type Redis, type RedisOptions } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
@@ -9,7 +9,7 @@ import { suite } from "../support/suite.ts";
 import { withIoredis, type RedisClass } from "./ioredis-rules.ts";
 import { RECONNECT_MS, rejection, SEVERAL_GROUPS, until } from "./support.ts";
 
-/** Refused at once instead of after ten attempts. */
+/** Fails immediately instead of retrying ten times. */
 const IMPATIENT: Partial<Settings> = { retryCount: 0 };
 /** Longer than any test waits. */
 const PATIENT: Partial<Settings> = { retryCount: 600, retryDelay: 20, retryJitter: 10 };
@@ -19,7 +19,7 @@ const clients: [string, RedisClass][] = [
   ["ioredis 6", Redis6],
 ];
 
-/** What the node said to the last attempt of an operation that failed. */
+/** Returns the errors of the last attempt of a failed operation. */
 async function reasons(promise: Promise<unknown>): Promise<Error[]> {
   const error = await rejection(promise);
   assert.instance(error, ExecutionError);
@@ -50,7 +50,7 @@ for (const [name, Client] of clients) {
         connect,
         newRedlock: (settings = IMPATIENT) => {
           const redlock = new Redlock([connect()], settings);
-          // It tells of each refusal here too.
+          // The library also emits each failed attempt as an error event.
           redlock.on("error", () => undefined);
           return redlock;
         },
@@ -139,7 +139,7 @@ for (const [name, Client] of clients) {
         session(async ({ connect, newRedlock }) => {
           const [one, other] = [newRedlock(), newRedlock()];
           const watcher = connect();
-          // Extended every half second; a busy machine may hold it up for some more.
+          // The lock is extended every half second. The lease allows for several missed extensions on a busy machine.
           const leaseMs = 4_000;
           const settings = { automaticExtensionThreshold: leaseMs - 500 };
           const values = new Set<string | null>();
@@ -172,7 +172,7 @@ for (const [name, Client] of clients) {
             heard = signal.error;
           });
 
-          // The release at the end finds that the lock is another's.
+          // The final release finds that another owner holds the lock.
           await assertLocked(end);
           assert.instance(heard, ExecutionError);
           assert.is(await thief.get("lock"), "thief");

@@ -1,4 +1,4 @@
-/** Lock libraries for Rust: rslock's own tests, a user's walk, and contention. */
+/** Rust lock libraries: rslock's own tests, a walk through each operation, and contention. */
 import { copyFile, cp, readdir } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import type { SpawnOptions } from "../support/managed-process.ts";
@@ -21,7 +21,7 @@ function cargo(cache: string, args: readonly string[]): SpawnOptions {
   return { command: "cargo", args, env: { ...process.env, ...places } };
 }
 
-/** Its tests start three servers in Docker; they are given ours instead. */
+/** rslock's tests start three servers in Docker. They get the Paxlock nodes instead. */
 function testRslock(cache: string, options: readonly string[]): SpawnOptions {
   const containers = `patch.crates-io.testcontainers.path="${folder}/containers"`;
   const own = ["--manifest-path", `${cache}/rslock/Cargo.toml`, "--config", containers];
@@ -62,7 +62,7 @@ language({
     {
       ...{ library: "rslock", version: versions.rslock, mode: "Redlock", what: "its own tests" },
       command: ({ cache, ports }) => {
-        // Their locks have the same names.
+        // The tests share lock names, so they must run sequentially.
         const { env, ...program } = testRslock(cache, ["--", "--test-threads=1"]);
         return { ...program, env: { ...env, PORTS: ports.join(" ") } };
       },

@@ -20,7 +20,7 @@ language({
       version: versionOf("redis-benchmark"),
       mode: "one address",
       what: "its default tests, 100,000 requests each",
-      // The first error of the server ends it with exit code 1.
+      // redis-benchmark exits with code 1 on the first error reply.
       command: ({ ports: [port] }) => ({
         command: findProgram("redis-benchmark") ?? "redis-benchmark",
         args: ["-p", String(port), "--csv"],

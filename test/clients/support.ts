@@ -1,4 +1,4 @@
-/** What the client tests share: scripts that lock clients send, programs run to their end, waiting. */
+/** Helpers for the client tests: common lock scripts, running programs, and waiting. */
 import { spawn } from "node:child_process";
 import { findProgram, type Program } from "../support/programs.ts";
 import { untilWith } from "../support/until.ts";
@@ -19,10 +19,10 @@ else
   return 0
 end`;
 
-/** No short cut knows this script, so that the Lua machine runs it. */
+/** This script matches no fast path, so it runs in the Lua interpreter. */
 export const TAG = `return string.format("%s:%d:%s", KEYS[1], #ARGV, tostring(ARGV[1] + 1))`;
 
-/** Keys without a common hash tag are then in different groups, mostly. */
+/** With these options, keys without a common hash tag are usually in different groups. */
 export const SEVERAL_GROUPS = { args: ["--groups", "8", "--ties", "no"] } as const;
 
 /** How long a node may take to start again under load, in ms. */
@@ -34,7 +34,7 @@ export interface ProgramResult {
   readonly stderr: string;
 }
 
-/** Runs a program to its end, which must come within `limitMs`. */
+/** Runs a program, which must exit within `limitMs`. */
 export async function runProgram(
   program: Program,
   args: readonly (string | number)[],

@@ -14,7 +14,7 @@ static const struct timeval ANSWER_LIMIT = {.tv_sec = 5};
 static const int FAILURES_MAX = 1000;
 static const long PAUSE_MS = 20;
 
-/* Errors of a server that cannot answer just now; after UNKNOWN the command may have been done. */
+/* Errors of a temporarily unavailable server. After UNKNOWN the command may have been executed. */
 static const char *const PASSING[] = {"CLUSTERDOWN ", "LOADING ",  "MASTERDOWN ",
                                       "READONLY ",    "TRYAGAIN ", "UNKNOWN "};
 
@@ -77,7 +77,7 @@ bool try_acquire(struct client *client, const char *name, long lease_ms) {
   redisReply *reply = ask(client, "SET %s %s NX PX %ld", name, client->token, lease_ms);
   bool is_granted = reply != NULL && reply->type == REDIS_REPLY_STATUS;
   bool is_late = now_ms() - asked_ms > lease_ms / 2;
-  /* Without an answer it may be granted all the same, and the lease of a late one is half over. */
+  /* The lock may have been granted without a reply, and a late grant has used half of its lease. */
   if (reply == NULL || (is_granted && is_late)) release(client, name);
   freeReplyObject(reply);
   return is_granted && !is_late;
@@ -87,7 +87,7 @@ void acquire(struct client *client, const char *name, long lease_ms) {
   while (!try_acquire(client, name, lease_ms)) sleep_ms(PAUSE_MS);
 }
 
-/* What the script answers, however often it has to be asked. */
+/* Retries the script until it gets a reply, and returns whether the script succeeded. */
 static bool is_done(struct client *client, const char *script, const char *name, long lease_ms) {
   redisReply *reply;
   do {

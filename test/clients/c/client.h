@@ -1,6 +1,6 @@
 /*
- * One user of a lock over hiredis, as programs write it by hand: SET NX PX with a token, and scripts that
- * compare it. A server that cannot answer just now is asked again; any other error ends the program.
+ * A typical hand-written lock client on hiredis: SET NX PX with a token, and scripts that compare the token.
+ * Transient errors are retried. Any other error ends the program.
  */
 #include <hiredis.h>
 #include <stdbool.h>
@@ -11,11 +11,11 @@ struct client {
   redisContext *redis;
   /* Failures in a row. */
   int failures;
-  /* That of the last request for a lock. */
+  /* The token of the latest lock request. */
   char token[32];
 };
 
-/* Asks once; false when another has the lock. */
+/* Makes one attempt. Returns false if another client holds the lock. */
 bool try_acquire(struct client *client, const char *name, long lease_ms);
 void acquire(struct client *client, const char *name, long lease_ms);
 /* False when the lock is lost. */
@@ -23,7 +23,7 @@ bool extend(struct client *client, const char *name, long lease_ms);
 /* False when there was nothing to release. */
 bool release(struct client *client, const char *name);
 
-/* The answer to any command, to be freed; NULL after a failure that should pass. */
+/* Sends a command and returns its reply, which the caller must free. Returns NULL after a transient failure. */
 redisReply *ask(struct client *client, const char *format, ...);
 
 long now_ms(void);

@@ -1,4 +1,4 @@
-/* Workers take turns under one lock, and look whether they are alone: `contention SCRATCH PORT`. */
+/* Workers contend for one lock and check mutual exclusion. Usage: `contention SCRATCH PORT`. */
 #include "client.h"
 
 #include <fcntl.h>
@@ -10,9 +10,9 @@
 
 static const int WORKERS = 5;
 static const long DURATION_MS = 20000;
-/* Long, so that a machine that stands still for a while is not taken for two owners. */
+/* The lease is long, so that a stall of the machine is not mistaken for a double grant. */
 static const long LEASE_MS = 10000;
-/* One turn of so many takes a second. */
+/* Every Nth turn holds the lock for a second. */
 static const int LONG_TURN_EVERY = 25;
 
 static void take_turns(int port, const char *file) {

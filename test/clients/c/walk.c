@@ -1,4 +1,4 @@
-/* All that a user does with a lock, step by step: `walk PORT`. */
+/* Runs each lock operation in turn. Usage: `walk PORT`. */
 #include "client.h"
 
 #include <signal.h>

@@ -22,17 +22,17 @@ const (
 	turnLease = 10 * time.Second
 )
 
-// passing is what clients are told, each server in a line, while a node is down or another comes to lead.
+// passing matches the transient errors, one line per server, that occur during a node failure or leader change.
 var passing = regexp.MustCompile(`EOF|connection refused|connection reset|broken pipe|closed|timeout|deadline exceeded|` +
 	`\b(CLUSTERDOWN|TRYAGAIN|LOADING|READONLY|MASTERDOWN|UNKNOWN) |lock already taken|already expired`)
 
-// Contention is workers that take turns, each with connections of its own.
+// Contention runs workers that compete for one lock, each with its own connections.
 type Contention struct {
 	library string
 	place   Place
 	// folder has a file in it while a worker has the lock.
 	folder string
-	// leadersDie allows for errors that pass.
+	// leadersDie makes transient errors acceptable.
 	leadersDie bool
 	turns      atomic.Int64
 	errors     atomic.Int64
@@ -68,7 +68,7 @@ func (contention *Contention) work(ctx context.Context, end time.Time) {
 		contention.untilDone(func() error {
 			err := lock.release(ctx)
 			if contention.leadersDie && errors.Is(err, errLost) {
-				// A release that was done, and whose answer was lost, is sent again.
+				// A successful release is resent if its reply was lost.
 				return nil
 			}
 			return err
@@ -76,7 +76,7 @@ func (contention *Contention) work(ctx context.Context, end time.Time) {
 	}
 }
 
-// turn fails if another is in the middle of one.
+// turn runs the critical section, and fails if another worker is inside it.
 func (contention *Contention) turn(lock *Lock) {
 	path := filepath.Join(contention.folder, "turn")
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL, 0o600)
@@ -108,7 +108,7 @@ func (contention *Contention) untilDone(do func() error) {
 	}
 }
 
-// pass waits after an error that is to be expected, and ends the program at any other.
+// pass waits after an expected error, and ends the program on any other error.
 func (contention *Contention) pass(err error) {
 	for _, line := range strings.Split(err.Error(), "\n") {
 		if !contention.leadersDie || !passing.MatchString(line) {

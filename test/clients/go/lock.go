@@ -12,26 +12,26 @@ var (
 	errLost  = errors.New("the lock is not held any more")
 )
 
-// Library is a lock library with a client of its own, as one process of a team has it.
+// Library is one instance of a lock library with its own client, like one application process.
 type Library struct {
-	// take gets a lock or errTaken: at once, or, if it waits, when the library gives up.
+	// take returns a lock or errTaken. If waits is set, it fails only when the library gives up.
 	take  func(ctx context.Context, name string, waits bool) (*Lock, error)
 	close func()
 }
 
 // Lock is held until it is released or its lease has passed; then both functions return errLost.
 type Lock struct {
-	// extend starts the lease anew.
+	// extend restarts the lease.
 	extend  func(context.Context) error
 	release func(context.Context) error
-	// lost is closed when the library finds the lock lost; nil if it does not look.
+	// lost is closed when the library detects that the lock is lost. It is nil if the library does not check.
 	lost <-chan struct{}
 }
 
 // Lease is how long a lock is held unless it is extended.
 type Lease struct {
 	length time.Duration
-	// abandoned keeps a library that extends by itself from doing so.
+	// abandoned disables the library's automatic lease extension.
 	abandoned bool
 }
 
@@ -49,7 +49,7 @@ func open(library string, place Place, lease Lease) (*Library, error) {
 	return nil, fmt.Errorf("no library is called %s", library)
 }
 
-// inOurWords replaces the error that a library has for errTaken or errLost.
+// inOurWords translates a library's error into errTaken or errLost.
 func inOurWords(err, theirs, ours error) error {
 	if errors.Is(err, theirs) {
 		return ours

@@ -1,4 +1,4 @@
-// Command clients takes locks as a team's programs do, each library through the same few functions.
+// Command clients uses locks like an application, with the same small interface for every library.
 package main
 
 import (

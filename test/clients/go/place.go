@@ -8,13 +8,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Place is where the servers are, and how clients find them.
+// Place holds the server addresses and the connection mode.
 type Place struct {
 	mode      string
 	addresses []string
 }
 
-// connect gives go-redis what it needs for the mode.
+// connect returns a go-redis client configured for the mode.
 func (place Place) connect() redis.UniversalClient {
 	options := &redis.UniversalOptions{Addrs: place.addresses}
 	switch place.mode {
@@ -28,7 +28,7 @@ func (place Place) connect() redis.UniversalClient {
 	return redis.NewUniversalClient(options)
 }
 
-// servers are the places of servers that a Redlock client takes for independent ones; elsewhere it has one.
+// servers returns one Place per independent server in Redlock mode, and a single Place otherwise.
 func (place Place) servers() []Place {
 	if place.mode != "Redlock" {
 		return []Place{place}
@@ -40,7 +40,7 @@ func (place Place) servers() []Place {
 	return servers
 }
 
-// disconnect closes the connections of all clients to servers that run.
+// disconnect closes all client connections on the running servers.
 func (place Place) disconnect(ctx context.Context) error {
 	kill := func(ctx context.Context, client *redis.Client) error {
 		return client.ClientKillByFilter(ctx, "TYPE", "normal").Err()

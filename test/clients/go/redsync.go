@@ -45,7 +45,7 @@ func openRedsync(place Place, lease Lease) *Library {
 	}}
 }
 
-// ofServers is `refused` when every server has answered, else what went wrong at each.
+// ofServers maps a failure to `refused` if every server replied. Otherwise it returns the servers' errors.
 func ofServers(err, refused error) error {
 	var unanswered *redsync.RedisError
 	if err == nil || errors.As(err, &unanswered) {

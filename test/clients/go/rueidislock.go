@@ -8,12 +8,12 @@ import (
 	"github.com/redis/rueidis/rueidislock"
 )
 
-// openRueidislock waits for locks, and hears of lost ones, by client side caching. It extends by itself.
+// openRueidislock uses client-side caching to wait for locks and detect their loss. It extends leases automatically.
 func openRueidislock(place Place, lease Lease) (*Library, error) {
 	options := rueidislock.LockerOption{
 		ClientOption: rueidis.ClientOption{InitAddress: place.addresses[:1]},
 		KeyValidity:  lease.length,
-		// How long it waits for an answer.
+		// The reply timeout.
 		TryNextAfter: time.Second,
 	}
 	if lease.abandoned {

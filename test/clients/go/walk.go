@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// walk does what a user does with a lock, and prints a line for each step.
+// walk runs each lock operation in turn, and prints a line for each step.
 func walk(ctx context.Context, library string, place Place) {
 	const name, lease, delay = "job", 10 * time.Second, time.Second
 	first := mustOpen(library, place, Lease{length: lease})

@@ -14,18 +14,18 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.BooleanSupplier;
 import java.util.regex.Pattern;
 
-/** What users do with a lock, whatever the library: a walk through all that it can, and taking turns. */
+/** Scenarios shared by all libraries: a walk through every lock operation, and a contention test. */
 final class LockUse {
-  /** Instead of a lease: the library renews the lock until its owner releases it. */
+  /** A special lease value: the library renews the lock until its owner releases it. */
   static final long RENEWED = -1;
 
-  /** No step lasts as long, so that only a release or a short lease lets the next owner in. */
+  /** Longer than any step, so that only a release or a short lease admits the next owner. */
   static final long LEASE_MS = 120_000;
 
   private static final long WAIT_MS = 60_000;
   private static final long SHORT_LEASE_MS = 2_000;
 
-  /** Longer than a lock is kept that is not renewed: Redisson's 30 s by default. */
+  /** Longer than the lease of a lock that is not renewed, which is 30 s by default in Redisson. */
   private static final long BEYOND_RENEWAL_MS = 35_000;
 
   private static final long CONTENTION_MS = 20_000;
@@ -39,15 +39,15 @@ final class LockUse {
 
   private LockUse() {}
 
-  /** One who may hold a lock. All calls of a turn come from one thread. */
+  /** A lock owner. All calls from acquire to release come from one thread. */
   interface Owner {
-    /** Returns false if the lock was another's for as long as `waitMs`. */
+    /** Returns false if another owner still holds the lock after `waitMs`. */
     boolean acquire(long waitMs, long leaseMs) throws Exception;
 
     /** Returns false if the library says that the lock was not held any more. */
     boolean release() throws Exception;
 
-    /** False for a library whose release of a lock that was lost says nothing. */
+    /** Returns false if the library reports no error when it releases a lost lock. */
     default boolean noticesLoss() {
       return true;
     }
@@ -77,7 +77,7 @@ final class LockUse {
     void run(Owner one, Owner other) throws Exception;
   }
 
-  /** Goes through every kind of lock; returns how many steps passed. What a kind does not have is left out. */
+  /** Tests every kind of lock, skipping unsupported operations. Returns the number of steps that passed. */
   static int walk(Service here, Service there, Callable<Void> cutConnections) throws Exception {
     Map<String, Step> steps = new LinkedHashMap<>();
     steps.put("is refused, waits, and gets the lock when it is released", LockUse::takeTurns);
@@ -191,7 +191,7 @@ final class LockUse {
     return holders.size();
   }
 
-  /** Owners take turns; under the lock each creates a file that must not be there. Returns the turns. */
+  /** Owners contend for a lock, and each holder creates a file that must not exist yet. Returns the number of grants. */
   static int contend(List<Owner> owners, Path folder) throws Exception {
     Path file = folder.resolve("held");
     long endNs = System.nanoTime() + CONTENTION_MS * 1_000_000;
@@ -219,7 +219,7 @@ final class LockUse {
     return turns;
   }
 
-  /** An attempt that ended in an error may have got the lock: it is released before the next. */
+  /** A failed attempt may still have acquired the lock, so the lock is released before the next attempt. */
   private static boolean acquirePatiently(Owner owner) throws Exception {
     try {
       return owner.acquire(2_000, 30_000);
@@ -230,7 +230,7 @@ final class LockUse {
     }
   }
 
-  /** Retries whatever a client may retry. */
+  /** Retries the action after transient errors. */
   private static <T> T patiently(Callable<T> action) throws Exception {
     long endNs = System.nanoTime() + WAIT_MS * 1_000_000;
     while (true) {
@@ -250,7 +250,7 @@ final class LockUse {
     return false;
   }
 
-  /** For libraries that do not wait. */
+  /** Polls for a lock, for libraries that have no blocking acquire. */
   static boolean askUntil(long waitMs, BooleanSupplier acquired) throws InterruptedException {
     long endNs = System.nanoTime() + waitMs * 1_000_000;
     while (!acquired.getAsBoolean()) {

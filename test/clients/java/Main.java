@@ -5,8 +5,8 @@ import java.util.List;
 import java.util.function.Function;
 
 /**
- * `Main LIBRARY WHAT MODE FOLDER PORT…`, where WHAT is `walk`, or the kind of lock to contend for. The last
- * line has the number of steps, or turns, that went well.
+ * Usage: `Main LIBRARY WHAT MODE FOLDER PORT…`, where WHAT is `walk` or the kind of lock to contend for. The
+ * last output line has the number of successful steps or turns.
  */
 public final class Main {
   private static final int WORKERS = 6;
@@ -22,7 +22,7 @@ public final class Main {
     } catch (Throwable error) {
       error.printStackTrace(System.out);
     }
-    // Threads of the libraries would run on.
+    // The libraries' threads would keep the process alive.
     System.exit(code);
   }
 

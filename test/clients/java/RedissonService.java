@@ -18,9 +18,9 @@ import org.redisson.api.RedissonClient;
 import org.redisson.config.BaseConfig;
 import org.redisson.config.Config;
 
-/** Redisson with nothing set but the address, and the patience that a busy machine needs. */
+/** Redisson with default settings, except for the address and longer timeouts for a busy machine. */
 final class RedissonService implements LockUse.Service {
-  /** One, or one for each server of a Redlock. */
+  /** A single client, or one per server in Redlock mode. */
   private final List<RedissonClient> clients;
 
   final RedissonClient client;
@@ -48,7 +48,7 @@ final class RedissonService implements LockUse.Service {
     return List.of(config);
   }
 
-  /** One that is down when the service starts does not keep it from starting. */
+  /** Connects lazily, so that the service starts even if this server is down. */
   private static Config redlockServer(String url) {
     Config config = new Config().setLazyInitialization(true);
     patient(config.useSingleServer()).setAddress(url);

@@ -11,10 +11,10 @@ import redis.clients.jedis.params.ClientKillParams;
 record Servers(String mode, List<Integer> ports) {
   static final String HOST = "127.0.0.1";
 
-  /** More than a library's default: a machine that does other things may be slow to answer. */
+  /** Longer than the libraries' defaults, because a busy machine may reply slowly. */
   static final int TIMEOUT_MS = 30_000;
 
-  /** Under any name the Sentinel ports tell of the node that leads. */
+  /** The Sentinel ports report the leader for any master name. */
   static final String MASTER = "mymaster";
 
   String[] urls() {
@@ -22,14 +22,14 @@ record Servers(String mode, List<Integer> ports) {
     return ports.stream().map(port -> "redis://" + login + HOST + ":" + port).toArray(String[]::new);
   }
 
-  /** Ends all connections of clients, as a proxy or a firewall does at times. */
+  /** Closes all client connections, as a proxy or firewall sometimes does. */
   Void cutConnections() {
     for (int port : mode.equals("Sentinel") ? List.of(masterPort()) : ports) {
       try (Jedis jedis = new Jedis(HOST, port, TIMEOUT_MS)) {
         jedis.clientKill(new ClientKillParams().type(ClientType.PUBSUB));
         jedis.clientKill(new ClientKillParams().type(ClientType.NORMAL));
       } catch (JedisConnectionException down) {
-        // A node that is down has none.
+        // A node that is down has no connections.
       }
     }
     return null;

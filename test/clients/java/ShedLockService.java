@@ -6,9 +6,9 @@ import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.provider.redis.spring.RedisLockProvider;
 
-/** ShedLock, which never waits: its users come again with the next run of their task. */
+/** ShedLock never waits for a lock. Its users try again at the next run of their task. */
 final class ShedLockService implements LockUse.Service {
-  /** Deletes and extends a lock only for its owner, which is no default. */
+  /** Configured to delete and extend a lock only for its owner, which is not the default. */
   private final RedisLockProvider provider;
 
   ShedLockService(Servers servers) {

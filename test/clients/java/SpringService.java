@@ -7,7 +7,7 @@ import org.springframework.integration.redis.util.RedisLockRegistry.RedisLockTyp
 import org.springframework.integration.support.locks.DistributedLock;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
 
-/** The lock registry of Spring Integration, in both ways of waiting that it has. */
+/** The lock registry of Spring Integration, in both of its waiting modes. */
 final class SpringService implements LockUse.Service {
   private static final Duration RENEWED_LEASE = Duration.ofSeconds(30);
 

@@ -1,4 +1,4 @@
-/** Loaded before a library's own tests: what they send to Redis's usual port goes to the one in `PORT`. */
+/** Preloaded into a library's own tests. Redirects connections from the default Redis port to `PORT`. */
 "use strict";
 
 const { Socket } = require("node:net");

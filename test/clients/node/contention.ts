@@ -1,4 +1,4 @@
-/** Workers take turns under one lock, and look whether they are alone: `contention.ts LIBRARY MODE CACHE SCRATCH PORT…`. */
+/** Workers contend for one lock and check mutual exclusion. Usage: `contention.ts LIBRARY MODE CACHE SCRATCH PORT…`. */
 import { randomUUID } from "node:crypto";
 import { open, rm } from "node:fs/promises";
 import { createRequire } from "node:module";
@@ -17,17 +17,17 @@ const addresses = ports.map((port) => ({ host: "127.0.0.1", port: Number(port) }
 const KEY = "contended";
 const WORKERS = 5;
 const DURATION_MS = 20_000;
-/** Long, so that a machine that stands still for a while is not taken for two owners. */
+/** The lease is long, so that a stall of the machine is not mistaken for a double grant. */
 const LEASE_MS = 10_000;
-/** One turn of so many takes a second. */
+/** Every Nth turn holds the lock for a second. */
 const LONG_TURN_EVERY = 25;
 
-/** A server that cannot answer just now, and the words of ioredis and node-redis; after UNKNOWN the command may have been done. */
+/** Transient errors of the server, ioredis and node-redis. After UNKNOWN the command may have been executed. */
 const PASSING =
   /^(CLUSTERDOWN|LOADING|MASTERDOWN|READONLY|TRYAGAIN|UNKNOWN) |\b(ECONNREFUSED|ECONNRESET|EPIPE)\b|^Connection is closed|^Reached the max retries|^Stream isn't writeable|^Socket closed unexpectedly|^All sentinels are unreachable\. Retrying/;
 
 type Release = () => Promise<unknown>;
-/** Tries for a while; null when others had the lock all the time. */
+/** Tries to acquire the lock for a limited time. Returns null if the lock stayed busy. */
 type Acquire = () => Promise<Release | null>;
 
 type RedisLock = (client: unknown) => (key: string, leaseMs: number) => Promise<Release>;
@@ -60,7 +60,7 @@ const libraries: Readonly<Record<string, () => Acquire | Promise<Acquire>>> = {
     const lock = (load("redis-lock") as RedisLock)(client);
     return async () => {
       const release = await lock(KEY, LEASE_MS);
-      // Its release deletes the lock of any owner, so it is never sent twice.
+      // This library's release does not check the owner, so it must not be retried.
       return async () => release().catch(mustPass);
     };
   },
@@ -129,7 +129,7 @@ function mustPass(thrown: unknown): void {
   if (!(thrown instanceof Error && PASSING.test(thrown.message))) throw thrown;
 }
 
-/** Asks again for as long as the errors are those of a server that is down. */
+/** Retries `ask` after transient errors. */
 async function patiently<T>(ask: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
@@ -141,19 +141,19 @@ async function patiently<T>(ask: () => Promise<T>): Promise<T> {
   }
 }
 
-/** One of several servers may be down, so that no command waits for it. */
+/** In Redlock mode a server may be down, so commands must not wait for it to reconnect. */
 function connect(address: (typeof addresses)[number]): Redis {
   const options = mode === "Redlock" ? { maxRetriesPerRequest: 0, enableOfflineQueue: false } : {};
   return new Redis({ ...address, ...options }).on("error", mustPass);
 }
 
-/** The last turn is one after the end, so that each worker had the lock after the last failure. */
+/** Takes one more turn after `endMs`, to show that each worker gets the lock after the last failure. */
 async function takeTurns(acquire: Acquire, file: string, endMs: number): Promise<number> {
   for (let turns = 0; ;) {
     const askedMs = performance.now();
     const release = await patiently(acquire);
     if (release === null) continue;
-    // The lease has run since the server granted it, which may be a while ago.
+    // The lease started when the server granted the lock, which may be long before the reply arrived.
     if (performance.now() - askedMs < LEASE_MS / 2) {
       await (await open(file, "wx")).close();
       turns += 1;

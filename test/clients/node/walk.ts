@@ -1,4 +1,4 @@
-/** A user's walk on the nodes of a cluster, some of which may be down: `walk.ts LIBRARY MODE PORT…`. */
+/** Runs each lock operation in turn on a cluster that may have nodes down. Usage: `walk.ts LIBRARY MODE PORT…`. */
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -9,11 +9,11 @@ import { EXTEND, UNLOCK, until } from "../support.ts";
 
 const HOST = "127.0.0.1";
 const KEY = "order:7";
-/** Long, so that a slow machine loses no lock by the way. */
+/** The lease is long, so that no lock expires by accident on a slow machine. */
 const LEASE_MS = 60_000;
 const SHORT_LEASE_MS = 2_000;
 
-/** Each method answers whether the lock was still held. */
+/** Each method returns whether the lock was still held. */
 interface Lock {
   readonly extend: (leaseMs: number) => Promise<boolean>;
   readonly release: () => Promise<boolean>;
@@ -24,7 +24,7 @@ type Acquire = (leaseMs: number) => Promise<Lock | null>;
 
 const [library = "", mode = "", ...ports] = process.argv.slice(2);
 const addresses = ports.map((port) => ({ host: HOST, port: Number(port) }));
-/** The connections that carry commands just now. */
+/** Each function returns the connections that a client currently uses for commands. */
 const connections: (() => readonly Redis[])[] = [];
 
 function withIoredis(): Acquire {
@@ -42,7 +42,7 @@ function withIoredis(): Acquire {
 }
 
 async function withRedlock(): Promise<Acquire> {
-  // A server that is down fails its commands with the next attempt to connect.
+  // Commands to a server that is down fail at the next connection attempt.
   const options = { maxRetriesPerRequest: 0, retryStrategy: () => 50 };
   const clients = addresses.map((at) =>
     new Redis({ ...at, ...options }).on("error", () => undefined),
@@ -52,12 +52,12 @@ async function withRedlock(): Promise<Acquire> {
     return acquiring(new Redlock4(clients, { retryCount: 0 }).on("clientError", logReply));
   }
   const redlock = new Redlock5(clients, { retryCount: 0 }).on("error", logReply);
-  // Else a server that answers late is sent the acquisition once more, behind the release.
+  // Without preloaded scripts, a slow server would receive the acquire request again after the release.
   for (const { value } of Object.values(redlock.scripts)) await clients[0]?.script("LOAD", value);
   return acquiring(redlock);
 }
 
-/** The libraries count an error as a refusal; the output of a failed walk tells the two apart. */
+/** The libraries treat an error like a busy lock. Logging errors distinguishes the two when a walk fails. */
 function logReply(error: Error): void {
   if (error.name === "ReplyError") console.error(error.message);
 }
@@ -88,7 +88,7 @@ async function waitFor(acquire: Acquire, leaseMs: number): Promise<Lock | null> 
   return lock;
 }
 
-/** The server closes the connection. */
+/** Makes the server close the client's connection. */
 async function cut(client: Redis): Promise<void> {
   if (client.status !== "ready") return;
   const id = await client.client("ID");

@@ -1,12 +1,12 @@
-"""What a user does with a lock, whichever the library: a walk through all it can do, and turns under contention.
+"""Scenarios shared by all libraries: a walk through every lock operation, and a contention test.
 
-A library has a program beside this file, which gives `main` a class of locks with these methods:
+Each library has a program in this directory that passes `main` a lock class with these methods:
 
-- `acquire(wait)` takes the lock within so many seconds, or at once for 0, and says whether it did;
-- `extend()` begins the lease anew; left out where the library cannot;
-- `release()` says whether the lock was still held, or None where the library does not tell.
+- `acquire(wait)` waits up to `wait` seconds for the lock, and returns whether it was acquired;
+- `extend()` restarts the lease, and is omitted if the library cannot do that;
+- `release()` returns whether the lock was still held, or None if the library does not report it.
 
-A lock that ends with its connection has `lost`, too: its holder stops working once that is true.
+A lock that ends with its connection also has `lost`. Its holder stops working once that is true.
 """
 
 import os
@@ -20,7 +20,7 @@ from redis import Redis
 from redis import exceptions
 
 HOST = "127.0.0.1"
-# All in seconds. Leases are long, so that a slow machine loses no lock by the way.
+# All in seconds. Leases are long, so that no lock expires by accident on a slow machine.
 LEASE = 60
 SHORT_LEASE = 5
 PATIENCE = 60
@@ -29,7 +29,7 @@ WORKERS = 5
 CONTENTION = 20
 LEASE_IN_CONTENTION = 10
 
-# What passes, and is asked again.
+# Errors that are retried.
 TRANSIENT = (
     exceptions.ConnectionError,
     exceptions.TimeoutError,
@@ -103,14 +103,14 @@ def take_turn(lock):
 def close_connections(ports):
     """The servers close the connections of all their clients."""
     for port in ports:
-        # A node that is down has none.
+        # A node that is down has no connections.
         with suppress(exceptions.ConnectionError), Redis.from_url(f"redis://{HOST}:{port}") as client:
             for kind in ("normal", "pubsub"):
                 client.client_kill_filter(_type=kind, skipme=True)
 
 
 def contend(new_lock, guard, leaders_die):
-    """Workers take turns. A file that is there already shows that two have the lock."""
+    """Workers contend for the lock. If the holder's file already exists, the lock was granted twice."""
     end = time.monotonic() + CONTENTION
 
     def work():
@@ -136,7 +136,7 @@ def contend(new_lock, guard, leaders_die):
             try:
                 return ask(*arguments)
             except Exception as error:
-                # pottery and redlock-py have errors of their own, which name those of the servers.
+                # pottery and redlock-py wrap the servers' errors in their own.
                 causes = getattr(error, "redis_errors", getattr(error, "errors", [error]))
                 passes = all(isinstance(cause, TRANSIENT) for cause in causes)
                 if not leaders_die or not passes or time.monotonic() > last:

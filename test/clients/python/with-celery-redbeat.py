@@ -32,7 +32,7 @@ class Beat:
         self.started = self.thread.submit(signals.beat_init.send, service)
 
     def ticks(self):
-        """Waits for the start; False when the lock is lost."""
+        """Runs a tick once the scheduler has started. Returns False if the lock is lost."""
         try:
             self.thread.submit(self.scheduler.tick).result(PATIENCE)
             return True

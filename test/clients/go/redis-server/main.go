@@ -1,5 +1,5 @@
-// Command redis-server is started by tests of libraries in the place of the real one. The server that they
-// get is a database of Paxlock, emptied.
+// Command redis-server replaces the real redis-server in the libraries' own tests. It serves an emptied Paxlock
+// database.
 package main
 
 import (
@@ -62,7 +62,7 @@ func serve(listener net.Listener, database int) {
 	}
 }
 
-// connect opens a connection to the node, in the database, on which the given commands were done.
+// connect opens a connection to the node, selects the database and runs the given commands.
 func connect(database int, commands ...string) net.Conn {
 	server, err := net.Dial("tcp", os.Getenv("PAXLOCK"))
 	if err != nil {

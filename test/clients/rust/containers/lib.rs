@@ -1,5 +1,5 @@
-//! In the place of `testcontainers`, by which libraries start a Redis in Docker for their tests: such a server
-//! is one of those in `PORTS`, in turn, emptied.
+//! A substitute for `testcontainers`, which library tests use to start Redis in Docker. Starting a container
+//! empties and returns the next server in `PORTS`.
 
 use std::env;
 use std::io::{Read, Result, Write};

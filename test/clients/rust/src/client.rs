@@ -1,16 +1,16 @@
-//! What programs do around a lock library, whichever it is: ask again, and wait.
+//! Retry and wait logic shared by all lock libraries.
 
 use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-/// For a failure that should pass, and for a lock that should become free.
+/// How long to retry after transient failures, or to wait for a busy lock.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
 pub enum Failure {
-    /// A connection, or the server behind it, may be well again in a moment.
+    /// A transient failure of the connection or the server.
     Passing(String),
     Lasting(String),
 }
@@ -18,7 +18,7 @@ pub enum Failure {
 pub trait Library {
     type Lock;
 
-    /// Asks for the lock; none while another has it.
+    /// Makes one attempt. Returns `None` if another client holds the lock.
     async fn acquire(&self, name: &str, lease: Duration) -> Result<Option<Self::Lock>, Failure>;
 
     /// False when the lock is lost.
@@ -38,7 +38,7 @@ impl<L: Library> Client<L> {
     ) -> Result<Option<L::Lock>, Failure> {
         let (lock, waited) = retried(async || self.0.acquire(name, lease).await).await?;
         match lock {
-            // The lease has run since the server granted it, which may be a while ago.
+            // The lease started when the server granted the lock, which may be long before the reply arrived.
             Some(lock) if waited > lease / 2 => {
                 self.release(&lock).await?;
                 Ok(None)
@@ -67,7 +67,7 @@ impl<L: Library> Client<L> {
     }
 }
 
-/// Asks until there is an answer; with how long the last question took.
+/// Retries after transient failures. Returns the result and the duration of the last attempt.
 async fn retried<T>(ask: impl AsyncFn() -> Result<T, Failure>) -> Result<(T, Duration), Failure> {
     let begun = Instant::now();
     loop {

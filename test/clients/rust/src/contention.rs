@@ -1,4 +1,4 @@
-//! Workers take turns under one lock, and look whether they are alone.
+//! Workers contend for one lock and check mutual exclusion.
 
 use std::fs::{OpenOptions, remove_file};
 use std::path::Path;
@@ -11,12 +11,12 @@ use crate::client::{Client, Failure, Library};
 
 const WORKERS: usize = 5;
 const DURATION: Duration = Duration::from_secs(20);
-/// Long, so that a machine that stands still for a while is not taken for two owners.
+/// The lease is long, so that a stall of the machine is not mistaken for a double grant.
 const LEASE: Duration = Duration::from_secs(10);
-/// One turn of so many takes a second.
+/// Every Nth turn holds the lock for a second.
 const LONG_TURN_EVERY: usize = 25;
 
-/// How many turns all workers had.
+/// Returns the total number of turns that the workers took.
 pub async fn contend<L: Library>(
     connect: impl AsyncFn() -> Result<Client<L>, Failure>,
     scratch: &Path,

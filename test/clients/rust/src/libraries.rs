@@ -10,7 +10,7 @@ use rslock::{LockError, LockManager};
 
 use crate::client::{Failure, Library};
 
-/// Errors of a server that cannot answer just now; after UNKNOWN the command may have been done.
+/// Errors of a temporarily unavailable server. After UNKNOWN the command may have been executed.
 const PASSING: [&str; 6] = [
     "CLUSTERDOWN",
     "LOADING",
@@ -42,7 +42,7 @@ impl From<PoolError> for Failure {
     }
 }
 
-/// It tells a refusal from a failure of a server in no way, and a release not from nothing.
+/// rslock does not distinguish a busy lock from a server failure, and does not report whether a release succeeded.
 pub struct Rslock(LockManager);
 
 impl Rslock {
@@ -156,7 +156,7 @@ impl<C: Connections> Library for SetNx<C> {
         match command.query_async::<Option<String>>(&mut connection).await {
             Ok(answer) => Ok(answer.map(|_| held)),
             Err(error) => {
-                // It may be granted all the same.
+                // The lock may have been granted despite the error.
                 let _ = self.release(&held).await;
                 Err(error.into())
             }

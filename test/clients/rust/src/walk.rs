@@ -1,4 +1,4 @@
-//! All that a user does with a lock, step by step.
+//! Runs each lock operation in turn.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::client::{Client, Failure, Library};
 const LONG: Duration = Duration::from_secs(60);
 const SHORT: Duration = Duration::from_secs(3);
 
-/// Counts the steps that went as they should; the first other one ends the walk.
+/// Counts a successful step. A failed step ends the walk.
 fn pass(steps: &mut usize, step: &str, is_so: bool) -> Result<(), Failure> {
     if !is_so {
         return Err(Failure::Lasting(format!("it is not so that {step}")));
@@ -82,14 +82,14 @@ pub async fn walk<L: Library>(
     let refused = other.try_acquire("job", LONG).await?.is_none();
     pass(&mut steps, "a lock outlives the connections", refused)?;
     while other.try_acquire("job", LONG).await?.is_none() {
-        // rslock does not say that a release has failed with its connection.
+        // rslock does not report a release that failed because its connection was closed.
         one.release(&next).await?;
     }
     pass(&mut steps, "its owner releases it by a new one", true)?;
     Ok(steps)
 }
 
-/// Of the server's other clients; nothing where the server is down.
+/// Closes the connections of the server's other clients. Does nothing if the server is down.
 async fn close_all_connections(url: &str) {
     let client = redis::Client::open(url).expect("the address is well formed");
     if let Ok(mut connection) = client.get_multiplexed_async_connection().await {
