@@ -1,4 +1,4 @@
-/** Clients that wait for elements at three real nodes: order, a leader that dies, waits that are ended. */
+/** Blocking pops on three real nodes: order, leader failure and cancelled waits. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -19,7 +19,7 @@ interface Waiting {
   readonly answer: Promise<unknown>;
 }
 
-/** Clients that wait for an element of `k` in this order, at the nodes in turn. */
+/** Starts `count` clients that block on `k` in order, spread round-robin over the nodes. */
 async function queueUp(cluster: PaxlockCluster, count: number): Promise<Waiting[]> {
   const waiting: Waiting[] = [];
   for (let at = 0; at < count; at += 1) {
@@ -28,7 +28,7 @@ async function queueUp(cluster: PaxlockCluster, count: number): Promise<Waiting[
     const answer = connection.call("BLPOP", "k", "0");
     answer.catch(() => undefined);
     waiting.push({ node, client: connection, answer });
-    // A write that follows through the same node comes behind it in the log.
+    // A later write through the same node follows the pop in the log.
     const next = await client(cluster, node);
     await next.call("DEL", "nothing");
     next.close();

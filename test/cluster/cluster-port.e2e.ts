@@ -14,11 +14,11 @@ const EXPIRED = "__keyevent@0__:expired";
 interface Master {
   readonly client: RespClient;
   readonly port: number;
-  /** The names that hash to its advertised slots. */
+  /** Returns the names that hash to this master's advertised slots. */
   readonly own: (names: readonly string[]) => string[];
 }
 
-/** Connects to the Cluster port of the nodes, once each of them advertises all of them. */
+/** Connects to each node's Cluster port, once every node advertises all the nodes. */
 async function masters(cluster: PaxlockCluster, ids: readonly number[]): Promise<Master[]> {
   const connect = async (id: number): Promise<Master> => {
     const port = cluster.doorPort(id, "cluster");

@@ -1,4 +1,4 @@
-/** Deadlocks over several groups and nodes: found, confirmed, one victim each. */
+/** Deadlocks across groups and nodes are detected, confirmed, and resolved with one victim each. */
 import * as assert from "uvu/assert";
 import type { GroupId } from "../../src/base/ids.ts";
 import { DEADLOCK_EARLY_CREDIT_MS } from "../../src/base/limits.ts";
@@ -12,7 +12,7 @@ import { ClusterWorld } from "../replica/cluster-world.ts";
 import type { LockAnswer } from "../replica/lock-world.ts";
 import { acquire, acquireAll, holderOf, LockClient, waitersOf } from "../replica/lock-world.ts";
 
-/** Clients, each of which holds the key of its name, at nodes in turn. */
+/** Returns one client per key, which holds that key. The clients are spread round-robin over the nodes. */
 function cycle(world: ClusterWorld, keys: readonly string[]): LockClient[] {
   return keys.map((key, at) => {
     const client = new LockClient(world.nodes[at % world.nodes.length] ?? world.leader(0));
@@ -21,7 +21,7 @@ function cycle(world: ClusterWorld, keys: readonly string[]): LockClient[] {
   });
 }
 
-/** Each asks for the key of the next one, 20 ms apart. */
+/** Makes each client request the next client's key, 20 ms apart. */
 function closeCircle(
   world: ClusterWorld,
   clients: readonly LockClient[],
@@ -38,7 +38,7 @@ function victims(answers: readonly LockAnswer[]): number {
   return answers.filter(({ told }) => told === "DEADLOCK").length;
 }
 
-/** Keeps back what a node is answered when it asks for the edges of a group, as long as `holds`. */
+/** Delays the replies to a node's queries for a group's wait-for edges, while `holds` is true. */
 function holdEdges(
   node: TestNode,
   group: GroupId,
@@ -86,7 +86,7 @@ function delayQueries(node: TestNode, id: GroupId): (() => void)[] {
   return delayed;
 }
 
-/** Counts the looks of a node while somebody waits in a group; each takes `costMs` of its time. */
+/** Counts a node's deadlock checks while a group has waiters. Each check takes `costMs` of the node's time. */
 function countLooks(world: ClusterWorld, group: GroupId, costMs = 0): { count: number } {
   const { machine } = world.leader(group).group(group);
   const visitFronts = machine.inspect.visitFronts.bind(machine.inspect);
@@ -99,7 +99,7 @@ function countLooks(world: ClusterWorld, group: GroupId, costMs = 0): { count: n
   return looks;
 }
 
-/** A world in which group 1 is led by a node that makes no periodic look. */
+/** Returns a world in which the leader of group 1 runs no periodic deadlock check. */
 function apart(): ClusterWorld {
   const world = ClusterWorld.ready(STEADY);
   world.pass(1_000);
@@ -113,7 +113,7 @@ function apart(): ClusterWorld {
 /** A few round trips, and less than a tick. */
 const AT_ONCE_MS = 30;
 
-/** The leaders stay where they are. */
+/** Options that prevent leader rebalancing. */
 const STEADY = { timings: { steadyMs: 60_000 } };
 
 suite("cluster/deadlocks", (test) => {
@@ -357,7 +357,7 @@ suite("cluster/deadlocks", (test) => {
       const keys = ["1a", "2b"];
       const clients = cycle(world, keys);
       world.pass(ms);
-      // The second edge comes, and the first one goes in the same moment, before any look confirms both.
+      // The first edge disappears just as the second appears, before any check can confirm both.
       const first = clients[0]?.ask(acquire("2b", "o1a"));
       world.pass(15);
       clients[0]?.release("1a", "o1a");
@@ -374,7 +374,7 @@ suite("cluster/deadlocks", (test) => {
   test("edges of a node that lags behind do not make a victim", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
-    // The node that leads group 0 looks; it has one of the others from another node.
+    // The leader of group 0 runs the check. It is only a follower in one of the other groups.
     const looker = world.leader(0);
     const far = looker.group(1).leads ? 2 : 1;
     assert.is(looker.group(far).leads, false);
@@ -385,11 +385,11 @@ suite("cluster/deadlocks", (test) => {
       "it has heard of the wait",
       () => looker.group(far).machine.inspect.waiterCount === 1,
     );
-    // The first waiter is the elder one, also as far as the looker knows.
+    // Make sure that the checking node also sees the first waiter as the older one.
     world.pass(2_000);
     world.answered(looker.write(far, acquire(`${far}x`, "x", { waitMs: 0 })));
     world.pass(200);
-    // From here on the looker hears nothing of that group, where the wait ends.
+    // From now on, the checking node receives nothing from the group in which the wait ends.
     const { paxos } = looker.group(far);
     const step = paxos.step.bind(paxos);
     paxos.step = (from, message, nowMs) => {
@@ -483,7 +483,7 @@ suite("cluster/deadlocks", (test) => {
     const clients = cycle(world, keys);
     const answers = closeCircle(world, clients, keys);
     world.until("a look is given up, and the next one asks", () => held.length === 2, 2_000);
-    // The eldest waits no more, so that nobody waits in a cycle.
+    // The oldest waiter leaves, which breaks the cycle.
     clients[0]?.close();
     world.pass(100);
 
@@ -526,7 +526,7 @@ suite("cluster/deadlocks", (test) => {
         write(group, operation, sink);
         return;
       }
-      // It has found the other one the youngest, as the groups answered at other times.
+      // The previous leader saw the other waiter as the youngest, because the groups replied at different times.
       const [victim = "", other = ""] = operation.cycle;
       const elsewhere = 3 - group;
       const { machine } = before.group(elsewhere);

@@ -1,4 +1,4 @@
-/** Nodes that leave: when it is reported, and what is left of them. */
+/** Removed nodes: when the removal is reported, and which of their state remains. */
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { NO_OP } from "../../src/paxos/records.ts";
@@ -8,7 +8,7 @@ import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { get, setNx } from "../replica/world.ts";
 
-/** The members of group 0 that the disk of a node knows by its checkpoint. */
+/** Returns the members of group 0 according to the checkpoint on the node's disk. */
 function durableMembers(node: TestNode): number[] {
   const meta = node.disk.groups[0]?.checkpoint?.meta;
   const members = meta === undefined ? [] : (decodeGroupMeta(meta)?.members ?? []);

@@ -55,7 +55,7 @@ suite(
         assert.not.match(first.stdout + second.stdout, '"ready"');
         assert.is(await client.call("GET", "order"), "alice");
 
-        // A supervisor restarts it while nobody can recognise it.
+        // A supervisor restarts the node while all peers that could recognise it are down.
         await Promise.all([cluster.node(2).kill(), cluster.node(3).kill()]);
         const third = await runPaxlock(args);
         assert.is(third.code, 78);
@@ -70,7 +70,7 @@ suite(
         await cluster.node(3).kill();
         for (const id of [1, 2]) await loseDisk(cluster, id);
 
-        // Alone, the node has not bootstrapped, so its files do not get it past the option.
+        // The node cannot bootstrap alone, so the files from that start must not bypass `--bootstrap=no`.
         await cluster.node(1).restart();
         await cluster.node(1).stop();
         const forbidden = await runPaxlock([...cluster.serveArgs(1, [1, 2, 3]), "--bootstrap=no"]);

@@ -1,4 +1,4 @@
-/** Hash slots beside those of a real Redis in cluster mode, over random binary keys. */
+/** Compares the hash slots of random binary keys with those of a real Redis in cluster mode. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { hashSlot } from "../../src/base/hash-slot.ts";

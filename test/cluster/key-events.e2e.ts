@@ -1,4 +1,4 @@
-/** Keyspace notifications on three nodes: whoever is subscribed, and wherever, is told once. */
+/** Keyspace notifications on three nodes: every subscriber, on any node, is notified exactly once. */
 import * as assert from "uvu/assert";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { suite } from "../support/suite.ts";
@@ -34,7 +34,7 @@ suite(
             "__keyevent@0__:expired left",
           ]);
         }
-        // Of one node alone, until it is set back.
+        // CONFIG SET disables notifications on this node only, until the setting is restored.
         const [first, second] = others;
         await first?.call("CONFIG", "SET", "notify-keyspace-events", "");
         await writer.call("DEL", "nosuch");

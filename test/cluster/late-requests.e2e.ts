@@ -1,6 +1,6 @@
 /**
- * Clients that ask a frozen node, give up, close their connection and go on at another node: what the frozen
- * node finds in its sockets when it wakes up changes nothing of theirs.
+ * Clients send a request to a frozen node, time out, disconnect and continue on another node. The stale
+ * requests must not affect their locks when the frozen node resumes.
  */
 // runner: timed-light (delays requests relative to timeouts)
 import { setTimeout as sleep } from "node:timers/promises";
@@ -21,7 +21,7 @@ const SESSIONS_END_MS = 2_000;
 
 const TAKE = ["LOCK.ACQUIRE", "#", "me", HOUR] as const;
 
-/** What a client asks for at the frozen node, and then elsewhere; `#` stands for the key. */
+/** Pairs of requests: the first goes to the frozen node, the second to another node. `#` stands for the key. */
 const CHANGED_MINDS: readonly (readonly [late: readonly string[], live: readonly string[]])[] = [
   [[...TAKE, "SHARED"], TAKE],
   [TAKE, [...TAKE, "SHARED"]],
@@ -45,7 +45,7 @@ function of(key: string, words: readonly string[]): readonly string[] {
   return words.map((word) => word.replace("#", key));
 }
 
-/** What there is of a lock that does not pass with time. */
+/** Returns the state of a lock without its time-dependent fields. */
 async function look(any: RespClient, key: string): Promise<string> {
   const info = JSON.stringify([
     await any.call("LOCK.INFO", key),
@@ -55,7 +55,7 @@ async function look(any: RespClient, key: string): Promise<string> {
   return `${isLong ? "long" : "short"} ${info.replaceAll(/"[a-z-]+-ms",\d+,?/g, "")}`;
 }
 
-/** Freezes a node while `body` runs, and waits until what it was sent meanwhile is done. */
+/** Freezes a node while `body` runs, then waits until the node has processed its buffered requests. */
 async function frozen(
   cluster: PaxlockCluster,
   id: number,
@@ -84,7 +84,7 @@ suite(
         const before = new Map<string, string>();
 
         await frozen(cluster, 2, async () => {
-          // The kernel takes the calls of these.
+          // The kernel accepts these connections although the node is frozen.
           const calling = await Promise.all(CHANGED_MINDS.map(async () => client(cluster, 2)));
           const asking = [...connected, ...calling];
           const minds = [...CHANGED_MINDS, ...CHANGED_MINDS];
@@ -146,7 +146,7 @@ suite(
           const leader = (await cluster.view())?.groups[0]?.leader ?? 0;
           const [one = 0, other = 0] = cluster.ids.filter((id) => id !== leader);
           const minds = [...CHANGED_MINDS, ...CHANGED_MINDS];
-          // Whichever of the two is heard first, or leads next, some go on there and some at the other.
+          // Clients switch nodes in both directions, so it does not matter which node is heard first or leads next.
           const nodesOf = (at: number): { left: number; taken: number } =>
             at < CHANGED_MINDS.length ? { left: one, taken: other } : { left: other, taken: one };
           let all: Promise<unknown> = Promise.resolve();

@@ -1,4 +1,4 @@
-/** Clients that wait for locks at three real nodes: order, nobody forgotten, sessions that move. */
+/** Lock queues on three real nodes: grant order, no lost waiters, and sessions that move between nodes. */
 // runner: timed-light (limits the time to hand over a lock)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
@@ -33,7 +33,7 @@ interface Waiting {
   readonly answer: Promise<unknown>;
 }
 
-/** `count` owners that wait for the key in this order, at the nodes in turn. */
+/** Queues `count` owners for the key in order, spread round-robin over the nodes. */
 async function queueUp(cluster: PaxlockCluster, key: string, count: number): Promise<Waiting[]> {
   const looker = await client(cluster, 1);
   const waiting: Waiting[] = [];
@@ -63,7 +63,7 @@ suite(
           const noted = answer.then((reply) => {
             if (Array.isArray(reply)) order.push(owner);
           });
-          // Those of the node that is killed are told nothing.
+          // Waiters on the killed node never get a reply.
           noted.catch(() => undefined);
         }
         const left = waiting.filter(({ node }) => node !== 3);

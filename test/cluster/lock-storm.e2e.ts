@@ -1,11 +1,11 @@
 /**
- * 1,500 clients wait for 15 locks through three nodes; while the locks go from hand to hand one node
- * is killed for good, and another is stopped twice and goes on: once with a majority beside it, once
- * without.
+ * 1,500 clients wait for 15 locks through three nodes. While the locks are handed on, one node is killed
+ * permanently. Another is paused and resumed twice: once while the others form a majority, and once while they
+ * do not.
  *
- * The clients of the killed node are gone with it: those in a queue, and who held a lock, cost the
- * others the session timeout at most, as every lock is bound. All others must be granted their lock,
- * each in its place of the queue as LOCK.QUEUE showed it before the first was granted.
+ * The clients of the killed node disappear with it. Every lock is bound to a session, so those holders and
+ * waiters delay the others by at most the session timeout. All other clients must get their lock, in the order
+ * that LOCK.QUEUE showed before the first grant.
  */
 // runner: timed (pauses nodes for less than the session timeout)
 import { setTimeout as sleep } from "node:timers/promises";
@@ -24,25 +24,25 @@ const KILLED = 1;
 const STOPPED = 2;
 const SPARED = 3;
 /**
- * A lock is kept so long: all hundred turns of one take five seconds at least, and at most 300
- * clients are served in a second, however fast hand-offs become. What is served while the first
- * node is stopped leaves more than half of them for the one that is killed.
+ * With this hold time, the 100 turns of a lock take at least five seconds, and at most 300 clients are served
+ * per second, however fast hand-offs are. More than half of the clients are therefore still waiting when the
+ * first pause is over and a node is killed.
  */
 const HOLD_MS = 50;
-/** Longer than all of it: nothing ends by its own time. */
+/** Longer than the test, so that nothing expires. */
 const LEASE_MS = 300_000;
 const WAIT_MS = 300_000;
 const CONNECTED_AT_ONCE = 100;
 const RETRY_MS = 50;
-/** Shorter than the session timeout, after which the node's clients would be given up. */
+/** Shorter than the session timeout, so that the paused node's sessions survive. */
 const STOPPED_MS = 1_500;
 const ALL_SERVED_MS = 90_000;
 const PROGRESS_MS = 40_000;
 
-/** What the clients of a lock have seen, in the order they saw it. */
+/** The observations of a lock's clients, in order. */
 class Lock {
   readonly key: string;
-  /** As LOCK.QUEUE showed it, the next one first. */
+  /** The queue as LOCK.QUEUE showed it, starting at the head. */
   order: readonly string[] = [];
   readonly granted: { readonly owner: string; readonly token: bigint }[] = [];
   readonly faults: string[] = [];
@@ -75,9 +75,9 @@ class Client {
   readonly node: number;
   readonly owner: string;
   readonly lock: Lock;
-  /** Null while it waits or holds. */
+  /** Null while the client is waiting for the lock or holding it. */
   ending: Ending | null = null;
-  /** What it was answered instead of a grant. */
+  /** The reply that the client received instead of a grant. */
   refusal: RespValue = null;
   readonly #connection: RespClient;
 
@@ -88,7 +88,7 @@ class Client {
     this.lock = place.lock;
   }
 
-  /** Waits for its turn, has it, and is done; ends early when its node is gone. */
+  /** Acquires, holds and releases the lock once. Returns early if the client's node dies. */
   async run(): Promise<void> {
     const { lock, owner } = this;
     try {
@@ -106,7 +106,7 @@ class Client {
       await this.#release();
       this.ending = "served";
     } catch {
-      // The connection has ended, and with it whatever was bound to it.
+      // The connection has closed, which ends any hold or wait bound to it.
       lock.leave(owner);
       this.ending = "gone";
     } finally {
@@ -114,7 +114,7 @@ class Client {
     }
   }
 
-  /** Until it is known to be released: an answer that was lost may have been a 1. */
+  /** Retries until the release is confirmed. An attempt whose reply was lost may already have succeeded. */
   async #release(): Promise<void> {
     for (;;) {
       const reply = await this.#connection.call("LOCK.RELEASE", this.lock.key, this.owner);
@@ -142,7 +142,7 @@ async function connectClients(cluster: PaxlockCluster, locks: readonly Lock[]): 
   return clients;
 }
 
-/** The owners that wait, the next one first. */
+/** Returns the waiting owners in queue order. */
 async function queueOf(client: RespClient, key: string): Promise<string[]> {
   const queue = await client.call("LOCK.QUEUE", key, "COUNT", CLIENTS);
   if (!Array.isArray(queue)) throw new Error(`LOCK.QUEUE answered ${String(queue)}`);
@@ -220,7 +220,6 @@ suite(
             `the order of ${lock.key}`,
           );
         }
-        // Nothing stays of those who are gone.
         await until(
           "the locks of dead clients are free",
           async () => (await gate.call("DBSIZE")) === 0,

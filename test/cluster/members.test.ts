@@ -1,4 +1,4 @@
-/** Nodes that come and go, and what they fetch: entries, snapshots, scripts. */
+/** Nodes that join and leave, and how they fetch log entries, snapshots and scripts. */
 import * as assert from "uvu/assert";
 import { ReadFailure } from "../../src/base/ports.ts";
 import { OK } from "../../src/base/reply.ts";
@@ -28,7 +28,7 @@ function fill(world: ClusterWorld, node: TestNode, keys = 100): void {
   world.pass(3_000);
 }
 
-/** Cuts the logs of all nodes, as after thousands of entries. */
+/** Compacts the logs of all nodes, as would happen after thousands of entries. */
 function cutLogs(world: ClusterWorld): void {
   for (const node of world.up) {
     for (const group of node.core.replica.groups) group.paxos.compact(group.paxos.appliedIndex);
@@ -78,7 +78,7 @@ suite("cluster/snapshots", (test) => {
     const leader = world.leader(0);
     assert.is(away.group(0).machine.digest(), leader.group(0).machine.digest());
     assert.is(leader.disk.openViews, 0, "no view stays open");
-    // What was installed is what a restart finds.
+    // The installed snapshot survives a restart.
     away.kill();
     away.start();
     world.pass(1_000);
@@ -160,7 +160,7 @@ suite("cluster/snapshots", (test) => {
     if (writer === undefined || third === undefined) throw new Error("there are three nodes");
     world.cut(writer.id, third.id);
     third.kill();
-    // The leader executes it, and its answer is lost with the link.
+    // The leader executes the write, but the link fails before the reply arrives.
     const answer = writer.write(0, { kind: "increment", db: 0, key: "n", by: 1n });
     world.until("it is executed", () => leader.group(0).machine.inspect.counts(0).keys === 1);
     world.cut(leader.id, writer.id);
@@ -266,7 +266,7 @@ suite("cluster/members", (test) => {
 
     for (const group of asked.core.replica.groups) assert.equal(voters(asked, group.id), [1, 2, 4]);
     assert.equal(asked.peers, [1, 2, 4], "links follow the members");
-    // The new node counts: it and one other are a majority.
+    // The new node votes, so it forms a majority with one other node.
     world.node(2).kill();
     world.until("every group has a leader", () => world.allLed(), 30_000);
     assert.is(world.answered(joining.read(0, get("k7"))), "v");
@@ -549,7 +549,7 @@ suite("cluster/members", (test) => {
     world.join(4);
     assert.equal(world.answered(asked.admin("PAXOS.ADDNODE", "4", "host:4")), OK);
 
-    // A live node is to go, as soon as it may: the others must be a majority of every group then.
+    // Remove a live node as soon as that is allowed. The remaining nodes must then be a majority of every group.
     const refusals: string[] = [];
     world.until(
       "the removal is taken",
@@ -574,7 +574,7 @@ suite("cluster/members", (test) => {
     const world = ClusterWorld.ready();
     const asked = world.node(1);
     world.pass(1_000);
-    // Nobody is there under this address: it never catches up.
+    // No node runs at this address, so the new member never catches up.
     assert.equal(world.answered(asked.admin("PAXOS.ADDNODE", "5", "host:5")), OK);
     assert.match(
       textOf(world.answered(asked.admin("PAXOS.REMOVENODE", "3"))),

@@ -1,4 +1,4 @@
-/** A Redlock client that was given all nodes of one cluster: the log says so, once. */
+/** A warning is logged once if a Redlock client is configured with all nodes of one cluster. */
 import * as assert from "uvu/assert";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
@@ -19,7 +19,7 @@ function setIfNone(key: string, value: string): Operation {
   };
 }
 
-/** How often the nodes have told of such a client after `asked` was sent, one request after the other. */
+/** Sends the requests of `asked` in sequence, and returns how many Redlock warnings the nodes logged. */
 function told(asked: (world: ClusterWorld) => readonly (readonly [TestNode, Operation])[]): number {
   const world = ClusterWorld.ready({ groups: 1 });
   for (const [node, operation] of asked(world)) world.answered(node.write(0, operation));

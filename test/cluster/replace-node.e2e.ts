@@ -1,6 +1,6 @@
 /**
- * The walk that `docs/operations.md` describes for a node that is lost with its disk: an empty one
- * under a new id learns everything while the others serve, votes, and takes the place of the old one.
+ * Follows the procedure in `docs/operations.md` for a node that is lost with its disk. An empty node with a new
+ * id catches up while the others serve, becomes a voter, and replaces the old node.
  */
 import { rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -24,7 +24,7 @@ async function takeLocks(cluster: PaxlockCluster): Promise<void> {
   assert.ok(replies.every((reply) => reply === "OK"));
 }
 
-/** Every lock is there for whoever asks node `id`, and its token is what it was. */
+/** Checks that node `id` reports every lock with its original token. */
 async function checkLocks(cluster: PaxlockCluster, id: number): Promise<void> {
   const client = await cluster.node(id).client();
   const names = Array.from({ length: LOCKS }, (_, index) => `lock-${index}`);
@@ -55,7 +55,7 @@ async function votes(
   return granted;
 }
 
-/** Sends a command until it is taken: while a leader is being elected it is not. */
+/** Retries a command until it is accepted. It is rejected during an election. */
 async function admin(
   cluster: PaxlockCluster,
   id: number,
@@ -84,7 +84,7 @@ async function untilVoter(cluster: PaxlockCluster, voter: number, asked: number)
   });
 }
 
-/** What `paxlock status` prints once it ends with a code: a group may be without a lease for a moment. */
+/** Repeats `paxlock status` until it exits with `expected`, because a group may briefly have no lease. */
 async function untilStatus(port: string, expected: number): Promise<string> {
   const endMs = performance.now() + 20_000;
   for (;;) {
@@ -137,7 +137,7 @@ suite(
           await checkLocks(cluster, 4);
           assert.is(await votes(cluster, [1, 3, 4], "bob"), 0, "the vote of node 2 still counts");
 
-          // The new one counts: with it and one other there is a majority.
+          // The new node votes, so it forms a majority with one other node.
           await cluster.node(1).kill();
           await cluster.until("two nodes lead all groups", ({ groups }) =>
             groups.every(({ leader, leaseMs }) => (leader === 3 || leader === 4) && leaseMs !== 0)

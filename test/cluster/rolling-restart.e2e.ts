@@ -1,11 +1,11 @@
 /**
- * The nodes of the last release are upgraded one after the other, while clients take and release locks in every group
- * through every node. Two promises are measured: a request needs at most one retry, at another node, and no group
- * pauses for more than 200 ms. A checkout without that release upgrades to a copy of itself with one more feature.
+ * Upgrades nodes of the last release one at a time, while clients take and release locks in every group through
+ * every node. Checks two guarantees: a request needs at most one retry, on another node, and no group pauses
+ * for more than 200 ms. A checkout without that release upgrades to a copy of itself with one more feature.
  *
- * A worker is on one node and one group. It takes a lock, frees it, and begins anew; when its
- * connection ends, or its request is told to be tried again, it goes to the next node with the same
- * request. The pause of a group is the longest time without an answer to any of its workers.
+ * Each worker locks and unlocks in a loop, using one node and one group. After a disconnect or a retryable
+ * error, it sends the same request to the next node. A group's pause is the longest time in which none of its
+ * workers got a reply.
  */
 // runner: timed (limits the pause of each handover)
 import {
@@ -34,11 +34,11 @@ import { LAST_RELEASE, releasedBuild, unavailable } from "../upgrade/released-bu
 const GROUPS = 8;
 const NODES = [1, 2, 3] as const;
 const PAUSE_MS_MAX = 200;
-/** How often the kernel is asked what the processes waited for a processor. */
+/** The interval at which the processes' CPU wait times are sampled. */
 const LOOK_MS = 10;
-/** Without an answer to any of 24 workers for so long, nothing runs. */
+/** If none of the 24 workers gets a reply for this long, the whole machine counts as stalled. */
 const STALL_MS = 20;
-/** Between two requests of one worker: load enough to see a pause, little enough to share two cores. */
+/** The delay between a worker's requests. The load must reveal a pause without saturating two cores. */
 const THINK_MS = 5;
 const RELEASE =
   "if redis.call('get',KEYS[1]) == ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end";
@@ -52,31 +52,31 @@ function keyOf(group: number, worker: number): string {
 }
 
 /**
- * What the machine takes: the processes of test and nodes share two cores with whatever else runs. The
- * time in which no group at all was answered is printed: what stalls everything is no pause of a group.
- * Nor is the time that one of them was ready to run and waited for a processor.
+ * Measures delays caused by the machine, where the test and the nodes share two cores with other work. Two
+ * kinds of delay do not count towards a group's pause: time in which no group replied, which is printed, and
+ * time in which a runnable process waited for a CPU.
  */
 class Machine {
   readonly #pids: () => readonly number[];
-  /** By place: whose, and how long it has waited. */
+  /** The pid and CPU wait time of each process at the last sample. */
   #last: { readonly pid: number; readonly ms: number }[] = [];
-  /** How long each, test and nodes, has waited for a processor since the beginning. */
+  /** The total CPU wait time of the test process and of each node. */
   #waitsMs: number[] = [];
   #lastMs = performance.now();
   stalledMs = 0;
   longestMs = 0;
 
-  /** `pids` gives the processes, each always in the same place, also when it has been restarted. */
+  /** `pids` must return each process at a fixed index, even after a restart. */
   constructor(pids: () => readonly number[]) {
     this.#pids = pids;
   }
 
-  /** Of each process since the beginning, as of the last {@link look}. */
+  /** The total CPU wait time of each process, as of the last {@link look}. */
   get waitsMs(): readonly number[] {
     return this.#waitsMs;
   }
 
-  /** Asks the kernel; what a process has waited between the last look and its end is lost. */
+  /** Samples the kernel's counters. Wait time between a process's last sample and its exit is not counted. */
   look(): void {
     const now = this.#pids().map((pid) => ({ pid, ms: waitedMs([pid]) }));
     this.#waitsMs = now.map(({ pid, ms }, place) => {
@@ -96,13 +96,13 @@ class Machine {
   }
 }
 
-/** What was seen of one group by all its workers. */
+/** Statistics of one group, collected from all its workers. */
 class Progress {
   readonly #machine: Machine;
   #lastMs = performance.now();
   #stalledBeforeMs = 0;
   #waitsBeforeMs: readonly number[] = [];
-  /** The longest time without an answer, less what the machine took of it. */
+  /** The longest time without a reply, minus the delay caused by the machine. */
   longestMs = 0;
   requests = 0;
   retried = 0;
@@ -117,10 +117,10 @@ class Progress {
     const nowMs = performance.now();
     this.#machine.answered(nowMs);
     const gapMs = nowMs - this.#lastMs;
-    // Shorter ones are not worth a look.
+    // Shorter gaps do not justify a new sample.
     if (gapMs > PAUSE_MS_MAX / 4) this.#machine.look();
     const { stalledMs, waitsMs } = this.#machine;
-    // The way of a request leads from one process to the next, so no two of them are added up.
+    // A request passes through one process at a time, so use the longest wait instead of the sum.
     const waitedLongestMs = Math.max(
       ...waitsMs.map((ms, place) => ms - (this.#waitsBeforeMs[place] ?? 0)),
     );
@@ -193,7 +193,7 @@ class Worker {
   }
 }
 
-/** A checkout of the release after this one: the same, with one feature more. */
+/** Creates a fake next release: a copy of this checkout with one more feature. */
 function newerRelease(scratch: string): URL {
   const root = fileURLToPath(new URL("../../", import.meta.url));
   for (const name of ["src", "dist", "package.json"]) {
@@ -227,7 +227,7 @@ async function upgradeUnderLoad(older: URL | undefined, newer: URL): Promise<voi
     const looking = setInterval(() => {
       machine.look();
     }, LOOK_MS);
-    // A failure must not be kept from ending the process.
+    // The timer must not keep the process alive after a failure.
     looking.unref();
     const groups = Array.from({ length: GROUPS }, () => new Progress(machine));
     const workers = groups.flatMap((progress, group) =>

@@ -1,4 +1,4 @@
-/** A node with less memory than the others: the whole cluster keeps to what it has room for. */
+/** If one node has less memory than the others, its limit applies to the whole cluster. */
 import * as assert from "uvu/assert";
 import { KeySlots } from "../../src/base/key-slots.ts";
 import { OK } from "../../src/base/reply.ts";
@@ -113,7 +113,7 @@ suite("cluster/small-node", (test) => {
     world.pass(1_000);
     world.node(3).kill();
     world.until("another one leads", () => world.up.some((node) => node.group(0).leads), 5_000);
-    // The last entry of the log is a membership, which names no bound.
+    // The last log entry is a membership change, which carries no memory limit.
     world.leader(0).admin("PAXOS.ADDNODE", "4", "10.0.0.4:7001");
     world.until("it is a member", () => world.leader(0).group(0).members.length === 4, 5_000);
     world.pass(500);

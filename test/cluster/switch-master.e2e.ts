@@ -1,4 +1,4 @@
-/** `+switch-master` of the Sentinel ports: clients that listen there learn where to go when the leader leaves. */
+/** The Sentinel ports publish `+switch-master`, which tells subscribers the new address after a leader change. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { taken } from "../support/moves.ts";

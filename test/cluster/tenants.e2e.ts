@@ -1,4 +1,4 @@
-/** Two tenants on three nodes: the same names, each for itself, and one that sends ten times what it may. */
+/** Two tenants on three nodes: key isolation, and a tenant that sends ten times its rate limit. */
 // runner: timed (measures rates and latency)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
@@ -15,14 +15,14 @@ const RATE = 200;
 const MEASURED_MS = 10_000;
 const PAUSE_MS_MAX = 600;
 
-/** Takes a user of a new tenant to each node. */
+/** Creates a tenant and a user, and returns that user's connection to each node. */
 async function tenant(
   cluster: PaxlockCluster,
   name: string,
   limits: readonly (string | number)[] = [],
 ): Promise<readonly RespClient[]> {
   const admin = await cluster.node(1).client();
-  // All groups have to know first that every node has the release for it.
+  // Retry until all groups know that every node supports tenants.
   const endMs = performance.now() + 10_000;
   let made = await admin.call("TENANT", "SET", name, ...limits);
   while (made instanceof RespError && performance.now() < endMs) {
@@ -42,7 +42,7 @@ async function tenant(
   );
 }
 
-/** Sends requests at a steady rate; answers how many were taken. */
+/** Sends requests at a steady rate. Returns how many were accepted. */
 async function flood(client: RespClient, rate: number, endsMs: number): Promise<number> {
   const startMs = performance.now();
   let sent = 0;
@@ -62,7 +62,7 @@ async function flood(client: RespClient, rate: number, endsMs: number): Promise<
   return taken;
 }
 
-/** Takes a lock at one node and frees it at the next, again and again. */
+/** Repeatedly acquires a lock on one node and releases it on the next. */
 async function takeTurns(
   clients: readonly RespClient[],
   endsMs: number,
@@ -165,7 +165,7 @@ suite(
         }
         assert.is(taken, 40);
         const admin = await cluster.node(2).client();
-        // A node tells of what it has applied, which may be a moment behind what another one has answered.
+        // A node reports its applied state, which may briefly lag behind another node's replies.
         const used = async (): Promise<string> =>
           JSON.stringify(await admin.call("TENANT", "USAGE", "orders"));
         const endMs = performance.now() + 10_000;

@@ -1,7 +1,4 @@
-/**
- * Three `paxlock serve` processes on loopback: one lock service, whichever node is asked, that
- * outlives any one of them.
- */
+/** Three `paxlock serve` processes on loopback act as one lock service, which survives the loss of any one of them. */
 // runner: smoke
 import * as assert from "uvu/assert";
 import { measured } from "../support/bystander.ts";
@@ -12,7 +9,6 @@ import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 
-/** Between two tries. */
 const RETRY_MS = 50;
 
 const GROUPS = 4;
@@ -26,10 +22,10 @@ async function withCluster(body: (cluster: PaxlockCluster) => Promise<void>): Pr
   });
 }
 
-/** For an election and whatever else a busy machine does. */
+/** Allows for an election and for delays on a busy machine. */
 const LIMIT_MS = 30_000;
 
-/** Sends a command until it is no longer answered that it may be retried. */
+/** Repeats a command until the reply is not a retryable error. */
 async function insist(client: RespClient, ...args: readonly string[]): Promise<unknown> {
   const endMs = performance.now() + LIMIT_MS;
   for (;;) {
@@ -40,7 +36,7 @@ async function insist(client: RespClient, ...args: readonly string[]): Promise<u
   }
 }
 
-/** A node that leads at least one group, once every group is led. */
+/** Waits until every group has a leader, and returns one of the leaders. */
 async function someLeader(client: RespClient): Promise<number> {
   let info = "";
   return until(
@@ -168,7 +164,7 @@ suite(
         await cluster.node(3).restart();
         const two = await cluster.node(2).client();
         const found = await insist(two, "GET", "lock");
-        // What was unknown may have happened; what was refused may not.
+        // A write that returned UNKNOWN may have taken effect. A rejected write must not have.
         const possible = reply.message.startsWith("UNKNOWN") ? ["me", "you"] : ["me"];
         assert.ok(possible.includes(String(found)), String(found));
       });

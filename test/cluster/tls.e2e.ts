@@ -1,4 +1,4 @@
-/** Three nodes with TLS alone: clients of every kind, and certificates that change while the nodes run. */
+/** Three TLS-only nodes: clients of every kind, and certificate rotation at runtime. */
 import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -21,7 +21,7 @@ function peerTls({ cert, key, ca }: TlsFiles): string[] {
   return ["--peer-tls-cert", cert, "--peer-tls-key", key, "--peer-tls-ca", ca];
 }
 
-/** The name in the certificate that a node shows to other nodes. */
+/** Returns the name in the certificate that a node presents to its peers. */
 function shownToPeers(address: string, tls: TlsFiles): Promise<string> {
   const [host = "", port] = address.split(":");
   return new Promise((resolve, reject) => {
@@ -97,7 +97,7 @@ suite(
           const shown = (): Promise<string[]> =>
             Promise.all(cluster.ids.map((id) => shownToPeers(cluster.peerAddress(id), first)));
           const client = await cluster.node(1).client();
-          // Disks that others keep busy refuse a write now and then.
+          // A write occasionally fails when other processes keep the disk busy.
           const set = (value: string): Promise<true> =>
             until(
               "the write succeeds",
@@ -108,7 +108,7 @@ suite(
 
           await install(second);
           assert.equal(await shown(), ["second", "second", "second"]);
-          // Links that are made anew use it on both sides.
+          // New peer connections use the renewed certificate on both sides.
           await cluster.node(3).kill();
           await cluster.node(3).restart();
           await cluster.untilWell();

@@ -1,4 +1,4 @@
-/** Users on three nodes, with the clients that people have: set at one node, they are there at all, and stay. */
+/** ACL users on three nodes, with common clients. A user created on one node exists on all nodes and is durable. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
@@ -32,7 +32,7 @@ suite(
           try {
             assert.is(await ann.set("ann:k", String(id)), "OK");
             assert.match(await textOf(ann.set("bob:k", "1")), NOT_THIS_KEY);
-            // The same at every replica, whoever leads.
+            // Every replica enforces the script's permissions, whichever node leads.
             assert.match(
               await textOf(ann.eval("return redis.call('set','bob:k','1')", 0)),
               /^ERR The user executing the script can.t access/,
@@ -92,7 +92,7 @@ suite(
           assert.is(await admin.call("ACL", "SETUSER", name, "on", ">x", "+ping"), "OK");
         }
         await cluster.node(3).stop();
-        // So much that it takes a while to hear of all.
+        // Write enough data that the node needs some time to catch up.
         const value = "x".repeat(8 * 1024);
         for (let round = 0; round < 20; round += 1) {
           const sets = Array.from({ length: 100 }, (_, index) => ["SET", `k${index}`, value]);
@@ -164,7 +164,7 @@ suite(
   { needs: "redis-cli", timeoutMs: 120_000 },
 );
 
-/** A connection that was there before the node could serve. */
+/** Connects as soon as the port opens, before the node is ready to serve. */
 async function firstClient(port: number): Promise<RespClient> {
   for (;;) {
     try {
@@ -175,7 +175,7 @@ async function firstClient(port: number): Promise<RespClient> {
   }
 }
 
-/** What went wrong; an empty text for nothing. */
+/** Returns the error text, or an empty string on success. */
 async function textOf(answer: Promise<unknown>): Promise<string> {
   return answer.then(
     () => "",

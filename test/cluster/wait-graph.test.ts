@@ -1,11 +1,11 @@
-/** Cycles of owners that wait for one another, and whom to refuse. */
+/** Finding cycles in the wait-for graph, and choosing their victims. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { GroupEdge } from "../../src/cluster/deadlocks/wait-graph.ts";
 import { findCycles, ownersOf } from "../../src/cluster/deadlocks/wait-graph.ts";
 import { suite } from "../support/suite.ts";
 
-/** `a>b` at 10: a waits for b since then, by a waiter of its own unless one is named. */
+/** `edge("a>b", 10)` means that a has waited for b since time 10. Each edge gets its own waiter unless one is given. */
 function edge(text: string, arrivedMs: number, more: Partial<GroupEdge> = {}): GroupEdge {
   const [owner = "", holder = ""] = text.split(">");
   return {
@@ -26,7 +26,7 @@ function found(edges: readonly GroupEdge[]): string[] {
   return findCycles(edges, 100).map((cycle) => ownersOf(cycle).join(" -> "));
 }
 
-/** Whether any owner can be reached from itself, by trying all ways. */
+/** Checks by exhaustive search whether any owner is reachable from itself. */
 function hasCycle(edges: readonly GroupEdge[]): boolean {
   const real = edges.filter(({ owner, holder }) => owner !== holder);
   return real.some((start) => {

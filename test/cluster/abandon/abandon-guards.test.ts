@@ -23,7 +23,7 @@ function skew(scene: Scene, node: NodeId, byMs: number): void {
   scene.world.node(node).core.clock.wallMs = () => scene.world.clock.wallMs() + byMs;
 }
 
-/** The floor of a restore that knows nothing of any abandonment. */
+/** Returns the token floor of a restore that is unaware of any abandoned group. */
 function restoredToken(scene: Scene): bigint {
   const times = { nowMs: scene.world.clock.wallMs(), copiedMs: TODAY_MS };
   return BigInt(floorToken(floorFor([], times, null) as CounterFloor));

@@ -40,7 +40,7 @@ export class Model {
   map: ClusterMap;
   nowMs = 0;
   nodes: NodeId[] = [];
-  /** By group. */
+  /** Indexed by group. */
   readonly slots: KeySlots[] = [KeySlots.ALL];
   readonly failedAtMs = new Map<NodeId, number>();
   readonly tenants = new Map<number, string>();

@@ -1,32 +1,32 @@
 /**
- * Workers that stand in line for locks while slots move, and the checks on what they see: one holder at a time,
- * tokens that rise, no lock lost under its holder, and grants in the order in which LOCK.QUEUE first showed the waiters.
+ * Workers that queue for locks while slots move. They check that a lock has one holder at a time, tokens
+ * increase, no holder loses its lock, and grants follow the order in which LOCK.QUEUE first showed the waiters.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { fieldsOf, taken, type Words } from "../../support/moves.ts";
 import { RespClient } from "../../support/resp-client.ts";
 import { RespError, type RespValue } from "../../support/resp3-reader.ts";
 
-/** Longer than any test: nothing ends by its own time. */
+/** Longer than any test, so that nothing expires. */
 export const LONG_MS = 300_000;
 const RETRY_MS = 50;
-/** Workers of a test that has failed find no node, and must not keep its process. */
+/** After a failed test the nodes are gone, and retrying workers must not keep the process alive. */
 const ATTEMPTS_MAX = 200;
 const CONNECTED_AT_ONCE = 100;
 
 /** How a worker waits: on its connection, with a lock bound to it, or with a ticket. */
 export type Manner = "plain" | "bound" | "ticket";
 
-/** What the workers of a lock have seen. Each turn has an owner of its own. */
+/** The observations of a lock's workers. Each turn uses a new owner. */
 export class Lock {
   readonly key: string;
   readonly tokens: bigint[] = [];
   readonly #faults: string[] = [];
   #holder: string | null = null;
-  /** Owners that were seen to wait and have not been granted it, the next one first. */
+  /** Owners that were seen in the queue and are still waiting, in queue order. */
   #line: string[] = [];
   readonly #passed: string[] = [];
-  /** Owners that had to ask again, and so may have another place. */
+  /** Owners that had to retry, and whose queue position may therefore have changed. */
   readonly #disturbed = new Set<string>();
 
   constructor(key: string) {
@@ -52,7 +52,7 @@ export class Lock {
     if (place >= 0) this.#line.splice(place, 1);
   }
 
-  /** `queue` is what its holder was told, so nobody has been granted it since. */
+  /** The holder read `queue` while it held the lock, so no grant has happened since. */
   leave(queue: readonly string[]): void {
     this.#line = [...new Set([...this.#line, ...queue])];
     this.#holder = null;
@@ -71,7 +71,7 @@ export interface CrowdOptions {
   readonly locks: number;
   readonly workersPerLock: number;
   readonly holdMs: number;
-  /** The ports that a worker uses: the next one when a connection ends. */
+  /** The ports that a worker uses. It moves to the next port when its connection closes. */
   readonly ports: (manner: Manner) => readonly number[];
   /** The arguments of AUTH. */
   readonly login?: readonly string[];
@@ -79,9 +79,9 @@ export interface CrowdOptions {
 
 export class Crowd {
   readonly locks: readonly Lock[];
-  /** Every error that a worker was answered; it has asked again. */
+  /** The error replies that workers received. Each request was retried. */
   readonly errors: string[] = [];
-  /** Connections that have ended under a worker. */
+  /** The number of connections that workers have lost. */
   breaks = 0;
   isStopping = false;
   readonly holdMs: number;
@@ -118,7 +118,7 @@ export class Crowd {
     return this.locks.flatMap(({ faults }) => faults);
   }
 
-  /** Waits until each lock has been granted so many more times. */
+  /** Waits until each lock has been granted `count` more times. */
   async turns(count: number): Promise<void> {
     const wanted = this.locks.map(({ tokens }) => tokens.length + count);
     const late = (): Lock[] =>
@@ -132,7 +132,7 @@ export class Crowd {
     }
   }
 
-  /** Ends when each worker has had the turn that it waits for. */
+  /** Resolves when each worker has finished its pending turn. */
   async stop(): Promise<void> {
     this.isStopping = true;
     await Promise.all(this.#running);
@@ -195,7 +195,7 @@ class Worker {
     if (reply !== 1 && !isRepeated) lock.fault(`${owner} had nothing to release`);
   }
 
-  /** Gives the token. */
+  /** Returns the token. */
   async #acquire(): Promise<string> {
     const { manner } = this.#place;
     const asked = ["LOCK.ACQUIRE", this.#lock.key, this.#owner, LONG_MS, "WAIT", LONG_MS];
@@ -210,7 +210,7 @@ class Worker {
     return String(told["token"]);
   }
 
-  /** Asks until the answer is no error. */
+  /** Retries until the reply is not an error. */
   async #ask(...words: Words): Promise<{ reply: RespValue; isRepeated: boolean }> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       try {

@@ -15,7 +15,7 @@ import { until } from "../../support/until.ts";
 const LEASE_MS = 300_000;
 const HELD = 12_000;
 
-/** Names for one case, the first in group 1 of 8, the others in the groups behind it. */
+/** Returns keys for one test case: the first in group 1 of 8, and the others in later groups. */
 function apart(name: string): readonly [string, string, string] {
   const inGroup = (group: number): string => keyIn(name, group * 2048, group * 2048 + 2047);
   return [inGroup(1), inGroup(4), inGroup(7)];
@@ -83,7 +83,7 @@ async function waits(client: RespClient, other: RespClient): Promise<void> {
   await until("it waits", async () =>
     String(await other.call("LOCK.QUEUE", keys[2])).includes("me"),
   );
-  // One of its slots takes the others along.
+  // Moving one of the lock's slots also moves its other slots.
   await move(other, "KEY", keys[0], "TO", 5);
   assert.is(await other.call("EXISTS", ...keys), 1);
   assert.is(await other.call("LOCK.RELEASE", keys[2], "other"), 1);
@@ -117,7 +117,7 @@ async function pipelines(client: RespClient): Promise<void> {
   );
 }
 
-/** Runs `step` until a move has ended, once at least. */
+/** Repeats `step` until the move has finished, and runs it at least once. */
 async function during(admin: RespClient, id: number, step: () => Promise<void>): Promise<void> {
   const end = new AbortController();
   const ended = followMove(admin, id).finally(() => {
@@ -159,7 +159,7 @@ async function overAllKeys(cluster: PaxlockCluster, admin: RespClient): Promise<
   assert.is(await counter.call("DBSIZE"), 0);
 }
 
-/** A long pipeline over keys that move: each runs once, in its order. */
+/** Sends a long pipeline over moving keys. Each command must run exactly once, in order. */
 async function count(client: RespClient, keys: readonly string[], round: number): Promise<void> {
   const steps = Array.from({ length: 200 }, (_, index) => 200 * round + index + 1);
   const replies = await client.pipeline(steps.flatMap(() => keys.map((key) => ["INCR", key])));

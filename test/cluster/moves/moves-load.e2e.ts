@@ -1,4 +1,4 @@
-/** Half of all hash slots go to another group and back under clients of every kind, on three nodes. */
+/** Half of all hash slots move to another group and back, on three nodes, while clients of every kind are active. */
 // runner: timed (needs both cores)
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
@@ -16,16 +16,16 @@ import { Crowd, LONG_MS, type Lock } from "./moves-crowd.ts";
 
 const HALF = ["SLOTS", "8192-16383"] as const;
 
-/** Locks that are only held, so that a move has several packets. */
+/** The number of idle locks, which make a move span several packets. */
 const HELD = 20_000;
 
-/** A change of leader may cost a read its answer, moves or not: a busy machine must not cause one. */
+/** A leader change can fail a read even without a move, so a busy machine must not trigger an election. */
 const STEADY = ["--election-timeout", "2s", "--leader-lease", "2s"];
 
-/** A client beside the crowd: what it has found wrong, once it is told to end. */
+/** Stops a background client that runs alongside the crowd, and returns the faults that it found. */
 type Bystander = () => Promise<readonly string[]>;
 
-/** Runs `step` again and again; it adds to the faults. */
+/** Runs `step` in a loop. `step` appends any faults to its argument. */
 function repeated(step: (faults: string[]) => Promise<void>): Bystander {
   const faults: string[] = [];
   const end = new AbortController();
@@ -40,7 +40,7 @@ function repeated(step: (faults: string[]) => Promise<void>): Bystander {
   };
 }
 
-/** Versions rise, and a wait ends with a newer one: the lock changes all the time. */
+/** Checks that versions increase and that each watch returns a newer one, since the lock changes constantly. */
 async function watcher(cluster: PaxlockCluster, node: number, { key }: Lock): Promise<Bystander> {
   const client = await cluster.node(node).client();
   let version = 0;
@@ -52,7 +52,7 @@ async function watcher(cluster: PaxlockCluster, node: number, { key }: Lock): Pr
   });
 }
 
-/** Two owners of `redlock` take turns with one resource; only that it is locked may be refused. */
+/** Two `redlock` owners contend for one resource. The only allowed error is that the resource is locked. */
 function redlockPair(connections: readonly Redis[], resource: string): Bystander[] {
   let holders = 0;
   return [0, 1].map((index) => {
@@ -76,7 +76,7 @@ function redlockPair(connections: readonly Redis[], resource: string): Bystander
   });
 }
 
-/** Hears each grant of a lock once, in order; to be ended when the crowd has gone. */
+/** Checks that each grant of a lock is published once, in order. Stop it only after the crowd has stopped. */
 async function subscriber(cluster: PaxlockCluster, node: number, key: string) {
   const client = await cluster.node(node).client();
   await client.hello3();
@@ -180,11 +180,12 @@ suite(
         await fillLocks({ port: cluster.clientPort(1), count: HELD, leaseMs: LONG_MS });
         const crowd = await Crowd.start({
           ...{ locks: 12, workersPerLock: 8, holdMs: 20 },
-          // A bound lock is rightly lost with its node.
+          // A bound lock is expected to be lost with its node, so bound workers avoid the nodes that are killed.
           ports: (manner) => (manner === "bound" ? ports.slice(2) : ports),
         });
 
-        // Group 1 loses its leader as the one that sends, then as the one that takes; then the group with the map.
+        // Kill the leader of group 1 as the source, then as the target, and finally the leader of the group
+        // with the map.
         for (const [to, group] of [
           [0, 1],
           [1, 1],

@@ -1,4 +1,4 @@
-/** Moves that cannot be done are refused, or end with the reason; nothing is lost by them. On one node. */
+/** On a single node, impossible moves are rejected or fail with a reason, and lose no data. */
 import * as assert from "uvu/assert";
 import { fillLocks } from "../../../bench/fill.ts";
 import { hashSlot } from "../../../src/base/hash-slot.ts";
@@ -18,7 +18,7 @@ async function refused(client: RespClient, words: Words, text: RegExp): Promise<
   assert.match((reply as RespError).message, text);
 }
 
-/** Writes values of a size to keys all over the slots, until twenty in a row find no room. */
+/** Writes values of `bytes` bytes across the slots, until twenty consecutive writes hit the memory limit. */
 async function fillUp(client: RespClient, bytes: number): Promise<void> {
   const value = "x".repeat(bytes);
   for (let index = 0, inVain = 0; inVain < 20; index += 1) {
@@ -53,7 +53,7 @@ suite(
         assert.equal(await movesOf(client), []);
         await openGroups(client, 3);
 
-        // In one write, so that the first move is open for the others.
+        // One pipeline, so that the first move is still in progress when the other commands run.
         const [id, ...refusals] = await client.pipeline([
           ["PAXOS.MOVE", "SLOTS", "0-16383", "TO", 2],
           ["PAXOS.MOVE", "SLOTS", 16_383, "TO", 1],

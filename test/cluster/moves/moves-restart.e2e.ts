@@ -1,4 +1,4 @@
-/** Founded groups and moves outlast the end of all processes, and reach a node that joins later. */
+/** Added groups and moves survive a restart of all nodes, and reach a node that joins later. */
 // runner: timed (needs both cores)
 import * as assert from "uvu/assert";
 import { fillLocks, lockKey, uniqueOwner } from "../../../bench/fill.ts";
@@ -14,7 +14,7 @@ const HELD = 20_000;
 const LEASE_MS = 3_600_000;
 const QUEUED = keyIn("queued", 12_000, 16_383);
 
-/** Held locks, and one with a queue of tickets; gives those. */
+/** Creates held locks and one lock with a queue of tickets. Returns the tickets. */
 async function fill(port: number, client: RespClient): Promise<readonly string[]> {
   await fillLocks({ port, count: HELD, leaseMs: LEASE_MS, owner: uniqueOwner });
   await taken(client, "LOCK.ACQUIRE", QUEUED, "first", LEASE_MS);
@@ -34,7 +34,7 @@ async function checkHeld(client: RespClient): Promise<void> {
   );
 }
 
-/** The tickets are granted in their order, with tokens that rise. */
+/** Checks that the tickets are granted in order, with increasing tokens. */
 async function checkQueue(client: RespClient, tickets: readonly string[]): Promise<void> {
   let holder = "first";
   for (const ticket of tickets) {

@@ -15,12 +15,12 @@ import { placedWorld } from "../placement/placed-world.ts";
 
 const KEYS = ["k1", "k2", "k3", "k4"];
 
-/** The words that make nodes 4 to 6 leave with tenant `a`. */
+/** The arguments that split off nodes 4 to 6 with tenant `a`. */
 export const SPLIT = "nodes 4 5 6 tenants a";
 
 export class SplitWorld {
   readonly world: ClusterWorld;
-  /** The database of each tenant, and of the empty name for clients without one. */
+  /** The database of each tenant. The empty name stands for clients without a tenant. */
   readonly databases = new Map([["", 0]]);
   readonly #tokens = new Map<string, string>();
 
