@@ -1,4 +1,4 @@
-/** Users: what the state keeps of them, who may log in, and what is refused to whom. */
+/** ACL users: replicated state, authentication and permission checks. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import { USER_BYTES_MAX, USERS_MAX } from "../../src/base/limits.ts";
@@ -26,10 +26,10 @@ const NOT_THIS_KEY =
 
 const engine = await newEngine();
 
-/** A group, and a node that plans by its state. */
+/** A single group, and a node that plans commands using the group's state. */
 class Users extends Rig {
   server: ServerPort;
-  /** What the log was given last. */
+  /** The last operation written to the log. */
   logged: Operation | null = null;
 
   constructor(options: ConstructorParameters<typeof Rig>[0] = {}, password = "") {
@@ -47,7 +47,7 @@ class Users extends Rig {
     return this.#carryOut(planCommand(args, session, this.server), session);
   }
 
-  /** A new connection of the user, as it is after a good login. */
+  /** Returns a new session that has logged in as the user. */
   login(name: string, password = "x"): FakeSession {
     const session = fakeSession({ authenticated: false });
     assert.is(textOf(this.run(["AUTH", name, password], session)), "OK");
@@ -388,7 +388,7 @@ suite("commands/acl", (test) => {
       );
       assert.is(users.run("GET mine"), "1");
       assert.is(users.run("GET yours"), null);
-      // The script is one that runs without Lua, if everything is allowed.
+      // This script runs natively, without Lua, if the user has all the permissions that it needs.
       assert.is(textOf(users.run(["EVAL", release, "1", "read", "me"], ann)), NOT_THIS_KEY);
       users.run("ACL SETUSER ann -del ~read");
       const late = { ...ann, access: findUser("ann", users.server)?.bounds ?? null };
@@ -456,7 +456,7 @@ suite("commands/acl", (test) => {
   });
 });
 
-/** What ACL LOG says of each refusal, but for times and clients. */
+/** Formats the ACL LOG entries, without their times and client details. */
 function shown(reply: Reply): readonly string[] {
   return (reply as readonly Reply[]).map((entry) => {
     if (!isMap(entry)) throw new Error("no map");

@@ -1,7 +1,7 @@
 /**
- * Arguments beside a real Redis: each random call is made on an empty Redis 7.0 and planned here.
- * An error that a plan gives must be Redis's, to the letter; where a plan goes ahead, Redis must
- * not have refused. Differences that are meant stand in {@link isMeant}, each with a reason.
+ * Compares argument validation with Redis 7.0. Each random call runs on an empty Redis and is planned by
+ * Paxlock. A planning error must match Redis's error exactly, and a call that is planned successfully must be
+ * accepted by Redis. {@link isMeant} lists the intended differences and their reasons.
  */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
@@ -18,8 +18,8 @@ import { CommandRig } from "./command-rig.ts";
 import { fakeServer, fakeSession } from "./fakes.ts";
 
 /**
- * Not called: they end or block the connection or the server, or change it for later calls; and those that have an
- * argument more since Redis 7.2.
+ * Excluded commands: those that close, block or reconfigure the connection or the server, and those that gained
+ * an argument in Redis 7.2.
  */
 const LEFT_OUT =
   /^(quit|monitor|acl\|(setuser|deluser|getuser|dryrun|load|save)|shutdown|wait|multi|b[lrz]\w+|cluster|sentinel|client\|(reply|tracking|no-touch|setinfo)|config\|set|script\|debug|delex|delifeq|z(rev)?rank|[ps]?(un)?subscribe|waitaof)$/;
@@ -101,10 +101,10 @@ const optionCall = fc
 
 const call = fc.oneof(anyCall, optionCall);
 
-/** A node alone decides for itself who may log in. */
+/** A single node can decide on logins locally. */
 const ALONE = { nodes: () => 1 };
 
-/** What a plan answers where no key exists, or undefined where that is the machine's to say. */
+/** Returns the planned reply for an empty database, or undefined if the reply depends on the state machine. */
 function plannedReply(args: readonly string[]): Reply | undefined {
   const planned = planCommand(args, fakeSession(), fakeServer(ALONE));
   const plan = planned.kind === "alone" ? planned.plan() : planned;
@@ -116,16 +116,16 @@ function plannedReply(args: readonly string[]): Reply | undefined {
 }
 
 function isMeant(args: readonly string[], ours: string | null, theirs: string | null): boolean {
-  // The machine looks for the key, or compiles the script.
+  // These errors come from the state machine, which looks up the key or compiles the script.
   if (ours === null && theirs === "ERR no such key") return true;
   if (ours === null && lookup(args)?.spec.group === "scripting") return true;
-  // Redis has more commands to find the keys of.
+  // Redis can extract the keys of commands that Paxlock does not have.
   if (ours === "ERR Invalid command specified") return true;
   // 7.0 checks the password of HELLO while it reads the options, 7.2 when it has read them all.
   if (isWord(args[0] ?? "", "hello") && theirs?.startsWith("WRONGPASS ") === true) {
     return ours !== null;
   }
-  // A lease or point of time past 2^52 ms is refused: a deadline must stay an exact number.
+  // A TTL or timestamp above 2^52 ms is rejected, because a deadline must be an exact integer.
   if (theirs === null && ours?.startsWith("ERR invalid expire time in ") === true) {
     return args.some((arg) => Number(arg) * 1000 > EXPIRE_MS_MAX);
   }

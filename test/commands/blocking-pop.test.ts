@@ -1,4 +1,4 @@
-/** Who waits for an element, in the state of a group. `test/differential` compares what clients see with Redis. */
+/** Blocked pops in a group's state. `test/differential` compares the client-visible behaviour with Redis. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
@@ -25,11 +25,11 @@ class WaitingRig extends CommandRig {
     return reply;
   }
 
-  /** What those who waited were told, in order. */
+  /** The replies that blocked clients received, in order. */
   told: (readonly [who: string, reply: unknown])[] = [];
   readonly #finish = new Map<string, (reply: Reply) => Reply>();
 
-  /** Sends a command that may wait, in a session of the name of who sends it. */
+  /** Sends a command that may block, in the session named `who`. */
   ask(who: string, line: string): unknown {
     const plan = planCommand(line.split(" "), fakeSession(), fakeServer());
     if (plan.kind === "reply") return textOf(plan.reply);

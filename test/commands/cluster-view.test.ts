@@ -1,4 +1,4 @@
-/** One picture from what several nodes say, and how it is printed. */
+/** Merging the status reports of several nodes into one cluster view, and printing the view. */
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
@@ -8,7 +8,7 @@ import { statusJson, statusText } from "../../src/cli/admin/status-text.ts";
 import type { GroupStatus, NodeStatus } from "../../src/admin/status.ts";
 import { suite } from "../support/suite.ts";
 
-/** A group that node 1 leads, as `node` of three sees it. */
+/** Returns the status that `node` reports for a three-node group led by node 1. */
 function group(node: number, changes: Partial<GroupStatus> = {}): GroupStatus {
   const leads = node === 1;
   return {

@@ -1,4 +1,4 @@
-/** One group that runs commands as clients send them, by the table of all commands. */
+/** A single group that runs client commands through the command table. */
 import type { Reply } from "../../src/base/reply.ts";
 import { planCommand } from "../../src/commands/table.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -15,12 +15,12 @@ export class CommandRig extends Rig {
     return finish === undefined ? reply : finish(reply);
   }
 
-  /** Runs commands as one script, which then breaks a bound, so that nothing of them stays. */
+  /** Runs commands in a script that then exceeds a limit, so that all of them are rolled back. */
   runInVain(...commands: readonly (readonly string[])[]): Reply {
     return this.evaluate(operationsOf(commands), { end: "aborted" });
   }
 
-  /** Runs commands as one script; all their replies. */
+  /** Runs commands as one script, and returns all their replies. */
   runAll(...commands: readonly (readonly string[])[]): Reply {
     return this.evaluate(operationsOf(commands));
   }

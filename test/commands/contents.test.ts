@@ -1,4 +1,4 @@
-/** Values that are no strings in the state of a group; `test/differential` compares their answers with those of Redis. */
+/** Non-string values in a group's state. `test/differential` compares the replies with those of Redis. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { DoubleReply, MapReply, Reply } from "../../src/base/reply.ts";
@@ -64,7 +64,7 @@ suite("commands/contents", (test) => {
         (before, vain) => {
           const rig = new CommandRig();
           for (const args of before) rig.run(...args);
-          // The script itself is kept.
+          // The script stays cached after the rollback, so run it once before taking the digest.
           rig.runInVain(...vain);
           const had = rig.machine.digest();
           const bytes = rig.machine.inspect.stateBytes;

@@ -27,7 +27,7 @@ import { commandSyntax } from "../tidy/command-syntax.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf, words } from "./fakes.ts";
 import { ticketId } from "../../src/machine/locks/tickets/ticket-id.ts";
 
-/** What a command becomes: an error's text, or its plan without what cannot be compared. */
+/** Returns a command's error text, or the comparable fields of its plan. */
 function planned(line: string | readonly string[]): unknown {
   const made = plan(line);
   if (made.kind === "reply") return textOf(made.reply);
@@ -219,7 +219,7 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
   ["lock.acquire k o 1000 priority high", NOT_INTEGER],
   ["lock.acquire k o 1000 delay -1", bounds("DELAY", 0, LOCK_WAIT_MS_MAX)],
   ["lock.acquire k o 1000 async claim 0", bounds("CLAIM", 1, LOCK_WAIT_MS_MAX)],
-  // LOCK.ACQUIREALL: the fake server's groups are the lengths of the keys
+  // LOCK.ACQUIREALL: the fake server assigns keys to groups by their length
   ["lock.acquireall 2 a b o 1000", acquireAll(["a", "b"])],
   ["lock.acquireall 1 a o 1000", acquireAll(["a"])],
   ["lock.acquireall 3 a b a o 1000", acquireAll(["a", "b"])],
@@ -275,7 +275,7 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
   ["lock.renew k o 1000 all", SYNTAX],
   ["lock.renew k o 1000 token 1 token 1", SYNTAX],
   ["lock.renew k o", arity("lock.renew")],
-  // looks
+  // Inspection commands
   ["lock.info k", operation({ kind: "lock-info" })],
   ["lock.token k", operation({ kind: "lock-token" })],
   ["lock.getoptions k", operation({ kind: "lock-get-options" })],
@@ -420,14 +420,14 @@ function map(fields: Readonly<Record<string, Reply>>): MapReply {
   return { kind: "map", entries: Object.entries(fields) };
 }
 
-/** What a script gets instead: the operation, or the text of an error. */
+/** Parses a command as called from a script. Returns the operation or the error text. */
 function inScript(line: string): unknown {
   const command = machineCommands.parse(words(line), 0, FEATURE_LEVEL);
   if (command.kind === "reply") return textOf(command.reply);
   return command.kind === "operation" ? command.operation : command;
 }
 
-/** What a script is answered where the machine answers so. */
+/** Converts the state machine's `reply` into the reply that a script receives. */
 function finishedInScript(line: string, reply: Reply): Reply {
   const command = machineCommands.parse(words(line), 0, FEATURE_LEVEL);
   return command.kind === "operation" && command.finish !== undefined

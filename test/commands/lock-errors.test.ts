@@ -1,4 +1,4 @@
-/** The refusals of the lock engine: each begins with a code of the registry and says what to do. */
+/** Each error of the lock engine starts with a registered code and says what to do. */
 import * as assert from "uvu/assert";
 import { ERROR_CODES } from "../../src/commands/error-codes.ts";
 import * as errors from "../../src/machine/error-replies.ts";

@@ -1,4 +1,4 @@
-/** Lists with more elements than one command may go through. */
+/** Lists with more elements than one command is allowed to scan. */
 import * as assert from "uvu/assert";
 import {
   CHECKPOINT_ROWS,
@@ -18,7 +18,7 @@ import { textOf } from "./fakes.ts";
 
 const PUSHED_AT_ONCE = 10_000;
 
-/** Has a list `l` of so many times the element. */
+/** Returns a rig whose list `l` contains `size` copies of the element. */
 function withList(size: number, element = "xxx", rig = new CommandRig()): CommandRig {
   for (let left = size; left > 0; left -= PUSHED_AT_ONCE) {
     rig.run("rpush", "l", ...Array<string>(Math.min(left, PUSHED_AT_ONCE)).fill(element));

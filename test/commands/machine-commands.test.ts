@@ -1,4 +1,4 @@
-/** What a script's commands become. */
+/** Parsing the commands that scripts call into operations. */
 import * as assert from "uvu/assert";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { KEY_BYTES_MAX } from "../../src/base/limits.ts";

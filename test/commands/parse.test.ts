@@ -1,4 +1,4 @@
-/** From arguments to operations and errors: one line per rule, in Redis's words. */
+/** Parsing arguments into operations, or into errors with Redis's wording. Each line tests one rule. */
 import * as assert from "uvu/assert";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
@@ -82,7 +82,7 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
   ["set k v ex 9223372036854775", invalid("set")],
   ["set k v px 4503599627370497", invalid("set")],
   ["set k", arity("set")],
-  // what SET replaced
+  // older commands that SET supersedes
   ["setnx k v", set({ when: "nx", answer: "integer" })],
   ["setex k 10 v", set({ expireMode: "after", expireMs: 10_000 })],
   ["psetex k 10 v", set({ expireMode: "after", expireMs: 10 })],

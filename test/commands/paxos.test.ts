@@ -1,4 +1,4 @@
-/** PAXOS.*: what is wrong with their arguments is said, and a status survives its way to a client. */
+/** PAXOS.* commands: argument errors, and the round trip of a status reply to a client. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";

@@ -1,4 +1,4 @@
-/** SUBSCRIBE and its like as plans, and what a subscribed connection may do. */
+/** Plans of the pub/sub commands, and the commands allowed on a subscribed connection. */
 import * as assert from "uvu/assert";
 import {
   CHANNEL_BYTES_MAX,
@@ -39,7 +39,7 @@ function withChannels(channels: ReadonlyMap<string, number>): FakeServer & Heard
   return { ...fakeServer({ pubsub }), published, left };
 }
 
-/** The subscriptions of one node; its shard channels have one subscriber more than channels of the name. */
+/** Fakes a node's subscriptions. Each shard channel has one more subscriber than the plain channel of the same name. */
 function subscribed(
   channels: ReadonlyMap<string, number>,
   patterns: readonly string[],
@@ -210,7 +210,7 @@ suite("commands/pubsub", (test) => {
     assert.match(error("psubscribe", pattern), /^LIMIT a pattern of/);
     assert.match(error("pubsub", "channels", pattern), /^LIMIT a pattern of/);
     assert.equal(server.published, []);
-    // The channel of the longest key is no longer than that.
+    // The channel name of the longest key is within the limit.
     const longest = `__lock@15__:${"k".repeat(KEY_BYTES_MAX)}`;
     assert.is(plan(["subscribe", longest]).kind, "subscription");
 

@@ -1,4 +1,4 @@
-/** Scripts of old entries find the table of commands as their release had it. */
+/** Scripts in old log entries see the command table of the release that wrote them. */
 import * as assert from "uvu/assert";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { CommandSpec } from "../../src/commands/spec.ts";
@@ -7,8 +7,8 @@ import { suite } from "../support/suite.ts";
 import { textOf } from "./fakes.ts";
 
 /**
- * The commands that each released feature level brought, with their arity: from the tables of commits 7fc2ca5 and
- * 2004d19. When a level is released, its commands come to the end; nothing else ever changes here.
+ * The commands that each released feature level added, with their arity, taken from commits 7fc2ca5 and
+ * 2004d19. Append a level's commands when it is released. Never change existing entries.
  */
 const RELEASED = [
   `
@@ -58,7 +58,7 @@ function answerTo(args: readonly string[], level: number): unknown {
   return command.kind === "reply" ? textOf(command.reply) : command.kind;
 }
 
-/** The answer of a release that has no such command. */
+/** Returns the error of a release that does not have the command. */
 function unknown(args: readonly string[], level: number, isParentKnown: boolean): string {
   if (level === 0) return UNKNOWN;
   return `${UNKNOWN}: '${args.slice(0, isParentKnown ? 2 : 1).join(" ")}'`;
@@ -81,7 +81,7 @@ suite("commands/released-commands", (test) => {
       for (const { name, subcommands } of specs) {
         const words = name.split("|");
         const arity = arities.get(name);
-        // Behind the name of a family comes a subcommand.
+        // For a container command, any further argument would be read as a subcommand.
         const lengthMax = subcommands === undefined ? LENGTH_MAX : 1;
         for (let length = words.length; length <= lengthMax; length += 1) {
           const args = [...words, ...new Array<string>(length - words.length).fill("x")];

@@ -1,4 +1,4 @@
-/** Commands that the log carries as they were sent: what they do to the state, and what they answer. */
+/** Effects and replies of the commands that are logged verbatim. */
 import * as assert from "uvu/assert";
 import { VALUE_BYTES_MAX } from "../../src/base/limits.ts";
 import { asking, SHARED } from "../machine/locks/lock-rig.ts";

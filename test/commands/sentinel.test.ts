@@ -1,4 +1,4 @@
-/** SENTINEL and CLUSTER, as clients that look for a server ask. */
+/** The SENTINEL and CLUSTER commands that clients use for server discovery. */
 import * as assert from "uvu/assert";
 import type { ClientNode } from "../../src/commands/plan.ts";
 import { suite } from "../support/suite.ts";
@@ -10,7 +10,7 @@ function reportsNoMaster(): never {
   throw new Error("a reply without the master's address must not count as a report");
 }
 
-/** The name that the master has in the answer. */
+/** Returns the master name in the command's reply. */
 function nameOfMaster(line: string): unknown {
   const server = fakeServer({ sentinelMaster: "locks" });
   const planned = plan(line, fakeSession({ listener: "sentinel" }), server);

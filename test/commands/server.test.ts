@@ -28,7 +28,7 @@ function planned<Kind extends Plan["kind"]>(
 
 suite("commands/server", (test) => {
   test("SCAN goes through the groups one after the other and meets each key once", () => {
-    // Rows by group, as the machine hands them out: from 1, with gaps.
+    // The keys of each group. As in the state machine, row numbers start at 1 and have gaps.
     const groups = [["a1", "a2", "a3"], [], ["c1"], [], [], [], [], ["h1", "h2"]];
     const seen: string[] = [];
     let cursor = "0";

@@ -1,4 +1,4 @@
-/** Commands that change their connection: password, protocol, names, database, silence. */
+/** Commands that change connection state: authentication, protocol, names, database and reply mode. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { wrongCluster } from "../../src/machine/error-replies.ts";

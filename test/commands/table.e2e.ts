@@ -1,6 +1,6 @@
 /**
- * The table beside that of a real Redis: what COMMAND INFO and COMMAND DOCS say of each command that
- * both have. Redis 7.0 is the one at hand; differences stand in the lists below, each with a reason.
+ * Compares COMMAND INFO and COMMAND DOCS with Redis 7.0, for every command that both servers have. The lists
+ * below give each difference and its reason.
  */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
@@ -25,7 +25,7 @@ const ONLY_OURS = new Map([
   ["sentinel", "what a Redis Sentinel has"],
 ]);
 
-/** Commands and subcommands of Redis 7.0 that are not here. */
+/** Commands and subcommands of Redis 7.0 that Paxlock does not have. */
 const ONLY_THEIRS = MISSING_COMMANDS.flatMap(({ names }) => names);
 
 /** `name field` → why it differs. */
@@ -76,7 +76,7 @@ function sorted(value: unknown): readonly unknown[] {
   return [...items(value)].map(String).sort();
 }
 
-/** Maps as objects, sets as arrays, status replies as strings: for both sides alike. */
+/** Normalises the replies of both servers: maps become objects, sets arrays, and status replies strings. */
 function plain(value: RespValue | Reply): unknown {
   if (value instanceof Map) {
     return Object.fromEntries([...value].map(([key, field]) => [String(key), plain(field)]));
@@ -127,7 +127,7 @@ suite(
           const theirs = (await client.call(...list)) as string[];
           const ours = replyOf(list) as readonly string[];
           const missing = theirs.filter((sub) => !ours.includes(sub));
-          // All of CLUSTER is one refusal.
+          // All CLUSTER subcommands return the same error.
           const known = name === "cluster" ? theirs : ONLY_THEIRS;
           assert.equal(
             missing.filter((sub) => !known.includes(sub)),

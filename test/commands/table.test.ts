@@ -1,4 +1,4 @@
-/** The table as a whole: its shape, its bounds, and that nothing a client sends makes it throw. */
+/** Checks the structure and limits of the command table, and that no client input makes it throw. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import {
@@ -24,7 +24,7 @@ const everySpec: readonly CommandSpec[] = ALL.flatMap((spec) => [
   ...(spec.subcommands ?? []),
 ]);
 
-/** Whether a version of three numbers is not above another. */
+/** Returns whether `since` is at most `version`. Both have the form x.y.z. */
 function isReleased(since: string, version: string): boolean {
   const [one, other] = [since, version].map((text) => text.split(".").map(Number));
   const at = [0, 1, 2].find((index) => one?.[index] !== other?.[index]);
@@ -73,7 +73,7 @@ function checkReply(reply: Reply): void {
   assert.not.match(reply.text, /[\r\n]/);
 }
 
-/** Commands that the first release had have no need of one. */
+/** Commands of the first release need no feature level. */
 const FIRST_LEVEL = 0;
 
 suite("commands/table", (test) => {
@@ -109,8 +109,8 @@ suite("commands/table", (test) => {
 
   test("a command runs as it was sent, has a parser or a plan, or only subcommands", () => {
     for (const spec of everySpec) {
-      // WATCH keeps what it runs for, and LOCK.TICKET runs to find a key; ACL and TENANT run in certain groups, whatever
-      // keys there are.
+      // These commands have both `run` and a plan. WATCH stores the result of its run, and LOCK.TICKET runs to
+      // find a key. ACL and TENANT run in specific groups, regardless of keys.
       const isPlanned = /^(watch$|lock\.ticket$|acl\||tenant\|)/.test(spec.name);
       const plan = isPlanned && spec.run !== undefined ? undefined : spec.plan;
       const ways = [spec.run, spec.parse, plan].filter((way) => way !== undefined).length;
@@ -143,7 +143,7 @@ suite("commands/table", (test) => {
         if (planned.kind !== "operation") return;
         const found = replyOf(["command", "getkeys", ...args]);
         const keys = operationKeys(planned.operation);
-        // With a count of keys that makes no sense none is touched.
+        // With an invalid key count, the operation has no keys.
         assert.equal(isError(found) ? [] : found, keys);
       }),
       { numRuns: 3000 },
@@ -239,7 +239,7 @@ suite("commands/table", (test) => {
     const listed = plan(["client", "list", "id", "7", ...ids], sessions[0], server);
 
     assert.is(listed.kind, "reply");
-    // One by one these are 200 million.
+    // Comparing every id with every session would take 200 million lookups.
     assert.ok(looks <= 2 * sessions.length, `${looks} looks`);
   });
 });

@@ -1,4 +1,4 @@
-/** What keeps one tenant from harming another in a group: its own script cache, and paying for its work. */
+/** Tenant isolation within a group: each tenant has its own script cache and is charged for its work. */
 import * as assert from "uvu/assert";
 import {
   LOADED_SCRIPTS_MAX,

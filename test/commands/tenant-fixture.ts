@@ -18,10 +18,10 @@ import { fakeServer, fakeSession, textOf, words } from "./fakes.ts";
 
 export const engine = await newEngine();
 
-/** Whose connection waits for elements. */
+/** The client that sends blocking pops. */
 const ASKER = { session: "a session", node: 1, boot: 1, request: 1, address: "somewhere:1" };
 
-/** A group that is alone, and a node that plans by its state. */
+/** A single group, and a node that plans commands using the group's state. */
 export class Cluster extends Rig {
   readonly server: ServerPort;
   /** Requests that the node has charged to tenants beyond one per command. */
@@ -63,7 +63,7 @@ export class Cluster extends Rig {
     return this.#carryOut(planCommand(args, session, this.server), session);
   }
 
-  /** What a person reads of it. */
+  /** Runs a command and returns its reply as text. */
   text(line: string | readonly string[], session?: FakeSession): string {
     return String(textOf(this.run(line, session)));
   }

@@ -1,4 +1,4 @@
-/** Tenants: what the state keeps of them, who belongs to one, and what their limits refuse. */
+/** Tenants: replicated state, membership of users, and enforcement of limits. */
 import * as assert from "uvu/assert";
 import { TENANTS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
@@ -61,7 +61,7 @@ suite("commands/tenant", (test) => {
     assert.match(cluster.text("TENANT SET orders LOCKS -1"), "ERR LOCKS has to be from 0");
     assert.match(cluster.text("TENANT SET orders COLOUR 1"), "ERR syntax error");
     assert.match(cluster.text(["TENANT", "SET", "two words"]), "ERR the name of a tenant");
-    // What the log carries is no way in.
+    // Clients cannot use the internal arguments that appear in the log.
     assert.match(cluster.text("TENANT SET orders open"), "ERR syntax error");
   });
 
@@ -84,7 +84,7 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.text("SET c 1", session), "OK");
     assert.match(cluster.text("LOCK.SETOPTIONS free MAXTTL 7000", session), full);
     assert.is(cluster.text("LOCK.SETOPTIONS a MAXTTL 7000", session), "OK");
-    // The limit is that of one tenant.
+    // The limit applies only to that tenant.
     cluster.run("MSET a 1 b 1 c 1 d 1");
     assert.is(cluster.run("DBSIZE"), 4);
   });
@@ -193,10 +193,10 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.machine.inspect.counts(session.db).waiters, 0);
     assert.match(cluster.text("BLPOP queue 1", session), "TRYAGAIN there is no such tenant");
     assert.is(cluster.run("TENANT DEL orders"), 0);
-    // A connection that has not heard of it yet comes too late to leave anything behind.
+    // A connection that is not yet aware of the deletion can no longer write keys.
     assert.match(cluster.text("SET k late", session), "TRYAGAIN there is no such tenant");
 
-    // The next one is elsewhere, and whoever comes into the same database finds it empty.
+    // The next tenant gets another database. A later tenant that reuses this database finds it empty.
     assert.is.not(cluster.tenant("billing").db, session.db);
     let next = fakeSession();
     for (let index = 0; next.db !== session.db; index += 1) next = cluster.tenant(`t${index}`);
@@ -220,7 +220,7 @@ suite("commands/tenant", (test) => {
     const session = cluster.tenant("orders");
     cluster.run("SET k old", session);
     const record = cluster.machine.inspect.tenant("orders");
-    // Another group knows the earlier tenant still when it hears of the new one.
+    // Simulates a group that still has the deleted tenant when it learns of the new one.
     const fields = new Map([...(record ?? []), ["id", "another"]]);
     const args = ["tenant", "set", "billing", "adopt", ...[...fields].flat()];
     cluster.apply({ kind: "command", db: 0, args, keys: [], write: true });

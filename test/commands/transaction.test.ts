@@ -1,4 +1,4 @@
-/** MULTI, EXEC, DISCARD and WATCH on one group, by the table of all commands. */
+/** MULTI, EXEC, DISCARD and WATCH on one group, run through the command table. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, NIL_ARRAY, OK, status } from "../../src/base/reply.ts";
