@@ -1,4 +1,4 @@
-/** Guesses for names that do not exist. */
+/** Suggestions for misspelled names. */
 import * as assert from "uvu/assert";
 import { closest } from "../../src/config/closest.ts";
 import { suite } from "../support/suite.ts";

@@ -1,4 +1,4 @@
-/** From command line, environment and file to a configuration, or to one line of complaint. */
+/** Loading the configuration from the command line, the environment and a file. Bad input gives a one-line error. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Configuration } from "../../src/config/configuration.ts";
@@ -7,7 +7,7 @@ import { loadConfiguration } from "../../src/config/load.ts";
 import { suite } from "../support/suite.ts";
 
 type Case = Partial<Pick<LoadInput, "argv" | "env">> & {
-  /** Contents by absolute path; a string is an error code instead. */
+  /** File contents by absolute path. A string is the error code with which the read fails. */
   readonly files?: Readonly<Record<string, Uint8Array | string>>;
 };
 
@@ -98,7 +98,7 @@ suite("config/load", (test) => {
     assert.equal(start("user default on nopass ~* &* +@all").ignoredLines, ["user (line 1)"]);
     start("user default on nopass sanitize-payload ~* &* +@all");
     assert.is(start(`${password}user default on ${hash} ~* &* +@all`).password, "foobared");
-    // Each of these keeps somebody out, or lets somebody in.
+    // Each of these rules would change who has access.
     for (const content of [
       `user default on ${hash} ~* &* +@all`,
       `${password}user default on nopass ~* &* +@all`,

@@ -1,4 +1,4 @@
-/** The table of options is complete and consistent in itself. */
+/** The option table is complete and self-consistent. */
 import * as assert from "uvu/assert";
 import { loadConfiguration } from "../../src/config/load.ts";
 import type { Option } from "../../src/config/options.ts";
@@ -89,7 +89,7 @@ const PEERS = ["--node-id", "1", "--peers", "1=a:1,2=b:2"];
 const AUTO_JOIN = ["--peers", "1=a:1,2=b:2", "--auto-join", "a:3", "--peer-address", "a:1"];
 const TLS = ["--peer-tls-cert", "c", "--peer-tls-key", "k", "--peer-tls-ca", "a"];
 
-/** What must be given beside an option that cannot stand alone. */
+/** The additional arguments that some options require. */
 const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["peers", ["--node-id", "1"]],
   ["join", PEERS],

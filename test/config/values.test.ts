@@ -1,4 +1,4 @@
-/** Text to value, kind by kind. */
+/** Parsing of each kind of option value. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Option, OptionName } from "../../src/config/options.ts";
