@@ -1,10 +1,10 @@
 /**
- * `kill -9` at random moments under mixed load, restart, and every acknowledged lock must be there.
+ * Kills the node with `kill -9` at random moments under mixed load, and checks that every acknowledged lock survives.
  *
- * Each worker owns its keys, so it knows exactly what the server has acknowledged: the last answer,
- * or that plus the one command that was in flight when the process died. After each restart every
- * key must be in one of these states, with its owner, its token and no less than its remaining
- * lease; and a grant's token must be above all tokens seen before for the key.
+ * Each worker has its own keys, so a key has two possible states: the last acknowledged one, or the result of
+ * the one command in flight at the kill. After each restart, every key must be in one of these states, with the
+ * right owner and token and at least its remaining lease. A new grant's token must exceed all earlier tokens of
+ * the key.
  */
 // runner: slow
 import { performance } from "node:perf_hooks";
@@ -27,7 +27,7 @@ const DELETE_IF_EQUAL =
 const EXTEND_IF_EQUAL =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("pexpire",KEYS[1],ARGV[2]) else return 0 end';
 
-/** What may be true of a key: `owner` null is free. The lease began at `sentAtMs` or later. */
+/** A possible state of a key. A null `owner` means that the lock is free. The lease began at `sentAtMs` or later. */
 interface Holding {
   readonly owner: string | null;
   readonly token: bigint;
@@ -39,7 +39,7 @@ const FREE: Holding = { owner: null, token: 0n, sentAtMs: 0 };
 class Key {
   readonly name: string;
   acknowledged: Holding = FREE;
-  /** What holds instead if the command in flight took effect; null when none is in flight. */
+  /** The state if the command in flight took effect, or null if no command is in flight. */
   maybe: Holding | null = null;
   /** The highest token ever seen for the key. */
   highestToken = 0n;
@@ -81,7 +81,7 @@ suite(
           await paxlock.restart();
           await verify(paxlock, keys.flat(), { totals, seed, round });
         }
-        // A clean stop in between must not be any different.
+        // A graceful restart must preserve the same state.
         await paxlock.restart();
         await verify(paxlock, keys.flat(), { totals, seed, round: ROUNDS });
       });
@@ -104,7 +104,7 @@ interface Round {
   readonly round: number;
 }
 
-/** Takes, extends and releases a worker's locks until the process dies under it. */
+/** Acquires, extends and releases a worker's locks until the server is killed. */
 async function work(paxlock: Paxlock, keys: readonly Key[], context: Round): Promise<void> {
   const client = await paxlock.client().catch(() => null);
   if (client === null) return;
@@ -125,7 +125,7 @@ async function act(client: RespClient, key: Key, owner: string, context: Round):
   const sentAtMs = performance.now();
   const held = key.acknowledged;
   if (held.owner === null) {
-    // The token is unknown until it is read: any above the highest seen.
+    // The token is not known yet. Any token above the highest seen is valid.
     key.maybe = { owner, token: -1n, sentAtMs };
     const [reply, token] = await client.pipeline([
       ["SET", key.name, owner, "NX", "PX", TTL_MS],
@@ -154,7 +154,7 @@ function newToken(key: Key, printed: string, totals: Totals): bigint {
   return token;
 }
 
-/** Compares every key with what was acknowledged and settles what was in flight. */
+/** Compares every key with its acknowledged state, and determines whether the command in flight took effect. */
 async function verify(
   paxlock: Paxlock,
   keys: readonly Key[],
