@@ -1,12 +1,12 @@
-/** ACL, and what users are refused, beside a real Redis: every answer to the same commands of the same connections. */
+/** Compares ACL commands and permission errors with a real Redis, reply by reply, on matching connections. */
 import * as assert from "uvu/assert";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withBothServers } from "./both-servers.ts";
 
 /**
- * The commands in order, apart by spaces, `''` for an empty argument; a list where an argument has spaces. `user:password >`
- * in front of a command names the connection, which logs in as that user when it is first named.
+ * A command as space-separated arguments, with `''` for an empty argument, or as a list if an argument contains
+ * spaces. The prefix `user:password >` selects a connection, which logs in as that user on first use.
  */
 type Line = string | readonly [connection: string, ...args: readonly string[]];
 
@@ -105,7 +105,7 @@ const PERMISSIONS: readonly Line[] = [
   ["bob:pw", "EVAL", "return redis.call('set','foo:9','1')", "0"],
   ...["ACL SETUSER bob -get", "bob:pw > EXEC", "bob:pw > GET foo:1"],
   ...["ACL SETUSER bob +get resetkeys", "bob:pw > GET foo:1", "bob:pw > SUBSCRIBE x"],
-  // Who is turned off goes on; who hears what is not allowed any more is closed.
+  // A disabled user stays connected. A subscriber that loses permission for its channels is disconnected.
   ...["ACL SETUSER bob off", "bob:pw > SELECT 1", "bob:pw > PSUBSCRIBE ch:*"],
   ...["ACL SETUSER bob resetchannels", "bob:pw > SELECT 1"],
   ...["AUTH", "AUTH x", "AUTH bob x", "AUTH nosuch x", "AUTH a b c d", "AUTH bob pw"],
@@ -116,7 +116,7 @@ const PERMISSIONS: readonly Line[] = [
   ...["new > AUTH secret", "new > PING", "ACL SETUSER default off", "newest > AUTH secret"],
 ];
 
-/** Each is a connection of its own, between MULTI and EXEC. */
+/** Each list runs on its own connection, between MULTI and EXEC. */
 const LOGINS: readonly (readonly string[])[] = [
   ["AUTH ann x", "ACL WHOAMI", "SET own:k 1", "SET other 1", "GET own:k"],
   ["SET other 1", "AUTH ann x", "SET other 2", "AUTH default any", "GET other"],
@@ -136,11 +136,11 @@ const LOGINS_IN_TRANSACTIONS: readonly Line[] = [
       (call) => `${index} > ${call}`,
     ),
   ),
-  // What is queued is refused by the rules of who queues it.
+  // A command is checked against the permissions of the user who queues it.
   ...["MULTI", "SET own:k 8", "AUTH ann x", "EXEC", "ACL WHOAMI"].map(
     (call) => `reader:x > ${call}`,
   ),
-  // A transaction that comes to nothing logs nobody in.
+  // AUTH has no effect in an aborted transaction.
   ...["WATCH own:k", "SET own:k 9", "MULTI", "AUTH ann x", "EXEC", "ACL WHOAMI"].map(
     (call) => `watcher > ${call}`,
   ),
@@ -157,7 +157,7 @@ class Connections {
     this.#port = port;
   }
 
-  /** The bytes of the answer, or that there is none any more. */
+  /** Returns the raw reply, or a marker if the connection is closed. */
   async answer(name: string, args: readonly string[]): Promise<string> {
     let client = this.#clients.get(name);
     if (client === undefined) {

@@ -1,6 +1,6 @@
 /**
- * Commands that wait for an element beside a real Redis 7.0: several connections that wait and feed one
- * another, one step at a time. After each step everybody has the same answers on both sides, or none on both.
+ * Compares blocking pops with Redis 7.0. Several connections pop and push, one step at a time. After each step,
+ * every connection must have the same replies from both servers, or be blocked on both.
  */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
@@ -63,7 +63,7 @@ const script = fc.tuple(key, element).map(([name, value]): readonly Args[] => {
   return [["eval", body, "1", name, value]];
 });
 
-/** The first connection feeds the others. */
+/** The first connection pushes the elements that the others wait for. */
 const step: fc.Arbitrary<Step> = fc.oneof(
   fc.record({
     by: fc.integer({ min: 1, max: CONNECTIONS - 1 }),
@@ -103,7 +103,9 @@ class Side {
     );
   }
 
-  /** Sends the commands, unless the connection waits; answers when each one that has no answer waits. */
+  /**
+   * Sends the commands unless the connection is blocked. Resolves when every connection has its replies or is blocked.
+   */
   async step({ by, commands }: Step): Promise<readonly string[]> {
     const sender = this.#clients[by];
     if (sender !== undefined && sender.owed === 0) {
@@ -128,7 +130,7 @@ class Side {
 
   async #until(ready: (blocked: number) => boolean): Promise<void> {
     for (let calm = 0, tries = 0; calm < 2; tries += 1) {
-      // What was sent before this write is answered, or waits.
+      // After this write, every earlier command has either been answered or is blocked.
       await this.#control.call("DEL", "nothing");
       const info = String(await this.#control.call("INFO", "clients"));
       const blocked = Number(/blocked_clients:(\d+)/.exec(info)?.[1]);

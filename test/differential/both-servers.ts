@@ -5,9 +5,9 @@ import { RawConnection } from "./raw-connection.ts";
 import type { Sides } from "./run-program.ts";
 
 export interface BothOptions {
-  /** Of Paxlock. @default 1 */
+  /** The number of Paxlock groups. @default 1 */
   readonly groups?: number;
-  /** Of both. */
+  /** The password of both servers. */
   readonly password?: string;
 }
 

@@ -5,11 +5,11 @@
 import fc from "fast-check";
 import type { Command } from "./program.ts";
 
-/** Where keys come from. */
+/** The keys from which commands choose. */
 export interface Keys {
-  /** Keys of commands that take one. */
+  /** Keys for single-key commands. */
   readonly single: readonly string[];
-  /** Keys of commands that take several: they must belong together where there are groups. */
+  /** Keys for multi-key commands. With several groups, they must all be in the same group. */
   readonly together: readonly string[];
 }
 
@@ -68,8 +68,8 @@ export const value: fc.Arbitrary<string> = fc.oneof(
 );
 
 /**
- * Leases that no test outlives, mostly; refused ones too. They are many, so that no two are equal:
- * which of two equal ones ends later, GT and LT, would be a matter of the moment.
+ * TTLs that mostly outlast the test, and some invalid ones. The range is wide to avoid equal TTLs, for which
+ * the results of GT and LT would depend on timing.
  */
 const seconds = fc.oneof(
   { weight: 8, arbitrary: fc.integer({ min: 100, max: 4_000_000_000 }).map(String) },
@@ -81,7 +81,7 @@ const milliseconds = fc.oneof(
   { weight: 2, arbitrary: fc.constantFrom("0", "-1", "-9223372036854775808", ...NO_INTEGERS) },
   { weight: 1, arbitrary: fc.constantFrom("9223372036854775807") },
 );
-/** Points of time: past, and in the years 2100 and 2128. */
+/** Timestamps in the past, and in the years 2100 and 2128. */
 const unixSeconds = fc.oneof(
   { weight: 6, arbitrary: fc.constantFrom("4102444800", "5000000000") },
   { weight: 2, arbitrary: fc.constantFrom("1", "1000000000", "0", "-1", ...NO_INTEGERS) },
@@ -106,7 +106,7 @@ const pattern = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom("[", "[a", "\\", "a\\", "[]", "[^]", "{t}*", "", "**?") },
 );
 
-/** May end up where a lease stands, so none is so short that it could end within the program. */
+/** These arguments may be used as a TTL, so none is small enough to expire during the program. */
 const odd = fc.oneof(
   fc.constantFrom(
     ...words("nx xx gt lt get ex px exat pxat keepttl persist db replace async sync"),
@@ -133,7 +133,7 @@ const LEASE_OPTIONS: readonly Arguments[] = [
   join(word("pxat"), one(unixMilliseconds)),
 ];
 
-/** What HRANDFIELD and its kin are asked for; Redis would answer any number of elements below 0. */
+/** Counts for HRANDFIELD and similar commands. For a negative count, Redis returns that many elements without a limit. */
 const drawn = fc.oneof(
   { weight: 4, arbitrary: fc.constantFrom("0", "1", "2", "3", "10", "-1", "-3", "-10") },
   {
@@ -142,7 +142,7 @@ const drawn = fc.oneof(
   },
 );
 
-/** Every data command of the issue that Redis 7.0 has. */
+/** Generators for the supported data commands that Redis 7.0 also has, with their weights. */
 function dataCommands({ single, together }: Keys): readonly (readonly [number, Arguments])[] {
   const key = one(fc.constantFrom(...single));
   const near = one(fc.constantFrom(...together));
@@ -212,13 +212,13 @@ function dataCommands({ single, together }: Keys): readonly (readonly [number, A
   ];
 }
 
-/** A number of elements, and what they have. */
+/** A count, followed by an option such as WITHVALUES. */
 function drawnWith(option: string): Arguments {
   return join(one(drawn), word(option));
 }
 
 function hashCommands(key: Arguments): readonly (readonly [number, Arguments])[] {
-  // Past 64 bytes Redis has a hash table, whose order is its own.
+  // Above 64 bytes Redis switches to a hash table, whose order is unspecified.
   const names = fc.constantFrom("f", "g", "", "\xff\0", "x".repeat(64));
   const short = fc.oneof(fc.constantFrom("a", "", "1.5", "owner-1", "y".repeat(64)), integer);
   const field = one(names);
@@ -279,7 +279,7 @@ function setCommands(key: Arguments, near: Arguments): readonly (readonly [numbe
     [1, join(word("sscan"), key, word("0"), options(1, join(word("match"), one(member))))],
     [2, join(one(fc.constantFrom("sinter", "sunion", "sdiff")), near, options(2, near))],
     [1, join(word("srandmember"), key, options(1, one(drawn)))],
-    // All of them, or the states would differ from there on.
+    // Pop all members or none. A random subset would make the states diverge.
     [1, join(word("spop"), key, one(fc.constantFrom(ALL_MEMBERS, "0", "-1", "x")))],
     [
       1,
@@ -417,7 +417,7 @@ const NAMES = words(
     "setrange keys randomkey dbsize flushdb select object ping echo",
 );
 
-/** A name with the wrong number of arguments, or with words that mean nothing to it. */
+/** A command with the wrong number of arguments, or with meaningless arguments. */
 const wrong: Arguments = join(
   one(fc.constantFrom(...NAMES, "object|encoding", "nosuch", "GETT", "", "client|id", "config|")),
   fc.array(odd, { maxLength: 5 }),
@@ -438,7 +438,7 @@ function damaged(command: Arguments): Arguments {
     });
 }
 
-/** Letters of the name, and of options, in upper case as the bits say. */
+/** Converts letters of the command name and options to upper case, as selected by `bits`. */
 function inSomeCase(args: readonly string[], bits: number): string[] {
   if (bits % 3 === 0) return [...args];
   return args.map((text, index) => {
@@ -449,9 +449,9 @@ function inSomeCase(args: readonly string[], bits: number): string[] {
 }
 
 /**
- * Commands on keys and values that reach no further than the data.
+ * Generates commands that affect only keys and values.
  *
- * @param wrongToo also what is not as it should be, which takes any argument for a key
+ * @param wrongToo also generate malformed commands, which may use any argument as a key
  */
 export function dataCommand(keys: Keys, wrongToo = true): fc.Arbitrary<string[]> {
   const good = fc.oneof(
@@ -467,14 +467,14 @@ export function dataCommand(keys: Keys, wrongToo = true): fc.Arbitrary<string[]>
   );
 }
 
-/** One member by chance would let the states part. */
+/** Popping one random member would make the states diverge. */
 function poppingAll(args: readonly string[]): readonly string[] {
   return args[0] === "spop" && args.length === 2 ? [...args, ALL_MEMBERS] : args;
 }
 
 /**
- * Commands of Redis 8.4 and Valkey 9, and for Redis 7.0 the same as a script. Their arguments are as
- * they should be: an error inside a script reads differently.
+ * Generates commands of Redis 8.4 and Valkey 9, each with an equivalent script for Redis 7.0. The arguments are
+ * always valid, because an error inside a script has a different text.
  */
 export function newCommand({ single }: Keys): fc.Arbitrary<Command> {
   const key = fc.constantFrom(...single);
@@ -504,7 +504,7 @@ export function newCommand({ single }: Keys): fc.Arbitrary<Command> {
   return fc.oneof({ weight: 4, arbitrary: set }, delex, delifeq, plain);
 }
 
-/** The condition as Lua, over the old value `o`, false for none, and the one compared with, `c`. */
+/** Returns the condition in Lua. `o` is the old value, or false if there is none, and `c` is the comparison value. */
 function holds(condition: string): string {
   return condition.toLowerCase() === "ifeq" ? "o == c" : "o ~= c";
 }
@@ -525,7 +525,7 @@ function deleteIf(condition: string): string {
   );
 }
 
-/** As arrays mostly, as lines of text at times. */
+/** Sends most commands as RESP arrays, and some as inline commands. */
 export function asCommand(args: fc.Arbitrary<string[]>): fc.Arbitrary<Command> {
   return fc
     .tuple(args, fc.nat({ max: 9 }))

@@ -1,9 +1,9 @@
 /**
  * Runs random programs on both servers until one differs, and prints what was compared.
  *
- * `DIFFERENTIAL_TIMES=50` runs fifty times as many; `DIFFERENTIAL_SEED=1` repeats a run whose seed was
- * printed, and `DIFFERENTIAL_SEED=random` goes where no run has been. Without it the programs are the
- * same each time, so that a difference was made by the change at hand.
+ * `DIFFERENTIAL_TIMES=50` runs fifty times as many programs. `DIFFERENTIAL_SEED=1` repeats the run with that
+ * seed, and `DIFFERENTIAL_SEED=random` picks a new seed. The default seed is fixed, so a new difference comes
+ * from a code change.
  */
 import fc from "fast-check";
 import type { Program } from "./program.ts";
@@ -13,26 +13,26 @@ const SEED = 20_261_120;
 
 const times = Number(process.env["DIFFERENTIAL_TIMES"] ?? "1");
 
-/** What random programs begin with, by `DIFFERENTIAL_SEED`. */
+/** Returns the seed that `DIFFERENTIAL_SEED` selects. */
 export function chosenSeed(): number {
   const given = process.env["DIFFERENTIAL_SEED"] ?? String(SEED);
   return given === "random" ? Date.now() % 2 ** 31 : Number(given);
 }
 
-/** How many programs to compare where `programs` are compared out of the box. */
+/** Scales the default number of programs by `DIFFERENTIAL_TIMES`. */
 export function programCount(programs: number): number {
   return Math.ceil(programs * times);
 }
 
-/** Milliseconds for a suite whose runs take as long as `ms` out of the box. */
+/** Scales a suite's default time limit by `DIFFERENTIAL_TIMES`. */
 export function timeLimit(ms: number): number {
   return ms * Math.max(1, times);
 }
 
-/** A lease that could not be told on a busy machine is tried again so many times. */
+/** The number of attempts for a program whose lease timing is inconclusive on a busy machine. */
 const ATTEMPTS_MAX = 5;
 
-/** Looking for a smaller program that differs takes no longer. */
+/** The time limit for shrinking a failing program. */
 const SHRINKING_MS = 20_000;
 
 export interface RandomOptions extends RunOptions {
@@ -40,7 +40,7 @@ export interface RandomOptions extends RunOptions {
   readonly programs: number;
 }
 
-/** Fails at the first program whose answers differ, cut down to what is needed for it. */
+/** Fails on the first program whose replies differ, and shrinks it to a minimal example. */
 export async function compareRandom(
   sides: Sides,
   arbitrary: fc.Arbitrary<Program>,

@@ -1,19 +1,19 @@
 /**
- * Whether two raw replies to one command are the same. Byte for byte, but where no two servers could
- * write the same bytes: an order that means nothing, a time that runs, a number made up by chance.
+ * Compares two raw replies to one command. The comparison is byte for byte, except for unspecified order,
+ * running times and random values.
  */
 import { Resp3Reader, RespError, type RespValue } from "../support/resp3-reader.ts";
 
-/** One command and what came back from both. */
+/** A command and the replies of both servers. */
 export interface Pair {
   readonly args: readonly string[];
   readonly theirs: string;
   readonly ours: string;
 }
 
-/** How far apart the two servers may be. */
+/** The allowed difference between the replies of the two servers. */
 export interface Tolerance {
-  /** For times in milliseconds: as long as what may have passed between two commands. */
+  /** For times in milliseconds: the longest time that may have passed between the two executions. */
   readonly milliseconds: number;
 }
 
@@ -21,18 +21,18 @@ type Comparison =
   | "bytes"
   /** Arrays in any order. */
   | "unordered"
-  /** Numbers that are times differ by the tolerance, in seconds by one. */
+  /** Times may differ by the tolerance, or by one if they are in seconds. */
   | "seconds"
   | "milliseconds"
-  /** Any answer of the same kind, with as many parts. */
+  /** The replies must have the same type and number of elements. */
   | "kind"
-  /** `field=value` or `field:value` texts, by some of the fields. */
+  /** Compares selected fields of `field=value` or `field:value` texts. */
   | "fields"
-  /** What tells the server apart is left out. */
+  /** Ignores the fields that identify the server. */
   | "hello"
   /** Names and values in any order of the names. */
   | "pairs"
-  /** Name, arity, flags and places of keys; notes and tips are in each server's words. */
+  /** Compares name, arity, flags and key positions. Each server words its notes and tips differently. */
   | "command info";
 
 const BY_NAME: Readonly<Record<string, Comparison>> = {
@@ -84,7 +84,7 @@ export function agree({ args, theirs, ours }: Pair, tolerance: Tolerance): boole
   const [left, right] = [parse(theirs), parsed(ours)];
   if (right === undefined) return false;
   if (left instanceof RespError || right instanceof RespError) return false;
-  // The kind of the reply is the first byte: `$-1` and `_` are both null and not the same.
+  // The first byte is the reply type. `$-1` and `_` both mean null, but count as different.
   if (theirs.charAt(0) !== ours.charAt(0)) return false;
   switch (how) {
     case "unordered":
@@ -122,7 +122,7 @@ function parsed(frame: string): RespValue | undefined {
   }
 }
 
-/** Text that is the same for all orders of sets and arrays. */
+/** Returns a text form that does not depend on the order of sets and arrays. */
 function sorted(value: RespValue): string {
   if (Array.isArray(value)) return `[${value.map(sorted).sort().join(",")}]`;
   if (value instanceof Set) return `{${[...value].map(sorted).sort().join(",")}}`;
@@ -135,7 +135,7 @@ function sorted(value: RespValue): string {
   );
 }
 
-/** Whether numbers are near each other and all else is equal. -1 and -2 are no times. */
+/** Returns whether numbers are within `distance` and everything else is equal. -1 and -2 must match exactly. */
 function close(left: RespValue, right: RespValue, distance: number): boolean {
   if (typeof left === "number" && typeof right === "number") {
     if (left < 0 || right < 0) return left === right;
@@ -154,7 +154,7 @@ function kindOf(value: RespValue): string {
   return value === null ? "null" : typeof value;
 }
 
-/** What CLIENT LIST says of a connection that does not depend on the machine. */
+/** The CLIENT LIST fields that do not depend on the machine. */
 const FIELDS = /^(name|db|sub|psub|ssub|multi|cmd|user|redir|resp|flags)=/;
 
 function fieldsOf(value: RespValue): string {

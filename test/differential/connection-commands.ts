@@ -12,8 +12,8 @@ const password = fc.constantFrom("secret", "wrong", "", "secre", "secret\0");
 const user = fc.constantFrom("default", "nobody", "", "Default");
 
 /**
- * Redis 7.0 does what each option says before it reads the next: so a name comes last, if at all, and
- * is a good one where AUTH has come before it.
+ * Redis 7.0 applies each option before it parses the next. SETNAME therefore comes last, and has a valid name
+ * if it follows AUTH.
  */
 const helloOptions: Arguments = fc.oneof(
   {
@@ -166,7 +166,7 @@ const server: Arguments = fc.oneof(
   ),
 );
 
-/** Settings that both have and that are the same out of the box, and one to change. */
+/** Reads settings that have the same default on both servers, and changes one setting. */
 const config: Arguments = words(
   "CONFIG GET databases",
   "CONFIG GET DataBases",

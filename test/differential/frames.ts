@@ -1,10 +1,10 @@
-/** Replies as raw bytes: where each ends, without saying anything about what it means. */
+/** Finds the boundaries of raw replies without interpreting them. */
 
 /** Cuts a stream of RESP2 and RESP3 into its replies. Latin-1, one character per byte. */
 export class FrameCutter {
   #pending = "";
 
-  /** Adds bytes and gives the replies that are complete now. Throws on bytes that are no RESP. */
+  /** Appends bytes and returns the replies that are now complete. Throws on invalid RESP. */
   cut(bytes: string): string[] {
     this.#pending += bytes;
     const frames: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Raw sockets: bytes that are no commands, headers that announce too much, and clients that leave in
- * the middle. Both servers write the same bytes before they close, and go on serving others.
+ * Sends malformed commands and oversized headers over raw sockets, and disconnects in mid-command. Both servers
+ * must write the same bytes before they close, and keep serving other clients.
  */
 import { connect } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -14,23 +14,23 @@ import { pieces } from "./program.ts";
 
 type End = "half-close" | "disconnect";
 
-/** How often the same is sent while resets lose answers: Redis loses one in 25, as it resets. */
+/** The number of attempts when a connection reset discards replies, which happens in one of 25 exchanges with Redis. */
 const TRIES_MAX = 5;
 
 interface Sent {
   readonly bytes: string;
   readonly cuts?: readonly number[];
-  /** A client that goes without a word does not hear the answers. */
+  /** How the client disconnects. After an abrupt disconnect it receives no replies. */
   readonly end?: End;
 }
 
 interface Heard {
   readonly text: string;
-  /** The server closed with input unread: what it had written before may be lost on the way. */
+  /** The server closed with unread input, so the reset may have discarded its earlier replies. */
   readonly wasReset: boolean;
 }
 
-/** Sends the bytes in pieces and gives all that came back until the server closed. */
+/** Sends the bytes in pieces, and returns everything received until the server closes. */
 async function exchange(port: number, sent: Sent): Promise<string> {
   return (await hear(port, sent)).text;
 }
@@ -66,8 +66,8 @@ async function hear(port: number, { bytes, cuts = [], end = "half-close" }: Sent
 }
 
 /**
- * What differs, or null. Where a reset lost something on its way there is nothing to compare: the same
- * is sent again, and what differs each time is a difference.
+ * Returns the difference, or null. If a reset may have discarded replies, the exchange is repeated, and a
+ * difference counts only if it appears every time.
  */
 async function compare({ ports }: BothServers, sent: Sent): Promise<string | null> {
   let theirs = "";
@@ -161,7 +161,7 @@ suite(
         for (const port of [ports.redis, ports.paxlock]) {
           for (const bytes of requests) {
             for (const cuts of [[], [0.3], [0.2, 0.4, 0.6, 0.8]]) {
-              // How much is heard of the lines before depends on when they came.
+              // How many of the earlier lines get a reply depends on timing.
               const heard = await exchange(port, { bytes, cuts });
               assert.match(heard, /^(-ERR [^\r]*\r\n)*$/);
               assert.is(await exchange(port, { bytes: GET }), "$-1\r\n");

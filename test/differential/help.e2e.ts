@@ -1,4 +1,4 @@
-/** HELP of the commands that have subcommands, as redis-cli shows it, beside that of Redis. */
+/** Compares the HELP subcommands with those of Redis, as redis-cli prints them. */
 import * as assert from "uvu/assert";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";

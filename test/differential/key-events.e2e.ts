@@ -1,4 +1,4 @@
-/** Keyspace notifications beside a real Redis: the same events of each command. */
+/** Each command must produce the same keyspace notifications as in a real Redis. */
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { firstDifference, program, withSides } from "./several-connections.ts";

@@ -1,4 +1,4 @@
-/** The list of meant differences says what is: each example differs, and for the reason it is for. */
+/** Checks that the list of intended differences is accurate: each example differs, and for the stated reason. */
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { withBothServers, type BothServers } from "./both-servers.ts";
@@ -6,7 +6,7 @@ import { MEANT_DIFFERENCES, type MeantDifference } from "./meant-differences.ts"
 import type { Command, Program } from "./program.ts";
 import { runProgram } from "./run-program.ts";
 
-/** Between two pipelines Redis may come across a key whose end is past; within one it does not. */
+/** Redis may remove an expired key in the background between two pipelines, but not within one. */
 function inOnePipeline(commands: readonly Command[]): Program {
   return [{ kind: "pipeline", commands, cuts: [] }];
 }

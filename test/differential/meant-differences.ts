@@ -27,7 +27,7 @@ export const CLOSED_FOR_STRANGERS: MeantDifference = {
 
 const NEVER = (): boolean => false;
 
-/** The name and, where there are two words, the subcommand. */
+/** Returns whether the command has this name and, if any are given, one of these subcommands. */
 function isCalled({ args }: Pair, name: string, ...subcommands: readonly string[]): boolean {
   if (args[0]?.toLowerCase() !== name) return false;
   return subcommands.length === 0 || subcommands.includes(args[1]?.toLowerCase() ?? "");
@@ -37,13 +37,13 @@ const INVALID_LEASE = "-ERR invalid expire time in ";
 
 const ADDRESS = /(table|function|thread|userdata): 0x[0-9a-f]+/;
 
-/** Whether a number in it is a lease, in seconds or milliseconds, that only Redis takes. */
+/** Returns whether the arguments contain a TTL, in seconds or milliseconds, that only Redis accepts. */
 function hasLongLease(args: readonly string[]): boolean {
   const numbers = args.join(" ").match(/\d+/g) ?? [];
   return numbers.some((digits) => Number(digits) * 1000 > EXPIRE_MS_MAX);
 }
 
-/** Whether both are the same number, written in one way and another. */
+/** Returns whether both replies are the same number in different notations. */
 function isSameNumber({ theirs, ours }: Pair): boolean {
   const numbers = [theirs, ours].map((frame) => /^\$\d+\r\n(-?\d[\d.e+-]*)\r\n$/.exec(frame)?.[1]);
   const [left, right] = numbers;
@@ -161,7 +161,7 @@ const NARROWER: readonly MeantDifference[] = [
       /publish/i.test(args[1] ?? "") &&
       ours === ":0\r\n" &&
       /^:\d+\r\n$/.test(theirs),
-    // One connection that is subscribed would be sent the message as well.
+    // No single-connection example exists, because the subscribed connection would also receive the message.
     example: [],
   },
   {

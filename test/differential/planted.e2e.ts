@@ -1,6 +1,6 @@
 /**
- * The comparison notices: for each kind of difference one is planted in what Paxlock answers, and the
- * program that ran without a difference before now has one, which is not taken for a meant one.
+ * Tests the comparison itself. Each kind of difference is injected into Paxlock's replies to a passing program.
+ * The comparison must report it, and must not classify it as intended.
  */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
@@ -13,10 +13,10 @@ import type { Program, Step } from "./program.ts";
 import type { Exchange, Side } from "./raw-connection.ts";
 import { runProgram, type Outcome } from "./run-program.ts";
 
-/** Changes what comes back; the sentinel's two frames are the last. */
+/** Modifies the replies. The last two frames are the end marker. */
 type Plant = (exchange: Exchange) => Exchange;
 
-/** Answers with something planted from the `from`th exchange on, counted from the program's begin. */
+/** Wraps a server and injects a difference into its replies. */
 class PlantedSide implements Side {
   readonly #inner: Side;
   readonly #plant: Plant;
@@ -255,7 +255,7 @@ const PLANTED: readonly Planted[] = [
   },
 ];
 
-/** What comes of a program, once the machine was fast enough to tell what its leases should be. */
+/** Repeats a program until its lease timing is conclusive, and returns the outcome. */
 async function certainly(run: () => Promise<Outcome>): Promise<Outcome> {
   for (let attempt = 1; ; attempt += 1) {
     const outcome = await run();

@@ -3,42 +3,42 @@ import { encodeCommand } from "../support/resp-client.ts";
 
 export interface Command {
   readonly args: readonly string[];
-  /** Sent as a line of text instead of an array; only where {@link canBeInline}. */
+  /** Send as an inline command instead of a RESP array. Requires {@link canBeInline}. */
   readonly inline?: boolean;
-  /** What Redis is sent instead: the same in commands that Redis 7.0 has. */
+  /** An equivalent Redis 7.0 command, which is sent to Redis instead. */
   readonly forRedis?: readonly string[];
 }
 
 export type Step =
-  /** Commands in one go; the bytes are cut at these parts of their length. */
+  /** Pipelined commands. `cuts` gives the fractions of the total length at which the bytes are split. */
   | {
       readonly kind: "pipeline";
       readonly commands: readonly Command[];
       readonly cuts: readonly number[];
     }
-  /** The same, with leases that end soon; the step waits until `longestMs` and a grace are over. */
+  /** A pipeline that sets short leases. The step then waits for `longestMs` plus a grace period. */
   | {
       readonly kind: "leases";
       readonly commands: readonly Command[];
       readonly shortestMs: number;
       readonly longestMs: number;
     }
-  /** SCAN with these options from cursor 0 until it comes back to 0; all that was found counts. */
+  /** A full SCAN iteration with these options. The sets of returned keys are compared. */
   | { readonly kind: "scan"; readonly options: readonly string[] }
-  /** RANDOMKEY some times; each answer must be one of KEYS. */
+  /** Several RANDOMKEY calls. Each must return a key that KEYS lists. */
   | { readonly kind: "randomkey" }
-  /** So many elements by chance, of a hash, a set and a sorted set; each must be one that is there. */
+  /** Draws `count` random elements from a hash, a set and a sorted set. Each element must be a member. */
   | { readonly kind: "draws"; readonly count: string };
 
 export type Program = readonly Step[];
 
-/** A line can carry all arguments but an empty name, which an empty line would be. */
+/** An inline command can have any arguments, but not an empty name, which would give an empty line. */
 export function canBeInline(args: readonly string[]): boolean {
   const first = args[0] ?? "";
   return first !== "" && !first.startsWith("*") && args.join("").length < 10_000;
 }
 
-/** The command as Redis 7.0 takes it. */
+/** Returns the form of the command to send to Redis 7.0. */
 export function asRedisTakesIt(command: Command): Command {
   return command.forRedis === undefined ? command : { args: command.forRedis };
 }
@@ -48,7 +48,7 @@ export function encode({ args, inline }: Command): string {
   return `${args.map(quote).join(" ")}\r\n`;
 }
 
-/** Plain where the words of a line allow it, else in quotes with every odd byte written out. */
+/** Quotes an inline argument if necessary, and escapes its special bytes. */
 function quote(argument: string): string {
   if (/^[\w.:{}*?@+=<>^-]+$/.test(argument)) return argument;
   const escaped = argument.replace(/[^\w .:{}*?@+=<>^()[\],;'/-]/g, (byte) => {
@@ -57,7 +57,7 @@ function quote(argument: string): string {
   return `"${escaped}"`;
 }
 
-/** The bytes in pieces, cut where `cuts` (parts of the length, 0 to 1) say. */
+/** Splits the bytes at `cuts`, which are fractions of the length from 0 to 1. */
 export function pieces(bytes: string, cuts: readonly number[]): string[] {
   const places = cuts.map((cut) => Math.floor(cut * bytes.length)).sort((a, b) => a - b);
   const found: string[] = [];
@@ -69,7 +69,7 @@ export function pieces(bytes: string, cuts: readonly number[]): string[] {
   return found;
 }
 
-/** Follows CLIENT REPLY through a connection: which commands are answered. */
+/** Tracks a connection's CLIENT REPLY mode, to predict which commands get a reply. */
 export class ReplyModes {
   #mode: "on" | "off" | "skip";
 
@@ -103,8 +103,8 @@ export class ReplyModes {
 }
 
 /**
- * The commands without a QUIT that is not answered: Redis 7.0 ends a connection after the answer and,
- * where there is none, neither ends it nor reads on.
+ * Removes any QUIT whose reply is suppressed. Redis 7.0 closes the connection after sending the reply, so
+ * without a reply it neither closes the connection nor reads further.
  */
 export function withoutSilentQuit(
   commands: readonly Command[],

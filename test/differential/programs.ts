@@ -28,7 +28,7 @@ export function pipelineOf(
   });
 }
 
-/** Redis counts a key whose end is past until it comes across it: so let it come across all. */
+/** DBSIZE in Redis counts an expired key until the key is accessed, so access all keys first. */
 function countingExactly(command: Command, { single }: Keys): Command[] {
   if (command.args[0]?.toLowerCase() !== "dbsize") return [command];
   return [...single.map((key) => ({ args: ["EXISTS", key] })), command];
@@ -77,7 +77,7 @@ function hello(version: string): Step {
 const SHORTEST_MS = 60;
 const LONGEST_MS = 140;
 
-/** Leases that end while the test waits, on keys written in all ways that give a lease. */
+/** Sets short leases with every command that can set one, and waits for them to expire. */
 export function leaseProgram(keys: Keys): fc.Arbitrary<Program> {
   const key = fc.constantFrom(...keys.together);
   const time = fc.integer({ min: SHORTEST_MS, max: LONGEST_MS }).map(String);
@@ -168,7 +168,7 @@ export function scriptProgram(keys: Keys): fc.Arbitrary<Program> {
     .map(([first, steps]) => [...first, ...steps]);
 }
 
-/** Transactions, whole and in pieces, of commands that answer alike wherever they stand. */
+/** Complete and partial transactions, of commands that reply the same inside and outside a transaction. */
 export function transactionProgram({ together }: Keys): fc.Arbitrary<Program> {
   const key = fc.constantFrom(...together.slice(0, 3));
   const of = (...commands: readonly string[]): fc.Arbitrary<string[]> =>
@@ -207,7 +207,7 @@ export function transactionProgram({ together }: Keys): fc.Arbitrary<Program> {
     kind: fc.constant("pipeline" as const),
     commands: fc
       .array(command, { minLength: 1, maxLength: 6 })
-      // What ends the pipeline is looked for outside of transactions.
+      // The pipeline's end marker must run outside a transaction.
       .map((lists) => [...lists.flat(), ["DISCARD"]].map((args): Command => ({ args }))),
     cuts,
   });
@@ -217,15 +217,15 @@ export function transactionProgram({ together }: Keys): fc.Arbitrary<Program> {
     .map(([first, steps]) => [...first, ...steps]);
 }
 
-/** Connection and server commands, between a few on data. */
+/** Connection and server commands, mixed with a few data commands. */
 export function connectionProgram(keys: Keys): fc.Arbitrary<Program> {
   const pipeline = pipelineOf(connectionCommand(keys), { keys, maxLength: 10 });
   return fc.array(pipeline, { minLength: 1, maxLength: 4 });
 }
 
 /**
- * The same for servers with a password. Whether CLIENT REPLY has an effect would depend on who has
- * given it, which the program does not follow.
+ * Connection commands for servers with a password. CLIENT REPLY OFF and SKIP are excluded, because their effect
+ * depends on the authentication state, which the program does not track.
  */
 export function passwordProgram(keys: Keys): fc.Arbitrary<Program> {
   const command = connectionCommand(keys).map((args) =>

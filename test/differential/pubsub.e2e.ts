@@ -1,7 +1,7 @@
 /**
- * Publish and subscribe beside a real Redis 7.0: three connections at a time, and what each of them is
- * sent after every step is the same, byte for byte. Only the order in which Redis walks through a hash
- * table (patterns that match, channels that are left all at once) is no order that one could keep.
+ * Compares pub/sub with Redis 7.0 on three connections. After every step, each connection must have received
+ * the same bytes from both servers. Only Redis's hash table order is ignored, which affects matching patterns
+ * and unsubscribing from all channels.
  */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
@@ -13,7 +13,7 @@ import { RawConnection } from "./raw-connection.ts";
 import type { Args, Side, Step } from "./several-connections.ts";
 import { CONNECTIONS, firstDifference, program, withSides } from "./several-connections.ts";
 
-/** Looking for a smaller program that differs takes no longer. */
+/** The time limit for shrinking a failing program. */
 const SHRINKING_MS = 30_000;
 
 const channel = fc.constantFrom("a", "ab", "b", "", "\xff\0\r\n", "__lock@0__:k", "x".repeat(100));
@@ -97,7 +97,7 @@ const PUBLISHING = [
   "if redis.call('get', 'nosuch') then redis.call('publish', ARGV[1], ARGV[2]) end return 'none'",
 ];
 
-/** A script of its own step: its messages come between the replies of others where it is in a pipeline. */
+/** A script gets its own step. In a pipeline, its messages would interleave with the replies of other commands. */
 const script: fc.Arbitrary<Args> = fc
   .tuple(
     fc.constantFrom("EVAL", "EVAL", "EVAL_RO"),
@@ -109,7 +109,7 @@ const script: fc.Arbitrary<Args> = fc
 
 const silenced: fc.Arbitrary<readonly Args[]> = fc.oneof(
   command.map((inner) => [["CLIENT", "REPLY", "SKIP"], inner]),
-  // What RESP2 does not allow to take back while subscribed, RESET takes back.
+  // RESP2 rejects CLIENT REPLY ON while subscribed, so RESET restores the reply mode.
   fc
     .array(command, { maxLength: 3 })
     .map((inner) => [["CLIENT", "REPLY", "OFF"], ...inner, ["RESET"], ["CLIENT", "REPLY", "ON"]]),
@@ -137,7 +137,7 @@ suite(
           const difference = await firstDifference(sides, program).catch(String);
           if (difference === null) return;
           shrinksUntil = Math.min(shrinksUntil, performance.now() + SHRINKING_MS);
-          // What was left unread belongs to no other program.
+          // Reconnect, so that unread replies do not reach the next program.
           await Promise.all([sides.redis.reconnect(), sides.paxlock.reconnect()]);
           throw new Error(difference);
         });

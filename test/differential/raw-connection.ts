@@ -1,6 +1,6 @@
 /**
- * A connection that sends bytes in the pieces it is told and gives back raw replies. It knows no
- * command and no protocol version, so nothing that a server writes is smoothed over.
+ * A connection that sends bytes in the given pieces and returns raw replies. It does not interpret commands or
+ * protocol versions, so it cannot hide a difference between the servers.
  */
 import { connect, type Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -8,21 +8,20 @@ import { FrameCutter } from "./frames.ts";
 
 const WAIT_LIMIT_MS = 20_000;
 
-/** What came back for what was sent. */
+/** Everything that the server sent in one exchange. */
 export interface Exchange {
   /** Complete replies, raw, in order. */
   readonly frames: readonly string[];
-  /** The server closed the connection; the frames before that are all there are. */
+  /** True if the server closed the connection after these frames. */
   readonly closed: boolean;
-  /** Bytes that are no complete reply; empty unless the server closed in the middle of one. */
+  /** The bytes of an incomplete reply. Empty unless the server closed in mid-reply. */
   readonly rest: string;
 }
 
 /** One of the two servers, as the comparison sees it. */
 export interface Side {
-  /** Sends the pieces one by one; waits until `last` has come as a reply, or for the end. */
+  /** Sends the pieces one by one, and waits for the reply `last` or for the connection to close. */
   exchange(pieces: readonly string[], last: string): Promise<Exchange>;
-  /** Begins again with a fresh connection. */
   reconnect(): Promise<void>;
   close(): void;
 }
@@ -42,7 +41,7 @@ export class RawConnection implements Side {
     this.#unheard = unheard;
   }
 
-  /** Frames for which `unheard` holds are taken for never sent. */
+  /** Frames for which `unheard` returns true are ignored. */
   static async open(
     port: number,
     unheard: (frame: string) => boolean = () => false,
@@ -65,7 +64,7 @@ export class RawConnection implements Side {
     this.#failure = null;
     this.#ended = false;
     socket.removeAllListeners("error");
-    // A reset is an ending like others; "close" follows.
+    // A reset needs no special handling, because a "close" event follows.
     socket.on("error", () => undefined);
     socket.on("data", (chunk) => {
       try {
@@ -95,7 +94,7 @@ export class RawConnection implements Side {
     return { frames, closed: this.#ended, rest: this.#cutter.rest };
   }
 
-  /** Ends our side in order, after what was sent. */
+  /** Half-closes the connection after the pending data is sent. */
   endWriting(): void {
     this.#socket?.end();
   }

@@ -1,4 +1,4 @@
-/** What was once found to differ from Redis, and no longer does. */
+/** Regression tests for fixed differences from Redis. */
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { withBothServers } from "./both-servers.ts";

@@ -1,12 +1,12 @@
 /**
- * What random programs once found to differ, cut down to what matters. Each is run on both servers,
- * command by command; none of the answers may differ, also not in a way that is meant.
+ * Minimal examples of differences that random programs have found. Each runs on both servers, command by
+ * command. All replies must match, and even intended differences are not allowed.
  */
 export interface Regression {
   /** The rule that was broken. */
   readonly title: string;
   readonly commands: readonly (readonly string[])[];
-  /** Sent in one go, instead of one by one. */
+  /** Send the commands in one pipeline instead of one by one. */
   readonly pipelined?: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** Runs one program on both servers and says where the answers part. */
+/** Runs one program on both servers and reports where the replies differ. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { encodeCommand } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
@@ -27,26 +27,26 @@ export interface Sides {
 }
 
 export interface RunOptions {
-  /** That of both servers; the program begins before it is given. */
+  /** The password of both servers. The program starts unauthenticated. */
   readonly password?: string;
-  /** Paxlock has several groups, so that a command can ask for too much. */
+  /** Paxlock has several groups, so it may reject a command that spans groups. */
   readonly severalGroups?: boolean;
 }
 
 export interface Outcome {
-  /** Null, or what differs, for people. */
+  /** A readable description of the difference, or null. */
   readonly difference: string | null;
-  /** A difference that is meant; the states may differ from there on, so the program ended. */
+  /** The intended difference that ended the program, because the states may diverge after it. */
   readonly meant: MeantDifference | null;
-  /** The machine was too slow to say what a lease that ends soon should have been. */
+  /** True if the machine was too slow for the results of short leases to be conclusive. */
   readonly doubtful: boolean;
-  /** How often keys were still there 50 ms after their end, and 50 ms later again. */
+  /** The number of checks, 50 ms apart, that still found keys after their expiry. */
   readonly late: number;
-  /** Those of the program; the looks at what is left are not counted. */
+  /** The number of the program's commands, excluding those that compare the final states. */
   readonly commands: number;
 }
 
-/** What a lease may be late on a busy machine before its end counts as an error. */
+/** The grace period for a late expiry on a busy machine. */
 const LEASE_GRACE_MS = 50;
 const LATE_MAX = 40;
 /** Leases are counted in whole milliseconds by several clocks. */
@@ -57,7 +57,7 @@ interface Answers {
   readonly ours: Exchange;
 }
 
-/** Begins with empty databases, no scripts and fresh connections; looks at all that is left. */
+/** Starts with empty databases, no scripts and new connections, and compares the final states. */
 export async function runProgram(
   sides: Sides,
   program: Program,
@@ -129,7 +129,7 @@ class ProgramRun {
       case "leases": {
         const before = performance.now();
         await this.#pipeline(step.commands, []);
-        // A lease may have ended while the commands ran, or have begun late: nobody can say.
+        // If the commands were slow, a lease may have expired early or started late, so the result is inconclusive.
         const took = performance.now() - before;
         if (took > step.shortestMs / 2) {
           this.#doubtful = true;
@@ -152,8 +152,8 @@ class ProgramRun {
   }
 
   /**
-   * A due key is there, with 0 ms left, until an entry has taken it away, which on a busy disk takes
-   * its time. How long is counted; past a bound it is an error.
+   * An expired key remains, with a TTL of 0, until a log entry removes it, which is slow on a busy disk. The
+   * delay is recorded, and is an error above a limit.
    */
   async #untilNothingIsDue(): Promise<void> {
     const { paxlock } = this.#sides;
@@ -176,7 +176,7 @@ class ProgramRun {
     }
   }
 
-  /** All databases, key by key. */
+  /** Compares all databases, key by key. */
   async compareStates(): Promise<void> {
     const { password } = this.#options;
     if (password !== undefined) await this.#pipeline([{ args: ["AUTH", password] }], []);
@@ -193,7 +193,7 @@ class ProgramRun {
     }
   }
 
-  /** Sends commands, waits for all answers, compares each. Null where there are none. */
+  /** Sends commands, waits for all replies and compares them. Returns null if there are none. */
   async #pipeline(wanted: readonly Command[], cuts: readonly number[]): Promise<Answers | null> {
     const commands = withoutSilentQuit(wanted, this.#modes);
     for (const { args } of commands) this.#history.push(show(args));
@@ -233,7 +233,7 @@ class ProgramRun {
     } else if (theirs.rest !== "" || ours.rest !== "") {
       this.#differ(`cut short: Redis ${theirs.rest}, Paxlock ${ours.rest}`);
     } else if (count !== answered.length && !ours.closed) {
-      // A connection that both have closed, after a protocol error, answers no more.
+      // Replies may be missing only if both servers closed the connection after a protocol error.
       this.#differ(`${answered.length} answers expected, ${count} came`);
     }
   }
@@ -265,8 +265,8 @@ class ProgramRun {
   }
 
   /**
-   * CLIENT REPLY ON and a command that nobody has mark the end, whatever was sent before: its error
-   * comes to those who have not authenticated, too.
+   * The end marker is CLIENT REPLY ON followed by an unknown command. Its error is sent in every connection
+   * state, even to unauthenticated clients.
    */
   async #exchange(
     bytes: { readonly redis: string; readonly paxlock: string },
@@ -300,7 +300,7 @@ class ProgramRun {
     this.#judge({ args: ["SCAN", "…", ...options], theirs, ours });
   }
 
-  /** Everything a scan finds, sorted, as an array reply; or the reply that was no scan's. */
+  /** Returns all results of a scan as a sorted array reply, or the first reply that is not a scan result. */
   async #scanAll(side: keyof Sides, options: readonly string[]): Promise<string> {
     const found = new Set<string>();
     for (let cursor = "0"; ;) {
@@ -354,7 +354,7 @@ class ProgramRun {
       const reply = parse(frame);
       if (reply === null || reply instanceof RespError) continue;
       const parts = [reply instanceof Set ? [...reply] : reply].flat(2).map(String);
-      // A letter, and its number where that was asked for.
+      // Each element is a letter, followed by its number if values were requested.
       const names = parts
         .join("")
         .replace(/([a-d])([1-4])/g, (pair, name: string, of: string) =>
@@ -378,7 +378,7 @@ function nothing({ closed, rest }: Exchange): string {
 function withoutEnd(exchange: Exchange, last: string): Exchange {
   const { frames, closed, rest } = exchange;
   if (frames.at(-1) !== last) return exchange;
-  // What CLIENT REPLY ON is answered.
+  // The reply to CLIENT REPLY ON.
   if (!/^(\+OK|-NOAUTH Authentication required\.)\r\n$/.test(frames.at(-2) ?? "")) return exchange;
   return { frames: frames.slice(0, -2), closed, rest };
 }

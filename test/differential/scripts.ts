@@ -1,13 +1,13 @@
 /**
- * Random scripts: what lock clients send, on the few keys and values that all tests share, and small
- * ones made up of Lua's operators, its string, table and math functions, `cjson`, `bit` and `redis`.
+ * Generates scripts: those of lock clients, on the shared test keys and values, and small random ones that use
+ * Lua's operators, its string, table and math functions, `cjson`, `bit` and `redis`.
  */
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { clientScripts } from "../script/client-scripts.ts";
 import { dataCommand, value, type Keys } from "./commands.ts";
 
-/** A text as a Lua literal; every odd byte as three digits. */
+/** Returns a Lua string literal, with special bytes as three-digit escapes. */
 export function literal(text: string): string {
   const escaped = text.replace(/[^\w .,:;<>=+*()[\]{}!?@#$%^&|~/-]/g, (byte) => {
     return `\\${String(byte.charCodeAt(0)).padStart(3, "0")}`;
@@ -183,7 +183,7 @@ type Lua = {
   readonly call: string;
 };
 
-/** Expressions; `call` gives the text of arguments for `redis.call`. */
+/** Generates Lua expressions. `redisCall` generates the Redis calls within them. */
 function expressions(redisCall: fc.Arbitrary<string>): fc.Arbitrary<string> {
   const { expression } = fc.letrec<Lua>((tie) => {
     const any = tie("expression");
@@ -285,7 +285,7 @@ function expressions(redisCall: fc.Arbitrary<string>): fc.Arbitrary<string> {
         },
         {
           weight: 1,
-          // Never many times: Redis would take all the memory that it asks for.
+          // Keep the count small, because Redis would allocate the whole result.
           arbitrary: fc
             .tuple(any, from("0", "1", "3", "-1", "2.9", "'2'", "'x'", "nil", "2^32 + 2"))
             .map((parts) => `string.rep(${parts.join(",")})`),
@@ -373,7 +373,7 @@ function statements(
       weight: 1,
       arbitrary: fc.tuple(number, expression, number).map(
         ([first, last, step]) =>
-          // A step of zero goes on for ever, and so would Redis.
+          // A step of zero would loop forever and hang Redis, so limit the iterations.
           `local c = 0 for i = ${first}, ${last}, ${step} do c = c + 1 if c > 20 then break end end if c > 20 then return c end`,
       ),
     },
@@ -408,12 +408,13 @@ function statements(
     .map(([before, last]) => [...before, last].join("\n"));
 }
 
-/** `redis.call` or `pcall` of a command on the keys given, or on keys it was not told. */
+/** Generates `redis.call` or `redis.pcall` of a command on declared or undeclared keys. */
 function callsOf(keys: Keys): fc.Arbitrary<string> {
   const near: Keys = { single: keys.together, together: keys.together };
   const severalGroups = keys.single !== keys.together;
-  // What goes through all keys or draws answers in any order, and DBSIZE counts what Redis has not met. Where
-  // there are groups, a refusal that the script swallows would let the states part unseen.
+  // Exclude commands with unordered or random results, and DBSIZE, which counts expired keys in Redis. With
+  // several groups, also exclude those that Paxlock rejects: if the script ignored the error, the states would
+  // silently diverge.
   const elsewhere = severalGroups
     ? /^(keys|randomkey|dbsize|flush.*|s(pop|members|scan|inter|union|diff)|[hsz]rand(field|member))$/i
     : /^(keys|randomkey|dbsize|s(pop|members|scan|inter|union|diff)|[hsz]rand(field|member))$/i;
@@ -479,13 +480,13 @@ function asCommands(
   }
 }
 
-/** Where there are groups, the keys say which one a script runs in: there must be one. */
+/** With several groups a script needs at least one key, which selects its group. */
 function keyArguments({ single, together }: Keys): fc.Arbitrary<string[]> {
   const minLength = single === together ? 0 : 1;
   return fc.array(fc.constantFrom(...together), { minLength, maxLength: 2 });
 }
 
-/** Scripts of clients, a few of which come again and again, so that EVALSHA finds them. */
+/** Generates client scripts. A few repeat often, so that EVALSHA finds them in the cache. */
 export function clientScriptCommand(keys: Keys): fc.Arbitrary<string[]> {
   const owner = from("owner-1", "owner-2", "x", "");
   const lease = from("100000", "200400", "0", "-1", "abc", "4000000000", "100000.7", "1e6");
@@ -509,7 +510,7 @@ export function randomScriptCommand(keys: Keys): fc.Arbitrary<string[]> {
     .map(([script, names, args, how]) => asCommands(script, names, args, how > 9 ? 0 : how));
 }
 
-/** SCRIPT and EVAL with arguments that are not as they should be. */
+/** SCRIPT and EVAL with invalid arguments. */
 export const scriptManagement: fc.Arbitrary<string[]> = fc.oneof(
   fc
     .tuple(from("FLUSH"), fc.array(from("ASYNC", "sync", "x"), { maxLength: 2 }))

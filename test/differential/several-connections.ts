@@ -1,6 +1,4 @@
-/**
- * Programs of several connections beside a real Redis 7.0: what each of them is sent after every step.
- */
+/** Runs programs with several connections on Paxlock and Redis 7.0, and compares what each receives after every step. */
 import { encodeCommand } from "../support/resp-client.ts";
 import { withBothServers } from "./both-servers.ts";
 import { agree, parse } from "./compare.ts";
@@ -13,15 +11,15 @@ export type Args = readonly string[];
 export interface Step {
   /** Which connection sends. */
   readonly by: number;
-  /** In one go. */
+  /** Sent as one pipeline. */
   readonly commands: readonly Args[];
 }
 
 export const CONNECTIONS = 3;
 
 /**
- * A message of what happens to a lock, which Redis knows nothing of: it reaches those who are subscribed
- * to every channel as well. Nobody publishes there, so the server has made it.
+ * Matches a lock event. Redis has no such events, but Paxlock also delivers them to subscribers of all
+ * channels. No program publishes on these channels, so every such message comes from the server.
  */
 const OF_LOCKS =
   /^[*>]\d\r\n\$\d+\r\n(message|pmessage\r\n\$\d+\r\n[^]*)\r\n\$\d+\r\n__lock@\d+__:[^]*\r\n\$\d+\r\n\{"event":"/;
@@ -41,12 +39,11 @@ export class Side {
     return new Side(await Promise.all(opened));
   }
 
-  /** Begins again with fresh connections. */
   async reconnect(): Promise<void> {
     await Promise.all(this.#connections.map((connection) => connection.reconnect()));
   }
 
-  /** What each connection is sent because one of them sends commands. */
+  /** Sends a step's commands, and returns the frames that each connection receives as a result. */
   async take({ by, commands }: Step): Promise<readonly (readonly string[])[]> {
     const seen = new Map<number, readonly string[]>();
     seen.set(by, await this.#exchange(by, commands));
@@ -76,7 +73,7 @@ export class Side {
 const LEFT = /^([*>]3\r\n\$\d+\r\n[ps]?unsubscribe\r\n)([^]*)(:\d+\r\n)$/;
 const PATTERN_MESSAGE = /^[*>]4\r\n\$8\r\npmessage\r\n/;
 
-/** Frames with runs whose order means nothing in an order of their own. */
+/** Sorts each run of frames whose order is unspecified. */
 function normalised(frames: readonly string[], leavesAll: boolean): readonly string[] {
   const result = [...frames];
   const sortRuns = (
@@ -95,7 +92,7 @@ function normalised(frames: readonly string[], leavesAll: boolean): readonly str
     (run) => run.sort(),
   );
   if (leavesAll) {
-    // The counts keep their places, the names change theirs.
+    // Sort the channel names, but leave the subscription counts in place.
     sortRuns(
       (frame) => LEFT.test(frame),
       (run) => {
@@ -175,7 +172,7 @@ export async function withSides(
   });
 }
 
-/** Lines of one connection; `0:` and so on name another. */
+/** Builds a program from lines. A prefix such as `1:` selects the connection, which is 0 by default. */
 export function program(...lines: readonly string[]): readonly Step[] {
   return lines.map((line) => {
     const [, by = "0", text = ""] = /^(?:(\d):)?(.*)$/.exec(line) ?? [];

@@ -1,6 +1,7 @@
 /**
- * Client side caching beside a real Redis 7.0: three connections that read, write and track, and what each of
- * them is sent after every step is the same, byte for byte. With BCAST, Redis tells of keys at a time of its own.
+ * Compares client-side caching with Redis 7.0 on three connections that read, write and track. After every
+ * step, each connection must have received the same bytes from both servers. With BCAST, the timing of Redis's
+ * invalidations is unspecified.
  */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
@@ -9,7 +10,7 @@ import { chosenSeed, programCount, timeLimit } from "./compare-random.ts";
 import type { Args, Step } from "./several-connections.ts";
 import { CONNECTIONS, firstDifference, program, withSides } from "./several-connections.ts";
 
-/** Looking for a smaller program that differs takes no longer. */
+/** The time limit for shrinking a failing program. */
 const SHRINKING_MS = 30_000;
 
 const words = (...lines: readonly string[]): fc.Arbitrary<Args> =>
@@ -83,7 +84,7 @@ const writing = words(
   "FLUSHALL",
 );
 
-/** Each with a value of its own: one that is there already is no change here, see the meant differences. */
+/** Each write uses a new value, because Paxlock treats rewriting a value as no change (see `meant-differences.ts`). */
 const setting = fc
   .tuple(fc.constantFrom("SET k1", "SET k1", "SET k2", "SET l", "MSET k2 x k1"), fc.nat())
   .map(([line, value]): Args => [...line.split(" "), String(value)]);
