@@ -1,4 +1,4 @@
-/** Alert rules against made-up figures, for states that take real nodes minutes to reach. */
+/** Tests the alert rules with synthetic metrics, for states that take real nodes minutes to reach. */
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,6 +1,7 @@
 /**
- * The stage of `docker/Dockerfile` that builds in the image, step by step in a folder of its own: no container has a
- * way out where the tests run. The packages are those of the checkout; npm only says whether it would install them.
+ * Runs the build stage of `docker/Dockerfile` step by step in a temporary directory, because containers have no
+ * network access in the test environment. It uses the checkout's packages, and runs npm's install only as a dry
+ * run.
  */
 // runner: online
 import { cpSync, readFileSync } from "node:fs";

@@ -1,10 +1,10 @@
 /**
- * The image and the compose file on a real engine: built as `docker/Dockerfile` says, three nodes with HAProxy
- * and Prometheus started as `docker/compose.yaml` says, one cut off from the others and brought back.
+ * Builds `docker/Dockerfile` on a real Docker engine, and starts three nodes, HAProxy and Prometheus from
+ * `docker/compose.yaml`. One node is then partitioned from the others and reconnected.
  *
- * The images of others are stand-ins from files of this machine, and the stage that installs from the npm
- * registry is passed over (`APP=checkout`), because nothing can be fetched where the tests run:
- * `build-stage.e2e.ts` has that.
+ * The test environment cannot download anything. Third-party images are therefore replaced with images built
+ * from local files, and the npm install stage is skipped (`APP=checkout`). `build-stage.e2e.ts` tests that
+ * stage.
  */
 // runner: slow
 import {
@@ -45,7 +45,7 @@ function container(service: Service): string {
   return id;
 }
 
-/** A checkout as it stands after a build, with the packages that are needed to run. */
+/** Creates a build context that contains a built checkout and its runtime dependencies. */
 function makeContext(folder: string): string {
   const context = join(folder, "context");
   mkdirSync(context);
@@ -63,7 +63,7 @@ interface LockFile {
   readonly packages: Readonly<Record<string, { readonly dev?: boolean }>>;
 }
 
-/** Folders of installed packages that are not for development alone. */
+/** Returns the directories of the installed packages, excluding development dependencies. */
 function runtimePackages(): string[] {
   const text = readFileSync(join(root, "package-lock.json"), "utf8");
   const { packages } = JSON.parse(text) as LockFile;
@@ -97,7 +97,7 @@ async function untilNoProblem(what: string, probe: () => Promise<string | null>)
   );
 }
 
-/** Waits until every node says that all is well. */
+/** Waits until every node reports a healthy cluster. */
 async function untilWell(engine: Engine): Promise<void> {
   await untilNoProblem("all is well", async () => {
     for (const service of NODES) {
@@ -177,7 +177,7 @@ suite(
   },
 );
 
-/** The base of the image, and the other projects' images that the compose file names; for Grafana there is none. */
+/** Imports substitutes for the base image and for the compose file's third-party images, except Grafana. */
 async function importStandIns(engine: Engine): Promise<void> {
   const ofShell = ["sh", "mkdir", "chown", "chmod", "ln"].map((name) => `/bin/${name}`);
   await engine.importStandIn("stand-in", { programs: [process.execPath, ...ofShell] });
@@ -201,7 +201,7 @@ async function checkMonitoring(engine: Engine, container: string): Promise<void>
   });
 }
 
-/** Small beside its base, not root, with a health check. */
+/** Checks that the image adds little to its base, does not run as root, and has a health check. */
 async function checkImage(engine: Engine): Promise<void> {
   const size = async (image: string): Promise<number> =>
     Number(await inspect(engine, image, "{{.Size}}"));
@@ -225,7 +225,7 @@ async function checkHealth(engine: Engine): Promise<void> {
   }
 }
 
-/** Every lock is there, and nobody else can take it. */
+/** Checks that every lock is still held and cannot be taken by another owner. */
 async function checkHeld(engine: Engine, service: Service): Promise<void> {
   for (const key of KEYS) {
     assert.is(await redis(engine, service, "SET", key, "you", "NX", "PX", "1000"), "(nil)", key);
@@ -250,7 +250,7 @@ async function cutOff(engine: Engine): Promise<void> {
     return view.groups.every(({ leader }) => leader !== 0 && leader !== lost) ? null : "not yet";
   });
   for (const other of others) await checkHeld(engine, other);
-  // Alone it can neither give a lock away nor say who holds one.
+  // The isolated node can neither grant a lock nor report its holder.
   for (const command of [
     ["SET", KEYS[0] ?? "", "you", "NX", "PX", "1000"],
     ["GET", KEYS[0] ?? ""],

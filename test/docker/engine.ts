@@ -1,11 +1,9 @@
 /**
- * A Docker engine of the test's own, which leaves nothing behind: Debian's `dockerd` in namespaces of
- * its own for processes, mounts and the network, so that its bridges, firewall rules, mounts and
- * containers go with it, however it ends. Needs root. Its data is below one folder, its control
- * groups below one name.
+ * A private Docker engine for tests, which requires root. Debian's `dockerd` runs in its own PID, mount and
+ * network namespaces, so its bridges, firewall rules, mounts and containers disappear however it exits. Its
+ * data is in one directory, and its cgroups have one parent.
  *
- * No image can be pulled where the tests run, so {@link Engine.importStandIn} makes them from programs of
- * this machine.
+ * The test environment cannot pull images, so {@link Engine.importStandIn} builds them from local programs.
  */
 import {
   copyFileSync,
@@ -24,7 +22,7 @@ import { findProgram } from "../support/programs.ts";
 
 const START_LIMIT_MS = 60_000;
 const STOP_LIMIT_MS = 60_000;
-/** For any command of the engine. Without overlay mounts, it copies whole file systems. */
+/** The timeout of each Docker command. Without overlay mounts, the engine copies whole file systems. */
 const COMMAND_LIMIT_MS = 180_000;
 const CGROUPS = "/sys/fs/cgroup";
 
@@ -83,7 +81,7 @@ export class Engine {
     return new Engine(child, folder, controlGroup);
   }
 
-  /** Runs `docker <args>`; anything but exit code 0 is an error, unless it is asked for. */
+  /** Runs `docker <args>`. A non-zero exit code is an error unless `mayFail` is set. */
   async docker(
     args: readonly string[],
     { mayFail = false, limitMs = COMMAND_LIMIT_MS } = {},
@@ -97,16 +95,16 @@ export class Engine {
     return this.#run("docker-compose", [...file, ...args], { limitMs: COMMAND_LIMIT_MS });
   }
 
-  /** Runs a program of this machine as if inside a container's network. */
+  /** Runs a host program in a container's network namespace. */
   async inNetworkOf(container: string, command: readonly string[]): Promise<Output> {
     const inspected = await this.docker(["inspect", "-f", "{{.State.Pid}}", container]);
-    // The process id is that of the engine's namespace, so that is entered first.
+    // The pid is relative to the engine's PID namespace, so enter that namespace first.
     const engine = ["nsenter", "--target", String(this.#enginePid()), "--pid", "--mount"];
     const network = ["nsenter", "--target", inspected.stdout.trim(), "--net"];
     return this.#run(engine[0] ?? "", [...engine.slice(1), ...network, ...command]);
   }
 
-  /** Makes an image of programs of this machine and what they need; `changes` are lines of a Dockerfile. */
+  /** Builds an image from host programs and their dependencies. `changes` are Dockerfile instructions. */
   async importStandIn(
     name: string,
     {
@@ -155,7 +153,7 @@ export class Engine {
     }
   }
 
-  /** The engine's own process, as this machine counts. */
+  /** Returns the engine's pid in the host's PID namespace. */
   #enginePid(): number {
     const { pid } = this.#daemon;
     const [child] = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").trim().split(" ");
@@ -186,7 +184,7 @@ export class Engine {
       args,
       env: {
         ...process.env,
-        // With it stages that nobody needs are not built.
+        // BuildKit skips unused stages.
         DOCKER_BUILDKIT: "1",
         DOCKER_HOST: `unix://${join(this.#folder, "socket")}`,
         DOCKER_CONFIG: join(this.#folder, "config"),
@@ -210,7 +208,7 @@ function folders(path: string): string[] {
     .map(({ name }) => name);
 }
 
-/** Control groups are removed as folders, the lowest first. */
+/** Removes a cgroup tree, starting with the deepest directories. */
 function removeFolders(path: string): void {
   if (!existsSync(path)) return;
   for (const name of folders(path)) removeFolders(join(path, name));

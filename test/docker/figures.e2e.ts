@@ -1,6 +1,6 @@
 /**
- * Every query of the Grafana dashboard and of the alerts finds figures that a live node has: names, labels
- * and the values of labels.
+ * Every query of the Grafana dashboard and the alert rules must match a live node's metric names, labels and
+ * label values.
  */
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -35,7 +35,7 @@ interface Selector {
 
 const folder = new URL("../../docker/", import.meta.url);
 
-/** Prometheus adds them itself. */
+/** Labels that Prometheus adds when it scrapes. */
 const OWN_LABELS = ["instance", "job"];
 
 async function dashboardQueries(): Promise<Query[]> {
@@ -76,7 +76,7 @@ async function alertQueries(): Promise<Query[]> {
     });
 }
 
-/** What a query selects, and the labels that it groups by. */
+/** Returns a query's selectors and its grouping labels. */
 function selected(text: string): {
   readonly selectors: readonly Selector[];
   readonly grouped: readonly string[];
@@ -120,7 +120,7 @@ function seriesOf(text: string): Series[] {
   });
 }
 
-/** Makes a tenant, and everything happen to locks that there is an event for. */
+/** Creates a tenant and triggers every kind of lock event. */
 async function useLocks(paxlock: Paxlock): Promise<void> {
   const [client, other, bound] = [
     await paxlock.client(),

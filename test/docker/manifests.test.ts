@@ -1,6 +1,6 @@
 /**
- * What Kubernetes, Docker Compose and Grafana are given: fields that they know, and settings that fit one
- * another, the options of a node and how it stops.
+ * Checks the files for Kubernetes, Docker Compose and Grafana. Their fields must be valid, and their settings
+ * must be consistent with each other, with the node's options and with its shutdown sequence.
  */
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -29,8 +29,8 @@ import {
 } from "./manifest.ts";
 
 /**
- * What is wrong by the types of the Kubernetes API: unknown fields, missing ones, values of another kind.
- * The compiler looks at each resource as at an object that somebody has written out.
+ * Type-checks each resource, as an object literal, against the Kubernetes API types. Returns the errors:
+ * unknown fields, missing fields and values of the wrong type.
  */
 function typeErrors(given: readonly Resource[]): string[] {
   const path = fileURLToPath(new URL("kubernetes.ts", import.meta.url));
@@ -67,7 +67,7 @@ function matches(selector: Labels | undefined, labels: Labels | undefined): bool
   return wanted.length > 0 && wanted.every(([name, value]) => labels?.[name] === value);
 }
 
-/** What a node makes of the variables that it is given. */
+/** Returns the configuration that a node loads from these environment variables. */
 function configurationOf(env: Labels): Configuration {
   const loaded = loadConfiguration({
     argv: [],
@@ -192,7 +192,7 @@ suite(
       for (const probe of [startupProbe, livenessProbe, readinessProbe]) {
         assert.is(probe?.httpGet?.port, "http");
       }
-      // Clients are led elsewhere first, and then leaders and requests have their time.
+      // The grace period must first cover redirecting clients, and then leader handover and pending requests.
       const leadAwaySeconds = Number(
         /; sleep (\d+)$/.exec(lifecycle?.preStop?.exec?.command?.at(-1) ?? "")?.[1],
       );

@@ -1,4 +1,6 @@
-/** The files beside the compose file, with the real programs: HAProxy in front of nodes, alerts of Prometheus. */
+/**
+ * Tests the configuration files in `docker/` with the real programs: HAProxy as a load balancer, and Prometheus alerts.
+ */
 // runner: timed (slow commits would raise an alert)
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
@@ -22,7 +24,7 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
 const folder = fileURLToPath(new URL("../../docker/", import.meta.url));
 
-/** Clients that take a lock, look, and let go, until they are told to stop; how often each did. */
+/** Runs clients that acquire, check and release a lock until `during` ends. Returns each client's number of cycles. */
 async function work(port: number, during: () => Promise<void>): Promise<readonly number[]> {
   let over = false;
   const turns = Array.from({ length: 6 }, async (_, index) => {
@@ -47,7 +49,7 @@ async function work(port: number, during: () => Promise<void>): Promise<readonly
   return Promise.all(turns);
 }
 
-/** Names of the alerts whose condition holds, after a look at the present figures. */
+/** Returns the names of the alerts whose condition is true for the current metrics. */
 async function alerts(port: number): Promise<readonly string[]> {
   const answer = await fetch(`http://127.0.0.1:${port}/api/v1/alerts`);
   const { data } = (await answer.json()) as {
@@ -56,7 +58,7 @@ async function alerts(port: number): Promise<readonly string[]> {
   return [...new Set(data.alerts.map(({ labels }) => labels.alertname))].sort();
 }
 
-/** Runs `body` with HAProxy, whose settings are told by variables; it is given the port for clients. */
+/** Starts HAProxy, configured through environment variables, and runs `body` with its client port. */
 async function withHaproxy(
   env: Readonly<Record<string, string>>,
   body: (port: number, haproxy: ManagedProcess) => Promise<void>,
@@ -80,7 +82,7 @@ async function withHaproxy(
   }
 }
 
-/** Where the nodes of a cluster are, for HAProxy. */
+/** Returns the environment variables that give HAProxy the nodes' addresses. */
 function places(cluster: PaxlockCluster): Readonly<Record<string, string>> {
   return Object.fromEntries(
     cluster.ids.flatMap((id) => [
@@ -90,7 +92,7 @@ function places(cluster: PaxlockCluster): Readonly<Record<string, string>> {
   );
 }
 
-/** Clients that stay where HAProxy has sent them, by the port of the node. */
+/** Opens persistent connections through HAProxy. Returns each with the port of the node that it reached. */
 async function openSessions(port: number): Promise<readonly (readonly [number, RespClient])[]> {
   const sessions: (readonly [number, RespClient])[] = [];
   for (let index = 0; index < 12; index += 1) {
@@ -101,14 +103,14 @@ async function openSessions(port: number): Promise<readonly (readonly [number, R
   return sessions;
 }
 
-/** A name server that knows names of this machine, and says of all others that there are none. */
+/** Runs a DNS server that resolves `names` to this machine, and returns NXDOMAIN for all others. */
 async function withNameServer(
   names: ReadonlySet<string>,
   body: (port: number) => Promise<void>,
 ): Promise<void> {
   const server = createSocket("udp4");
   server.on("message", (query, { port }) => {
-    // The header takes 12 bytes; a name is its parts, each behind its length, and then come type and class.
+    // A query has a 12-byte header, the name as length-prefixed labels, and then the type and class.
     const end = query.indexOf(0, 12) + 5;
     const name = query.toString("latin1", 13, end - 5);
     const isAddress = query.readUInt16BE(end - 4) === 1;
@@ -243,7 +245,7 @@ suite(
                   while (found.size < expected.length) {
                     const options = {
                       headers: { connection: "close" },
-                      // It may wait for ever when its connection is closed at once, as long as no name is known.
+                      // While no name resolves, HAProxy closes the connection immediately, and `fetch` may then hang.
                       signal: AbortSignal.timeout(1_000),
                     };
                     const url = `http://127.0.0.1:${port}`;
