@@ -1,4 +1,4 @@
-/** Whether anybody may wait in a cycle: never missed where nothing goes on, seldom suspected else. */
+/** The pre-check for wait cycles must never miss a deadlock, and should rarely give a false positive. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { WaitParties } from "../../src/group/wait-suspects.ts";
@@ -15,10 +15,10 @@ function passesFilter(groups: readonly WaitParties[]): boolean {
   return mayBeDeadlocked(groups.map((group) => findSuspects(group, fronts)));
 }
 
-/** Locks that one holder has and others wait for, the next one first. */
+/** Each lock's holder and its waiters, in queue order. */
 type Locks = readonly { readonly holder: string | null; readonly queue: readonly string[] }[];
 
-/** `several` wait for more than one lock by one request. */
+/** The owners in `several` wait for multiple locks with one request. */
 function groupOf(locks: Locks, several: ReadonlySet<string> = new Set()): WaitParties {
   return {
     visitFronts: (visit) => {
@@ -43,8 +43,8 @@ function groupOf(locks: Locks, several: ReadonlySet<string> = new Set()): WaitPa
 }
 
 /**
- * Goes on with exclusive locks, one request each, whose holders release them when they do not wait;
- * gives what is left when nothing goes on, null when all were served.
+ * Simulates exclusive single-lock requests, where a holder releases its locks unless it is waiting. Returns the
+ * deadlocked state, or null if all requests were granted.
  */
 function untilStill(locks: Locks): Locks | null {
   let left = locks;
