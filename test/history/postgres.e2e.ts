@@ -64,7 +64,7 @@ function queriesOf(
   });
 }
 
-/** Returns the result itself if it is no answer. */
+/** Returns the answer, or the raw result if there is no answer. */
 async function run(
   queries: HistoryQueries,
   question: Partial<HistoryQuestion>,
