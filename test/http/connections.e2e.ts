@@ -1,4 +1,4 @@
-/** More connections than the HTTP port keeps, while orchestrators ask whether the node is alive. */
+/** Opens more connections than the HTTP port allows, while liveness probes are running. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";

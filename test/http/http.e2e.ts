@@ -1,4 +1,4 @@
-/** Health and figures of real nodes over HTTP. */
+/** The HTTP health checks and metrics of real nodes. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { METRIC_NAMES } from "../../src/http/metrics.ts";
@@ -18,7 +18,7 @@ async function get(port: number, path: string, authorization = ""): Promise<Answ
   return { status: answer.status, text: await answer.text() };
 }
 
-/** The value of a sample, whose labels stand as they are printed. */
+/** Returns the value of a sample. `name` includes the labels exactly as they are printed. */
 function sample(text: string, name: string): number {
   const line = text.split("\n").find((each) => each.startsWith(`${name} `));
   return Number(line?.slice(name.length + 1) ?? NaN);
@@ -209,7 +209,7 @@ suite(
             headers: { ...headers, "content-type": "application/json", prefer: "respond-async" },
             body: JSON.stringify({ owner: `of ${query}`, ttlMs: 600_000 }),
           });
-        // Each tenant has one request to begin with.
+        // Each tenant starts with a budget of one request.
         for (const name of ["a", "b", "c"]) {
           await client.call("TENANT", "SET", name, "RATE", 1);
           await client.call("ACL", "SETUSER", name, "on", ">x", "~*", "+@all", `tenant=${name}`);
@@ -258,7 +258,7 @@ suite(
           assert.is((await get(port, path, "Bearer bills-app:x")).status, 404);
           assert.is((await get(port, path)).status, 404);
           assert.match((await get(port, path, "Bearer orders-app:x")).text, "pending");
-          // Administrators ask in the name of the tenant.
+          // An administrator can query on behalf of the tenant.
           assert.match((await get(port, `${path}?tenant=orders`)).text, "pending");
         }
         await app.call("DEL", "job");

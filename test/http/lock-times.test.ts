@@ -1,4 +1,4 @@
-/** Times of waits and holds, out of events. */
+/** Deriving wait and hold durations from lock events. */
 import * as assert from "uvu/assert";
 import { LockTimer } from "../../src/http/lock-times.ts";
 import type { LockEventKind } from "../../src/machine/events.ts";
@@ -6,7 +6,7 @@ import { LockRig, WAIT } from "../machine/locks/lock-rig.ts";
 import { suite } from "../support/suite.ts";
 import { lockEvent } from "../support/events.ts";
 
-/** The holds that are told after events at their times, in ms. */
+/** Returns the hold durations, in ms, that the timer reports for these events. */
 function holds(
   events: readonly (readonly [atMs: number, kind: LockEventKind, owner: string])[],
 ): number[] {
@@ -16,7 +16,7 @@ function holds(
   return held;
 }
 
-/** The waits that are told after all that has happened to the locks of a machine. */
+/** Returns the wait durations that the timer reports for the rig's events. */
 function waits({ events }: LockRig): number[] {
   const waited: number[] = [];
   const clock = new LockTimer({ waited: (seconds) => waited.push(seconds), held: () => undefined });

@@ -1,4 +1,4 @@
-/** Locks over HTTP, beside clients of Redis. */
+/** Locks over HTTP, shared with Redis clients. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
@@ -381,7 +381,7 @@ suite(
           }
           assert.match(answer, /^HTTP\/1\.1 413 /);
           assert.ok(sent < GIGABYTE / 10, `${sent} bytes were taken in`);
-          // A client that sends on is cut off.
+          // A client that keeps sending is disconnected.
           while (!socket.closed) {
             socket.write(chunk);
             await sleep(10);

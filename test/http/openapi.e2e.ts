@@ -1,4 +1,4 @@
-/** `/openapi.json` tells the truth: real answers of every route are held against it. */
+/** Validates real responses of every route against `/openapi.json`. */
 import { Ajv2020, type AnySchema } from "ajv/dist/2020.js";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
@@ -34,7 +34,7 @@ interface Asked {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** Fields that are not described are errors. */
+/** Makes a schema reject undocumented fields. */
 function closed(schema: unknown): unknown {
   if (Array.isArray(schema)) return schema.map(closed);
   if (typeof schema !== "object" || schema === null) return schema;
@@ -55,7 +55,7 @@ class Reader {
     this.document = document;
   }
 
-  /** `line` is a method and a path of the document, `value` that of its parameter. */
+  /** `line` is a method and a path from the document. `value` fills the path parameter. */
   async ask(status: number, line: string, value = "", asked: Asked = {}): Promise<unknown> {
     const [method = "", path = ""] = line.split(" ");
     const { query = "", body, headers = {} } = asked;

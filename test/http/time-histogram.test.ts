@@ -1,4 +1,4 @@
-/** Histograms of times beside those of prom-client, which print the same. */
+/** Compares the output of the time histograms with that of prom-client. */
 import fc from "fast-check";
 import { Histogram, Registry } from "prom-client";
 import * as assert from "uvu/assert";
@@ -8,7 +8,7 @@ import { suite } from "../support/suite.ts";
 const about = { name: "seconds", help: "How long it took" } as const;
 const bounds = [0.001, 0.25, 1];
 
-/** Bounds themselves among them. */
+/** Includes the exact bucket boundaries. */
 const times = fc.oneof(fc.constantFrom(0, ...bounds), fc.integer({ min: 0, max: 2_000 }));
 
 suite("http/time-histogram", (test) => {

@@ -31,10 +31,10 @@ interface Traces {
   }[];
 }
 
-/** Takes OTLP over HTTP as JSON, and keeps it. */
+/** Receives and stores OTLP/HTTP JSON. */
 class Collector {
   readonly spans: Span[] = [];
-  /** Attributes of who has sent spans. */
+  /** The resource attributes of the nodes that have sent spans. */
   readonly senders = new Set<string>();
   headers: IncomingHttpHeaders = {};
   readonly #server: Server;
@@ -67,7 +67,7 @@ class Collector {
     }
   }
 
-  /** The span of a request of this trace and those below it, in order, once the former has come. */
+  /** Waits for the request span of this trace. Returns that span and its children, in order. */
   async trace(traceId: string): Promise<{ readonly root: Span; readonly steps: readonly Span[] }> {
     for (;;) {
       const own = this.spans.filter((span) => span.traceId === traceId);
@@ -88,7 +88,7 @@ class Collector {
   }
 }
 
-/** The span of whoever sends the requests. */
+/** The caller's span id. */
 const CALLER = "00f067aa0ba902b7";
 
 function attribute({ attributes }: Pick<Span, "attributes">, key: string): string | number {
@@ -102,7 +102,7 @@ function textOf(resource: Pick<Span, "attributes">): string {
 
 let traces = 0;
 
-/** Sends a request for a lock; the id of its trace. */
+/** Sends a lock request and returns its trace id. */
 async function take(
   port: number,
   { owner, waitMs = 0, flags = "01" }: { owner: string; waitMs?: number; flags?: string },
