@@ -1,4 +1,4 @@
-/** Entries that build on one another: whoever lost its predecessor does nothing at all. */
+/** Chained log entries: an entry whose predecessor was lost has no effect. */
 import * as assert from "uvu/assert";
 import type { Entry, Proposal } from "../../src/machine/entry.ts";
 import type { Machine } from "../../src/machine/machine.ts";
@@ -13,7 +13,7 @@ function named(proposal: Partial<Proposal>, more: Partial<Entry> = {}): Entry {
   return { ...entry, proposal: { ...NODE, number: 1, after: 0, ...proposal }, ...more };
 }
 
-/** Applies entries in a row; how many of them were executed. */
+/** Applies entries in order, and returns how many were executed. */
 function apply(machine: Machine, ...entries: readonly Entry[]): number {
   const before = Number(machine.read(get("n"), { nowMs: 0, wallMs: 0 }) ?? 0);
   for (const entry of entries) machine.apply(entry, machine.appliedIndex + 1);
@@ -73,7 +73,7 @@ suite("machine/chain", (test) => {
     const digest = machine.digest();
     const origins = withIndexes([{ node: 2, boot: 1, sequence: 1, floor: 1 }]);
 
-    // Its stamp may lie on either side of what its successors have stamped.
+    // A void entry's timestamp may be earlier or later than those of its successors.
     for (const nowMs of [1, 999_999]) {
       const entry = named({ number: 9, after: 8 }, { nowMs, origins });
       assert.is(machine.isVoid(entry), true);

@@ -1,4 +1,4 @@
-/** Checkpoints: what they hand out, what they cost, and that a restore is the state again. */
+/** Checkpoints: their contents, their cost, and restoring the state from them. */
 import * as assert from "uvu/assert";
 import {
   CHECKPOINT_LEFTOVERS_MAX,

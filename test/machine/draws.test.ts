@@ -1,4 +1,4 @@
-/** Random elements: replicas agree on what an entry draws, and a read draws anew each time. */
+/** Random elements: all replicas pick the same ones for a log entry, while each read picks new ones. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Machine } from "../../src/machine/machine.ts";
@@ -16,7 +16,7 @@ function command(line: string): CommandOperation {
 
 const FILL = command(`sadd s ${MEMBERS.join(" ")}`);
 
-/** Writes that draw, and a script that reads by chance. */
+/** Writes that pick random elements, and a script that reads random elements. */
 const DRAWS = [
   command("spop s"),
   command("spop s 2"),

@@ -1,4 +1,4 @@
-/** Deadlines: when a key is due, what sets and shows its deadline, and how much goes in one entry. */
+/** Expiry: when a key expires, the commands that set and read its deadline, and how many keys expire per entry. */
 import * as assert from "uvu/assert";
 import { EXPIRED_PER_ENTRY_MAX } from "../../src/base/limits.ts";
 import { OK } from "../../src/base/reply.ts";
@@ -20,7 +20,7 @@ import {
   set,
 } from "./machine-fixture.ts";
 
-/** Keys due at once; set `MACHINE_FLOOD` to 1000000 for the full measure. */
+/** The number of keys that expire together. Set `MACHINE_FLOOD=1000000` for the full-size test. */
 const FLOOD = Number(process.env["MACHINE_FLOOD"] ?? 100_000);
 
 suite(

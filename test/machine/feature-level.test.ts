@@ -1,4 +1,4 @@
-/** The feature level of a state: how it rises, and that it lasts. */
+/** How the feature level of a state machine is raised and persisted. */
 import * as assert from "uvu/assert";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";

@@ -1,4 +1,4 @@
-/** Glob patterns: vectors checked against Redis 7.0, the twin, and a bound on the work. */
+/** Glob patterns: vectors verified with Redis 7.0, a comparison with the reference model, and a complexity limit. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { matchesGlob } from "../../src/machine/keyspace/glob.ts";
@@ -64,7 +64,7 @@ suite("machine/glob", (test) => {
   });
 
   test("many stars cost no more than the pattern times the text", () => {
-    // By the textbook recursion this would take longer than the universe lasts.
+    // A naive recursive matcher would take exponential time on this pattern.
     const pattern = "*a".repeat(40) + "*b";
     assert.not(matchesGlob(pattern, "a".repeat(10_000)));
     assert.ok(matchesGlob(pattern, "a".repeat(10_000) + "b"));

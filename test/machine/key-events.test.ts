@@ -1,4 +1,4 @@
-/** Keyspace notifications: what is told of keys after an entry, and that nothing else depends on it. */
+/** Keyspace notifications: the events that an entry publishes, which must not affect anything else. */
 import * as assert from "uvu/assert";
 import { ENTRY_KEY_EVENTS_MAX } from "../../src/base/limits.ts";
 import { Subscriptions } from "../../src/group/subscriptions.ts";

@@ -1,4 +1,4 @@
-/** Keys as such: DEL, RENAME, COPY, TYPE, OBJECT, SCAN and the databases as a whole. */
+/** Generic key commands (DEL, RENAME, COPY, TYPE, OBJECT, SCAN) and commands on whole databases. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { ITEM_OVERHEAD_BYTES, KEY_BYTES_MAX } from "../../src/base/limits.ts";

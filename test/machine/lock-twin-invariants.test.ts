@@ -1,4 +1,4 @@
-/** Each invariant that the lock machine is watched by fires on a machine that breaks it. */
+/** Each invariant check of the lock machine must detect a machine that violates it. */
 import * as assert from "uvu/assert";
 import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { status } from "../../src/base/reply.ts";
@@ -20,7 +20,7 @@ function map(fields: Readonly<Record<string, Reply>>): MapReply {
   return { kind: "map", entries: Object.entries(fields) };
 }
 
-/** Shows what it is told to show. */
+/** A fake machine that reports the state that the test sets. */
 class Show {
   mode = "exclusive";
   limit = 0;

@@ -1,6 +1,6 @@
 /**
- * The twin of the lock machine is held against rules in words before the machine is held against it:
- * one test for each, on the twin alone.
+ * Tests the twin (the reference model of the lock machine) on its own, with one test per written rule. Other
+ * tests then compare the machine with the twin.
  */
 import * as assert from "uvu/assert";
 import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
@@ -66,7 +66,7 @@ class TwinRig {
     return this.apply({ kind: "lock-release", db: 0, key, owner, token: "", all: false });
   }
 
-  /** Who holds a key, and who waits for it, in order. */
+  /** Returns the key's holders and its waiters in queue order. */
   who(key: string): string {
     const held = this.twin.state.keys.find((found) => found.key === key);
     const holders = (held?.holders ?? []).map(({ owner }) => owner).join("+");

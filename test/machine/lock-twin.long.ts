@@ -1,13 +1,13 @@
 /**
- * Random entries of string and lock operations go to the machine and to its dumb twin: replies,
- * answers to those who waited, events, and all that LOCK.INFO and LOCK.QUEUE show must be equal, and
- * a second replica that is written down and restored now and then must have the digest of the first, and
- * keep the same books. Long queues have a test of their own.
+ * Applies random entries of string and lock operations to the machine and to its twin, a naive reference model.
+ * Replies, outcomes of waits, events and the output of LOCK.INFO and LOCK.QUEUE must be equal. A second replica
+ * is occasionally checkpointed and restored, and must have the same digest and bookkeeping as the first. Long
+ * queues have a separate test.
  *
  *     LOCK_TWIN_OPERATIONS=1000000 node --import tsx test/machine/lock-twin.long.ts
  *
- * goes on until so many operations were compared. `LOCK_TWIN_SEED` sets the first seed; each seed is
- * one of `RUNS_PER_SEED` runs, and one that fails is printed with its smallest failing entries.
+ * This runs until that many operations have been compared. `LOCK_TWIN_SEED` sets the first seed. Each seed
+ * gives `RUNS_PER_SEED` runs, and a failing seed is printed with its minimal failing entries.
  */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
@@ -39,19 +39,19 @@ import { ALL_EVENTS, lockEventsOf, outcomesOf } from "../support/events.ts";
 const OPERATIONS = Number(process.env["LOCK_TWIN_OPERATIONS"] ?? 0);
 const SEED = Number(process.env["LOCK_TWIN_SEED"] ?? 1);
 const RUNS_PER_SEED = 300;
-/** The second test asks no twin, and is there for what waits behind other things that are due. */
+/** Runs of the second test, which covers a backlog of expiries and does not compare with the twin. */
 const BEHIND_RUNS = 100;
-/** The third one is about long queues, over which the twin takes its time. */
+/** Runs of the third test, which covers long queues. The twin is slow on them. */
 const CROWDED_RUNS = 8;
-/** Owners of the third test, enough for queues that find them by an index. */
+/** The owners in the third test. There are enough of them to make a queue build its owner index. */
 const CROWD = Array.from({ length: 32 }, (_, index) => `one of many ${index}`);
 const CROWDED_WAIT_MS = 100_000;
-/** Else hardly anybody would wait for long enough to meet many others. */
+/** With larger time steps, most waits would end before a long queue could form. */
 const CROWDED_STEP_MS_MAX = 30;
 const ENTRIES_MAX = 40;
 const PLACES = DATABASES.flatMap((db) => KEYS.map((key) => ({ db, key })));
 const ALL_EDGES: Operation = { kind: "lock-edges", count: 1_000, waiters: [] };
-/** How often time goes on in the end, until nothing is left that it would end. */
+/** The maximum number of time steps at the end of a run, for all remaining deadlines to pass. */
 const DRAIN_MAX = 1_000;
 
 const bytes = fc.uint8Array({ minLength: BYTES_PER_OPERATION, maxLength: BYTES_PER_OPERATION });
@@ -82,7 +82,7 @@ const totals = {
   longest: 0,
 };
 
-/** What a run is about. `behind`: the twin is not asked, for it does not know which due key has its turn. */
+/** The kind of run. `behind` does not compare with the twin, which cannot predict which expired key is processed next. */
 type Kind = "all" | "behind" | "crowded";
 
 suite(
@@ -119,7 +119,7 @@ function runSeed(seed: number, kind: Kind): void {
     new Run(plan, kind).go();
   };
   const numRuns = { all: RUNS_PER_SEED, behind: BEHIND_RUNS, crowded: CROWDED_RUNS }[kind];
-  // To make a long queue smaller takes minutes.
+  // Shrinking a failure with a long queue takes minutes.
   const endOnFailure = kind === "crowded";
   const details = fc.check(fc.property(plans, body), { seed, numRuns, endOnFailure });
   if (!details.failed) return;
@@ -158,7 +158,7 @@ class Run {
     this.#kind = kind;
     this.#story = story;
     this.#options = kind === "behind" ? { limits: { expiredPerEntryMax: 2 } } : undefined;
-    // Where many wait nothing is left out.
+    // Crowded runs use every kind of operation.
     this.#world = new World(this.#twin, kind === "crowded" ? [] : plan.left);
     this.#steady = this.#newMachine();
     this.#other = this.#newMachine();
@@ -196,7 +196,7 @@ class Run {
   #apply(drawn: readonly Uint8Array[]): void {
     this.#world.wallMs = this.#wallMs;
     this.#index += 1;
-    // One entry holds what was drawn from the state before it, as the entry of many clients does.
+    // All operations of an entry are generated from the state before it, as with concurrent clients.
     const asked = drawn.map((one) => {
       const bytes = this.#isCrowded ? oftenAsking(one) : one;
       const operation = this.#knownVictim(this.#world.operation(bytes));
@@ -233,7 +233,7 @@ class Run {
     this.#compareViews();
   }
 
-  /** The machine tells the numbers of waiters by their edges alone: one without is no victim. */
+  /** The machine exposes waiter ids only through wait-for edges, so a waiter without an edge cannot be a victim. */
   #knownVictim(operation: Operation): Operation {
     if (operation.kind !== "lock-victim" || this.#comparison.knowsTicket(operation.waiter)) {
       return operation;
@@ -267,7 +267,7 @@ class Run {
     this.#sameBooks();
   }
 
-  /** What the digest says nothing of, while later entries and the node of a replica go by it. */
+  /** Compares the bookkeeping that the digest does not cover, but that later entries and the node depend on. */
   #sameBooks(): void {
     const clock = { nowMs: this.#nowMs, wallMs: this.#wallMs };
     const [own, other] = [this.#steady, this.#other].map((machine) => {
@@ -326,7 +326,7 @@ class Run {
     }
     this.#compareSessions();
     for (const db of DATABASES) this.#compareLists(db, clock);
-    // Who waits for whom among so many takes the twin minutes.
+    // With this many waiters, the twin would take minutes to compute the wait-for edges.
     if (!this.#isCrowded) this.#compareEdges(clock);
     const next = this.#steady.inspect.nextDeadlineMs();
     const wanted = this.#twin.nextDeadlineMs();
@@ -371,7 +371,7 @@ class Run {
     }
   }
 
-  /** Goes through LOCK.LIST step by step; what comes twice is forgiven. */
+  /** Compares a full LOCK.LIST iteration. Duplicates are allowed. */
   #compareLists(db: number, clock: { readonly nowMs: number; readonly wallMs: number }): void {
     const which = (["all", "held", "queued"] as const)[this.#index % 3] ?? "all";
     const owner = [null, "me", "7"][this.#index % 5] ?? null;
@@ -395,7 +395,7 @@ class Run {
     }
   }
 
-  /** Edges may leave out what others imply: what counts is who is reached by them. */
+  /** Compares reachability instead of edges, because the machine may omit transitively implied edges. */
   #compareEdges(clock: { readonly nowMs: number; readonly wallMs: number }): void {
     const { waiters } = this.#twin.state;
     const edges = edgesOf(this.#steady.read(ALL_EDGES, clock));
@@ -434,7 +434,7 @@ class Run {
     totals.restored += 1;
   }
 
-  /** Lets time go on until nobody waits: whoever is left then was forgotten. */
+  /** Advances time past all deadlines. Any waiter that remains has been lost by the machine. */
   #drain(): void {
     for (let step = 0; step < DRAIN_MAX; step += 1) {
       const next = this.#steady.inspect.nextDeadlineMs();
@@ -450,10 +450,10 @@ class Run {
   }
 }
 
-/** The first kinds of operations ask for a lock, alone or shared. */
+/** This many operation kinds, counted from the first, request an exclusive or shared lock. */
 const ASKING = 5;
 
-/** Two of three operations ask for a lock. */
+/** Turns two out of three operations into lock requests. */
 function oftenAsking(drawn: Uint8Array): Uint8Array {
   if ((drawn.at(-2) ?? 0) % 3 === 0) return drawn;
   const bytes = drawn.slice();
@@ -461,14 +461,14 @@ function oftenAsking(drawn: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Most who ask for one lock are of many owners, and wait for a long time. */
+/** Gives most single-lock requests a long wait and one of many owners. */
 function crowded(operation: Operation, drawn: Uint8Array): Operation {
   if (operation.kind !== "lock-acquire" || operation.mode === "permits") return operation;
   const owner = CROWD[(drawn.at(-1) ?? 0) % CROWD.length] ?? operation.owner;
   return { ...operation, db: 0, key: KEYS[0], owner, waitMs: CROWDED_WAIT_MS };
 }
 
-/** The owners that an owner waits for, and those that these wait for in turn. */
+/** Returns the owners that an owner waits for, directly or transitively. */
 function reachedBy(edges: readonly LockEdge[], { db, owner }: Pick<LockEdge, "db" | "owner">) {
   const reached = new Set<string>();
   const open = [owner];

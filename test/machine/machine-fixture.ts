@@ -1,6 +1,6 @@
 /**
- * A machine to test on: operations with defaults, entries of one or more of them, and a script
- * engine whose scripts are lists of operations, so that no Lua is needed to test what scripts may do.
+ * Test fixture for the state machine: builders for operations and entries, and a fake script engine. Its
+ * scripts are lists of operations, so script behaviour can be tested without Lua.
  */
 import type { ClientIdentity } from "../../src/base/client-identity.ts";
 import { errorReply } from "../../src/base/reply.ts";
@@ -32,7 +32,7 @@ import type { Checkpoint, MachineMeta, StateRow } from "../../src/machine/state.
 /** One command of a test script. */
 export type Step = Operation | { readonly kind: "select"; readonly db: number } | { kind: "time" };
 
-/** A step that has no effect on the state: twins of the machine need not know of it. */
+/** A step that does not change the state, so the reference models need not support it. */
 export interface PublishStep {
   readonly kind: "publish";
   readonly channel: string;
@@ -40,18 +40,18 @@ export interface PublishStep {
   readonly sharded?: true;
 }
 
-/** A test script: runs its steps, answers their replies, and ends as it says. */
+/** A test script. It runs its steps, returns their replies, and completes or aborts according to `end`. */
 export interface Program {
   readonly steps: readonly Step[];
   readonly end: "done" | "aborted";
 }
 
-/** The script body of a program; a body that is no program does not compile. */
+/** Encodes a program as a script body. Any other body fails to compile. */
 export function bodyOf(program: Program): string {
   return encode(program);
 }
 
-/** Any name will do, as long as it is one per body. */
+/** A fake digest, which only needs to be unique per body. */
 export function shaOf(body: string): string {
   return `sha:${body}`;
 }
@@ -103,18 +103,18 @@ export const programCommands: MachineCommands = {
   },
 };
 
-/** The second of two groups has the key "a", and not this one. */
+/** The second of two groups owns the key "a", but not this key. */
 export const FOREIGN = "b";
 export const SECOND_OF_TWO = { group: 1, groups: 2 } as const;
 
-/** An entry of operations that no other node sent, proposed by a node that is alone. */
+/** Returns an entry of a single-node group, with no forwarded operations. */
 export function localEntry(
   part: Pick<Entry, "nowMs" | "wallMs" | "operations"> & { readonly level?: number },
 ): Entry {
   return { level: FEATURE_LEVEL, ...part, proposal: null, origins: NO_ORIGINS };
 }
 
-/** Gives each origin the operation at its place. */
+/** Assigns each origin to the operation with the same index. */
 export function withIndexes(
   origins: readonly Omit<OperationOrigin, "index">[],
 ): readonly OperationOrigin[] {
@@ -129,12 +129,12 @@ export function newMachine(options: Partial<MachineOptions> = {}): Machine {
   });
 }
 
-/** Drives a machine: one method per thing that happens to it. */
+/** Drives a state machine, with one method per kind of input. */
 export class Rig {
   readonly machine: Machine;
   nowMs = 1_000;
   wallMs = 1_700_000_000_000;
-  /** What its entries go by. */
+  /** The feature level of the rig's entries. */
   readonly level: number;
 
   constructor(options: Partial<MachineOptions> & { readonly level?: number } = {}) {
@@ -142,14 +142,14 @@ export class Rig {
     this.level = options.level ?? FEATURE_LEVEL;
   }
 
-  /** Lets both clocks go on, without an entry. */
+  /** Advances both clocks without applying an entry. */
   pass(ms: number): this {
     this.nowMs += ms;
     this.wallMs += ms;
     return this;
   }
 
-  /** Applies one entry; the reply of its last operation. */
+  /** Applies one entry, and returns the reply to its last operation. */
   apply(...operations: readonly Operation[]): Reply {
     const { level, nowMs, wallMs, machine } = this;
     const entry = localEntry({ level, nowMs, wallMs, operations: this.#logged(operations) });
@@ -164,7 +164,7 @@ export class Rig {
     return machine.apply({ ...entry, clients }, machine.appliedIndex + 1).at(-1) ?? null;
   }
 
-  /** Applies one entry of operations that other nodes sent, one origin for each; all replies. */
+  /** Applies one entry of forwarded operations, each with its origin. Returns all replies. */
   forwarded(
     operations: readonly Operation[],
     origins: readonly Omit<OperationOrigin, "index">[],
@@ -300,7 +300,7 @@ export function evaluation(program: Program, more: Partial<EvalOperation> = {}):
   return "body" in more ? { ...operation, body: more.body ?? null } : operation;
 }
 
-/** What a storage would hold after some checkpoints. */
+/** In-memory storage for checkpoints. */
 export class Disk {
   meta: MachineMeta | null = null;
   appliedIndex = 0;

@@ -1,9 +1,9 @@
 /**
- * Random entries go to the machine and to its dumb twin: every reply must be equal, and so must the
- * rows that checkpoints bring to disk. Now and then the machine is thrown away and restored from
- * those rows (some entries behind, which it then replays); its digest must be the old one's.
+ * Applies random entries to the machine and to its twin, a naive reference model. All replies and checkpointed
+ * rows must be equal. Occasionally the machine is restored from those rows and replays the later entries, which
+ * must reproduce its digest.
  *
- * `MACHINE_TWIN_ENTRIES` sets how many entries, `MACHINE_TWIN_SEED` the seed.
+ * `MACHINE_TWIN_ENTRIES` sets the number of entries, and `MACHINE_TWIN_SEED` the seed.
  */
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
@@ -17,11 +17,11 @@ import { RandomOperations } from "./random-operations.ts";
 
 const ENTRIES = Number(process.env["MACHINE_TWIN_ENTRIES"] ?? 40_000);
 const SEED = process.env["MACHINE_TWIN_SEED"] ?? "1";
-/** So few that most keys which are due wait for a touch or for their turn. */
+/** With this low limit, most expired keys remain until they are accessed or a later entry removes them. */
 const LIMITS = { expiredPerEntryMax: 2 };
-/** Room for about four keys, for ten, and for all there are. */
+/** Memory limits that fit about four keys, ten keys and all keys. */
 const STATE_BYTES_MAX = [1_100, 2_800, 2 ** 30];
-/** One machine per swarm. */
+/** Each run has a new machine and its own random subset of operation kinds (swarm testing). */
 const ENTRIES_PER_RUN = 1_000;
 
 suite(
@@ -133,11 +133,11 @@ class Run {
       "bytes after a restore",
     );
     this.#machine = restored;
-    // What the restored machine owes the disk is what the log brings, and it begins from the disk.
+    // Keep the log: the restored machine started from the disk, which still lacks these entries.
     this.#log = [...this.#log];
   }
 
-  /** In the end the disk holds live rows only. */
+  /** Writes all pending rows, and checks that the disk then has only live rows. */
   #drain(): void {
     while (this.#machine.checkpoints.dirtyRows() > 0) this.#disk.write(this.#machine);
     this.#same(this.#disk.sorted(), this.#twin.rows(), "rows on disk in the end");

@@ -1,4 +1,4 @@
-/** What scripts publish: told once, after the entry, of what has happened and of nothing else. */
+/** A script's messages are published once, after its entry is applied, and only if the script took effect. */
 import * as assert from "uvu/assert";
 import {
   ENTRY_MESSAGES_BYTES_MAX,

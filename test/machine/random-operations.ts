@@ -1,4 +1,4 @@
-/** Random operations on few keys, values and deadlines, so that they meet each other often. */
+/** Random operations that use few keys, values and deadlines, so that they often interact. */
 import type { Prng } from "../../src/base/prng.ts";
 import type { ExpireMode, Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
@@ -27,7 +27,7 @@ const VALUES = [
 const STEPS = [1n, -1n, 5n, 2n ** 53n, 2n ** 63n - 1n, -(2n ** 63n)];
 const PATTERNS = [null, "*", "lock:*", "?", "[a-b]", "**", "*1", "l?ck:\\2"];
 
-/** Draws operations at the clocks of the entry they are for. */
+/** Generates operations relative to the clocks of their entry. */
 export class RandomOperations {
   readonly #prng: Prng;
   readonly #kinds: readonly (() => Operation)[];
@@ -123,7 +123,7 @@ export class RandomOperations {
     ];
   }
 
-  /** The operation one time in ten, else one that changes nothing. */
+  /** Returns `operation` one time in ten, and otherwise an operation with no effect. */
   #rarely(operation: Operation): Operation {
     return this.#prng.chance(1, 10) ? operation : { kind: "dbsize", db: 0, pick: 0 };
   }
@@ -147,7 +147,7 @@ export class RandomOperations {
 
   #program(): Program {
     const end = this.#prng.chance(1, 2) ? "aborted" : "done";
-    // Few programs, so that some are known already when they come by their sha.
+    // Use few distinct programs, so that some are already cached when called by digest.
     if (this.#prng.chance(1, 2)) return { steps: [{ kind: "time" }], end };
     return { steps: Array.from({ length: this.#prng.below(6) }, () => this.#step()), end };
   }

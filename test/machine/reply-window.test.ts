@@ -1,4 +1,4 @@
-/** Forwarded operations: each runs once, however often and in whatever order its copies come. */
+/** A forwarded operation runs once, however many duplicates arrive and in whatever order. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
 import { FORWARDED_OPERATIONS_MAX, REPLY_WINDOW_BYTES_MAX } from "../../src/base/limits.ts";
@@ -412,7 +412,7 @@ suite("machine/reply-window", (test) => {
   });
 });
 
-/** The old value that a SET has for an answer when the floor has made room for it. */
+/** Returns the reply to a SET, its old value, after a raised floor has made room for it in the reply window. */
 function newAnswerAfterFloor(rig: Rig, operation: Operation): Reply | undefined {
   rig.forwarded([operation], [from(5, { floor: 5 })]);
   rig.forwarded([operation], [from(6, { floor: 5 })]);

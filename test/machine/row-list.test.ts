@@ -1,4 +1,4 @@
-/** The list of rows against a sorted array, and the key map against a Map. */
+/** Compares the row list with a sorted array, and the key map with a `Map`. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { KeyMap, seedKeyMaps } from "../../src/machine/keyspace/key-map.ts";

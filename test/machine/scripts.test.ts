@@ -1,4 +1,4 @@
-/** Scripts: what they may touch, that an aborted one never happened, and which ones are kept. */
+/** Scripts: access rules, rollback after an abort, and the script cache. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
@@ -40,14 +40,14 @@ import { FEATURES } from "../../src/machine/feature-level.ts";
 
 const READ_ONLY = errorReply("ERR Write commands are not allowed from read-only scripts.");
 
-/** Different scripts of one length each, in a length that JSON can pad. */
+/** Returns a distinct script for each `number`, padded with `bytes` spaces. */
 function script(number: number, bytes = 0): EvalOperation {
   const padding = " ".repeat(bytes);
   const body = `${bodyOf({ steps: [get(`k${number}`)], end: "done" })}${padding}`;
   return { ...evaluation({ steps: [], end: "done" }), sha: shaOf(body), body };
 }
 
-/** An engine whose every script is one native function. */
+/** An engine that runs the given native function for every script. */
 function nativeEngine(native: (host: DirectCommands) => Reply): ScriptEngine {
   return {
     compile: () => null,
@@ -171,7 +171,7 @@ suite("machine/scripts", (test) => {
         const disk = new Disk();
         const [rig, twin] = [new Rig({ limits }), new Rig({ limits })];
         for (const one of [rig, twin]) {
-          // The script as such is kept, so the twin gets to know it as well.
+          // An aborted script stays cached, so load it into the other machine too.
           one.apply({ ...aborted, readOnly: true });
           one.apply(...before);
           one.pass(3).apply();

@@ -1,4 +1,4 @@
-/** The bound on the bytes of a group: what counts, what it refuses, and what always passes. */
+/** A group's memory limit: which bytes count, which writes are rejected, and which are always allowed. */
 import * as assert from "uvu/assert";
 import {
   GROUPS_MAX,
@@ -33,7 +33,7 @@ import {
   set,
 } from "./machine-fixture.ts";
 
-/** Exactly two keys with a name of one byte and values of nine. */
+/** The size of exactly two keys with one-byte names and nine-byte values. */
 const TWO_KEYS = 2 * (1 + 9 + ITEM_OVERHEAD_BYTES);
 
 const FULL = /^OOM command not allowed: the keys and values/;
@@ -65,7 +65,7 @@ suite("machine/state-bytes", (test) => {
           megabyte,
       );
 
-    // What Node allows itself in containers of 512 MB, 1 GB and 4 GB, and on a machine of 16 GB.
+    // Node's default heap limits in containers of 512 MB, 1 GB and 4 GB, and on a machine with 16 GB.
     assert.equal([room(259, 512), room(524, 1024), room(2096, 4096)], [78, 184, 813]);
     assert.is(room(4144, 16_384) * megabyte, NODE_STATE_BYTES_MAX);
     assert.is(room(4144, 512), 128, "a heap that the container has no room for");
@@ -78,7 +78,7 @@ suite("machine/state-bytes", (test) => {
 
     assert.is(missingHeapMb(stored, 256 * megabyte), 559);
     assert.is(missingHeapMb(stored, 559 * megabyte), null);
-    // A folder filled to the bound of this heap, whose pages are two thirds full.
+    // A data directory filled to the limit for this heap size, with pages that are two thirds full.
     const full = nodeStateBytesMax({ heapBytes: 256 * megabyte, memoryBytes: 4096 * megabyte });
     assert.is(missingHeapMb({ rows: 0, bytes: 1.49 * full }, 256 * megabyte), null);
   });
@@ -163,7 +163,7 @@ suite("machine/state-bytes", (test) => {
     const rig = new Rig({ stateBytesMax: TWO_KEYS });
 
     refuses(rig, mset({ a: "123456789", b: "abcdefghij" }), mset({ a: "", b: "", c: "" }));
-    // A key that comes twice cannot make room for another pair twice.
+    // The bytes freed by a duplicate key must be counted only once.
     rig.apply(set("a", "123456789"), set("b", ""));
     const values = ["", "123456789", "", "1234567890"];
     refuses(rig, { kind: "mset", db: 0, keys: ["a", "a", "a", "b"], values, onlyIfNone: false });

@@ -1,4 +1,4 @@
-/** Fencing tokens: who gets a new one, who keeps the old one, and that none comes back. */
+/** Fencing tokens: when a new one is issued, when the old one is kept, and that none is reused. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { FEATURES } from "../../src/machine/feature-level.ts";

@@ -1,4 +1,4 @@
-/** SET, GET and their kin, counters and APPEND, with the replies of Redis 7.2. */
+/** SET, GET and related commands, counters and APPEND, with the replies of Redis 7.2. */
 import * as assert from "uvu/assert";
 import { VALUE_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";

@@ -1,4 +1,4 @@
-/** Everything of locks has a bound: bytes of the state, holders, kept tickets. */
+/** Limits of the lock state: total bytes, holders and retained tickets. */
 import * as assert from "uvu/assert";
 import { LOCK_HOLDERS_MAX } from "../../../src/base/limits.ts";
 import type { LockAcquireOperation } from "../../../src/machine/locks/lock-operation.ts";
@@ -21,7 +21,7 @@ import {
 import { ALL_EVENTS, eventsOf } from "../../support/events.ts";
 import { demandFor } from "../../../src/machine/events.ts";
 
-/** Plain keys for every byte that is left, the last ones small. */
+/** Returns writes of plain keys that fill the remaining memory, ending with small ones. */
 function filling(rig: LockRig): Operation[] {
   const value = (bytes: number): string => "x".repeat(bytes);
   const name = (index: number): string => `${rig.nowMs}.${index}.${rig.machine.appliedIndex}`;
@@ -76,7 +76,7 @@ suite("machine/locks/bounds", (test) => {
       (rig) => rig.release("k", "a"),
       (rig) => rig.apply(set("k", "a")),
       (rig) => rig.after(1_001).after(51),
-      // What the script frees it fills at once.
+      // The script immediately refills the memory that it frees.
       (rig) => rig.evaluate([many("delete", "k"), ...filling(rig)]),
     ];
     const waits: readonly Partial<LockAcquireOperation>[] = [

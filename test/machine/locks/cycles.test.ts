@@ -1,4 +1,4 @@
-/** Who waits for whom where requests for several keys stand crosswise: no cycle is missed. */
+/** Wait-for edges of overlapping multi-key requests must reveal every cycle. */
 import * as assert from "uvu/assert";
 import { suite } from "../../support/suite.ts";
 import { lock } from "../machine-fixture.ts";

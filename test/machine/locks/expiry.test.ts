@@ -1,4 +1,4 @@
-/** What time ends: leases, delays, notices; in one order, a bounded number of them with an entry. */
+/** Leases, delays and notices expire in a fixed order, and only a limited number expire per entry. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
 import { OK } from "../../../src/base/reply.ts";

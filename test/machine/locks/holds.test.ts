@@ -1,4 +1,4 @@
-/** One owner holds a lock several times: no hold takes anything from the others. */
+/** When one owner holds a lock several times, no hold weakens the others. */
 import * as assert from "uvu/assert";
 import {
   HOLDER_AWAY,

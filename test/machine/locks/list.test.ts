@@ -1,4 +1,4 @@
-/** LOCK.LIST: steps through all locks that miss nothing that stays. */
+/** A LOCK.LIST iteration returns every lock that exists throughout the iteration. */
 import * as assert from "uvu/assert";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
@@ -112,7 +112,7 @@ suite("machine/locks/list", (test) => {
         for (const key of keys) seen.add(key);
         cursor = next;
         for (let change = prng.below(4); change > 0; change -= 1) {
-          // Handed from one to another, with a delay or readers in between; never free and forgotten.
+          // The lock changes owner, possibly via a delay or readers, but never becomes free and is never deleted.
           const key = prng.pick(names);
           const isReader = prng.chance(1, 3);
           owners += 1;
@@ -122,7 +122,7 @@ suite("machine/locks/list", (test) => {
             waitMs: 1e9,
           });
           const holder = rig.who(key).split(" <")[0] ?? "";
-          // DEL would take a reader along that has come in at once.
+          // DEL would also remove a new reader that was granted the lock immediately.
           const frees =
             isReader || prng.chance(1, 2)
               ? holder.split("+").map((owner) => releasing(key, owner))

@@ -1,4 +1,4 @@
-/** A machine whose locks are asked for: operations with defaults, and what became of them in words. */
+/** A test rig for the lock machine: operation builders with defaults, and text summaries of the results. */
 import type { Reply } from "../../../src/base/reply.ts";
 import type { RequestState } from "../../../src/machine/locks/find-request.ts";
 import { lookUpOperation, requestStates } from "../../../src/machine/locks/find-request.ts";
@@ -52,7 +52,10 @@ export function askingAll(
   return { ...claim, kind: "lock-acquire-all", keys, provisional: false, ...more };
 }
 
-/** All groups have granted what {@link askingAll} asked of them, provisionally; `last`: and say so. */
+/**
+ * Confirms an {@link askingAll} request that all groups have granted provisionally. `last` marks the final
+ * confirmation.
+ */
 export function confirming(
   asked: LockAcquireAllOperation,
   tokens: readonly string[],
@@ -83,7 +86,7 @@ export function ending(session: string, graceMs: number, node = 1, boot = 1): Op
   return { kind: "lock-session-end", session, node, boot, graceMs };
 }
 
-/** What the node of a request is told that asks what has become of it. */
+/** Returns the reply that a node gets when it queries the state of its request. */
 export function stateOf(
   machine: Machine,
   { session, node, boot, request }: Pick<Asker, "session" | "node" | "boot" | "request">,
@@ -120,7 +123,7 @@ export class LockRig extends Rig {
     return reply;
   }
 
-  /** Time goes on, and an entry carries it. */
+  /** Advances the clock, and applies an empty entry with the new time. */
   after(ms: number): this {
     this.pass(ms).apply();
     return this;
@@ -138,14 +141,14 @@ export class LockRig extends Rig {
     return field(this.read({ kind: "lock-info", db: 0, key }), name);
   }
 
-  /** Who holds a key, and who waits for it, in order: `a+b < c d`. */
+  /** Returns the key's holders and its waiters in queue order, as in `a+b < c d`. */
   who(key: string): string {
     const holders = this.info(key, "holders");
     const queue = this.read({ kind: "lock-queue", db: 0, key, count: 1_000 });
     return `${owners(holders).join("+")} < ${owners(queue).join(" ")}`;
   }
 
-  /** The answers to those who waited since this was last asked, by owner's session. */
+  /** Returns the replies to waiters since the last call, each labelled with its session. */
   answers(): string[] {
     const told = this.outcomes.map(({ session, reply, ticket }) => {
       const text = Array.isArray(reply) ? "granted" : textOf(reply);
@@ -155,7 +158,7 @@ export class LockRig extends Rig {
     return told;
   }
 
-  /** What happened since this was last asked. */
+  /** Returns the lock events since the last call. */
   news(): string[] {
     const told = this.events.map(({ kind, owner }) => `${kind} ${owner}`);
     this.events = [];

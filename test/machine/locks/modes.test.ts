@@ -1,4 +1,4 @@
-/** Modes of a lock, the same owner again, and the way from one mode to another. */
+/** Lock modes, repeated requests by the same owner, upgrades and downgrades. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
 import { suite } from "../../support/suite.ts";

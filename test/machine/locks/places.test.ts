@@ -1,4 +1,4 @@
-/** The places of clients that poll with SET NX [L18]. */
+/** The queue places of clients that poll with SET NX [L18]. */
 import * as assert from "uvu/assert";
 import { NX_PLACE_KEPT_MS, NX_TURN_MS_MAX, VALUE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { isError, OK } from "../../../src/base/reply.ts";

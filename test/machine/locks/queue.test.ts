@@ -1,4 +1,4 @@
-/** Who waits for a lock, in what order, and that nobody passes. */
+/** Lock queues: waiters are served in order and are never overtaken. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
 import { lookUpOperation, requestStates } from "../../../src/machine/locks/find-request.ts";
@@ -89,7 +89,7 @@ suite("machine/locks/queue", (test) => {
     rig.acquire("k", "b", WAIT);
     assert.is(rig.acquire("k", "c", SHARED), null);
 
-    // Free in between, before the queue is settled: the script's own SET NX must not pass either.
+    // Inside the script the lock is briefly free. Even then, the script's SET NX must not overtake the waiter.
     rig.acquire("free", "a");
     rig.acquire("free", "b", WAIT);
     const attempts = [
@@ -167,7 +167,7 @@ suite("machine/locks/queue", (test) => {
       rig.acquire("k", "a");
       rig.acquire("k", "b", { ...mode, ...WAIT });
       rig.acquire("k", "c", WAIT);
-      // A request that its client has given up comes late, and goes.
+      // A request that its client has abandoned arrives late, and is then withdrawn.
       const late = asking("k", "b", { ...mode, ...WAIT, session: "late" });
       const { session, node, boot, request } = late;
       rig.apply(late, { kind: "lock-withdraw", session, node, boot, request });
@@ -349,7 +349,7 @@ suite("machine/locks/queue", (test) => {
     assert.is(rig.who("k"), "x < b");
     assert.equal(rig.answers(), ["silent: null"]);
 
-    // One that closes its connection takes itself away alone.
+    // Closing a connection removes only that connection's waiter.
     rig.apply(silent);
     rig.apply(live);
     rig.apply({ ...silent, kind: "lock-withdraw" });

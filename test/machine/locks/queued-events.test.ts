@@ -1,4 +1,4 @@
-/** What is told of a waiter that comes: its place in each queue, the same on every replica. */
+/** The event for a new waiter reports its position in each queue, and is the same on every replica. */
 import * as assert from "uvu/assert";
 import { suite } from "../../support/suite.ts";
 import { Disk, localEntry } from "../machine-fixture.ts";

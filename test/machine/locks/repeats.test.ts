@@ -1,4 +1,4 @@
-/** Locks that their owner asks for again, together with keys of other groups, which may refuse still. */
+/** An owner requests a lock that it already holds, together with keys of other groups that may still deny the request. */
 import * as assert from "uvu/assert";
 import type { LockAcquireAllOperation } from "../../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../../src/machine/operation.ts";

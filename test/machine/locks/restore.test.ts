@@ -1,6 +1,6 @@
 /**
- * A replica that begins from a checkpoint at any log index is the replica that applied all entries: same
- * digest, same answers, same future. Random operations on few keys, so that they meet each other.
+ * A replica restored from a checkpoint at any log index must equal a replica that applied all entries, in its
+ * digest, its replies and its later behaviour. The random operations use few keys, so that they interact.
  */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
@@ -175,7 +175,7 @@ suite(
       assert.equal(kinds, new Set(["string", "lock", "holder", "waiter", "session", "ticket"]));
 
       for (const row of disk.sorted()) {
-        // The same row twice belongs to nothing.
+        // A duplicate row is rejected.
         const restored = newMachine();
         if (disk.meta !== null) restored.checkpoints.restoreMeta(disk.meta);
         assert.is(restored.checkpoints.restoreRow(row), true);

@@ -1,4 +1,4 @@
-/** Sessions: what is bound to them, their end, the grace, and lost nodes. */
+/** Sessions: bound locks, session end, the grace period and node failures. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
@@ -20,7 +20,7 @@ import {
 
 const BOUND = { bind: true, ttlMs: 0, session: "s" } as const;
 
-/** What is left to the one holder of a key. */
+/** Returns the remaining lease of the key's only holder. */
 function remaining(rig: LockRig, key: string): Reply {
   const holders = rig.info(key, "holders");
   return Array.isArray(holders) ? field(holders[0] ?? null, "remaining-ms") : null;
@@ -144,7 +144,7 @@ suite("machine/locks/sessions", (test) => {
       const rig = new LockRig();
       const bound = { ...BOUND, ...mode, reentrant: false, delayMs: 50 };
       rig.acquire("k", "a", { ...bound, session: "present", address: "10.0.0.1:1" });
-      // Requests that their client has given up are carried out late, and end.
+      // Requests that the client has abandoned are executed late, and then their sessions end.
       for (const session of ["late", "later", "late"]) {
         const again = rig.acquire("k", "a", { ...bound, session, node: 2, address: "10.0.0.1:2" });
         assert.equal(again, ["1", -1, 1]);
@@ -245,7 +245,7 @@ suite("machine/locks/sessions", (test) => {
     assert.equal([rig.who("k"), rig.machine.inspect.sessionCount], [" < ", 0]);
   });
 
-  // It came back while nothing here belonged to its session; then its old node carried out an old request.
+  // The client resumed while its session had no state in this group. Its old node then executed a stale request.
   test("a session goes on at each node where something is asked in its name [L9]", () => {
     const away = { ...BOUND, node: 3 };
     const here = { ...BOUND, node: 2 };

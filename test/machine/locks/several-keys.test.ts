@@ -1,4 +1,4 @@
-/** LOCK.ACQUIREALL: all of several keys or none, in one step. */
+/** LOCK.ACQUIREALL takes several keys atomically. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
 import { suite } from "../../support/suite.ts";

@@ -1,4 +1,4 @@
-/** Plain commands on keys that are locks: one namespace for old clients and new ones. */
+/** Plain Redis commands on lock keys. Redis clients and LOCK.* clients share one namespace. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { LockAcquireOperation } from "../../../src/machine/locks/lock-operation.ts";

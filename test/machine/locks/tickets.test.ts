@@ -1,4 +1,4 @@
-/** Tickets: requests whose client does not stay to wait. */
+/** Tickets: asynchronous lock requests, whose client does not block. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
@@ -17,7 +17,7 @@ class TicketRig extends LockRig {
     return field(this.ticket(id), "state");
   }
 
-  /** LOCK.TICKET in the name of a request of session `s`. */
+  /** Runs LOCK.TICKET as a request of session `s`. */
   claim(id: Reply, request: number): Reply {
     const claimer = { session: "s", node: 2, boot: 3, request, address: "" };
     const operation = { kind: "lock-ticket", ticket: Number(id), claimer } as const;

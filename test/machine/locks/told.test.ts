@@ -1,4 +1,4 @@
-/** Who is told that it holds a lock may rely on that, by whichever request it came to it. */
+/** A client that has received a grant can rely on it, whichever request produced the grant. */
 import * as assert from "uvu/assert";
 import { PERMITS_ABOVE_LIMIT } from "../../../src/machine/error-replies.ts";
 import type { Asker } from "../../../src/machine/locks/lock-operation.ts";
@@ -24,7 +24,7 @@ import { eventsOf } from "../../support/events.ts";
 const ASYNC = { ...WAIT, async: true, claimMs: 50 } as const;
 const BOUND = { bind: true, ttlMs: 0 } as const;
 
-/** The client of a request is gone. */
+/** Withdraws a request, as when its client disconnects. */
 function withdrawing({ session, node, boot, request }: Asker): Operation {
   return { kind: "lock-withdraw", session, node, boot, request };
 }

@@ -1,6 +1,6 @@
 /**
- * Who reads and goes on to write has both rights: what its client was told first holds as long as it
- * was told, whatever becomes of the second.
+ * An upgraded lock keeps its shared hold. The shared hold lasts as long as was promised to the client, whatever
+ * happens to the exclusive hold.
  */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
@@ -20,7 +20,7 @@ import {
   withOptions,
 } from "./lock-rig.ts";
 
-/** `a` reads `k` with token 1 for a second, and writes it with token 2 for as long as asked. */
+/** Owner `a` takes `k` shared for one second with token 1, then upgrades it with token 2 and the requested lease. */
 function upgraded(
   rig: LockRig,
   more: Partial<LockAcquireOperation> = {},
@@ -38,14 +38,14 @@ function withdraw(rig: LockRig, { session, node, boot, request }: LockAcquireOpe
   return rig.apply({ kind: "lock-withdraw", session, node, boot, request });
 }
 
-/** The tokens from 1 to 3 of which LOCK.CHECK says that they are good. */
+/** Returns those of the tokens 1 to 3 that LOCK.CHECK accepts. */
 function good(rig: LockRig): string[] {
   return ["1", "2", "3"].filter(
     (token) => rig.read({ kind: "lock-check", db: 0, key: "k", token }) === 1,
   );
 }
 
-/** How it is held, by whom, with which token, and for how long. */
+/** Describes the lock `k`: its mode, holders, tokens and remaining leases. */
 function held(rig: LockRig): string {
   const holders = rig.info("k", "holders");
   const all = Array.isArray(holders) ? (holders as readonly Reply[]) : [];
@@ -237,7 +237,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(rig.machine.inspect.stateBytes, 0);
   });
 
-  // Seeds power-bv-5 and power-k-100: others read while it was told that it writes.
+  // Seeds power-bv-5 and power-k-100 granted shared holds while a client still relied on its exclusive hold.
   test("a request to read that a silent node carries out late does not end the writing", () => {
     const rig = new LockRig();
     upgraded(rig);

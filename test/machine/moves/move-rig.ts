@@ -11,7 +11,7 @@ export class Group extends LockRig {
   readonly id: number;
   readonly options: Partial<MachineOptions>;
 
-  /** Group 0 has all slots at first. Each has a time of its own. */
+  /** Initially group 0 owns all slots. Each group has its own clock. */
   constructor(id: number, options: Partial<MachineOptions> & { readonly level?: number } = {}) {
     const all = { group: id, groups: 1, commands: machineCommands, ...options };
     super(all);
@@ -20,7 +20,7 @@ export class Group extends LockRig {
     this.nowMs = [1_000_000, 20, 5_000_000][id] ?? 0;
   }
 
-  /** The number of its last packet. */
+  /** The sequence number of the last packet that the group sent. */
   get sent(): number {
     return this.machine.inspect.ownership.facts.sent;
   }
@@ -42,7 +42,7 @@ export class Group extends LockRig {
     return this.apply(moveOperation({ step, number: this.sent }));
   }
 
-  /** Moves slots in as many packets as they need; answers how many. */
+  /** Moves the slots, and returns the number of packets that this took. */
   move(to: Group, slots = KeySlots.ALL): number {
     let packets = 0;
     for (; this.machine.inspect.ownership.slots.intersection(slots).size > 0; packets += 1) {

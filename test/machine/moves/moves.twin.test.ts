@@ -1,7 +1,7 @@
 /**
- * Random entries of string and lock operations go to a twin that knows nothing of groups, and to whichever of two groups
- * has all slots just then. Between entries the slots move, come back refused, or the group is restored from its rows.
- * `MOVES_TWIN_RUNS` says how many runs there are.
+ * Applies random entries of string and lock operations to a reference model without groups, and to whichever of
+ * two groups currently owns all slots. Between entries, the slots move, or return after a rejected move, or the
+ * group is restored from its rows. `MOVES_TWIN_RUNS` sets the number of runs.
  */
 import * as assert from "uvu/assert";
 import { Prng } from "../../../src/base/prng.ts";
@@ -20,7 +20,7 @@ import { outcomesOf } from "../../support/events.ts";
 const RUNS = Number(process.env["MOVES_TWIN_RUNS"] ?? 80);
 const ENTRIES = 40;
 
-/** They name waiters by row id, or leave a record, and both are a group's own. */
+/** These operations refer to waiters by row id or store a record. Both are local to a group. */
 const OF_ONE_GROUP = new Set(["lock-victim", "lock-look"]);
 
 class Run {
@@ -49,7 +49,7 @@ class Run {
     }
   }
 
-  /** A move makes times longer by a millisecond, of which the twin does not know. */
+  /** A move extends deadlines by one millisecond, which the reference model does not simulate. */
   #move(): void {
     const [from, to] = [this.#here, this.#there];
     const { stateBytes, waiterCount } = from.machine.inspect;

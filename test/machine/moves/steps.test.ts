@@ -1,4 +1,4 @@
-/** Slots that leave one group and enter another: what travels, and what each step answers. */
+/** The steps of a slot move between groups: the transferred data, and each step's reply. */
 import * as assert from "uvu/assert";
 import { keySlot, KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
 import {
