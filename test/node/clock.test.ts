@@ -1,4 +1,4 @@
-/** The scheduler of a real process, with delays that Node's timers do not have. */
+/** The production scheduler, with delays that Node's timers do not support. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { systemScheduler } from "../../src/node/clock.ts";

@@ -1,4 +1,4 @@
-/** Rebuilding a group: what is not all that was written ends the start, and nothing serves. */
+/** Rebuilding a group from storage. Incomplete data must abort the start before the node serves anything. */
 import * as assert from "uvu/assert";
 import type { AcceptedRecord, Recovery } from "../../src/base/ports.ts";
 import { Prng } from "../../src/base/prng.ts";

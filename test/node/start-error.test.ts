@@ -1,4 +1,4 @@
-/** Conditions that keep a node from starting: one line each, with what to do. */
+/** Each startup error is one line that says how to fix the problem. */
 import * as assert from "uvu/assert";
 import * as errors from "../../src/node/start-error.ts";
 import { StartError } from "../../src/node/start-error.ts";
