@@ -1,6 +1,6 @@
 /**
- * Groups in a wanted state, brought there by messages alone, and short words for what goes in and
- * comes out. Times are milliseconds of the node's own clock; every group here starts at 0.
+ * Builders that bring a Paxos group into a given state using only messages, and helpers for its inputs and
+ * effects. Times are milliseconds on the node's own clock, which starts at 0.
  */
 import { ballotOf } from "../../src/paxos/ballot.ts";
 import type { Effect, SendEffect } from "../../src/paxos/effects.ts";
@@ -24,7 +24,7 @@ export interface GroupShape {
 }
 
 export const LEASE_MS = 600;
-/** When a group of the builders has waited out its lease after the start. */
+/** The time at which a newly started group has waited out its lease. */
 export const AWAKE_MS = LEASE_MS;
 
 /** A value that prints as its text. */
@@ -32,7 +32,7 @@ export function value(text: string): Uint8Array {
   return Uint8Array.from(text, (char) => char.charCodeAt(0));
 }
 
-/** A started group that has seen time 0 and has nothing to say. */
+/** Returns a group that was started at time 0 and has no pending effects. */
 export function group(shape: GroupShape = {}): PaxosGroup {
   const { self = 1, members = [1, 2, 3] } = shape;
   const made = new PaxosGroup(
@@ -64,7 +64,7 @@ export function follower(shape: GroupShape = {}): PaxosGroup {
   return made;
 }
 
-/** Reports every persist effect as durable; returns all effects, those that followed included. */
+/** Reports every persist effect as durable. Returns all effects, including those that this triggers. */
 export function settle(of: PaxosGroup): Effect[] {
   const all: Effect[] = [];
   for (;;) {
@@ -75,15 +75,15 @@ export function settle(of: PaxosGroup): Effect[] {
   }
 }
 
-/** Ticks `count` times without moving the clock on from `nowMs`. */
+/** Ticks `count` times with the clock fixed at `nowMs`. */
 export function tick(of: PaxosGroup, count: number, nowMs = AWAKE_MS): void {
   for (let ticked = 0; ticked < count; ticked += 1) of.tick(nowMs);
 }
 
-/** The round in which {@link candidate} and {@link leader} seek to lead, given what they recovered. */
+/** Returns a group whose election timeout has passed and whose probe has succeeded. */
 export function candidate(shape: GroupShape = {}): PaxosGroup {
   const made = follower(shape);
-  // The two ticks of waking up were among the ten of the election timeout.
+  // `follower` has already used two of the ten ticks of the election timeout.
   tick(made, 8);
   for (const { to, message } of sends(settle(made))) {
     if (message.kind !== "probe" || made.role !== "follower") continue;
@@ -99,7 +99,7 @@ export function candidate(shape: GroupShape = {}): PaxosGroup {
   return made;
 }
 
-/** A leader by the promises of everybody with `reported` accepted; nothing is left to say. */
+/** Returns a leader with no pending effects. All members have promised, and reported `reported` as accepted. */
 export function leader(
   shape: GroupShape = {},
   reported: readonly AcceptedEntry[] = [],
@@ -115,12 +115,11 @@ export function leader(
   return made;
 }
 
-/** The sends among some effects. */
 export function sends(effects: readonly Effect[]): SendEffect[] {
   return effects.filter((effect) => effect.kind === "send");
 }
 
-/** What is sent of one kind, as `[to, message]`. */
+/** Returns the sent messages of one kind as `[to, message]`. */
 export function sent<Kind extends PaxosMessage["kind"]>(
   effects: readonly Effect[],
   kind: Kind,

@@ -1,4 +1,4 @@
-/** Members that come and go, as one node sees it: changes, learners, stale memberships, snapshots. */
+/** Membership from one node's point of view: changes, learners, stale memberships and snapshots. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { PaxosGroup } from "../../src/paxos/group.ts";
@@ -29,7 +29,7 @@ const B12 = ballotOf(1, 2);
 const B13 = ballotOf(1, 3);
 const B21 = ballotOf(2, 1);
 
-/** Members as a text: `1 2 3?`, with a question mark behind who has no vote. */
+/** Parses a member list such as `1 2 3?`, where a question mark marks a learner. */
 function members(text: string): Member[] {
   return text.split(" ").map((word) => ({
     id: Number(word.replace("?", "")),
@@ -40,7 +40,7 @@ function members(text: string): Member[] {
 
 const accepted = (index: number, ballot = B11) => ({ kind: "accepted", ballot, index }) as const;
 
-/** A heartbeat answered by each of these, sent and heard now. */
+/** Delivers an immediate heartbeat acknowledgement from each node in `ids`. */
 function heard(node: PaxosGroup, ids: readonly number[], round = 9, nowMs = AWAKE_MS): void {
   for (const id of ids) {
     const { ballot } = node;
@@ -48,7 +48,7 @@ function heard(node: PaxosGroup, ids: readonly number[], round = 9, nowMs = AWAK
   }
 }
 
-/** A leader of 1, 2 and 3, all of which answer, whose first log index made `text` its members. */
+/** Returns a leader with the members in `text`, whose followers have acknowledged a heartbeat. */
 function leaderOf(text: string): PaxosGroup {
   const node = leader({ options: { members: members(text) } });
   heard(
@@ -230,7 +230,7 @@ suite("paxos/changes: a leader", (test) => {
     settle(node);
     for (const id of [2, 3]) node.step(id, accepted(1), AWAKE_MS + 100);
 
-    // Of 1, 2, 3 and 4 a majority is three: the third answered earlier.
+    // A majority of nodes 1 to 4 is three, and the third acknowledgement is an earlier one.
     const byThree = node.confirmedUntil;
     heard(node, [4], 10, AWAKE_MS + 100);
 
@@ -323,7 +323,7 @@ suite("paxos/changes: a leader", (test) => {
   });
 });
 
-/** A candidate of 1, 2 and 3 that the others promised, with what they report. */
+/** Elects a node among 1, 2 and 3 with promises that report the given entries. */
 function elected(
   reports: readonly (readonly [index: number, bytes: Uint8Array])[],
   shape: GroupShape = {},

@@ -10,7 +10,7 @@ import { PaxosGroup } from "../../src/paxos/group.ts";
 import { suite } from "../support/suite.ts";
 import { value, voters } from "./builders.ts";
 
-/** Milliseconds, from and to. */
+/** A range of milliseconds. */
 type Range = readonly [least: number, most: number];
 
 interface Place {

@@ -1,4 +1,4 @@
-/** A group of one member: the same code path as any other, with nobody to talk to. */
+/** A single-member group, which uses the same code path as larger groups. */
 import * as assert from "uvu/assert";
 import { ballotOf } from "../../src/paxos/ballot.ts";
 import { PaxosGroup } from "../../src/paxos/group.ts";

@@ -1,4 +1,4 @@
-/** What the papers leave open: elections without harm, leases, handover, repeats, catch-up. */
+/** Behaviour that the papers leave open: non-disruptive elections, leases, handover, retransmission and catch-up. */
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import {

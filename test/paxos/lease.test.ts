@@ -1,4 +1,4 @@
-/** The arithmetic of the lease, on clocks that are wrong by as much as is assumed [P8]. */
+/** Lease arithmetic, with clocks that drift by up to the assumed limit [P8]. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { ballotAbove, ballotOf, describeBallot, nodeOf, roundOf } from "../../src/paxos/ballot.ts";

@@ -1,4 +1,4 @@
-/** Who is a majority, against a twin that looks at every subset. */
+/** Compares the quorum calculation with a reference model that checks every subset. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { Membership } from "../../src/paxos/membership.ts";

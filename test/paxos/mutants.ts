@@ -1,7 +1,7 @@
 /**
- * Known bugs of consensus and leases, planted one at a time in the world around a correct core: in
- * what it sends and when, in what arrives, in what it finds after a crash, in its clocks. Each makes
- * the whole behave as if the core had the bug; the checks of a run must then fail.
+ * Known consensus and lease bugs, planted one at a time around a correct core: in its outgoing and incoming
+ * messages, its recovered state or its clocks. Each makes the system behave as if the core had the bug, and
+ * must fail a check.
  */
 import type { AcceptedEntry } from "../../src/paxos/records.ts";
 import type { Tamper } from "./world.ts";
@@ -9,15 +9,15 @@ import { LEASE_MS } from "./world.ts";
 
 export interface Mutant {
   readonly title: string;
-  /** Makes it anew for each run, as some remember things. */
+  /** Creates the bug for each run, because some bugs keep state. */
   readonly plant: () => Tamper;
-  /** A vote too many matters only where two votes are no majority. */
+  /** A double-counted vote matters only if two votes are not already a majority. */
   readonly nodes: 3 | 5;
   /** Which invariant must be reported as broken. */
   readonly breaks: RegExp;
 }
 
-/** A voter that is neither of the two; there are at least three nodes, numbered from 1. */
+/** Returns a voter other than `from` and `to`. There are at least three nodes, numbered from 1. */
 const third = (from: number, to: number): number =>
   [1, 2, 3].find((id) => id !== from && id !== to) ?? 1;
 
@@ -94,7 +94,7 @@ export const MUTANTS: readonly Mutant[] = [
           if (message.kind !== "promise") return [{ from, message }];
           const { ballot, entries } = message;
           if (!first.has(ballot)) first.set(ballot, from);
-          // As if what came first outbid all that came later.
+          // Forge the ballots so that the first promise's entries win over all later ones.
           const claimed = first.get(ballot) === from ? ballot - 1 : 1;
           const forged = entries.map((entry): AcceptedEntry => ({ ...entry, ballot: claimed }));
           return [{ from, message: { ...message, entries: forged } }];

@@ -1,4 +1,4 @@
-/** The simulation is worth something only if it catches the bugs we can name. */
+/** Checks that the simulation detects each planted bug. */
 // runner: release
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
@@ -10,7 +10,7 @@ import { World } from "./world.ts";
 /** Most bugs show within ten runs, the rarest within about three hundred. */
 const SEEDS_MAX = 2_500;
 
-/** Runs worlds until one reports what is expected; fails with what else was reported. */
+/** Runs seeds until one reports the expected violation. Otherwise fails, listing the other violations. */
 function expectCaught(
   setting: Setting,
   mutant: { readonly breaks: RegExp; readonly plant: () => Tamper },

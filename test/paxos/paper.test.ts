@@ -197,7 +197,7 @@ suite("paxos/paper: proposer", (test) => {
 
     const effects = proposer.takeEffects();
 
-    // The prepares wait for the own promise; a restart finds it, and goes above it.
+    // Prepares are sent only once the node's own promise is durable. A restart recovers it and uses a higher ballot.
     for (const send of sends(effects)) assert.is(send.after, 1);
     const restarted = candidate({ recovered: { promised: proposer.ballot } });
     assert.ok(restarted.ballot > proposer.ballot);

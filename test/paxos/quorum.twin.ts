@@ -1,4 +1,4 @@
-/** Majorities the slow and obvious way: by looking at every subset, and by counting. */
+/** A naive reference model of majorities, which enumerates every subset. */
 
 /** Every subset of `voters` that is a majority. */
 export function majorities(voters: readonly number[]): number[][] {

@@ -1,17 +1,19 @@
 /**
- * Stories of three nodes, told step by step in `data/*.txt`: commands, `----`, what happened.
+ * Runs the three-node scenarios in `data/*.txt`. Each block has commands, a `----` line, and the expected output.
  *
- * - `wait ms` the time goes on and every node ticks once · `tick n count` one node ticks
- * - `propose n text` · `handover n to` · `crash n` forgets what was not stored, and starts again
- * - `store n` the oldest write of a node is durable
- * - `deliver from to` everything on the way from one node to another arrives · `lose from to`
- * - `join n` a new node starts that is no member · `add n id` `promote n id` `remove n id` node n is
- *   asked to change the members · `members n` as node n sees them, `?` behind who has no vote
- * - `cut n …` from now on nothing goes to or from these nodes; `cut` alone ends that
- * - `settle` everything arrives and is stored until nothing is left; shows commits and roles only
- * - `show` one line per node
+ * - `wait ms` advances time and ticks every node once. `tick n count` ticks one node.
+ * - `propose n text` proposes a value. `handover n to` transfers leadership.
+ * - `crash n` restarts a node, which loses everything that was not stored.
+ * - `store n` makes a node's oldest pending write durable.
+ * - `deliver from to` delivers all messages in flight from one node to another. `lose from to` drops them.
+ * - `join n` starts a new node that is not a member.
+ * - `add n id`, `promote n id` and `remove n id` ask node n to change the membership.
+ * - `members n` prints node n's member list, with `?` after each learner.
+ * - `cut n …` isolates these nodes. `cut` without arguments reconnects them.
+ * - `settle` delivers and stores everything until the group is idle. It prints only commits and roles.
+ * - `show` prints one line per node.
  *
- * `REWRITE=1` records what happens now: read the difference as you would read code.
+ * `REWRITE=1` records the current output. Review the diff like a code change.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import * as assert from "uvu/assert";
@@ -20,7 +22,7 @@ import { Stage } from "./stage.ts";
 
 const folder = new URL("data/", import.meta.url);
 
-/** The script with what happens now in place of what is recorded. */
+/** Runs a script, and returns it with the actual output in place of the recorded output. */
 function perform(script: string): string {
   const stage = new Stage(3);
   const blocks = script.trimEnd().split("\n\n");

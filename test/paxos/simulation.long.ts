@@ -1,5 +1,5 @@
 /**
- * Three and five nodes under every fault of `world.ts`, by the seed. A failing seed replays alone:
+ * Seeded simulations of three and five nodes under every fault of `world.ts`. To replay a failing seed, run:
  * `SEED=17 NODES=3 KIND=fixed node --import tsx test/paxos/simulation.long.ts`.
  */
 import * as assert from "uvu/assert";
@@ -27,7 +27,7 @@ const SETTINGS: readonly (Setting & { readonly seeds: number })[] = [
   { nodes: 3, growing: true, seeds: 300 },
 ];
 
-/** What is counted only where the membership changes. */
+/** Counters that apply only to runs with membership changes. */
 const OF_CHANGES: readonly (keyof Tally)[] = [
   "changes",
   "refusedChanges",

@@ -1,7 +1,7 @@
 /**
- * Bugs of membership and of leases across it, planted in the source itself: a few lines of a copy of
- * `src/paxos` are replaced, and the simulation runs on the copy. Where an assert of the core would
- * give the bug away before the world notices, the assert goes too.
+ * Membership bugs, and lease bugs during membership changes. Each replaces a few lines in a copy of
+ * `src/paxos`, on which the simulation then runs. Assertions that would catch the bug before the simulation's
+ * checks are also removed.
  */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -218,7 +218,7 @@ export const SOURCE_MUTANTS: readonly SourceMutant[] = [
   },
 ];
 
-/** The core with the bugs of a mutant, and how to remove its copy. */
+/** Returns the core with the mutant's bug, and a function that deletes the copy. */
 export async function plantInSource(
   mutant: SourceMutant,
 ): Promise<{ core: typeof PaxosGroup; remove: () => void }> {

@@ -1,6 +1,6 @@
 /**
- * Nodes on a stage, moved by hand: for scripts that tell a story step by step. Nothing is delivered,
- * stored or ticked unless a line says so. See `script.test.ts` for the commands.
+ * Nodes that are driven step by step by a script. Nothing is delivered, stored or ticked without a command. See
+ * `script.test.ts` for the commands.
  */
 import { describeBallot } from "../../src/paxos/ballot.ts";
 import type { Effect } from "../../src/paxos/effects.ts";
@@ -31,7 +31,7 @@ export class Stage {
   readonly #members: number[];
   #letters: Letter[] = [];
   #nowMs = 0;
-  /** Nothing goes from or to these. */
+  /** The isolated nodes. */
   #cutOff: number[] = [];
   #lines: string[] = [];
 
@@ -42,7 +42,7 @@ export class Stage {
     this.#lines = [];
   }
 
-  /** Performs one command, words apart by blanks; returns what happened, one line each. */
+  /** Runs one command of space-separated words, and returns its output lines. */
   perform(command: string): string[] {
     this.#lines = [];
     const [verb = "", ...words] = command.split(" ");
@@ -197,7 +197,7 @@ export class Stage {
     this.#boot(id, promised, accepted);
   }
 
-  /** Delivers and stores everything until nothing is left; says only what was committed or changed. */
+  /** Delivers and stores everything until the group is idle. Prints only commits and role changes. */
   #settle(): void {
     const told: string[] = [];
     for (;;) {
@@ -235,7 +235,7 @@ function describeEffect(effect: Effect): string {
   }
 }
 
-/** Members in braces, with a question mark behind who has no vote. */
+/** Formats members in braces, with a question mark after each learner. */
 function describeMembers(members: readonly Member[]): string {
   return `{${members.map(({ id, voter }) => `${id}${voter ? "" : "?"}`).join(" ")}}`;
 }

@@ -1,11 +1,13 @@
-/** A thrifty leader: whom it asks, and when the others hear of it. */
+/**
+ * A thrifty leader sends proposals to a bare majority. Tests which nodes it picks, and when the others get the entries.
+ */
 import * as assert from "uvu/assert";
 import { ballotOf } from "../../src/paxos/ballot.ts";
 import type { PaxosGroup } from "../../src/paxos/group.ts";
 import { suite } from "../support/suite.ts";
 import { AWAKE_MS, follower, leader, sends, settle, tick, value } from "./builders.ts";
 
-/** The accepts that leave, as `log index→node`; with a `!` where the log index is chosen already. */
+/** Formats the outgoing accepts as `log index→node`, with a `!` if the entry is already chosen. */
 function accepts(node: PaxosGroup): string[] {
   return sends(settle(node)).flatMap(({ to, message }) =>
     message.kind === "accept"
@@ -18,7 +20,7 @@ function votes(node: PaxosGroup, voter: number, index: number): void {
   node.step(voter, { kind: "accepted", ballot: node.ballot, index }, AWAKE_MS);
 }
 
-/** A leader of three whose first log index node 2 was the first to accept. */
+/** Returns a thrifty leader of three nodes. Node 2 was the fastest to accept its first entry. */
 function sparing3(): PaxosGroup {
   const node = leader({ options: { thrifty: true } });
   node.propose(value("a"));

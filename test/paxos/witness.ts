@@ -1,13 +1,13 @@
 /**
- * What an all-seeing witness of a run checks. It sees disks, messages and commits, never the inside
- * of a group, and works out from the disks alone what is chosen.
+ * The safety checker of a simulation run. It observes disks, messages and commits, but never a group's internal
+ * state. It derives the chosen values from the disks alone.
  */
 import { decodeMembers, encodeMembers, isMembersValue } from "../../src/paxos/members.ts";
 import type { Member } from "../../src/paxos/membership.ts";
 import type { PaxosMessage } from "../../src/paxos/messages.ts";
 import type { PaxosRecord } from "../../src/paxos/records.ts";
 
-/** Values are told apart by their number; 0 is the no-op, and memberships are below. */
+/** Returns the number that identifies a value. The no-op is 0, and memberships are negative. */
 function numberOf(value: Uint8Array): number {
   if (value.length === 0) return 0;
   if (!isMembersValue(value)) return new DataView(value.buffer, value.byteOffset).getUint32(0);
@@ -22,21 +22,21 @@ function countBits(set: number): number {
   return count;
 }
 
-/** The nodes that vote, as bits. */
+/** Returns the voters as a bit mask. */
 function votersOf(members: readonly Member[]): number {
   let voters = 0;
   for (const { id, voter } of members) if (voter) voters |= 1 << id;
   return voters;
 }
 
-/** A membership, for the log indexes after the one that holds it. */
+/** A membership, which applies to the log indexes after its own entry. */
 interface Configuration {
   readonly index: number;
   readonly members: readonly Member[];
   readonly voters: number;
 }
 
-/** The value of one ballot in one log index, and the nodes that have it on disk as bits. */
+/** The value of one ballot at one log index, and a bit mask of the nodes that have stored it. */
 interface Proposal {
   readonly value: number;
   readonly members: readonly Member[] | null;
@@ -44,11 +44,11 @@ interface Proposal {
 }
 
 export class Witness {
-  /** In order of log index; the first is the one the group began with. */
+  /** Ordered by log index, starting with the initial membership. */
   readonly #configurations: Configuration[];
-  /** By log index, by ballot: what is known of the one proposal there. */
+  /** The proposal for each log index and ballot. */
   readonly #proposals = new Map<number, Map<number, Proposal>>();
-  /** By log index: what a majority of disks had in one ballot. */
+  /** For each log index, the value that a majority of disks stored in one ballot. */
   readonly #chosen = new Map<number, number>();
   #lastCommitted = 0;
   #lastAnswered = 0;
@@ -63,12 +63,12 @@ export class Witness {
     return this.#configurations.length - 1;
   }
 
-  /** How often a membership was proposed that somebody else had proposed before. */
+  /** How often a membership entry of an earlier leader was proposed again. */
   get recoveredMembers(): number {
     return this.#recoveredMembers;
   }
 
-  /** The membership in force for `index`, as far as is chosen. */
+  /** Returns the membership that applies at `index`, according to the entries chosen so far. */
   membersAt(index: number): readonly Member[] {
     return this.#configurationAt(index).members;
   }
@@ -106,7 +106,7 @@ export class Witness {
     const { index, after, members } = commit;
     const value = numberOf(members === null ? commit.value : encodeMembers(members));
     if (index !== after + 1) throw new Error(`[P6] n${node} commits ${index} after ${after}`);
-    // A smaller membership may have made a majority of what was on disk before.
+    // After the membership shrinks, the disks that already had a proposal may form a majority.
     for (const proposal of this.#proposals.get(index)?.values() ?? [])
       this.#settle(index, proposal);
     const chosen = this.#chosen.get(index);
@@ -119,12 +119,12 @@ export class Witness {
     this.#lastCommitted = Math.max(this.#lastCommitted, index);
   }
 
-  /** A leader has applied `index` and told its client. */
+  /** Records that a leader has applied `index` and replied to its client. */
   answered(index: number): void {
     this.#lastAnswered = Math.max(this.#lastAnswered, index);
   }
 
-  /** A leader could read its state now under its lease. */
+  /** Checks that a lease read at this leader would not be stale. */
   read(node: number, appliedIndex: number): void {
     if (appliedIndex < this.#lastAnswered) {
       throw new Error(
@@ -139,7 +139,7 @@ export class Witness {
     return found;
   }
 
-  /** Notes that a proposal is chosen if it is: on the disks of a majority of those in force. */
+  /** Marks a proposal as chosen if a majority of the voters at `index` has stored it. */
   #settle(index: number, { value, members, disks }: Proposal): void {
     const { voters } = this.#configurationAt(index);
     if (countBits(disks & voters) * 2 <= countBits(voters)) return;

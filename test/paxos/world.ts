@@ -1,12 +1,12 @@
 /**
- * A small world for one Paxos group: nodes with disks, clocks and a network, all on virtual time.
+ * Simulates one Paxos group in virtual time, with disks, clocks and a network.
  *
- * One seed decides everything: which kinds of faults a run has at all, and every fault, delay and
- * proposal. A run has two phases: faults, during which only safety is checked; then everything is
- * healed, and the group must decide again within a bound. The checks are in `witness.ts`.
+ * The seed determines which kinds of faults are enabled, and every fault, delay and proposal. A run has two
+ * phases. The first injects faults and checks only safety. The second heals all faults, and the group must make
+ * progress within a time limit. The checks are in `witness.ts`.
  *
- * `Tamper` is the seam for planted bugs: it changes what the world does to a correct core, as a
- * wrong core or a wrong caller would have done.
+ * `Tamper` is the hook for planted bugs. It alters the inputs and outputs of a correct core, to imitate a bug
+ * in the core or its caller.
  */
 import { Heap, NOT_IN_HEAP } from "../../src/base/heap.ts";
 import { Prng } from "../../src/base/prng.ts";
@@ -22,28 +22,28 @@ import { Witness } from "./witness.ts";
 export const LEASE_MS = 200;
 const TICK_MS = 20;
 const FAULTS_MS = 2_000;
-/** Healed, the group must lead, decide and even out within this. */
+/** After healing, the group must elect a leader, commit and converge within this time. */
 const QUIET_MS = 1_600;
-/** The last part of it without proposals, so that all nodes can come to the same log index. */
+/** The end of the quiet phase has no proposals, so that all nodes can reach the same log index. */
 const STILL_MS = 300;
 const DRIFT_PPM = 20_000;
 
-/** What a planted bug may change. Everything absent is left as it is. */
+/** The optional hooks of a planted bug. */
 export interface Tamper {
-  /** What is sent, and after which mark. */
+  /** Changes the persistence mark that a message waits for before it is sent. */
   readonly send?: (send: { message: PaxosMessage; after: number }) => { after: number };
-  /** What arrives where, and from whom; several stand for one. */
+  /** Replaces an arriving message with any number of messages. */
   readonly deliver?: (
     letter: Letter,
     world: World,
   ) => readonly { readonly from: number; readonly message: PaxosMessage }[];
-  /** What is found on the disk after a crash. */
+  /** Changes the state that is recovered from disk after a crash. */
   readonly recover?: (recovered: Recovered) => Recovered;
   /** Added to the clock reading of the first tick after a restart. */
   readonly firstTickMs?: number;
   /** The core to run in place of the real one. */
   readonly core?: typeof PaxosGroup;
-  /** The rate of clocks is within 1 ± this many parts per million instead of what is assumed. */
+  /** The actual clock drift limit in parts per million, in place of the assumed one. */
   readonly driftPpm?: number;
 }
 
@@ -66,7 +66,7 @@ interface WorldNode {
   readonly clockRate: number;
   /** Null while crashed. */
   group: PaxosGroup | null;
-  /** Events of an earlier life find another number here and do nothing. */
+  /** The incarnation number. Events scheduled by an earlier incarnation are ignored. */
   life: number;
   pausedUntilMs: number;
   storedMark: number;
@@ -77,13 +77,13 @@ interface WorldNode {
   accepted: AcceptedEntry[];
   checkpointIndex: number;
   checkpointMembers: readonly Member[];
-  /** Changes of membership since the checkpoint, as committed in this life. */
+  /** The membership changes that this incarnation has committed since the checkpoint. */
   changes: { readonly index: number; readonly members: readonly Member[] }[];
   committedIndex: number;
   fetching: boolean;
 }
 
-/** The kinds of faults a run has; each is in about two thirds of the runs. */
+/** The kinds of faults that are enabled in a run. Each is enabled in about two thirds of the runs. */
 interface Swarm {
   readonly loss: boolean;
   readonly duplication: boolean;
@@ -95,15 +95,15 @@ interface Swarm {
   readonly checkpoints: boolean;
   readonly handovers: boolean;
   readonly smallPages: boolean;
-  /** Hardly any lease and short timeouts: many candidates at once, so that ballots must do it all. */
+  /** A minimal lease and short timeouts cause concurrent candidates, so safety depends on ballots alone. */
   readonly nervous: boolean;
-  /** One effect in so many is the last of its node's life. */
+  /** A node crashes after an effect with a probability of one in `crashOdds`. */
   readonly crashOdds: number;
   /** A crashed node is back within this many milliseconds. */
   readonly downMs: number;
 }
 
-/** What happened in a run; a test sums these up to see that it was not vacuous. */
+/** Counters of a run. A test sums them to check that the runs were not vacuous. */
 export interface Tally {
   events: number;
   proposals: number;
@@ -158,8 +158,8 @@ export interface Setting {
   readonly nodes: number;
   readonly changing?: boolean;
   /**
-   * Changing, from one voter on and never fewer, and without checkpoints: whoever restarts begins
-   * with the membership of old.
+   * Membership changes that start from one voter and never reduce the voters. There are no checkpoints, so a
+   * restarted node begins with the initial membership.
    */
   readonly growing?: boolean;
   /** Leaders ask a bare majority, and relay to the others. */
@@ -183,7 +183,7 @@ export class World {
   readonly #changing: boolean;
   readonly #growing: boolean;
   readonly #demoting: boolean;
-  /** Whom the group begins with. */
+  /** The initial members. */
   readonly #initial: readonly Member[];
   readonly #nodes: WorldNode[];
   readonly #blocked = new Set<number>();
@@ -287,7 +287,7 @@ export class World {
     return node.clockStartMs + this.#nowMs * node.clockRate;
   }
 
-  /** The members as a node sees them now; none of a crashed one. */
+  /** Returns the node's current member list, which is empty while the node is down. */
   membersSeenBy(id: number): readonly Member[] {
     return this.#node(id).group?.members ?? [];
   }
@@ -300,7 +300,7 @@ export class World {
     this.#events.push({ timeMs, sequence: this.#sequence, run, heapIndex: NOT_IN_HEAP });
   }
 
-  /** Runs in the present life of a node, or when its pause is over. */
+  /** Schedules a task on a node. The task is dropped if the node crashes, and delayed while the node is paused. */
   #scheduleOn(node: WorldNode, delayMs: number, run: (group: PaxosGroup) => void): void {
     const { life } = node;
     this.#schedule(delayMs, () => {
@@ -384,7 +384,7 @@ export class World {
       isFirst = false;
       living.tick(this.localMs(node.id) + shift);
       if (living.mustRelay) living.relay();
-      // Even in true time, so that a node with a slow clock leads as often as any other.
+      // Ticks are evenly spaced in true time, so that a node with a slow clock leads as often as any other.
       this.#scheduleOn(node, TICK_MS, tick);
     };
     this.#scheduleOn(node, this.#faults.below(TICK_MS), tick);
@@ -419,7 +419,7 @@ export class World {
         return;
       }
       this.#runEffect(node, effect);
-      // A promise just given is the worst thing to forget; here, if it left too early.
+      // Crash right after sending a promise, to catch a promise that was sent before it was durable.
       const promised = effect.kind === "send" && effect.message.kind === "promise";
       if (promised && this.#crashesAt(6)) {
         this.#crash(node);
@@ -428,7 +428,7 @@ export class World {
     }
   }
 
-  /** Whether this is the end of a node, with odds of one in `odds`. */
+  /** Decides whether a node crashes now, with a probability of one in `odds`. */
   #crashesAt(odds: number): boolean {
     return !this.#healed && this.#swarm.crashes && this.#faults.chance(1, odds);
   }
@@ -509,7 +509,7 @@ export class World {
     }
   }
 
-  /** Checkpoints some nodes; some of those cut their log at once, others keep a tail. */
+  /** Checkpoints some nodes. Some of those compact their whole log, and the others keep a tail. */
   #checkpoint(): void {
     for (const node of this.#nodes) {
       if (node.group === null || this.#disk.chance(1, 2)) continue;
@@ -543,7 +543,7 @@ export class World {
     const source = this.#node(from);
     const index = source.group?.appliedIndex ?? 0;
     const members = this.#membersAt(source, index);
-    // What is fetched is of now; entries keep coming until it is durable.
+    // The snapshot has the current state. New entries keep arriving until it is durable.
     this.#scheduleOn(node, this.#network.between(5, 80), (group) => {
       node.fetching = false;
       if (index <= group.appliedIndex || this.#isBlocked(from, node.id)) return;
@@ -627,7 +627,7 @@ export class World {
         if (this.#swarm.crashes) this.#crash(victim);
         break;
       case 5:
-        // Whoever was cut off from the leader alone now finds a voter without memory.
+        // A node that was cut off only from the leader now meets a voter that has lost its volatile state.
         if (this.#swarm.crashes && this.#swarm.partitions && leader !== undefined) {
           this.#isolate(leader, "both");
           this.#crash(node);
@@ -657,7 +657,7 @@ export class World {
     });
   }
 
-  /** Some notice that the link to a leader broke, rightly or not. */
+  /** Makes some nodes suspect that the leader has failed, whether or not it has. */
   #hint(id: number): void {
     for (const node of this.#nodes) {
       if (node.group === null || this.#faults.chance(1, 2)) continue;
@@ -692,12 +692,12 @@ export class World {
   }
 
   /**
-   * The leader and one other are cut off from each other, for longer than a bond lasts; then the
-   * leader is cut off from all, and a third, whose answer it counts on, loses its memory.
+   * Disconnects the leader from one node for longer than a lease. Then isolates the leader completely, and
+   * restarts a third node on whose acknowledgement the leader's lease depends.
    */
   #loseMemory(leader: WorldNode): void {
     const others = this.#faults.shuffle(this.#nodes.filter((node) => node !== leader));
-    // Who was there first has the oldest checkpoint.
+    // The earliest member has the oldest checkpoint.
     if (this.#growing) others.sort((left, right) => left.id - right.id);
     const [third, other] = others;
     if (third === undefined || other === undefined) return;
