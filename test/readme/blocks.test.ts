@@ -1,4 +1,4 @@
-/** How the blocks of our documents are told apart, and that none can go unnoticed. */
+/** Classification of the code blocks in the documentation. No block may be skipped silently. */
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { readMarkdown } from "../tidy/markdown.ts";

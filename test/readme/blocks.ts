@@ -1,17 +1,17 @@
 /**
- * What is done with each fenced block of our documents: run, compared, written to a file, or left
- * alone for a reason that stands above it. A block that is none of these is an offence.
+ * Classifies each fenced block of the documentation. A block is run, compared, written to a file, or skipped
+ * for a reason given above it. Any other block is an error.
  */
 import type { Block } from "../tidy/markdown.ts";
 import { parseTranscript, type Step } from "./transcript.ts";
 
-/** One thing to do, with the line of the document for messages. */
+/** An action for one block, with the block's line number for error messages. */
 export type Task = { readonly line: number } & (
   | { readonly kind: "shell"; readonly commands: readonly string[]; readonly inCheckout: boolean }
   | {
       readonly kind: "transcript";
       readonly steps: readonly Step[];
-      /** Words below which an integer is not compared. */
+      /** Field names whose integer value, on the next line, is not compared. */
       readonly varies: readonly string[];
     }
   | { readonly kind: "file"; readonly name: string; readonly text: string }
@@ -19,7 +19,7 @@ export type Task = { readonly line: number } & (
   | { readonly kind: "left"; readonly reason: string }
 );
 
-/** A reason shorter than this gives none. */
+/** The minimum length of a reason for skipping a block. */
 const REASON_MIN = 8;
 
 /** The task of a block, or what is wrong with it. */
@@ -68,7 +68,7 @@ function shellCommands(text: string): string[] {
     .filter((command) => command.trim() !== "" && !command.startsWith("#"));
 }
 
-/** Every file the other blocks of a document may use: those it shows. */
+/** Returns the names of the files that a document shows. Its other blocks may use only these files. */
 export function shownFiles(tasks: readonly Task[]): string[] {
   return tasks.flatMap((task) => (task.kind === "file" ? [task.name] : []));
 }

@@ -25,7 +25,7 @@ const plans: readonly Plan[] = [...readPages()].map(([path, text]) => {
   return planOf(path, text, existsSync(hidden) ? readFileSync(hidden, "utf8") : "");
 });
 
-/** Whether a task needs a reader who does something. */
+/** Returns whether the task has anything to execute. */
 function isPlayed({ kind }: Task): boolean {
   return kind !== "left" && kind !== "drawing";
 }

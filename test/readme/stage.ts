@@ -16,7 +16,7 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 const START_LIMIT_MS = 120_000;
 const COMMAND_LIMIT_MS = 60_000;
 const STOP_LIMIT_MS = 60_000;
-/** The ports of the documents: for clients, and 10000 above for the other nodes. */
+/** The first client port in the documentation. Peer ports are 10000 higher. */
 const DEFAULT_PORT = 6379;
 const PORTS = 6;
 /** Mapped to the last client port, so a page that uses it runs a single node. */
@@ -32,15 +32,15 @@ const PACKAGES = new Map([
   ["redlock@5.0.0-beta.2", "redlock5"],
 ]);
 
-/** What the document has started; once it is ready `pid` is its own, not npm's. */
+/** A process that the page has started. Once it is ready, `pid` is that of Paxlock, not of npm. */
 interface Running {
   readonly process: ManagedProcess;
   readonly pid: number;
 }
 
-/** A line of the output of a node alone, or of a cluster, that says its process id. */
+/** Match the output line with the process id, for a single node and for a local cluster. */
 const PID_LINES = [/^\{.*"pid":(\d+),.*"msg":"ready".*\}$/m, /^Paxlock \S+ runs .*, pid (\d+)$/m];
-/** Both are ready when they say so. */
+/** Match the output line that reports readiness, for a single node and for a local cluster. */
 const READY_LINES = [/^\{.*"msg":"ready".*\}$/m, /^ready; try: /m];
 
 export class Stage {
@@ -50,7 +50,7 @@ export class Stage {
   /** Environment variables for every command, including those that the page has exported. */
   readonly variables: Record<string, string> = {};
   #running: Running | null = null;
-  /** Nodes that were started in the background, by their lines. */
+  /** Nodes that the page's commands have started in the background. */
   readonly #beside: ManagedProcess[] = [];
 
   private constructor(folder: string, port: number) {
@@ -66,7 +66,7 @@ export class Stage {
     if (client === null) throw new Error("redis-cli is not installed; declare it in `needs`");
     mkdirSync(stage.#programs);
     mkdirSync(join(stage.folder, "node_modules"), { recursive: true });
-    // Told that a person reads, redis-cli prints as on a terminal.
+    // With `--no-raw`, redis-cli formats its output as on a terminal.
     writeFileSync(
       join(stage.#programs, "redis-cli"),
       `#!/bin/sh\nexec "${client}" -p ${stage.port} --no-raw "$@"\n`,
@@ -89,7 +89,7 @@ export class Stage {
     return stage;
   }
 
-  /** The output of what runs. */
+  /** The standard output of the running node or cluster. */
   get log(): string {
     return this.#running?.process.stdout ?? "";
   }
@@ -111,7 +111,7 @@ export class Stage {
     return ported.replace(HTTP_PORT, String(this.port + PORTS - 1));
   }
 
-  /** Runs the commands of a block in order; all must end with 0. Those that start a node start it. */
+  /** Runs a block's commands in order. Each must exit with 0, except that a server command is left running. */
   async shell(commands: readonly string[], inCheckout: boolean): Promise<void> {
     for (const command of commands) {
       const start = /^npm start(?: -- (.*))?$/.exec(command);
@@ -127,7 +127,7 @@ export class Stage {
     }
   }
 
-  /** Plays a transcript; gives a sentence for the first step that prints something else. */
+  /** Runs a transcript. Returns a description of the first step with unexpected output, or null. */
   async play(steps: readonly Step[], varies: readonly string[]): Promise<string | null> {
     for (const { prompt, command, expected } of steps) {
       const [, name, value] = /^export (\w+)=(.*)$/.exec(command) ?? [];
@@ -149,8 +149,8 @@ export class Stage {
   }
 
   /**
-   * `npm start` in the checkout, as it stands in package.json. Of `npm ci && npm start` the first
-   * half would take this test's own packages away; `.ci/run` does it in a bare checkout.
+   * Runs `npm start` in the checkout. The preceding `npm ci` is skipped, because it would delete this test's
+   * own packages. `.ci/run` runs it in a clean checkout.
    */
   async startCheckout(): Promise<void> {
     await this.close();
@@ -168,13 +168,13 @@ export class Stage {
     );
   }
 
-  /** Ends what `npm start` has started, without a word to it; its nodes go with it. */
+  /** Kills the process that `npm start` started. Its nodes then exit too. */
   async kill(): Promise<void> {
     if (this.#running === null) throw new Error("nothing runs");
     process.kill(this.#running.pid, "SIGKILL");
     await this.#running.process.waitForExit(COMMAND_LIMIT_MS);
     this.#running = null;
-    // The nodes stop in order when they are alone, and give their ports back one by one.
+    // The orphaned nodes shut down gracefully, and release their ports one by one.
     for (const distance of [0, PEER_DISTANCE]) {
       for (let step = 0; step < PORTS; step += 1) {
         await untilFree(this.port + distance + step, STOP_LIMIT_MS);
@@ -182,7 +182,7 @@ export class Stage {
     }
   }
 
-  /** Stops in order what runs, which must succeed. */
+  /** Stops all processes gracefully, and asserts that they exit cleanly. */
   async close(): Promise<void> {
     for (const node of this.#beside.splice(0)) {
       const { code } = node.exit ?? (await node.end("SIGTERM", STOP_LIMIT_MS));
@@ -192,7 +192,7 @@ export class Stage {
     await this.#stop();
   }
 
-  /** Ends whatever is left, by force. */
+  /** Kills any remaining processes. */
   async destroy(): Promise<void> {
     for (const node of this.#beside) if (node.exit === null) await node.end("SIGKILL");
     const { process: left, pid } = this.#running ?? {};
@@ -220,7 +220,7 @@ export class Stage {
     }
   }
 
-  /** What `npm start -- <args>` starts, in the reader's folder, where relative paths begin. */
+  /** Runs the equivalent of `npm start -- <args>` in the reader's directory, so that relative paths resolve there. */
   async #start(args: readonly string[]): Promise<void> {
     await this.close();
     const port = ["--port", String(this.port)];
@@ -250,7 +250,7 @@ export class Stage {
     this.#running = { process: child, pid };
   }
 
-  /** It must exit with 0, unless the page has itself stopped or killed every node of a trial cluster. */
+  /** The process must exit with 0, unless the page has itself stopped or killed every node of a trial cluster. */
   async #stop(): Promise<void> {
     if (this.#running === null) return;
     const { process: child, pid } = this.#running;
@@ -258,7 +258,7 @@ export class Stage {
       try {
         process.kill(pid, "SIGTERM");
       } catch {
-        // It is about to end by itself.
+        // The process is already exiting.
       }
     }
     const { code } = await child.waitForExit(COMMAND_LIMIT_MS);
@@ -275,7 +275,7 @@ export class Stage {
     return child;
   }
 
-  /** This test's own, less what is meant for this test alone. */
+  /** Returns this process's environment, without the variables that are meant only for the test. */
   #environment(): NodeJS.ProcessEnv {
     const inherited = Object.entries(process.env).filter(([name]) => {
       return !name.startsWith("PAXLOCK_") && name !== "ONLY";

@@ -1,12 +1,12 @@
 /**
- * Transcripts: `$ ` begins a command of the shell, `127.0.0.1:6379> ` one of redis-cli, and what
- * follows up to the next prompt is what it must print.
+ * Parses transcripts. `$ ` starts a shell command, and `127.0.0.1:6379> ` a redis-cli command. The lines up to
+ * the next prompt are the expected output.
  */
 
 export interface Step {
   readonly prompt: "shell" | "redis";
   readonly command: string;
-  /** Lines. */
+  /** The expected output lines. */
   readonly expected: readonly string[];
 }
 
@@ -30,7 +30,7 @@ export function parseTranscript(text: string): Step[] | string {
   if (first !== undefined && opener?.command !== "redis-cli") {
     return "redis-cli is called before its prompt appears";
   }
-  // The call itself prints nothing but the prompt of the next step.
+  // The command that opens redis-cli prints only the next step's prompt.
   return opener === undefined ? steps : steps.filter((step) => step !== opener);
 }
 
