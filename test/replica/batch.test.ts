@@ -1,4 +1,4 @@
-/** Who is answered for a batch, and how often, when it is given up, lost, and proposed again. */
+/** Which senders get a reply, and how often, when a batch is abandoned, lost or proposed again. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply } from "../../src/base/reply.ts";
@@ -10,7 +10,7 @@ import { setNx } from "./world.ts";
 const UNKNOWN = errorReply("UNKNOWN");
 const REFUSED = errorReply("CLUSTERDOWN");
 
-/** What another node is told. */
+/** Records the replies to a forwarding node. */
 class Origin implements OriginSink {
   readonly told: string[] = [];
 
@@ -27,7 +27,7 @@ class Origin implements OriginSink {
   }
 }
 
-/** A batch of a client's operation between two of another node. */
+/** Returns a batch with a local client's operation between two forwarded operations. */
 function mixed(): { batch: Batch; client: Reply[]; origin: Origin } {
   const batch = new Batch(7);
   const client: Reply[] = [];

@@ -46,11 +46,11 @@ import { Answer, echoEngine, ManualClock, ManualScheduler, sessionIds } from "./
 const LINK_MS = 1;
 const DISK_MS = 1;
 
-/** Runs nothing any more once its node is dead, and nothing for now while that is frozen. */
+/** Drops tasks once its node is dead, and delays them while the node is frozen. */
 class NodeScheduler implements Scheduler {
   readonly #scheduler: ManualScheduler;
   alive = true;
-  /** What has come while it is frozen, in order; null while it is not. */
+  /** The tasks queued while the node is frozen, in order. Null if it is not frozen. */
   #held: (() => void)[] | null = null;
 
   constructor(scheduler: ManualScheduler) {
@@ -78,7 +78,7 @@ class NodeScheduler implements Scheduler {
     this.#held ??= [];
   }
 
-  /** One after the other, each with all that it leads to at once: sockets are not read to their end. */
+  /** Runs each queued task together with its follow-up tasks, like a node that does not drain its sockets first. */
   thaw(): void {
     const held = this.#held ?? [];
     this.#held = null;
@@ -92,7 +92,7 @@ class NodeScheduler implements Scheduler {
   }
 }
 
-/** The clock of one node: stands still while its machine is suspended, and counts that as Linux does. */
+/** A node's clock. As on Linux, monotonic time stops during a suspend, and suspended time is counted separately. */
 class TestClock implements Clock {
   readonly #world: ManualClock;
   #hiddenMs = 0;
@@ -144,21 +144,21 @@ export class TestDisk implements Storage {
   readonly logEnd = 0;
   readonly groups: DurableGroup[] = [];
   scheduler: Scheduler | null = null;
-  /** Why every write fails, or null. */
+  /** The error with which every write fails, or null. */
   failing: string | null = null;
-  /** Why every checkpoint fails while the log has room left, or null. */
+  /** The error with which every checkpoint fails while log writes still succeed, or null. */
   full: string | null = null;
   /** The error with which every drop fails, or null. */
   dropFailure: string | null = null;
   /** How long a write takes. */
   ms = DISK_MS;
-  /** Whether writes take for ever. */
+  /** If true, writes hang until {@link release} is called. */
   stuck = false;
   readonly #stuckWrites: (() => void)[] = [];
   openViews = 0;
-  /** Writes it was handed. */
+  /** The number of submitted writes. */
   writes = 0;
-  /** Writes that have failed. */
+  /** The number of failed writes. */
   failures = 0;
 
   constructor(groups: number) {
@@ -245,7 +245,7 @@ export class TestDisk implements Storage {
     this.#later(done, write, this.dropFailure ?? this.full);
   }
 
-  /** Writes go on that were stuck. */
+  /** Resumes the stuck writes. */
   release(): void {
     this.stuck = false;
     for (const write of this.#stuckWrites.splice(0)) write();
@@ -314,9 +314,9 @@ export interface ClusterOptions {
   readonly nodes?: number;
   readonly groups?: number;
   readonly timings?: Partial<Timings>;
-  /** What keys and values may take on each node, by its number. */
+  /** The memory limit for keys and values, by node. */
   readonly stateBytesMax?: Readonly<Record<NodeId, number>>;
-  /** What the nodes know of each other's release. @default all of it */
+  /** The feature level that the nodes report to each other. @default the latest level */
   readonly featureLevel?: number;
   /** The feature levels of single nodes, for a cluster with mixed releases. */
   readonly featureLevels?: Readonly<Record<NodeId, number>>;
@@ -331,9 +331,9 @@ export class TestNode {
   readonly id: NodeId;
   readonly disk: TestDisk;
   readonly events: NodeEvent[] = [];
-  /** What its subscribers would have been told since its last start. */
+  /** The messages published to this node's subscribers since its last start. */
   published: (readonly [channel: string, message: string])[] = [];
-  /** How many subscribers it has, which it answers to every question about them. */
+  /** The subscriber count that this node reports for every query. */
   subscribers = 0;
   /** Bodies that this node has handed to its links, decoded. */
   readonly sent: { readonly to: NodeId; readonly messages: readonly PeerMessage[] }[] = [];
@@ -431,19 +431,19 @@ export class TestNode {
     this.#world.linksOf(this);
   }
 
-  /** The process is gone; what was not on the disk is lost. */
+  /** Kills the process, which loses everything that is not on disk. */
   kill(): void {
     if (this.#scheduler !== null) this.#scheduler.alive = false;
     this.#core = null;
     this.#world.linksOf(this);
   }
 
-  /** SIGSTOP: what is sent to it stays in its sockets. */
+  /** Simulates SIGSTOP. Incoming messages wait in the node's sockets. */
   freeze(): void {
     this.#running.freeze();
   }
 
-  /** As {@link freeze}, with the whole machine: its monotonic clock stands still. */
+  /** Like {@link freeze}, but suspends the whole machine, so its monotonic clock stops too. */
   suspend(): void {
     this.#clock.suspend();
     this.freeze();
@@ -513,11 +513,11 @@ export class ClusterWorld {
   readonly options: ClusterOptions;
   readonly groupCount: number;
   readonly nodes: TestNode[] = [];
-  /** How long a body is on its way. */
+  /** The one-way network delay. */
   linkMs = LINK_MS;
   /** Pairs that cannot talk, as `1-2`. */
   readonly #cut = new Set<string>();
-  /** Pairs with a link, and which link it is. */
+  /** The id of the current link of each connected pair. */
   readonly #links = new Map<string, number>();
   #linkCount = 0;
 
@@ -548,7 +548,7 @@ export class ClusterWorld {
     );
   }
 
-  /** A node with an empty disk that nobody has added yet; `knows` is whom it dials. */
+  /** Starts a node with an empty disk that is not yet a member. */
   join(id: NodeId, cluster = "test"): TestNode {
     const node = new TestNode(this, id, []);
     node.cluster = cluster;
@@ -590,12 +590,12 @@ export class ClusterWorld {
   }
 
   pass(ms: number): void {
-    // What is due now comes first: else it would wait for the first timer.
+    // Run deferred tasks first. Otherwise they would wait for the first timer.
     this.scheduler.settle();
     this.scheduler.pass(ms);
   }
 
-  /** Lets time pass until something is so; fails after `limitMs`. */
+  /** Advances time until the condition is true. Fails after `limitMs`. */
   until(what: string, isSo: () => boolean, limitMs = 20_000): void {
     for (let passed = 0; passed <= limitMs; passed += 1) {
       this.scheduler.settle();
@@ -633,7 +633,7 @@ export class ClusterWorld {
     this.#relink();
   }
 
-  /** The links of a node that came, went, or has other peers. */
+  /** Updates the links after a node has started, stopped or changed its peers. */
   linksOf(_node: TestNode): void {
     this.#relink();
   }
@@ -677,7 +677,7 @@ export class ClusterWorld {
     };
   }
 
-  /** Makes and breaks links so that they are as they should be. */
+  /** Opens and closes links to match the current nodes and partitions. */
   #relink(): void {
     for (const one of this.nodes) {
       for (const other of this.nodes) {
@@ -739,7 +739,7 @@ function present1(reply: Reply | undefined): Reply {
   return reply;
 }
 
-/** The text of an error, or what else it is. */
+/** Returns the text of an error reply, or any other reply as JSON. */
 export function textOf(reply: Reply): string {
   return isError(reply) ? reply.text : JSON.stringify(reply);
 }

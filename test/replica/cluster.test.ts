@@ -1,4 +1,4 @@
-/** Three replicas: who leads, who forwards, what is answered when, and what happens once. */
+/** Three replicas: leader election, forwarding, the timing of replies, and exactly-once execution. */
 import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
@@ -104,7 +104,7 @@ suite("replica/cluster", (test) => {
     const old = world.leader(0);
     world.answered(old.write(0, setNx("a", "before")));
     world.cut(old.id);
-    // It has not noticed: no time passes for it before the read.
+    // The old leader has not noticed the election, because no time passes for it before the read.
     world.until("another leader", () => world.ledByAnother(0, old));
     const set = { ...setNx("a", "after"), when: "always" } as const;
     world.answered(world.leader(0).write(0, set));
@@ -157,7 +157,7 @@ suite("replica/cluster", (test) => {
     const leader = world.leader(0);
     const done = writer.write(0, increment("done"));
     world.pass(2);
-    // The third node has it, and the answer is lost.
+    // The third node receives the entry, and the reply to the writer is lost.
     world.cut(writer.id, leader.id);
     world.until("it is done", () => world.answered(leader.read(0, get("done"))) === "1");
     assert.equal(done.replies, []);
@@ -219,7 +219,7 @@ suite("replica/cluster", (test) => {
     const leader = world.leader(0);
     const writer = world.follower(0);
     const first = writer.write(0, append("k", "a"));
-    // The leader has it, and what it sends to the others is lost with the links.
+    // The leader has proposed the command, but its accepts are lost when the links are cut.
     world.until("it is proposed", () => leader.group(0).paxos.nextIndex > 1);
     world.cut(leader.id);
     world.pass(2);
@@ -295,7 +295,7 @@ suite("replica/cluster", (test) => {
     const leader = world.leader(0);
     const writer = world.follower(0);
     for (const node of world.nodes) if (node !== leader) node.disk.stuck = true;
-    // The first copy is with the leader, which cannot decide it; the link breaks and a second one goes.
+    // The leader has the first copy but cannot commit it. The link breaks, and a second copy is sent.
     const write = writer.write(0, setNx("a", "1"));
     world.pass(2);
     world.cut(leader.id, writer.id);
@@ -410,7 +410,7 @@ suite("replica/leadership", (test) => {
     assert.is(world.leader(0), next);
   });
 
-  /** For how long nobody led group 0 at most while `passes` went by, in ms. */
+  /** Runs until `passes` returns true. Returns the longest time, in ms, for which group 0 had no leader. */
   function longestWithoutLeader(world: ClusterWorld, passes: () => boolean): number {
     let longestMs = 0;
     let ledMs = world.clock.monotonic;

@@ -1,6 +1,6 @@
 /**
- * Clients of all nodes while nodes die, come back, are cut off and change roles: every operation that
- * was answered happened once, none that was refused did, and pipelines keep their order.
+ * Clients use all nodes during crashes, restarts, partitions and leader changes. Acknowledged operations must
+ * take effect exactly once, rejected ones must have no effect, and pipelines must keep their order.
  */
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
@@ -11,7 +11,7 @@ import { ClusterWorld, textOf } from "./cluster-world.ts";
 import type { Answer } from "./world.ts";
 import { get } from "./world.ts";
 
-/** One client: it appends its numbered marks to a key of its own, several on their way at a time. */
+/** A client that appends numbered marks to its own key, with several requests in flight. */
 interface Client {
   readonly key: string;
   readonly group: number;
@@ -52,7 +52,7 @@ function run(seed: number): void {
 
 function step(client: Client, random: Prng): void {
   if (!client.node.isUp || !random.chance(1, 3)) return;
-  // A client of a process that died has lost its connection and what it waited for.
+  // A client whose node has died loses its connection and its pending requests.
   client.boot = client.node.boot;
   for (let count = random.between(1, 3); count > 0; count -= 1) {
     const mark = `[${client.next}]`;
@@ -107,7 +107,7 @@ function check(world: ClusterWorld, { key, group, sent }: Client): void {
       assert.not.ok(happened.has(mark), `${key} ${mark}: ${reply.text}, and yet it happened`);
     }
   }
-  // What was unknown may take effect late; everything else is in the order in which it was sent.
+  // An operation with an unknown outcome may take effect late. All others must be in the order sent.
   const inOrder = marks.filter((mark) => acknowledged.has(mark));
   const numbers = inOrder.map((mark) => Number(mark.slice(1, -1)));
   assert.equal(
@@ -117,7 +117,7 @@ function check(world: ClusterWorld, { key, group, sent }: Client): void {
   );
 }
 
-/** Things must have gone wrong, and most operations right. */
+/** Asserts that faults occurred, and that most operations still succeeded. */
 function assertNotVacuous(world: ClusterWorld, clients: readonly Client[]): void {
   const sent = clients.flatMap((client) => client.sent);
   const good = sent.filter(({ answer }) => typeof answer.replies[0] === "number").length;
@@ -159,7 +159,7 @@ suite(
   { timeoutMs: 60_000 },
 );
 
-/** `5-9` as its numbers. */
+/** Expands a range such as `5-9`. */
 function range(text: string): readonly number[] {
   const [first = 1, last = first] = text.split("-").map(Number);
   return Array.from({ length: last - first + 1 }, (_, index) => first + index);

@@ -1,4 +1,4 @@
-/** Disks that take no writes: while a majority of them fails, writes are refused with the reason and reads go on. */
+/** While a majority of the disks cannot be written, writes fail with the disk's error and reads continue. */
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { suite } from "../support/suite.ts";
@@ -8,7 +8,7 @@ import { get, setNx } from "./world.ts";
 
 const REASON = "no space left on device";
 
-/** A read-only script that no group has. */
+/** A read-only script that no group has cached. */
 const SCRIPT = {
   kind: "eval",
   db: 0,
@@ -27,7 +27,7 @@ function worldWithLock(): ClusterWorld {
   return world;
 }
 
-/** No room for checkpoints; the log has some that was made before. */
+/** Makes checkpoints fail, while the log still has preallocated space. */
 function fillButForLogs(nodes: readonly TestNode[]): void {
   for (const { disk } of nodes) disk.full = REASON;
 }
@@ -36,7 +36,7 @@ function fill(nodes: readonly TestNode[]): void {
   for (const { disk } of nodes) disk.failing = REASON;
 }
 
-/** For ten seconds every node answers reads, refuses writes with the reason of the disk, and says so. */
+/** Checks for ten seconds that every node serves reads, rejects writes with the disk's error, and reports the failure. */
 function readsOnly(world: ClusterWorld, unaware: readonly TestNode[] = []): void {
   for (let second = 0; second < 10; second += 1) {
     for (const node of world.up) {

@@ -1,4 +1,4 @@
-/** A node that hears no leader says so, within a few seconds and not before a failover could be over. */
+/** A node that cannot reach a leader reports this within a few seconds, but not before a failover could have finished. */
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import { suite } from "../support/suite.ts";
@@ -7,7 +7,7 @@ import { ClusterWorld } from "./cluster-world.ts";
 
 const SAID_WITHIN_MS = 3_000;
 
-/** Who leads group 0, by what the node tells clients and probes. */
+/** Returns the leader of group 0 that the node reports to clients and probes. */
 function leaderSaid(node: TestNode): NodeId | undefined {
   return node.core.status().groups[0]?.leader;
 }

@@ -1,4 +1,4 @@
-/** Clients of several replicas that ask for locks, as the server does for its connections. */
+/** Lock clients for an in-process cluster. They issue requests as the server does for its connections. */
 import type { GroupId } from "../../src/base/ids.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
@@ -15,7 +15,7 @@ import { Answer } from "./world.ts";
 
 const NOBODY = { session: "", node: 0, boot: 0, request: 0, address: "" } as const;
 
-/** LOCK.ACQUIRE with a lease of a minute that waits for a minute, unless something else is said. */
+/** Builds a LOCK.ACQUIRE. The lease and the wait both default to one minute. */
 export function acquire(
   key: string,
   owner: string,
@@ -33,7 +33,7 @@ export function acquire(
   };
 }
 
-/** LOCK.ACQUIREALL, likewise. */
+/** Builds a LOCK.ACQUIREALL with the same defaults as {@link acquire}. */
 export function acquireAll(
   keys: readonly string[],
   owner: string,
@@ -87,7 +87,7 @@ export class LockClient {
     return this.#session;
   }
 
-  /** LOCK.SESSION: the id with which another connection can go on. */
+  /** Runs LOCK.SESSION, and returns the id with which another connection can resume the session. */
   id(): string {
     this.session.keep();
     return this.session.id;
@@ -107,7 +107,7 @@ export class LockClient {
     return answer;
   }
 
-  /** All keys are of one group. */
+  /** All keys must be in one group. */
   askAll(operation: LockAcquireAllOperation): LockAnswer {
     const answer = new LockAnswer();
     const what = { group: groupOf(operation.keys[0] ?? ""), operation };
@@ -127,7 +127,7 @@ export class LockClient {
 export class LockAnswer extends Answer {
   request: LockRequest | null = null;
 
-  /** What it was told: the token, `nil`, or the code of an error; `-` before that. */
+  /** The reply as text: the token, `nil` or an error code, or `-` if there is no reply yet. */
   get told(): string {
     const [reply] = this.replies;
     return reply === undefined ? "-" : told(reply);
@@ -144,13 +144,13 @@ function told(reply: Reply): string {
   return JSON.stringify(reply);
 }
 
-/** Who holds a key, as the leader of its group sees it; an empty string for nobody. */
+/** Returns the key's holder according to its group's leader, or an empty string if the key is free. */
 export function holderOf(world: ClusterWorld, key: string): string {
   const reply = world.answered(world.leader(groupOf(key)).read(groupOf(key), get(key)));
   return typeof reply === "string" ? reply : "";
 }
 
-/** How many wait in a group, as its leader sees it. */
+/** Returns the number of waiters in a group according to its leader. */
 export function waitersOf(world: ClusterWorld, group: GroupId): number {
   return world.leader(group).group(group).machine.inspect.waiterCount;
 }

@@ -1,4 +1,4 @@
-/** Several open entries of one group: how many, and what becomes of those whose predecessor was lost. */
+/** Pipelined log entries: how many may be in flight, and what happens to those whose predecessor was lost. */
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import {
@@ -21,7 +21,7 @@ function append(value: string): Operation {
   return { kind: "append", db: 0, key: "k", value };
 }
 
-/** The leader of group 0 has proposed `first`, which reached nobody, and `second`, which did. */
+/** Makes the leader of group 0 propose `first`, which is lost, and `second`, which is delivered. */
 function tornPipeline(
   world: ClusterWorld,
   write: (leader: TestNode, operation: Operation) => Answer = (leader, operation) =>
@@ -46,7 +46,7 @@ function tornPipeline(
   return { leader, first, second };
 }
 
-/** What a leader has proposed, each once. */
+/** Returns a leader's proposals, without duplicates. */
 function proposalsOf({ sent }: TestNode): Proposal[] {
   const proposals = new Map<number, Proposal>();
   for (const { messages } of sent) {
@@ -138,7 +138,7 @@ suite("replica/pipelining", (test) => {
         };
         const usualMs = timed();
         world.pass(100);
-        // Enough to end a race.
+        // Enough writes for the leader to pick its fastest follower.
         for (let count = 0; count < 3; count += 1) timed();
         const node = present(world.nodes.filter((one) => one !== leader)[which], "there are two");
         if (fault === "dies") node.kill();
@@ -247,7 +247,7 @@ suite("replica/pipelining", (test) => {
       answers.map(({ replies }) => replies[0]),
       [2, 3, 4],
     );
-    // The entries of the second and third need not be decided: nobody asked for that.
+    // The second and third commands are resent without waiting for their old entries to be decided.
     const kinds = forwardedBy(leader);
     assert.equal(
       kinds.filter((kind) => kind === "append"),
@@ -298,7 +298,7 @@ suite("replica/pipelining", (test) => {
     const leader = world.leader(0);
     const origin = world.follower(0);
     const first = origin.write(0, append("1"));
-    // It has arrived and is proposed; what the leader says about it is lost.
+    // The leader has received and proposed the command, but its messages about it are lost.
     world.until(
       "it is proposed",
       () => leader.group(0).paxos.nextIndex > 1 && !leader.group(0).idle,

@@ -1,4 +1,4 @@
-/** What scripts publish, over several nodes: each tells its own subscribers, everything, once. */
+/** Each node delivers every message that a script publishes to its own subscribers, exactly once. */
 import * as assert from "uvu/assert";
 import type { EvalOperation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";

@@ -1,4 +1,4 @@
-/** A read keeps its place before later writes of its connection, or fails: it never shows what they did. */
+/** A read never observes later writes of its own connection. It either keeps its position or fails. */
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import { OK } from "../../src/base/reply.ts";
@@ -37,14 +37,14 @@ function begin(): { world: ClusterWorld; leader: TestNode; follower: TestNode } 
   return { world, leader, follower: world.follower(0) };
 }
 
-/** The leader carries out what the follower has just been asked, and no answer arrives. */
+/** Lets the leader execute the follower's latest requests, and drops the replies. */
 function loseAnswers(world: ClusterWorld, follower: TestNode): void {
   world.pass(1);
   world.cut(follower.id, world.leader(0).id);
   world.pass(50);
 }
 
-/** The leader's next round of heartbeats is confirmed only when the result is called. */
+/** Delays confirmation of the leader's next heartbeat round until the returned function is called. */
 function delayRound(leader: TestNode): () => void {
   const { paxos } = leader.group(0);
   Object.defineProperty(paxos, "confirmedRound", { value: 0, configurable: true });
@@ -232,7 +232,7 @@ suite("replica/read-order", (test) => {
     const { world, leader, follower } = begin();
     const confirm = delayRound(follower);
     const group = follower.group(0);
-    // It finds an entry that it has to propose again.
+    // The new leader will find an entry that it has to propose again.
     leader.write(0, set("other", "1"));
     leader.admin("PAXOS.HANDOVER", "0", String(follower.id));
     group.pauseApplying();

@@ -419,7 +419,7 @@ suite("replica/checkpoints", (test) => {
     world.scheduler.pass(1_000);
     assert.is.not(world.storage.checkpointInFlight, null, "it is quiet");
 
-    // Each is applied while a checkpoint is in flight, if there is one: something is always new.
+    // Each write is applied during any checkpoint in flight, so there are always new changes.
     for (let round = 0; round < 5; round += 1) {
       world.write(0, setNx(`k${round}`, "v"));
       world.scheduler.settle();
@@ -434,7 +434,7 @@ suite("replica/checkpoints", (test) => {
 
   test("a stop does not wait for the rows of a flush to be removed", () => {
     const world = World.ready();
-    // Removed rows count a quarter towards a checkpoint that is due: enough for several of them.
+    // A removed row counts as a quarter of a row towards the next checkpoint. These keys are enough for several.
     for (let key = 0; key < 12 * CHECKPOINT_ROWS; key += 1) world.write(0, setNx(`k${key}`, "v"));
     world.finishDisk();
     world.scheduler.pass(10_000);
@@ -494,7 +494,7 @@ suite("replica/checkpoints", (test) => {
     for (let round = 0; round < 5; round += 1) {
       world.write(0, setNx(`k${round}`, "v"));
       world.finishDisk();
-      // In a second in which only time is stamped, the checkpoint follows a second later.
+      // If the only entry in a second is a timestamp, the checkpoint follows one second later.
       for (const ms of [1_000, 1_000]) {
         world.scheduler.pass(ms);
         world.finishDisk();

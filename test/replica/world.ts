@@ -1,6 +1,6 @@
 /**
- * A replica in a world that the test turns by hand: a clock that stands still, deferred tasks that
- * run when told, and a disk that keeps each commit until the test lets it succeed or fail.
+ * A replica in a manually driven environment. The test advances the clock, runs deferred tasks, and decides
+ * when each disk commit succeeds or fails.
  */
 import { present } from "../../src/base/assert.ts";
 import type { GroupId } from "../../src/base/ids.ts";
@@ -43,7 +43,7 @@ export class ManualClock implements Clock {
     return this.awakeSince;
   }
 
-  /** The machine is suspended for so long: true time goes on, and the monotonic clock does not. */
+  /** Simulates a machine suspend: wall time advances, but the monotonic clock does not. */
   suspend(ms: number): void {
     this.wall += ms;
     this.suspended += ms;
@@ -104,13 +104,13 @@ export class ManualScheduler implements Scheduler {
   }
 }
 
-/** A write that waits for the test's word. */
+/** A write that is pending until the test completes it. */
 interface Held<Write> {
   readonly write: Write;
   readonly done: Stored;
 }
 
-/** A disk that holds each write back. What succeeded is kept in `stored` and `checkpoints`. */
+/** A disk whose writes stay pending until the test completes them. Successful writes go to `stored` and `checkpoints`. */
 export class ManualStorage implements Storage {
   readonly logEnd = 0;
   readonly stored: Commit[] = [];
@@ -129,7 +129,7 @@ export class ManualStorage implements Storage {
 
   commit(commit: Commit, done: Stored): void {
     if (this.#commit !== null) throw new Error("two commits in flight");
-    // The replica may go on to use its arrays; what was handed over is what counts.
+    // Copy the arrays, because the replica may reuse them.
     this.#commit = { write: { log: [...commit.log], promises: [...commit.promises] }, done };
   }
 
@@ -195,7 +195,7 @@ export class Answer implements ReplySink {
   }
 }
 
-/** A script engine for scripts that run the command that is their arguments, or return their own body. */
+/** A fake script engine. A script runs its arguments as a command, or otherwise returns its own body. */
 export const echoEngine: ScriptEngine = {
   compile: () => null,
   run: ({ body, args }, host) => ({
@@ -287,7 +287,7 @@ export class World {
   }
 }
 
-/** Ids of sessions, as regular as can be. */
+/** Returns a generator of sequential session ids. */
 export function sessionIds(first = 1): () => string {
   let next = first;
   return () => {
@@ -296,7 +296,7 @@ export function sessionIds(first = 1): () => string {
   };
 }
 
-/** A state without a key, whose scripts are those of {@link echoEngine}. */
+/** Returns an empty state machine that runs scripts with {@link echoEngine}. */
 export function newMachine(group = 0, groups = 1): Machine {
   return new Machine({ group, groups, scripts: echoEngine, commands: machineCommands });
 }
