@@ -1,6 +1,6 @@
 /**
- * The decoder against a table of requests, each in one piece, byte by byte and cut at random; and
- * its rules about limits that change, back-pressure, chunks and memory.
+ * Decodes a table of requests, each whole, byte by byte and split at random. Also tests changing limits,
+ * back-pressure, chunk handling and memory use.
  */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";

@@ -15,8 +15,8 @@ export function decoder(
 }
 
 /**
- * Feeds `bytes` cut at `cuts` and gives all commands. Each chunk is a copy that is overwritten once
- * the decoder has asked for more, so that a decoder that still reads from it is found out.
+ * Feeds `bytes`, split at `cuts`, and returns all commands. Each chunk is overwritten once the decoder asks for
+ * more, to detect a decoder that still reads from it.
  */
 export function decode(
   subject: RequestDecoder,

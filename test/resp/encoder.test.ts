@@ -18,7 +18,7 @@ interface ReplyVector {
   readonly title: string;
   readonly reply: Reply;
   readonly resp2: string;
-  /** Where it differs. */
+  /** The RESP3 encoding, if it differs from RESP2. */
   readonly resp3?: string;
 }
 
@@ -312,7 +312,7 @@ suite("resp/encoder fuzz", (test) => {
   });
 });
 
-/** RESP2 by `redis-parser`, integers as strings so that none is rounded, errors as their line. */
+/** Parses RESP2 with `redis-parser`. Integers are returned as strings to avoid rounding. */
 function parsed(bytes: Buffer): unknown[] {
   const replies: unknown[] = [];
   const parser = new RedisParser({
@@ -384,8 +384,8 @@ function asResp3(reply: Reply): RespValue {
 }
 
 /**
- * Without what the readers cannot tell or count twice: the reader's collections drop equal members,
- * and it rounds `:` integers; kinds stay visible.
+ * Normalises a value for comparison, keeping its type. The reader drops duplicate members of collections and
+ * rounds `:` integers, so those differences are removed.
  */
 function comparable(value: RespValue): unknown {
   if (typeof value === "bigint") return `integer ${Number(value)}`;

@@ -1,6 +1,6 @@
 /**
- * The decoder beside a real Redis on raw sockets: the vectors, generated inline lines, and streams
- * that are wrong in generated ways. What Redis answers tells what it read.
+ * Compares the decoder with a real Redis over raw sockets, using the test vectors, generated inline commands
+ * and generated malformed streams. Redis's replies reveal how it parsed the input.
  */
 import { connect } from "node:net";
 import fc from "fast-check";
@@ -12,12 +12,12 @@ import { decode, decoder } from "./decoding.ts";
 import type { Decoded } from "./decoding.ts";
 import { requestVectors } from "./request-vectors.ts";
 
-/** Sends bytes, closes the sending side, and gives all that came back until the end. */
+/** Sends the bytes, half-closes the socket, and returns everything received until the server closes. */
 async function exchange(port: number, bytes: string): Promise<string> {
   const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: true });
   const chunks: Buffer[] = [];
   socket.on("data", (chunk) => chunks.push(chunk));
-  // Redis closes with input unread after an error: a reset, once the reply has been read.
+  // After an error Redis closes with unread input, so a connection reset follows the reply.
   socket.on("error", () => undefined);
   socket.end(Buffer.from(bytes, "latin1"));
   await new Promise<void>((resolve) => {
@@ -32,7 +32,7 @@ async function exchange(port: number, bytes: string): Promise<string> {
   return Buffer.concat(chunks).toString("latin1");
 }
 
-/** What a Redis that knows none of the commands answers to what was decoded. */
+/** Returns the replies that Redis would send for the decoded input if all its commands were unknown. */
 function refusals({ commands, error }: Decoded): string {
   const lines = commands.map(([name = "", ...args]) => {
     let shown = "";
@@ -52,7 +52,7 @@ function printed(text: string): string {
   return text.split("\0", 1)[0] ?? "";
 }
 
-/** Renames what a vector calls so that Redis knows none of it. */
+/** Replaces a vector's command names with names that Redis does not know. */
 function unknownTo(bytes: string): string {
   return bytes.replace(/PING|QUIT|SET|gEt/g, (name) => "zzzz".slice(0, name.length));
 }

@@ -1,4 +1,4 @@
-/** The size of a reply before it is made: enough to refuse one that is too long. */
+/** Estimating the size of a reply before encoding it, so that an oversized reply can be rejected. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, NIL_ARRAY, OK } from "../../src/base/reply.ts";

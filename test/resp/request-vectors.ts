@@ -1,8 +1,8 @@
 /**
- * Requests as bytes and what they are, for the decoder alone and for a real Redis beside it.
+ * Raw requests and their expected decoding, for the decoder's unit tests and the comparison with a real Redis.
  *
- * Bytes are latin-1. A vector with an `error` ends the stream with that protocol error after its
- * `commands`; one with neither leaves an incomplete or empty request behind.
+ * Bytes are Latin-1. A vector with an `error` ends the stream with that protocol error after its `commands`. A
+ * vector with neither is an incomplete or empty request.
  */
 
 export interface RequestVector {
@@ -11,9 +11,9 @@ export interface RequestVector {
   readonly commands: readonly (readonly string[])[];
   /** The text after `ERR Protocol error: `. */
   readonly error?: string;
-  /** Before authentication. */
+  /** True if the client has not authenticated. */
   readonly stranger?: boolean;
-  /** Where Redis 7.0 does something else on purpose: the reason. */
+  /** The reason for an intended difference from Redis 7.0. */
   readonly unlikeRedis?: string;
 }
 
