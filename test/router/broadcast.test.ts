@@ -1,4 +1,4 @@
-/** What clients publish, on its way to other nodes: with links and a clock of ticks that the test holds. */
+/** Broadcasting published messages to other nodes, with links and ticks controlled by the test. */
 import * as assert from "uvu/assert";
 import { PUBLISHED_BYTES_PER_TICK_MAX, VALUE_BYTES_MAX } from "../../src/base/limits.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
@@ -22,7 +22,7 @@ function stage(): Stage {
   const sent: (readonly [number, PeerMessage])[] = [];
   const heard: (readonly [string, string])[] = [];
   const levels = new Map<number, number>();
-  // No transport has a link to its own node; none may be asked for one either.
+  // A real transport has no link to its own node. This fake has one, to detect any attempt to use it.
   const linked = new Set([1, 2, 3]);
   const context = {
     self: 2,

@@ -1,4 +1,4 @@
-/** Sessions: what ends with a connection, a node or its start, and what stays for who comes back. */
+/** Sessions: which state ends on a disconnect, node failure or restart, and which remains for a client that resumes. */
 import * as assert from "uvu/assert";
 import { LOST_SESSION_KEPT_MS } from "../../src/base/limits.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
@@ -204,12 +204,12 @@ suite("router/connection-sessions", (test) => {
     const late = new LockClient(world.follower(0));
 
     assert.is(world.answered(late.resume(id)), null);
-    // The session is there again, for what comes.
+    // The session exists again, and can take new locks.
     world.answered(late.ask(acquire("0k", "bound", BOUND)));
     assert.is(holderOf(world, "0k"), "bound");
   });
 
-  // A client that gives up on a paused node comes back at another, and the paused one takes it up much later.
+  // A client times out on a paused node and resumes on another. The paused node processes its RESUME much later.
   test("a node that takes a session up late, and ends it, takes nothing from the others", () => {
     const world = ClusterWorld.ready();
     const [one, two, three] = world.nodes;
@@ -315,7 +315,7 @@ suite("router/connection-sessions", (test) => {
     isFreed(world, "0k", 3_000);
   });
 
-  // Its client was told that nobody knows, asked for the id, and came back elsewhere.
+  // The client received UNKNOWN, asked for the session id, and resumed on another node.
   test("a request that was on its way as its client got the session's id leaves no connection behind", () => {
     const world = ClusterWorld.ready();
     const [one, two] = world.nodes;
@@ -377,7 +377,7 @@ suite("router/connection-sessions", (test) => {
   test("a leader that has just taken over gives every node the whole time first", () => {
     // With one group, followers have heard nothing of one another.
     const world = ClusterWorld.ready({ groups: 1, nodes: 5 });
-    // By then the group is led by the node that is to lead it.
+    // Wait until the preferred node leads the group.
     world.pass(12_000);
     const leader = world.leader(0);
     const node = world.follower(0);

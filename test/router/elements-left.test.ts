@@ -1,4 +1,4 @@
-/** Clients that go away while an element is on its way to them: it goes back to its list. */
+/** If a client disconnects before a popped element reaches it, the element is returned to its list. */
 import * as assert from "uvu/assert";
 import { errorReply } from "../../src/base/reply.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
@@ -29,7 +29,7 @@ function command(...args: readonly string[]): Operation {
   return { kind: "command", db: 0, args, keys: [KEY], write };
 }
 
-/** A cluster whose entries may have such commands. */
+/** Returns a cluster whose feature level supports blocking pops. */
 function ready(): ClusterWorld {
   const world = ClusterWorld.ready({ featureLevel: FEATURE_LEVEL });
   world.answered(world.leader(0).write(0, command("del", KEY)));
@@ -41,7 +41,7 @@ function list(world: ClusterWorld): string {
   return JSON.stringify(world.answered(answer));
 }
 
-/** Asks at `node`, and goes `afterMs` later; whether the client had its element by then. */
+/** Sends a pop to `node` and disconnects `afterMs` later. Returns whether the client had received its element. */
 function askAndGo(world: ClusterWorld, node: TestNode, afterMs: number): boolean {
   const client = new LockClient(node);
   const answer = new Answer();
@@ -172,7 +172,7 @@ suite("router/elements-left", (test) => {
         { group: 0, operation: pop },
         answer,
       );
-      // Without the answer to its command, its client is told in its time that nobody knows.
+      // If the node is cut off before the leader replies, the client eventually receives UNKNOWN.
       world.pass(end === "unknown" ? 3 : 200);
       world.cut(node.id);
       world.pass(100);

@@ -1,4 +1,4 @@
-/** What LOCK.WATCH goes by: which locks a machine has changed lately, and who is told of it. */
+/** The change tracking behind LOCK.WATCH: which locks changed recently, and which watchers are notified. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { LOCK_CHANGES_KEPT_MAX } from "../../src/base/limits.ts";
@@ -9,7 +9,7 @@ import { suite } from "../support/suite.ts";
 import { Disk, get, localEntry, lock, many, mset, Rig, set } from "../machine/machine-fixture.ts";
 import { Subscriptions } from "../../src/group/subscriptions.ts";
 
-/** A group's machine with what is known of its changes. */
+/** A group's state machine and its change tracker. */
 class Stage {
   readonly rig: Rig;
   readonly table = new Subscriptions();
@@ -110,7 +110,7 @@ suite("router/lock-changes", (test) => {
     const stopSelf = stage.changes.watch({ db: 0, key: "a" }, () => {
       stage.called.push("self");
       stopSelf();
-      // Begun in the call: it waits for the next entry.
+      // A watch that starts inside the callback waits for the next entry.
       stage.watch("a");
     });
     stage.watch("a");
@@ -213,7 +213,7 @@ suite("router/lock-changes", (test) => {
     assert.ok(stage.changes.mayHaveChanged(0, "never", begun), "it may be one that was forgotten");
     assert.not(stage.changes.mayHaveChanged(0, "never", first), "all since then are known");
     assert.ok(stage.changes.mayHaveChanged(0, "k0", first));
-    // Changed again, it is among the most recent.
+    // Changing the key again makes it one of the most recent.
     stage.apply(set("k0", "2"));
     stage.apply(set("more", "1"));
     const second = indexes[0] ?? 0;
@@ -268,7 +268,7 @@ suite("router/lock-changes", (test) => {
           const key = keys[index] ?? "";
           if (kind === "write") apply(set(key, String(at)), [key]);
           else if (kind === "flush") {
-            // Of nothing it is no change.
+            // Flushing an empty database is not a change.
             apply({ kind: "flush", db: 0 }, machine.inspect.counts(0).keys > 0 ? keys : []);
           } else if (kind === "watch") {
             stops.push(stage.changes.watch({ db: 0, key }, () => undefined));
@@ -279,7 +279,7 @@ suite("router/lock-changes", (test) => {
             tick += 100;
             stage.changes.tick(tick, 10);
           } else {
-            // What the others have decided meanwhile.
+            // An entry that the other nodes have committed in the meantime.
             apply(set(key, "meanwhile"), []);
             changedAt.set(key, machine.appliedIndex);
             disk.write(machine);

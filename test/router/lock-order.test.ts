@@ -1,6 +1,6 @@
 /**
- * What a client undoes does not overtake what it has done: requests, resumptions and ends of sessions
- * that are lost on their way to a leader and sent again, while later ones get through.
+ * A client's later operation must not overtake the earlier one that it undoes. Requests, session resumptions
+ * and session ends are lost on the way to the leader and resent, while later ones get through.
  */
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
@@ -13,7 +13,7 @@ import { acquire, holderOf, LockClient, waitersOf } from "../replica/lock-world.
 
 const BOUND = { bind: true, ttlMs: 0 } as const;
 
-/** `leader` does not get the next forwarded operation of this kind; what comes later it gets. */
+/** Drops the next operation of this kind that is forwarded to `leader`. Later ones are delivered. */
 function lose(leader: TestNode, kind: Operation["kind"]): { readonly lost: () => number } {
   const { core } = leader;
   const received = core.received.bind(core);
@@ -30,7 +30,7 @@ function lose(leader: TestNode, kind: Operation["kind"]): { readonly lost: () =>
   return { lost: () => lost };
 }
 
-/** Nothing is held, waits, or is owed to a group any more. */
+/** Asserts that no holder, waiter or unsent operation remains. */
 function isOver(world: ClusterWorld, node: TestNode, key: string): void {
   world.pass(10_000);
   assert.is(holderOf(world, key), "", "nobody holds it");
@@ -86,7 +86,7 @@ suite("router/lock-order", (test) => {
 
     back.close();
     world.pass(5_000);
-    // Its first connection was half open.
+    // The client's first connection was half-open.
     client.close();
 
     isOver(world, two, "0k");
@@ -123,7 +123,7 @@ suite("router/lock-order", (test) => {
     client.ask(acquire("0q", "o", BOUND));
     world.pass(5);
 
-    // Each of them while the end before is held back.
+    // Each resumption happens while the previous session end is still delayed.
     client.close();
     for (let times = 0; times < 3; times += 1) {
       const back = new LockClient(node);

@@ -1,4 +1,4 @@
-/** Clients that wait for locks at three nodes: who is told what, when nodes, links and clients go. */
+/** Lock waits on three nodes: the replies that clients get when nodes, links or other clients fail. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
@@ -17,10 +17,10 @@ import {
 } from "../replica/lock-world.ts";
 import { Answer, setNx } from "../replica/world.ts";
 
-/** What stops a node: SIGSTOP, or its machine is suspended, whose monotonic clock then stands still. */
+/** The ways to pause a node: SIGSTOP, or a machine suspend, which also stops the monotonic clock. */
 const STOPS = ["freeze", "suspend"] as const;
 
-/** The nodes as one group sees them: its leader, then the others. */
+/** Returns the group's leader, followed by its followers. */
 function byRole(world: ClusterWorld, group: number): [TestNode, TestNode, TestNode] {
   const leader = world.leader(group);
   const [one, two] = world.nodes.filter((node) => node !== leader);
@@ -40,12 +40,12 @@ function holder(world: ClusterWorld, node: TestNode, key: string): LockClient {
   return client;
 }
 
-/** Waits until so many requests wait in the group of `key`. */
+/** Waits until the group of `key` has `count` waiters. */
 function queued(world: ClusterWorld, key: string, count: number): void {
   world.until(`${count} wait for ${key}`, () => waitersOf(world, groupOf(key)) === count);
 }
 
-/** Nothing waits, and nothing is owed, on any node. */
+/** Waits until no node has waiters or unsent operations. */
 function atRest(world: ClusterWorld): void {
   world.until("all is over", () =>
     world.up.every(({ core }) => {
@@ -62,7 +62,7 @@ function claim(client: LockClient, ticket: number): Answer {
   return answer;
 }
 
-/** What the map of a ticket says of its grant. */
+/** Extracts the grant's state from a LOCK.TICKET reply. */
 function ticketOf(reply: Reply): { readonly state: Reply; readonly isHeld: boolean } {
   if (typeof reply !== "object" || reply === null || !("kind" in reply) || reply.kind !== "map") {
     throw new Error("the ticket is known");
@@ -71,7 +71,7 @@ function ticketOf(reply: Reply): { readonly state: Reply; readonly isHeld: boole
   return { state: fields.get("state") ?? null, isHeld: Number(fields.get("remaining-ms")) > 0 };
 }
 
-/** The cluster while a ticket is claimed at a node that is cut off before it hears the answer. */
+/** Returns a cluster in which a node has forwarded a ticket claim, and was cut off before the reply arrived. */
 function claiming(): Claiming {
   const world = ClusterWorld.ready();
   const node = world.follower(0);
@@ -80,7 +80,7 @@ function claiming(): Claiming {
   const ticket = Number(world.answered(asked));
   world.pass(100);
   const answered = claim(client, ticket);
-  // Its leader has it after a millisecond, and the answer is on its way no sooner than the disk's.
+  // The claim reaches the leader after 1 ms, and the reply cannot leave before the disk write completes.
   world.pass(2);
   world.cut(node.id);
   return { world, node, client, ticket, answered };
@@ -94,7 +94,7 @@ interface Claiming {
   readonly answered: Answer;
 }
 
-/** Likewise, when the client was just told that nobody knows, and the node is with the others again. */
+/** Like {@link claiming}, but the client has just received UNKNOWN and the node has reconnected. */
 function claimUnknown(): Claiming {
   const made = claiming();
   const { world, answered } = made;
@@ -113,14 +113,14 @@ suite("router/lock-waits", (test) => {
     queued(world, "0k", 1);
     world.pass(500);
 
-    // At every point between two heartbeats.
+    // The rounds cover different offsets between two heartbeats.
     for (let round = 0; round < 20; round += 1) {
       assert.is(waiter.told, "-");
       world.pass(7);
     }
     first.release("0k", "holder");
 
-    // To the leader, its disk and one other's, and to the waiter's node.
+    // Just enough time to reach the leader, two disks and the waiter's node.
     assert.match(told(world, waiter, 8), /^\d+$/);
     assert.is(holderOf(world, "0k"), "waiter");
     assert.ok(leader.isUp);
@@ -262,7 +262,7 @@ suite("router/lock-waits", (test) => {
 
       const [reply] = answer.replies;
       if (expected === "TRYAGAIN") assert.is(answer.told, expected);
-      // Group time is that of the last entry, which may be as old as the time between two stamps.
+      // Group time is the last entry's timestamp, so it may lag by up to one timestamp interval.
       else assert.ok(Number((reply as readonly unknown[])[1]) <= 40_000 + 5_000, String(reply));
     }
   });
@@ -272,7 +272,7 @@ suite("router/lock-waits", (test) => {
       [2_000, "TRYAGAIN"],
       [60_000, "granted"],
     ] as const) {
-      // What has come to the node and what is due there go on in the order of their times.
+      // When the node resumes, buffered messages and due timers run in time order.
       for (const [afterMs, stop] of [0, 20, 40, 60, 80].flatMap((ms) =>
         STOPS.map((how) => [ms, how] as const),
       )) {
@@ -446,7 +446,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("nor does it then believe an answer of the leader that comes before its log", () => {
-    // Both come after the node has been away for two seconds, in an order that a heartbeat decides.
+    // The reply and the log both arrive after a two-second pause. Their order depends on the heartbeat timing.
     for (let ms = 2_060; ms < 2_100; ms += 1) {
       const featureLevel = FEATURES.leaderAnswers - 1;
       const world = ClusterWorld.ready({ featureLevel, groups: 1 });
@@ -467,7 +467,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  /** What a client is told of a grant that came while its node was frozen, and then cut off. */
+  /** Returns the client's reply for a grant that arrived while its node was frozen and then cut off. */
   function toldLate(
     terms: Parameters<typeof acquire>[2],
     stop: (typeof STOPS)[number] = "freeze",
@@ -525,7 +525,7 @@ suite("router/lock-waits", (test) => {
     world.cut(away.id);
     first.release("0k", "holder");
     new LockClient(leader).ask(acquire("0k", "next"));
-    // The group is checkpointed in a quiet moment, and once the lease is over the log goes on from there.
+    // The idle group takes a checkpoint. The lease then expires in a later log entry.
     world.pass(2_500);
     for (const { paxos } of leader.core.replica.groups) paxos.compact(paxos.appliedIndex);
     world.pass(1_000);
@@ -551,7 +551,7 @@ suite("router/lock-waits", (test) => {
         world.cut(leader.id);
         world.until("another leads", () => world.ledByAnother(0, leader));
         const next = world.leader(0);
-        // Whatever nobody else has heard of is not there.
+        // Skip the cases in which the request never reached another node.
         if (next.group(0).machine.inspect.waiterCount === 0) continue;
         if (outcome === "granted") first.release("0k", "holder");
         for (let at = 0; at < 30; at += 1) next.write(0, setNx(`0x${at}`, "v"));

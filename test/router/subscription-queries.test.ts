@@ -1,4 +1,4 @@
-/** PUBSUB over several nodes: all are counted, or the client is told which one does not answer. */
+/** PUBSUB counts the subscribers of all nodes, or returns an error that names the unresponsive node. */
 import * as assert from "uvu/assert";
 import { SUBSCRIPTION_QUERIES_BYTES_MAX } from "../../src/base/limits.ts";
 import { suite } from "../support/suite.ts";
