@@ -1,6 +1,4 @@
-/**
- * What lock clients send, word for word: facts of the wire. `native` says whether we recognise it.
- */
+/** The exact scripts that lock clients send. `native` says whether Paxlock runs a script without Lua. */
 import { createRequire } from "node:module";
 import { readFileSync } from "node:fs";
 

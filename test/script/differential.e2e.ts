@@ -1,7 +1,7 @@
 /**
- * Scripts on a real Redis and on ours: the same bytes come back, in RESP2 and in RESP3.
+ * Scripts must return the same bytes on a real Redis and on Paxlock, in RESP2 and RESP3.
  *
- * The oracle is 7.0 and ours follows 7.2; what differs for that or another reason is listed here.
+ * The reference is Redis 7.0, while Paxlock follows 7.2. This file lists all intended differences.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
@@ -20,20 +20,20 @@ import type { Call } from "./script-fixture.ts";
 import { newEngine, ScriptNode } from "./script-fixture.ts";
 import * as vectors from "./vectors.ts";
 
-/** Differences that are meant, by script, with the reason. */
+/** The intended differences, by script, with their reasons. */
 const meant = new Map([
   ["return redis.call('multi')", "a command that is not there is unknown to scripts, too"],
   ["return redis.call('blpop','a',0)", "as before"],
   ["return {big_number='123'}", "a reply has no kind for it: the digits come as a string in RESP3"],
 ]);
 
-/** As Redis does, the error for an unknown command does not name it, as it did not at level 0. */
+/** Uses the level 0 error for an unknown command, which omits the command's name as Redis does. */
 const commands: MachineCommands = {
   execute: machineCommands.execute,
   parse: (args, db, level) => machineCommands.parse(args, db, lookup(args) === null ? 0 : level),
 };
 
-/** Bytes of both answers, ours first. */
+/** Returns both raw replies, Paxlock's first. */
 async function answers(
   client: RespClient,
   node: ScriptNode,
@@ -81,9 +81,9 @@ const keys = fc.array(key, { maxLength: 3 });
 const args = fc.array(fc.oneof(value, fc.constantFrom("100000", "-1", "x", "0")), { maxLength: 3 });
 
 /**
- * Lua expressions and statements over `KEYS`, `ARGV`, three variables and the string commands. None
- * has a minus sign or divides: 7.0 passes a negative zero to commands as `-0` and fractions with 17
- * digits, 7.2 as `0` and with the fewest that read back.
+ * Lua expressions and statements over `KEYS`, `ARGV`, three variables and the string commands. Minus signs and
+ * division are excluded. Redis 7.0 passes negative zero to commands as `-0` and fractions with 17 digits, while
+ * 7.2 passes `0` and the shortest form that round-trips.
  */
 const grammar = fc.letrec<{ expression: string; statement: string; block: string }>((tie) => {
   const e = tie("expression");
@@ -180,11 +180,11 @@ const grammar = fc.letrec<{ expression: string; statement: string; block: string
 const script = fc
   .tuple(grammar.block, grammar.block, grammar.expression)
   .map(([first, second, last]) => `local x, y, z = 1, 'y', {}\n${first}\n${second}\nreturn ${last}`)
-  // Redis 7.0 dies of an error that is a table without text, and of `pcall()`.
+  // Redis 7.0 crashes on an error table without a message, and on `pcall()`.
   .filter((body) => !/error\([^'"\d]|\bpcall\(\)/.test(body));
 const call = fc.record({ body: script, keys, args });
 const clientCall = fc.record({
-  // One that returns what PTTL says would see the oracle's clock run.
+  // Exclude scripts that return a PTTL, because Redis's clock keeps running.
   body: fc.constantFrom(
     ...clientScripts
       .map(({ body }) => body)
@@ -238,7 +238,7 @@ async function compareRandom(calls: fc.Arbitrary<Call>, numRuns: number): Promis
         };
         for (const each of [...sequence, look]) {
           if (each.body.includes("'GT'")) {
-            // The oracle's clock may or may not have gone on, and the same time from now be later.
+            // Advance both clocks. Otherwise the same TTL might or might not give a later deadline in Redis.
             node.nowMs += 2;
             await sleep(2);
           }
@@ -269,7 +269,7 @@ const literal = fc.letrec<{ value: string }>((tie) => ({
   ),
 }));
 
-/** Without the codes of fractions: a NaN has a sign there, and none here. */
+/** Excludes the float type codes, because a NaN has a sign in Redis but not in Paxlock. */
 const messagePack = fc
   .array(
     fc.oneof(
@@ -311,9 +311,9 @@ const packingCall: fc.Arbitrary<Call> = fc.oneof(
 
 /** Answers of Redis that are not compared. */
 const known = [
-  // The sign of one that is read from bytes.
+  // The sign of a NaN that is decoded from bytes.
   /nan/,
-  // Addresses.
+  // Memory addresses.
   /(table|function): 0x/,
 ];
 

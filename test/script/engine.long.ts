@@ -56,7 +56,7 @@ suite(
 
     test("an image is all that a run can see of the memory", async () => {
       const compiled = await luaModule;
-      // Before each restore, every byte of the memory is made a 0xa5.
+      // Fill the whole memory with 0xa5 before each restore.
       const dirtied: LuaModule = {
         instantiate: (makeLibrary) => {
           const instance = compiled.instantiate(makeLibrary);
@@ -86,7 +86,7 @@ suite(
       const old = await newEngine();
       for (const [body] of breaches) runScript(old, { body });
       const young = await newEngine();
-      // Reports how far it came before it is aborted.
+      // The script logs its progress until it is aborted.
       const body = "local t = {} for i = 1, 1e7 do t[i] = {i, tostring(i)} redis.log(0, i) end";
       const reached = [young, old].map((engine) => {
         let last = "";

@@ -1,6 +1,4 @@
-/**
- * What a real Redis cannot say about scripts: bounds, and that nothing of one run reaches another.
- */
+/** Script behaviour that cannot be compared with Redis: resource limits, and isolation between runs. */
 import * as assert from "uvu/assert";
 import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";

@@ -1,7 +1,7 @@
 /** Lua scripts that reach the limits of the engine. */
 import { SCRIPT_REPLY_BYTES_MAX, SCRIPT_REPLY_DEPTH_MAX } from "../../src/base/limits.ts";
 
-/** Scripts that break a bound, and a word of the answer that says which. */
+/** Scripts that exceed a limit, each with a word of the error that identifies the limit. */
 export const breaches: readonly (readonly [string, string])[] = [
   ["while true do end", "steps"],
   ["repeat until false", "steps"],
@@ -43,7 +43,7 @@ export const breaches: readonly (readonly [string, string])[] = [
   ["redis.setresp(3) return {map = {[{}] = 1}}", "order"],
 ];
 
-/** Scripts that nest as deep as Lua lets them; each has to end in an error of Lua's or an answer. */
+/** Scripts that nest as deeply as Lua allows. Each must end with a Lua error or a reply. */
 export const nested: readonly string[] = [
   "local function f(n) local ok, e = pcall(f, n + 1) if e then return e end return cjson.encode(cjson.decode(('['):rep(990) .. (']'):rep(990))) end return #tostring(f(1))",
   "local function g(n) if n == 0 then return 1 end return pcall(g, n - 1) end local function f(n) g(180) return coroutine.wrap(f)(n + 1) end return f(1)",

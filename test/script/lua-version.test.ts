@@ -1,4 +1,4 @@
-/** The Lua that scripts run in: a part of the log's format. */
+/** Pins the Lua build, which is part of the log format. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -11,9 +11,9 @@ const SHA_256 = "cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e61
 
 suite("script/lua-version", (test) => {
   /*
-   * An old log must replay alike. Before another build of Lua takes this one's place, each script must be
-   * shown to end alike in both: results, errors, and the steps and bytes that count for the bounds.
-   * Otherwise the old build stays for states below a new feature level.
+   * An old log must replay identically. Before replacing this Lua build, show that scripts have the same
+   * results, errors, step counts and memory use in both builds. Otherwise keep the old build for states below a
+   * new feature level.
    */
   test("scripts run in the build of Lua that has run them since the first log", () => {
     const main = createRequire(import.meta.url).resolve("wasmoon-lua5.1");

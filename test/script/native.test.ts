@@ -1,7 +1,7 @@
 /**
- * Scripts that run natively end as they would in Lua. Two engines run the same calls, one of them
- * in Lua alone: on machines, whose digests must agree, and on hosts that answer anything, errors
- * included, whose calls must agree.
+ * Natively executed scripts must behave as they do in Lua. Two engines run the same calls, one of them only in
+ * Lua. On real state machines the digests must match. On fake hosts with arbitrary replies and errors, the
+ * calls must match.
  */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
@@ -57,7 +57,7 @@ const call = fc.record({
 });
 
 const error = { kind: "error", text: "WRONGTYPE no" } as const;
-/** What a host may answer, by command. */
+/** The possible replies of the fake host, by command. */
 const answersByCommand: Readonly<Record<string, readonly Reply[]>> = {
   get: ["token", "token", "token", "token", "other", "", "1", null, null, error],
   exists: [0, 1, error],
@@ -68,7 +68,7 @@ const answersByCommand: Readonly<Record<string, readonly Reply[]>> = {
   expire: [1, 0, error],
   set: [{ kind: "status", text: "OK" }, null, error],
 };
-/** Each call takes the next number and with it one of the answers of its command. */
+/** Each call uses the next number to select one of its command's replies. */
 const draws = fc.array(fc.nat(11), { minLength: 8, maxLength: 8 });
 
 class AnyHost extends RecordingHost {
@@ -229,7 +229,7 @@ suite(
   { timeoutMs: 60_000 },
 );
 
-/** A call with the names of command and option in one case, which Redis does not care for. */
+/** Normalises the case of the command and option names, which Redis ignores. */
 function named([name = "", ...args]: readonly string[]): string[] {
   return [
     name.toLowerCase(),

@@ -1,4 +1,4 @@
-/** A script pays for what its commands go through, also where their answers are short. */
+/** A script is charged for the elements that its commands scan, even if their replies are short. */
 import * as assert from "uvu/assert";
 import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
@@ -10,7 +10,7 @@ import { newEngine, shaOf } from "./script-fixture.ts";
 
 const SIZE = 5_000;
 
-/** How a value is filled, and a command that goes through it. */
+/** Pairs of a command that fills a value and a command that scans it. */
 const SCANS = [
   ["'rpush', 'k', i", "'linsert', 'k', 'after', 'none', 'x'"],
   ["'rpush', 'k', i", "'lpos', 'k', 'none'"],

@@ -1,6 +1,4 @@
-/**
- * Scripts run as a node runs them: one engine, a machine of one group, the commands of the table.
- */
+/** Runs scripts as a node does, with one engine, one group's state machine and the real command table. */
 import { createHash } from "node:crypto";
 import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
@@ -14,12 +12,11 @@ import { localEntry } from "../machine/machine-fixture.ts";
 /** Compiled once for all tests of a process. */
 export const luaModule = loadLua();
 
-/** A new engine; its virtual machine has no history. */
+/** Returns an engine with a fresh Lua virtual machine. */
 export async function newEngine(redisVersion = "7.2.4"): Promise<ScriptEngine> {
   return createLuaEngine(await luaModule, { redisVersion });
 }
 
-/** The name of a script. */
 export function shaOf(body: string): string {
   return createHash("sha1").update(body, "latin1").digest("hex");
 }
@@ -32,7 +29,7 @@ export interface Call {
   readonly readOnly?: boolean;
 }
 
-/** A node of one group, as far as scripts can tell. */
+/** The parts of a single-group node that scripts can observe. */
 export class ScriptNode {
   readonly machine: Machine;
   #index = 0;
@@ -66,7 +63,7 @@ export class ScriptNode {
   }
 }
 
-/** A host that keeps what it was asked and answers from a list, then nil. */
+/** A host that records its calls. It replies from a list, and with nil once the list is empty. */
 export class RecordingHost implements ScriptHost {
   readonly calls: string[][] = [];
   readonly #answers: Reply[];

@@ -1,6 +1,6 @@
 /**
- * Scripts whose answer a real Redis decides: values both ways, errors with their places, protected
- * globals, and the libraries. `test/script/differential.e2e.ts` runs them on both.
+ * Scripts whose expected reply comes from a real Redis. They cover value conversion, errors and their
+ * locations, protected globals and the libraries. `test/script/differential.e2e.ts` runs them on both servers.
  */
 import type { Call } from "./script-fixture.ts";
 
@@ -86,7 +86,7 @@ export const returning = plain([
   "local t = {} t[1] = t return #t",
 ]);
 
-/** Values on the way into commands and back. */
+/** Conversion of command arguments and replies. */
 export const calling = plain([
   "return redis.call('set','k',1755555555555.123) and redis.call('get','k')",
   "return redis.call('set','k',1755555555555555) and redis.call('get','k')",
@@ -205,7 +205,7 @@ export const raising = plain([
   "#!lua",
 ]);
 
-/** What is protected, what is there and what is not. */
+/** Which globals exist, and which are protected. */
 export const sandbox = plain([
   "a = 1",
   "return a",
@@ -267,7 +267,7 @@ export const sandbox = plain([
   "return {redis.REPL_NONE,redis.REPL_AOF,redis.REPL_SLAVE,redis.REPL_REPLICA,redis.REPL_ALL}",
 ]);
 
-/** Lua's own libraries, above all where they are replaced. */
+/** Lua's standard libraries, especially the functions that Paxlock replaces. */
 export const libraries = plain([
   "return tostring(1755555555555)",
   "return tostring(1e15) .. ' ' .. tostring(123456789012345678) .. ' ' .. tostring(0.1)",
