@@ -7,7 +7,7 @@ import { freePort } from "../support/ports.ts";
 import { encodeCommand } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 
-/** They fit into the listen queue of the peer port. */
+/** This many clients fit into the listen queue of the peer port. */
 const CLIENTS = 100;
 const BATCH_COMMANDS = 2_000;
 const WINDOW_BATCHES = 12;

@@ -1,4 +1,4 @@
-/** A connection that waits, as with BLPOP: what stands behind it, and how the wait ends. */
+/** A blocked connection, as with BLPOP: commands pipelined after the blocking one, and how the wait ends. */
 import { connect, createServer } from "node:net";
 import type { AddressInfo, Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -28,16 +28,16 @@ interface Stage {
   received(): string;
   /** Names of commands in the order in which they were executed. */
   readonly executed: string[];
-  /** Those of BLOCK that have no answer yet. */
+  /** The BLOCK commands that have no reply yet. */
   readonly waits: PendingReply[];
-  /** How the waits were told to end: an error's text, `timeout`, or `gone`. */
+  /** The reason for the end of each wait: an error text, `timeout` or `gone`. */
   readonly ended: string[];
   gone: number;
   readonly slowLog: SlowLog;
   readonly intake: Intake;
 }
 
-/** A client of a server where BLOCK waits, NOW waits not at all, and anything else is answered OK. */
+/** Connects to a fake server on which BLOCK blocks, NOW completes without blocking, and other commands return OK. */
 async function withConnection(body: (stage: Stage) => Promise<void>): Promise<void> {
   const listener = createServer({ allowHalfOpen: true });
   await new Promise<void>((resolve) => listener.listen(0, "127.0.0.1", resolve));

@@ -26,18 +26,18 @@ interface Stage {
   readonly connection: Connection;
   /** Commands that were dispatched and not answered yet. */
   readonly waiting: PendingReply[];
-  /** What was carried out in its turn. */
+  /** The messages that the connection has published, in order. */
   readonly published: string[];
   readonly slowLog: SlowLog;
   needsPassword: boolean;
-  /** Whether the replies are memory of their own. */
+  /** Whether each reply is newly allocated. */
   fresh: boolean;
-  /** Of subscribers, and of all others. */
+  /** `limits` applies to subscribers, and `clientLimits` to all other clients. */
   limits: OutputLimits;
   clientLimits: OutputLimits;
-  /** Input that waits for the client to read. */
+  /** The size of the input that is buffered until the client reads its replies. */
   heldBytes: number;
-  /** How often the client was disconnected since it does not read. */
+  /** How often the client was disconnected for not reading. */
   cutOff: number;
   /** Replaces the real clock once it is set. */
   nowMs?: number;
@@ -304,7 +304,7 @@ suite(
           });
           assert.is(connection.pendingReplies, 0);
           if (protocol === 2) return;
-          // All that was held up is written, so nothing holds up the next one.
+          // All delayed output has been written, so the next message is not delayed.
           client.write(encodeCommand(["GET", "m"]));
           await until("command", () => waiting.length === 3);
           connection.push(message("four"));
@@ -370,7 +370,7 @@ suite(
           let isClosed = false;
           client.on("close", () => (isClosed = true));
           client.on("end", () => (isClosed = true));
-          // Once it is over the limit, no more is taken into memory.
+          // Once the limit is exceeded, no further message is buffered.
           let taken = 0;
           class CountedFrame extends Frame {
             override bytes(protocol: 2 | 3): Buffer {
@@ -430,7 +430,7 @@ suite(
 
         waiting[1]?.resolve("two");
         assert.equal(published, ["a"]);
-        // What follows an end of input is executed all the same.
+        // Commands that are still queued at the end of input are executed anyway.
         client.end();
         await sleep(50);
         assert.is(waiting.length, 2);
@@ -466,7 +466,7 @@ suite(
         client.write(encodeCommand(["GET", "second"]));
         await until("command", () => waiting.length === 2);
         assert.equal(waiting[1]?.args, ["GET", "second"]);
-        // The first is not done, so the second's reply waits; what it asked for need not.
+        // The second reply must wait for the first, but the second command's arguments can be freed.
         waiting[1]?.resolve(OK);
         assert.equal(waiting[1]?.args, []);
         assert.equal(slowLog.entries()[0]?.args, ["GET", "second"]);

@@ -1,4 +1,4 @@
-/** The front door over real sockets: order, limits, back-pressure, doors that stay shut. */
+/** The client port over real sockets: reply order, limits, back-pressure and rejected connections. */
 // runner: timed-light (checks idle timeouts)
 import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
@@ -19,7 +19,7 @@ function text(reply: unknown): string {
   return reply instanceof RespError ? reply.message : String(reply);
 }
 
-/** What `--timeout 1` allows. */
+/** The idle time that `--timeout 1` allows. */
 const IDLE_MS = 1_000;
 
 /** Waits until no other client is connected. */
@@ -235,7 +235,7 @@ suite(
     });
 
     test("a client that owes more than the hard output limit is disconnected", async () => {
-      // Replies of a single command can exceed the limit although its input waits.
+      // The reply to a single command can exceed the limit, even though further input is paused.
       const args = ["--output-buffer-limit", "1mb", "--output-buffer-soft-limit", "0"];
       await withPaxlock({ args }, async (paxlock) => {
         const client = await paxlock.client();
@@ -284,7 +284,7 @@ suite(
         assert.is(await client.call("AUTH", "secret"), "OK");
         const value = "x".repeat(20_000);
         assert.is(await client.call("ECHO", value), value);
-        // AUTH and what needs it in one segment.
+        // AUTH and a command that requires it arrive in one TCP segment.
         const eager = await paxlock.client();
         const replies = await eager.pipeline([
           ["AUTH", "secret"],
@@ -328,7 +328,7 @@ suite(
     test("protected mode refuses clients from outside until there is a password", async () => {
       const host = outsideAddress();
       if (host === null) {
-        // A machine without a network has no outside; the loopback side is tested all the same.
+        // The machine may have no external address, but the loopback case is always tested.
         await withPaxlock({ args: ["--bind", "*"] }, async (paxlock) => {
           assert.is(await (await paxlock.client()).call("PING"), "PONG");
         });

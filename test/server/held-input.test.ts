@@ -1,4 +1,4 @@
-/** Input that is held for clients which write on and do not read: a part of what memory the node has. */
+/** Input buffered for clients that keep writing without reading is limited to a fraction of the node's memory. */
 import { connect } from "node:net";
 import * as assert from "uvu/assert";
 import { loadConfiguration } from "../../src/config/load.ts";
@@ -40,7 +40,7 @@ suite("server/held input", (test) => {
     await closed;
 
     const held = Number(/with (\d+) bytes buffered/.exec(warnings.join())?.[1]) / MB;
-    // An eighth, and what the client has not read of its replies.
+    // An eighth of the memory, plus the replies that the client has not read.
     assert.ok(held >= 8 && held < 24, `${held} MB`);
     await server.stopAccepting();
     server.destroyConnections();

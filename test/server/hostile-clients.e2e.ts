@@ -1,4 +1,6 @@
-/** Clients that ask for too much, send too much or never go: the node stays small and open to others. */
+/**
+ * Clients that request too much, send too much or never disconnect must not exhaust a node's memory or lock others out.
+ */
 // runner: timed-light (other clients must be served in time)
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -15,16 +17,16 @@ import { regularly, undisturbed } from "../support/undisturbed.ts";
 import { until } from "../support/until.ts";
 
 const MB = 1024 * 1024;
-/** What `--timeout 1` allows. */
+/** The idle time that `--timeout 1` allows. */
 const IDLE_MS = 1_000;
-/** For all that happens in the end, on a busy machine, too. */
+/** The timeout for awaited conditions, long enough for a busy machine. */
 const LIMIT_MS = 20_000;
 
 function text(reply: unknown): string {
   return reply instanceof RespError ? reply.message : String(reply);
 }
 
-/** The most memory the node has had. */
+/** Returns the node's peak memory use. */
 function peakBytes(paxlock: Paxlock): number {
   const status = readFileSync(`/proc/${paxlock.pid}/status`, "latin1");
   return Number(/VmHWM:\s*(\d+) kB/.exec(status)?.[1]) * 1024;
@@ -112,7 +114,7 @@ suite(
         client.resume();
         assert.is(await client.reply(), "OK");
         assert.ok(Array.isArray(await client.reply()));
-        // The node would answer all of them before it stops, and this process read 400 MB.
+        // Otherwise the node would send all replies before it stops, and this process would read 400 MB.
         client.close();
       });
     });
@@ -124,12 +126,12 @@ suite(
   "server/hostile-transactions",
   (test) => {
     test("ten thousand clients that leave a MULTI open cost no more than so much", async () => {
-      // As many as this process may have sockets for.
+      // The number of clients is limited by this process's file descriptor limit.
       const files = /Max open files\s+(\d+)/.exec(readFileSync("/proc/self/limits", "latin1"));
       const count = Math.min(10_000, Number(files?.[1]) - 500);
       await withPaxlock({ args: ["--maxclients", String(count + 10)] }, async (paxlock) => {
         const watcher = await paxlock.client();
-        // Together more than the node keeps for those who have not said EXEC yet.
+        // In total, the values exceed the node's limit for open transactions.
         const value = "x".repeat(Math.ceil((160 * MB) / count));
         const opened = encodeCommand(["MULTI"]) + encodeCommand(["SET", "k", value]);
         const sockets: Socket[] = [];
@@ -240,13 +242,13 @@ suite(
         const socket = await stubborn(paxlock.port);
         socket.pause();
         socket.write(encodeCommand(["GET", "k"]).repeat(50));
-        // It is connected for the node, too, and has been sent what it does not read.
+        // Wait until the node has accepted the client and sent the replies that it does not read.
         while ((await clientCount(watcher)) < 2) await sleep(10);
         await sleep(300);
 
         assert.is(await watcher.call("CLIENT", "KILL", "TYPE", "normal"), 1);
 
-        // Gone within a few turns of the node, however long those take, and not after some seconds.
+        // The client must be gone within a few event loop turns of the node, not after a timeout.
         let looks = 1;
         while ((await clientCount(watcher)) > 1) looks += 1;
         assert.ok(looks <= 20, `it was still there at ${looks} looks`);
@@ -279,7 +281,7 @@ suite(
           const watcher = await paxlock.client();
           let parts = 0;
           await client.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16\r\n");
-          // The watcher's answer tells that the node has had its turn, and the part with it.
+          // A reply to the watcher shows that the node has run, and so has read the latest part.
           const silentMs = await regularly(
             250,
             () => parts < 16 && !client.isClosed,

@@ -1,4 +1,4 @@
-/** A listener that fails later costs a connection, not the process. */
+/** A listener error after startup loses one connection but does not end the process. */
 import { createServer } from "node:net";
 import * as assert from "uvu/assert";
 import { listenOn } from "../../src/server/listen.ts";
@@ -13,7 +13,7 @@ suite("server/listen", (test) => {
     await listenOn(listener, anyPort, (error) => errors.push(error));
     const problem = new Error("accept ENOBUFS");
 
-    // As Node reports it; without a listener this would throw.
+    // Node reports accept errors this way. Without an error handler, this would throw.
     listener.emit("error", problem);
     listener.emit("error", problem);
 

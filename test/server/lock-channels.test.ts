@@ -1,4 +1,4 @@
-/** What happens to locks, as messages on channels, from a source of events that the test holds. */
+/** Lock events are published as channel messages. The test supplies the events. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";

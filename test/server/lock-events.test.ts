@@ -1,4 +1,4 @@
-/** What RESP3 clients are told of their locks unasked: who, of what, and in which words. */
+/** Push messages about locks for RESP3 clients: their recipients, triggers and contents. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import type { LockEvent, LockEventKind } from "../../src/machine/events.ts";

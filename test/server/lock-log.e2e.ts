@@ -1,4 +1,4 @@
-/** Long waits and holds in the log of real nodes: by SET, a script and LOCK.ACQUIRE, with their clients. */
+/** Real nodes log long waits and holds, with the client, for locks taken by SET, a script or LOCK.ACQUIRE. */
 // runner: timed-light (a short hold must stay below the logging threshold)
 import * as assert from "uvu/assert";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -30,7 +30,7 @@ suite(
           await client.call("SET", `set-${index}`, "me", "NX", "PX", 60_000);
           await client.call("EVAL", TAKE, 1, `eval-${index}`, "me", 60_000);
           await client.call("LOCK.ACQUIRE", `acquire-${index}`, "me", 60_000);
-          // Neither a lock that somebody else has, nor data, nor what is let go in time.
+          // Failed attempts, plain data and promptly released locks must not be logged.
           await client.call("SET", "set-0", "you", "NX", "PX", 60_000);
           await client.call("SET", `data-${index}`, "me");
           await client.call("SET", `short-${index}`, "me", "NX", "PX", 60_000);
@@ -66,7 +66,7 @@ suite(
         await until(ENDED, () => lines(nodes[0], ENDED).length > 0, 30_000);
         const [ended] = lines(nodes[0], ENDED);
         assert.equal([ended?.["key"], ended?.["end"]], ["acquire-0", "released"]);
-        // Whoever has waited holds it now, and is watched as well.
+        // The former waiter now holds the lock, and its hold is monitored too.
         await until(HELD, () => lines(nodes[1], HELD).length >= 4, 30_000);
         assert.is(lines(nodes[1], HELD)[3]?.["client"], "queue");
       });

@@ -1,4 +1,4 @@
-/** The log of long waits and holds alone: when it tells, how much at once, and what it forgets. */
+/** Unit tests of the log of long waits and holds: when it logs, how much it logs at once, and when it drops entries. */
 import * as assert from "uvu/assert";
 import type { LockEventKind } from "../../src/machine/events.ts";
 import type { SetOperation } from "../../src/machine/operation.ts";
@@ -30,7 +30,7 @@ class Rig {
     });
   }
 
-  /** One look after another, a second apart. */
+  /** Advances time, running one check per second. */
   pass(seconds: number): void {
     for (let second = 0; second < seconds; second += 1) {
       this.#nowMs += 1_000;

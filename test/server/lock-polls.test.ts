@@ -1,4 +1,4 @@
-/** LOCK.TICKET and LOCK.WATCH with WAIT, in virtual time: what is answered when their time is over. */
+/** The replies of LOCK.TICKET and LOCK.WATCH when their WAIT times out, in virtual time. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
@@ -15,7 +15,7 @@ import { suite } from "../support/suite.ts";
 
 const STATE: Operation & { kind: "lock-state" } = { kind: "lock-state", db: 0, key: "0j" };
 
-/** A cluster where `holder` has 0k, and the ticket of one that waits for it, asked for at a follower. */
+/** Returns a cluster in which `holder` holds 0k, and a ticket for that lock that was requested through a follower. */
 function staged(): { world: ClusterWorld; node: TestNode; client: LockClient; ticket: number } {
   const world = ClusterWorld.ready();
   const node = world.follower(0);
@@ -88,7 +88,7 @@ suite("server/lock-polls", (test) => {
     const gone = new LockClient(node);
     const poll = new Poll(gone, ticket, 60_000);
     world.pass(100);
-    // Its node learns of the grant and claims it; the connection closes before the answer is there.
+    // The node learns of the grant and claims it. The connection closes before the reply arrives.
     client.release("0j", "holder");
     world.until("it claims", () => gone.session.requests.size > 0);
     poll.wait.gone();
@@ -225,7 +225,7 @@ suite("server/lock-polls", (test) => {
     const version = versionOf(world, node);
     const answer = pollLock(node, { version, waitMs: 1_000 });
     world.pass(996);
-    // Acknowledged by the others, and here with the next word of the leader.
+    // The other nodes commit the release. This node learns of it with the leader's next message.
     assert.is(world.answered(leader.write(0, release("0j", "holder")), 4), 1);
     assert.equal(answer.replies, []);
     assert.ok(node.group(0).summary.lockVersion < leader.group(0).summary.lockVersion);

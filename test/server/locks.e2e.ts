@@ -11,7 +11,7 @@ import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 
 const MINUTE = "60000";
-/** For what must come to be, on a busy machine, too. */
+/** The timeout for awaited conditions, long enough for a busy machine. */
 const LIMIT_MS = 15_000;
 
 async function untilFree(any: RespClient, key: string): Promise<void> {
@@ -96,7 +96,7 @@ suite(
         assert.ok(Array.isArray(second));
         assert.ok(Number(second[0]) > Number(version));
         assert.match(JSON.stringify(second[1]), /"me"/);
-        // What has happened before is told at once.
+        // A change that has already happened is reported immediately.
         const again = await two.call("LOCK.WATCH", "k", version, "WAIT", MINUTE);
         assert.ok(Array.isArray(again));
         const freed = one.call("LOCK.WATCH", "k", text(again[0]), "WAIT", MINUTE);
@@ -151,7 +151,7 @@ suite(
             );
           }
           assert.match(JSON.stringify(await admin.call("ACL", "LOG")), `"${key}"`);
-          // It is as if nobody had asked: the grant can be given back.
+          // The rejected commands had no effect, so the grant can still be cancelled.
           assert.is(await state(admin, "LOCK.CANCEL", ticket), "cancelled");
         }
 
@@ -193,7 +193,7 @@ suite(
 
     test("LOCK.SESSION gives a connection its id, with which another goes on", async () => {
       await withPaxlock({ args: ["--session-grace", "2s"] }, async (paxlock) => {
-        // Connected before the first one goes, so that it comes well within the grace.
+        // Connect the second client in advance, so that it resumes well within the grace period.
         const [first, second] = [await paxlock.client(), await paxlock.client()];
         const id = text(await first.call("LOCK.SESSION"));
         assert.match(id, /^[0-9a-f]{32}$/);
@@ -257,7 +257,7 @@ suite(
     test("LOCK.ACQUIREALL over several groups waits for longer than its leases are", async () => {
       await withPaxlock({ args: ["--groups", "4"] }, async (paxlock) => {
         const [one, two] = [await paxlock.client(), await paxlock.client()];
-        // One of each group.
+        // One key in each group.
         const keys = ["b", "c", "d", "a"];
         for (const key of keys.slice(1)) await one.call("LOCK.ACQUIRE", key, "other", MINUTE);
         const all = two.call("LOCK.ACQUIREALL", "4", ...keys, "me", "1500", "WAIT", MINUTE);

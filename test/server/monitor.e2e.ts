@@ -1,4 +1,4 @@
-/** MONITOR beside that of a real Redis, and what a node does about a monitor that does not read. */
+/** Compares MONITOR with a real Redis, and tests how a node handles a monitor that does not read. */
 import * as assert from "uvu/assert";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { withRedisServer } from "../support/redis-server.ts";
@@ -6,7 +6,7 @@ import type { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 
-/** What is shown is the same, with strings, passwords, refused commands, and those that are for administrators. */
+/** Both servers must show these calls identically: special strings, passwords, rejected commands and admin commands. */
 const CALLS = [
   ["SET", "a", 'x\n\u0001\u00e9"\\\u0007\b\t\r'],
   ["get", "nosuch"],
@@ -30,7 +30,7 @@ interface Node {
   client(): Promise<RespClient>;
 }
 
-/** The lines that a monitor is shown of the calls of another client, without times and addresses. */
+/** Returns the MONITOR lines for another client's calls, without times and addresses. */
 async function linesOf(node: Node): Promise<readonly string[]> {
   const [monitor, caller] = [await node.client(), await node.client()];
   assert.is(await monitor.call("MONITOR"), "OK");

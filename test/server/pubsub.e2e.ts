@@ -1,4 +1,4 @@
-/** Subscribers of a real node: those who do not read, those who say nothing, those who wait. */
+/** Subscribers of a real node that do not read, are idle or are blocked. */
 // runner: timed-light (checks idle timeouts)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
@@ -47,7 +47,7 @@ suite(
         const [silent, subscriber] = [await paxlock.client(), await paxlock.client()];
         await subscriber.call("SUBSCRIBE", "a");
         await silent.call("PING");
-        // It has been silent for less long than the subscriber.
+        // This client times out although it has been idle for less time than the subscriber.
         await silent.untilClosed();
         await sleep(1_500);
         const other = await paxlock.client();

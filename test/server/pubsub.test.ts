@@ -1,4 +1,4 @@
-/** Who hears what: the registry of subscriptions, with subscribers that note what they are sent. */
+/** Message delivery by the subscription registry, with fake subscribers that record their messages. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { PATTERNS_MAX, SUBSCRIPTIONS_BYTES_MAX } from "../../src/base/limits.ts";
@@ -17,7 +17,7 @@ class Listener implements Subscriber {
     this.frames.push(frame);
   }
 
-  /** What was pushed since the last look. */
+  /** Returns the messages pushed since the last call. */
   take(): readonly (readonly Reply[])[] {
     return this.frames.splice(0).map(({ reply }) => reply.items);
   }
@@ -216,7 +216,7 @@ suite("server/pubsub", (test) => {
       String(change(pubsub, new Listener(), "psubscribe", "other")),
       /^OOM .* 4096 subscribed patterns/,
     );
-    // A pattern that is there already costs the messages nothing.
+    // Subscribing to an existing pattern is allowed, because it adds no matching work.
     assert.equal(change(pubsub, new Listener(), "psubscribe", "p0"), [["psubscribe", "p0", 1]]);
 
     const long = "x".repeat(SUBSCRIPTIONS_BYTES_MAX / 4);
@@ -227,7 +227,7 @@ suite("server/pubsub", (test) => {
       /^OOM the subscriptions of this node/,
     );
     assert.equal(two.session, { db: 0, channels: 0, patterns: 0, shardChannels: 0 });
-    // Leaving what one does not hear makes no room.
+    // Unsubscribing from channels that were never subscribed frees no memory.
     change(pubsub, two, "subscribe", "other");
     change(pubsub, two, "unsubscribe", ...words, ...words);
     assert.match(String(change(pubsub, two, "subscribe", ...words)), /^OOM/);

@@ -1,4 +1,4 @@
-/** The slow log alone: a ring of the newest, short and without secrets. */
+/** Unit tests of the slow log: it keeps the newest entries, truncates them and redacts secrets. */
 import * as assert from "uvu/assert";
 import { SlowLog } from "../../src/server/slow-log.ts";
 import { suite } from "../support/suite.ts";

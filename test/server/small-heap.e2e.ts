@@ -1,4 +1,4 @@
-/** A node with little memory: it says what it has, refuses in time, and comes back with what it holds. */
+/** A node with little memory logs its limits, rejects writes before it runs out, and can restart with its data. */
 import * as assert from "uvu/assert";
 import { memoryLimits } from "../../src/node/memory.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
@@ -9,7 +9,7 @@ import { suite } from "../support/suite.ts";
 const HEAP_MB = 96;
 /** The young generation has the default size of Node.js 24. */
 const env = { NODE_OPTIONS: `--max-old-space-size=${HEAP_MB} --max-semi-space-size=64` };
-/** In one pipeline, and in all: five times what the heap could hold. */
+/** The number of keys per pipeline. All pipelines together write five times the heap size. */
 const KEYS = 100;
 const PIPELINES = 250;
 const VALUE = "v".repeat(20_000);
@@ -29,7 +29,7 @@ suite(
         const line = paxlock.log.find(({ msg }) => msg?.startsWith("memory available")) ?? {};
         const heapMb = Number(line["heapBytes"]) / 1024 ** 2;
 
-        // Node adds some for what is young.
+        // Node adds the young generation to the heap limit.
         assert.ok(heapMb >= HEAP_MB && heapMb <= 2 * HEAP_MB, `${heapMb} MB`);
         assert.is(line["memoryBytes"], memoryLimits().memoryBytes);
         assert.is(line["stateBytesMax"], (await memory(await paxlock.client())).max);

@@ -1,6 +1,7 @@
 /**
- * A tenant among others on one node: whatever command it sends, with whatever arguments, it reads nothing of theirs,
- * changes nothing, and they hear nothing. Commands are made of the table, so that one that is added later is tried, too.
+ * Tenant isolation on one node. No command, with any arguments, may read or change another tenant's data or
+ * send it a message. The commands are generated from the command table, so new commands are covered
+ * automatically.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
@@ -14,13 +15,13 @@ import { RespError } from "../support/resp3-reader.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 
-/** In each name and value of the others that the tenant does not have itself. */
+/** Appears in every name and value that only the other tenants have. */
 const SECRET = "secret";
 
-/** Keys and channels that all have, under the same names. */
+/** Key and channel names that every tenant uses. */
 const NAMES = ["string", "hash", "list", "set", "zset", "lock", "other"];
 
-/** They end the connection, give it to another user, or leave out replies. */
+/** Excluded commands, which close the connection, change its user or suppress replies. */
 const ELSEWHERE = new Set(["auth", "hello", "quit", "reset", "shutdown", "client|reply"]);
 
 const SPECS: readonly CommandSpec[] = ALL.flatMap((spec) => [
@@ -36,7 +37,7 @@ class Caller {
     this.#random = new Prng(seed);
   }
 
-  /** A call with arguments as the spec names them. */
+  /** Generates a call whose arguments follow the command's spec. */
   call(spec: CommandSpec): readonly string[] {
     const words = [
       ...spec.name.split("|"),
@@ -59,9 +60,9 @@ class Caller {
 
   #value(spec: ArgumentSpec): readonly string[] {
     const { name, type, arguments: parts = [] } = spec;
-    // Nobody waits for long here.
+    // Keep blocking commands short.
     if (/timeout|wait/.test(name)) return [type === "double" ? "0.01" : "1"];
-    // As many keys as follow, more often than not.
+    // This usually matches the number of keys that follow.
     if (name === "numkeys") return [this.#pick(["1", "1", "2", "0"])];
     if (name === "script") return ["return redis.call(unpack(ARGV))"];
     if (type === "oneof") return this.#make({ ...this.#pick(parts), optional: false });
@@ -103,7 +104,7 @@ async function fill(client: RespClient, mark: string): Promise<void> {
   await client.call("SET", mark, mark);
 }
 
-/** A connection that hears whatever it may. */
+/** Returns a connection that is subscribed to everything that its user may receive. */
 async function listener(node: Paxlock, login: readonly string[]): Promise<RespClient> {
   const client = await node.client();
   await client.hello3(...login);
@@ -150,12 +151,12 @@ suite(
           for (const spec of SPECS) {
             const call = caller.call(spec);
             const script = ["EVAL", "return redis.call(unpack(ARGV))", "0", ...call];
-            // In RESP2, what a subscriber hears would be taken for replies.
+            // Use a separate connection, because in RESP2 a subscriber's messages would be mistaken for replies.
             const client = /subscribe/.test(spec.name) ? await logIn(node, "own-user") : tenant;
             for (const sent of [[call], [script], [["MULTI"], call, ["EXEC"]], [["DISCARD"]]]) {
               for (const reply of await client.pipeline(sent)) {
                 const text = JSON.stringify(reply);
-                // An error repeats what was sent, and that has no secret in it.
+                // An error may echo the request, but requests never contain the secret.
                 assert.not.match(text, SECRET, `${sent.join(" ")}: ${text}`);
                 if (!(reply instanceof RespError) && text !== '"QUEUED"') done += 1;
               }
@@ -170,7 +171,7 @@ suite(
         for (const client of listeners) {
           assert.equal(client.pendingPushes === 0 ? null : await client.push(), null);
         }
-        // They do hear of their own.
+        // Check that the other listeners do receive their own events.
         await other.call("SET", "string", "changed");
         assert.ok((await listeners[1]?.push())?.length);
       });

@@ -1,4 +1,4 @@
-/** The requests of a tenant, shared out among the nodes: by a clock and links that the test turns. */
+/** A tenant's rate limit is shared among the nodes. The test controls the clock and the links. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
@@ -8,13 +8,13 @@ import { suite } from "../support/suite.ts";
 const DB = 34;
 const STEP_MS = 1;
 
-/** Nodes that hear of one another some milliseconds late, and may stand still at times. */
+/** Nodes that receive each other's reports with a delay, and may pause occasionally. */
 class Nodes {
   nowMs = 0;
   readonly #random = new Prng("tenant rates");
   readonly #delayMs: number;
   readonly #stopsMs: number;
-  /** Until when each node does nothing. */
+  /** The time until which each node is paused. */
   readonly #wakesMs: number[];
   readonly #nodes: TenantRates[] = [];
   readonly #said: { text: string; atMs: number }[];
@@ -44,7 +44,7 @@ class Nodes {
     this.#underWay.push({ atMs: this.nowMs + this.#delayMs, from, report });
   }
 
-  /** Sends requests at these rates, one for each node; answers how many were taken. */
+  /** Sends requests at the given rate per node. Returns how many were accepted. */
   run(durationMs: number, limit: number, rates: readonly number[]): number {
     let taken = 0;
     const owed = rates.map(() => 0);
@@ -52,7 +52,7 @@ class Nodes {
       const due = this.#underWay.filter(({ atMs }) => atMs <= this.nowMs);
       this.#underWay = this.#underWay.filter((report) => !due.includes(report));
       for (const { from, report: text } of due) this.#said[from] = { text, atMs: this.nowMs };
-      // As with the report that nodes send in any case.
+      // Simulates the periodic report that every node sends.
       if (this.nowMs % 1000 === 0) for (const index of rates.keys()) this.#tell(index);
       for (const [index, rate] of rates.entries()) {
         owed[index] = (owed[index] ?? 0) + (rate * STEP_MS) / 1000;
@@ -65,7 +65,7 @@ class Nodes {
     return taken;
   }
 
-  /** Sends requests at once to a node; answers how many were taken. */
+  /** Sends a burst of requests to a node. Returns how many were accepted. */
   request(node: number, limit: number, count: number): number {
     let taken = 0;
     for (let sent = 0; sent < count; sent += 1) {
@@ -157,7 +157,7 @@ suite("server/tenant-rates", (test) => {
     const rates = new TenantRates(clock, { reports: () => [], tell: () => undefined });
     for (let request = 0; request < 10; request += 1) assert.is(rates.request(DB, 10), 0);
     const waitMs = rates.request(DB, 10);
-    // A burst is made up for at half the rate.
+    // The debt from a burst is repaid at half the rate limit.
     assert.ok(waitMs > 0 && waitMs <= 200, `${waitMs} ms`);
     clock.nowMs += waitMs;
     assert.is(rates.request(DB, 10), 0);

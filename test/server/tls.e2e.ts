@@ -1,4 +1,4 @@
-/** Clients over TLS: unmodified ones, the command, HTTP; and certificates that change. */
+/** TLS with unmodified clients, the `paxlock` command and HTTP, including certificate rotation. */
 import { copyFile, writeFile } from "node:fs/promises";
 import { request } from "node:https";
 import { readFileSync } from "node:fs";
@@ -32,7 +32,7 @@ function get(port: number, path: string, tls: ConnectionOptions): Promise<string
   });
 }
 
-/** The name in the certificate that is shown. */
+/** Returns the name in the certificate that the server presents. */
 function shownName(port: number, ca: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host: HOST, port, ca: readFileSync(ca) }, () => {

@@ -1,4 +1,4 @@
-/** Client side caching on a cluster: who has read a key through one node hears of what others do through theirs. */
+/** Client-side caching in a cluster: a key read through one node is invalidated by writes through any node. */
 import * as assert from "uvu/assert";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
@@ -27,7 +27,7 @@ async function withClients(body: (clients: readonly RespClient[]) => Promise<voi
   });
 }
 
-/** Each node once as the one of the client that tracks, so that it leads, or another one does. */
+/** Puts the tracking client on each node in turn, to cover both the leader and the followers. */
 function* turns(
   clients: readonly RespClient[],
 ): Iterable<{ readonly tracker: RespClient; readonly others: readonly RespClient[] }> {
@@ -36,7 +36,7 @@ function* turns(
   }
 }
 
-/** Begins to track once the node has applied what was done to the key `k` before, which it may tell of until then. */
+/** Starts tracking once the node has applied all earlier writes to `k`, which could otherwise cause invalidations. */
 async function track(tracker: RespClient, other: RespClient | undefined): Promise<void> {
   assert.equal(await tracker.call("CLIENT", "TRACKING", "ON"), "OK");
   for (let attempt = 0; ; attempt += 1) {
@@ -47,7 +47,7 @@ async function track(tracker: RespClient, other: RespClient | undefined): Promis
     do [, keys] = await tracker.push();
     while (Array.isArray(keys) && keys[0] !== mark);
     if (keys !== null) return;
-    // After a flush the node tells of this mark, or it does not.
+    // After a flush, the node may or may not invalidate this marker key.
   }
 }
 
@@ -69,7 +69,7 @@ suite(
               assert.equal(await tracker.push(), ["invalidate", ["k"]], change.join(" "));
             }
             assert.is(await tracker.call("GET", "k"), "w");
-            // Nobody touches it: its lease ends by itself.
+            // The key expires without being accessed.
             assert.equal(await tracker.push(), ["invalidate", ["k"]]);
             assert.is(await tracker.call("GET", "k"), null);
             await other.call("RPUSH", "k", "x");
@@ -111,10 +111,10 @@ suite(
             const write = writer?.call("SET", key, round);
             const value = await tracker.call("GET", key);
             await write;
-            // Whatever was read before the write is followed by a push.
+            // A read that returned the old value must be followed by an invalidation.
             if (value !== String(round)) assert.equal(await tracker.push(), ["invalidate", [key]]);
             await tracker.call("CLIENT", "TRACKING", "OFF");
-            // What came too much, too.
+            // Discard any surplus invalidations.
             while (tracker.pendingPushes > 0) await tracker.push();
             await tracker.call("CLIENT", "TRACKING", "ON");
           }

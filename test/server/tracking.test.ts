@@ -1,6 +1,6 @@
 /**
- * Client side caching: what a client has read is followed by a push if it has changed since, in whatever order the
- * answer, the change and the log of this node come. The connections note what they are sent.
+ * Client-side caching: a key that changes after a read must be invalidated, in whatever order the reply, the
+ * change and this node's log entry arrive. The fake connections record their output.
  */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
@@ -21,7 +21,7 @@ const PLAIN: TrackingOptions = {
   noLoop: false,
 };
 
-/** A connection that has asked for tracking, and what it is sent, replies among them. */
+/** A connection with tracking enabled, which records its pushes and replies. */
 class Client implements TrackingClient {
   readonly session: {
     readonly id: number;
@@ -54,7 +54,7 @@ class Client implements TrackingClient {
     return command;
   }
 
-  /** Sends a read: its keys are known before it is on its way. */
+  /** Sends a read, whose keys are registered before it is dispatched. */
   sendRead(...keys: readonly string[]): TrackedCommand {
     const command = this.send();
     command.keysRead(keys);
@@ -71,7 +71,7 @@ class Client implements TrackingClient {
     this.#sent.pop();
   }
 
-  /** What came since the last look. */
+  /** Returns the output since the last call. */
   take(): readonly Reply[] {
     return this.#sent.splice(0);
   }
@@ -92,7 +92,7 @@ function stage(itemsMax?: number): {
   return { tracking, clients, table };
 }
 
-/** An entry in which somebody else, or `by`, changes keys. */
+/** Applies an entry in which `by`, or by default another client, changes the keys. */
 function change(tracking: Tracking, keys: readonly string[], by?: TrackedCommand): void {
   for (const key of keys) (by ?? tracking).changed(key);
   tracking.sendPending();
@@ -172,7 +172,7 @@ suite("server/tracking", (test) => {
       const client = new Client(tracking, 1);
       const script = client.send();
 
-      // The change before its place in the log is in its answer.
+      // This change precedes the script in the log, so the script's reply already reflects it.
       change(tracking, ["k"]);
       if (isAnsweredFirst) client.receive(script, "value");
       script.keysRead(["k"]);
@@ -287,7 +287,7 @@ suite("server/tracking", (test) => {
 
     client.read("d", "e");
 
-    // The answer that has made them too many is on its way.
+    // The reply to the read that exceeded the limit is still in flight.
     assert.equal(client.take().slice(0, 2), [told("a"), told("b")]);
     assert.is(tracking.statistics.items, 3);
   });
