@@ -1,11 +1,11 @@
 /**
- * A process that makes checkpoints of large values while its disk fills and frees again, for the test
- * of a full disk: what goes wrong there ends a process.
+ * Checkpoints large values while the disk repeatedly fills up and is freed. The full-disk test runs this as a
+ * separate process, because a failure may end the process.
  *
- * `checkpointing-process.ts <folder> <seed> <checkpoints>` prints `refused <reason>` for each write
- * that failed, `lost <what>` when the folder holds something else than what was acknowledged, and at
- * the end `done <acknowledged> <acknowledged on a full disk> <refused>`. The disk is filled by a file
- * beside the folder.
+ * `checkpointing-process.ts <folder> <seed> <checkpoints>` prints `refused <reason>` for each failed write,
+ * `lost <what>` if the stored data differs from the acknowledged data, and finally
+ * `done <acknowledged> <acknowledged on a full disk> <refused>`. A file next to the data directory fills the
+ * disk.
  */
 import { closeSync, ftruncateSync, openSync, rmSync, writeSync } from "node:fs";
 import { openStorage, type OpenedStorage } from "../../src/storage/folder-storage.ts";
@@ -26,7 +26,7 @@ const [directory = "", seedText = "1", checkpointsText = "100"] = process.argv.s
 const ballast = `${directory}-ballast`;
 const ROWS = 16;
 const VALUE_BYTES = 900_000;
-/** Turns that the disk stays full, and free. */
+/** The number of rounds for which the disk stays full, and then stays free. */
 const PERIOD = 3;
 
 let state = Number(seedText) * 2_654_435_761;
@@ -37,7 +37,7 @@ function draw(below: number): number {
   return Math.floor((state / 2 ** 32) * below);
 }
 
-/** Leaves the disk with less than the file system gives, or with some megabytes. */
+/** Fills the disk, either completely or to within a few megabytes. */
 function fillDisk(): void {
   const file = openSync(ballast, "a");
   let size = 0;
@@ -57,7 +57,7 @@ function fillDisk(): void {
   }
 }
 
-/** By row: the turn whose value it has. */
+/** For each row, the round that wrote its value. */
 const expected = new Map<number, number>();
 let acknowledged = 0;
 let acknowledgedFull = 0;

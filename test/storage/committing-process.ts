@@ -1,13 +1,13 @@
 /**
- * A process that commits to a data folder, for the tests that kill, trace or starve it.
+ * A process that commits to a data directory, for the tests that kill it, trace it or fill its disk.
  *
- * `committing-process.ts <folder> <commits> [bytes]` prints one line per event, synchronously:
- * `opened`, `begin <n>`, `done <n>` once commit n is acknowledged, `failed <reason>`,
- * `checkpoint failed <reason>`, `closed`.
- * `commits` 0 means without end. Commit n holds log index n of group n modulo 4 with `bytes` of value and a
- * promise of ballot n; beside the commits go checkpoints of log indexes that are durable, whose row and meta
- * tell n, one after the other: whoever reads the folder can see whether each is there as a whole. After
- * a failure the same write is tried again.
+ * `committing-process.ts <folder> <commits> [bytes]` prints one line per event, synchronously: `opened`,
+ * `begin <n>`, `done <n>` once commit n is acknowledged, `failed <reason>`, `checkpoint failed <reason>`,
+ * `closed`. If `commits` is 0, it runs forever. A failed write is retried.
+ *
+ * Commit n contains log index n of group n modulo 4, with a value of `bytes` bytes, and a promise of ballot n.
+ * Concurrently, durable log indexes are checkpointed one at a time. A checkpoint's row and metadata both
+ * contain n, so a reader can verify that each write is complete.
  */
 import { writeSync } from "node:fs";
 import { openStorage, StorageOpenError } from "../../src/storage/folder-storage.ts";
@@ -17,7 +17,7 @@ const [directory = "", commits = "0", bytes = "100"] = process.argv.slice(2);
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
 
-/** Says it before anything else happens, also while the reader is behind and the pipe is full. */
+/** Prints synchronously, even if the pipe is full. */
 function say(text: string): void {
   const line = Buffer.from(`${text}\n`);
   for (let written = 0; written < line.length;) {

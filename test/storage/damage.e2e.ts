@@ -1,11 +1,11 @@
 /**
- * A start in a damaged data folder serves every acknowledged key, or ends with one clear line and a
- * code above 0. It never hangs, never crashes, and is never ready with less than was acknowledged.
+ * A node that starts on a damaged data directory must serve every acknowledged key, or exit with a one-line
+ * error and a non-zero code. It must never hang, crash, or become ready with acknowledged data missing.
  *
- * Two ways: the reading part of a start, in this process, for hundreds of damages of all kinds, each
- * compared with all that the folder held; and the real node for some of them.
+ * The recovery code is tested in this process on hundreds of damaged copies, each compared with the original
+ * contents. A real node is started on some of them.
  *
- * `DAMAGE_ROUNDS` sets how many damages of each kind, `DAMAGE_STARTS` how many starts of a node,
+ * `DAMAGE_ROUNDS` sets the number of cases per kind of damage, `DAMAGE_STARTS` the number of node starts, and
  * `DAMAGE_SEED` the seed.
  */
 // runner: slow
@@ -43,15 +43,15 @@ const SEED = process.env["DAMAGE_SEED"] ?? "1";
 const LIMIT_MS = 30_000;
 const REFUSED = / is (damaged|not a Paxlock data directory).* restore .* backup/;
 
-/** All that a folder holds, by place. */
+/** The contents of a data directory, keyed by location. */
 type Contents = ReadonlyMap<string, string>;
 
-/** Turns that the folder of a crash has behind its last checkpoint. */
+/** The number of commits after the last checkpoint in the crashed copy. */
 const TAIL = 30;
 
 /**
- * How many turns may be gone from the end of a log whose extent nobody has recorded, since what the
- * damage leaves looks as if a crash had cut the log off there.
+ * How many commits each kind of damage may remove from the end of a log with no recorded length. Such damage
+ * cannot be distinguished from a write that a crash interrupted.
  */
 const LOOKS_CUT_OFF: Readonly<Record<string, number>> = {
   "a zeroed sector": 1,
@@ -67,7 +67,7 @@ const LOOKS_CUT_OFF: Readonly<Record<string, number>> = {
 /** By group and applied log index: the rows of each checkpoint that {@link make} makes. */
 const checkpointed = new Map<string, ReadonlyMap<string, string>>();
 
-/** Takes note of the rows after a checkpoint, which follows the newest one of its group. */
+/** Records the expected rows after a group's next checkpoint. */
 function remember({ group, appliedIndex, rows }: StateWrite, before: Map<string, string>): void {
   for (const { row, bytes } of rows) {
     if (bytes === null) before.delete(`row ${group} ${row}`);
@@ -77,8 +77,8 @@ function remember({ group, appliedIndex, rows }: StateWrite, before: Map<string,
 }
 
 /**
- * True when a folder has each group as one of its checkpoints left it, and all of the log since: what a
- * crash leaves that has cut off the file of the state.
+ * Returns true if each group has one of its checkpoints and the complete log after it. A crash that truncates
+ * the state file leaves such a directory.
  */
 function isEarlierState(whole: Contents, found: Contents): boolean {
   for (const [place, value] of whole) {
@@ -95,8 +95,8 @@ function isEarlierState(whole: Contents, found: Contents): boolean {
 }
 
 /**
- * A folder with checkpoints, rows in pages of all kinds, records that are cut and that are not, peers
- * and several segments. `crashed` gets a copy as a crash would leave it, `closed` as a stop does.
+ * Creates a data directory with checkpoints, rows in all kinds of pages, truncated and live records, peers and
+ * several segments. `crashed` receives a copy as after a crash, and `closed` a copy as after a clean shutdown.
  */
 async function make(
   incarnation: string,
@@ -138,7 +138,7 @@ async function make(
   );
 }
 
-/** All that a folder holds, by place, read as a start reads it. Rejects with the refusal. */
+/** Reads a data directory's contents as node startup does. Rejects if the directory cannot be opened. */
 async function contentsOf(directory: string): Promise<Contents> {
   const folder = await openFolder({ directory, create: META });
   try {
@@ -169,13 +169,13 @@ function text(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString("latin1");
 }
 
-/** What a damaged folder has otherwise than the whole one: places in the order of the whole one. */
+/** Returns the locations at which a damaged directory differs from the intact one, in the intact one's order. */
 function difference(whole: Contents, found: Contents): string[] {
   const added = [...found.keys()].filter((place) => !whole.has(place));
   return [...whole.keys()].filter((place) => found.get(place) !== whole.get(place)).concat(added);
 }
 
-/** The refusal of the folder, or what it holds. */
+/** Returns the data directory's contents, or the error from opening it. */
 async function outcome(directory: string): Promise<StorageOpenError | Contents> {
   try {
     return await contentsOf(directory);
@@ -185,14 +185,14 @@ async function outcome(directory: string): Promise<StorageOpenError | Contents> 
   }
 }
 
-/** Whether these places are the last few turns, at most `count`, of the folder of a crash. */
+/** Returns whether these locations are the last commits, at most `count`, of the crashed copy. */
 function isTail(places: readonly string[], count: number): boolean {
   const indexes = Array.from({ length: places.length }, (_, back) => 120 + TAIL - back);
   const expected = indexes.map((index) => `log ${index % 2} ${index}`);
   return places.length <= count && expected.every((place) => places.includes(place));
 }
 
-/** Fills a node with keys, some of them large, and kills it; the keys and their values. */
+/** Fills a node with keys, some of them large, and kills it. Returns the keys and their values. */
 async function fill(directory: string): Promise<ReadonlyMap<string, string>> {
   const held = new Map<string, string>();
   await withPaxlock({ directory }, async (paxlock: Paxlock) => {
@@ -203,7 +203,7 @@ async function fill(directory: string): Promise<ReadonlyMap<string, string>> {
         assert.is(await client.call("SET", `${part}:${number}`, value), "OK");
         held.set(`${part}:${number}`, value);
       }
-      // Checkpoints come with a stop; what follows stays in the log.
+      // A shutdown writes checkpoints. The later keys exist only in the log.
       if (part === "early") await paxlock.restart();
     }
     await paxlock.kill("SIGKILL");
@@ -211,7 +211,7 @@ async function fill(directory: string): Promise<ReadonlyMap<string, string>> {
   return held;
 }
 
-/** What a start in the folder comes to: null when it serves all keys, else the line it ended with. */
+/** Starts a node on the directory. Returns null if it serves all keys, and otherwise its error line. */
 async function start(directory: string, held: ReadonlyMap<string, string>): Promise<string | null> {
   const port = await freePort();
   const node = new ManagedProcess(
@@ -301,7 +301,7 @@ suite(
         await fill(other);
         const prng = new Prng(`damage/${SEED}/starts`);
         let refused = 0;
-        // What looks as if a crash had cut the log off is none of this: this log has no recorded extent.
+        // This log has no recorded length, so skip damage that looks like a write interrupted by a crash.
         const kinds = Object.keys(DAMAGES).filter((kind) => LOOKS_CUT_OFF[kind] === undefined);
         for (let round = 0; round < STARTS; round++) {
           copyFolder(whole, directory);

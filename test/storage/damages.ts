@@ -16,18 +16,18 @@ const SECTOR_BYTES = 512;
 const PAGE_BYTES = 4096;
 const ZEROS = Buffer.alloc(PAGE_BYTES);
 
-/** What a damage is done to and drawn from. */
+/** The data directory to damage, and the inputs for choosing the damage. */
 export interface Victim {
   readonly directory: string;
-  /** Another folder of the same shape, of another cluster. */
+  /** A data directory with the same structure, from another cluster. */
   readonly other: string;
   readonly prng: Prng;
 }
 
-/** Does one damage of its kind to the folder, and says where. */
+/** Damages the data directory once, and returns a description of the location. */
 export type Damage = (victim: Victim) => string;
 
-/** The files of a folder that hold something, by name; of segments only those that are written. */
+/** Returns the names of the files that contain data, excluding unused log segments. */
 export function usedFiles(directory: string): string[] {
   return readdirSync(directory)
     .filter((name) => name === DATA_FILE || segmentNumber(name) !== null)
@@ -35,11 +35,11 @@ export function usedFiles(directory: string): string[] {
     .sort();
 }
 
-/** Behind the last byte of a file that is not zero: a segment is zeros from there on. */
+/** Returns the offset after a file's last non-zero byte. The unused part of a segment is all zeros. */
 export function usedBytes(path: string): number {
   const bytes = readFileSync(path);
   let end = bytes.length;
-  // By the page first: a segment ends in up to 16 MB of zeros.
+  // Skip whole pages first, because a segment ends in up to 16 MB of zeros.
   while (end >= PAGE_BYTES && bytes.compare(ZEROS, 0, PAGE_BYTES, end - PAGE_BYTES, end) === 0) {
     end -= PAGE_BYTES;
   }
@@ -71,7 +71,7 @@ function zero(bytes: Buffer, from: number, to: number): void {
   bytes.fill(0, from, to);
 }
 
-/** Writes over a block what an earlier, or a later, block of the file has. */
+/** Overwrites a block with another block of the same file. */
 function misdirect(blockBytes: number): Damage {
   return block(blockBytes, (bytes, from, to, prng) => {
     const blocks = Math.floor(bytes.length / blockBytes);

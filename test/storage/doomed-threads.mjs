@@ -1,7 +1,4 @@
-/**
- * Loaded into a node in front of everything: SIGUSR2 ends the first thread that was started, which is
- * what a bug in it would do.
- */
+/** Preloaded into a node. SIGUSR2 terminates the first worker thread, to simulate a bug in that thread. */
 import { syncBuiltinESMExports } from "node:module";
 import threads from "node:worker_threads";
 

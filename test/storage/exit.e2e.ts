@@ -1,4 +1,4 @@
-/** A process that has to exit at once does, also where its storage is in the middle of something. */
+/** A process must be able to exit immediately, even during a storage write. */
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { compile } from "../support/bundle.ts";
@@ -6,7 +6,7 @@ import { ManagedProcess } from "../support/managed-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
-/** Starts a program that lies beside this file. */
+/** Starts a program from this directory. */
 async function start(program: string, ...args: string[]): Promise<ManagedProcess> {
   const path = await compile(fileURLToPath(new URL(program, import.meta.url)));
   return new ManagedProcess({ command: process.execPath, args: [path, ...args] });
@@ -23,7 +23,7 @@ suite(
           const { code } = await child.waitForExit(30_000);
 
           assert.is(code, 7, child.describe());
-          // On a fast disk the longest of them may come too late to find it at work.
+          // On a fast disk, the checkpoint may finish before the longest delay.
           assert.match(child.stdout, /exiting\n$/);
         }));
     }

@@ -1,15 +1,15 @@
 /**
- * A process that exits while the thread of its storage is in the middle of a checkpoint.
+ * A process that exits while its storage thread is writing a checkpoint.
  *
- * `exiting-process.ts <folder> <milliseconds>` prints `exiting` and exits with code 7 so long after the
- * checkpoint was handed over.
+ * `exiting-process.ts <folder> <milliseconds>` submits the checkpoint, waits for the given time, prints
+ * `exiting` and exits with code 7.
  */
 import { openStorage } from "../../src/storage/folder-storage.ts";
 import { checkpoint, META, stored, stringRow } from "./support.ts";
 
 const [directory = "", delayText = "0"] = process.argv.slice(2);
 const { storage } = await openStorage({ directory, create: META });
-// The thread has started, so that the time counts from the beginning of its work.
+// Start the thread first, so that the delay does not include its startup.
 await stored((done) => {
   storage.checkpoint(checkpoint(0, 1, [stringRow(1, "first")]), done);
 });

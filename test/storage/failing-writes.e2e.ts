@@ -1,6 +1,6 @@
 /**
- * System calls that fail, as strace has it, in this very process: what a disk does that is about to die, or thin
- * storage that is out of room. Needs root to trace.
+ * Uses strace to inject system call errors into this process, simulating a failing disk or exhausted
+ * thin-provisioned storage. Tracing requires root.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -18,7 +18,7 @@ import {
   withStorage,
 } from "./support.ts";
 
-/** Runs `body` while system calls fail as told; returns the calls that were made. */
+/** Runs `body` with the given fault injection, and returns the traced system calls. */
 async function whileFailing(
   directory: string,
   failure: string,
@@ -30,7 +30,7 @@ async function whileFailing(
     stdio: ["ignore", "ignore", "pipe"],
   });
   const exited = once(tracer, "exit");
-  // It says to whom it is attached.
+  // strace prints a line once it has attached.
   await once(tracer.stderr, "data");
   try {
     await body();
@@ -109,7 +109,7 @@ suite(
             commit(storage, { state: [checkpoint(0, index, [stringRow(1, "x".repeat(900_000))])] });
           for (let index = 1; index <= 5; index++) await write(index);
           trace = await whileFailing(directory, "fsync:error=EIO:when=1", async () => {
-            // The merge comes right after it.
+            // This write triggers the merge.
             await write(6);
             if ((await failureOf(write(7))) !== null) await write(7);
           });

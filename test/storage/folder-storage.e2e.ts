@@ -1,4 +1,4 @@
-/** The storage in real processes: killed, traced, without room, twice on one folder, for long. */
+/** Storage in real processes: kills, traced system calls, full disks, two processes on one directory, and long runs. */
 // runner: slow
 import * as assert from "uvu/assert";
 import { spawnSync } from "node:child_process";
@@ -50,10 +50,7 @@ function last(kind: string, output: string): number {
   return Number(lines.at(-1)?.split(" ")[1] ?? 0);
 }
 
-/**
- * Asserts that the folder holds commits 1 to n whole, for one n, and returns it; and that each
- * checkpoint is whole, whichever commit it stands for.
- */
+/** Asserts that the directory contains exactly the commits 1 to n and only complete checkpoints. Returns n. */
 async function wholeCommits(directory: string): Promise<number> {
   return withStorage(directory, (opened) => {
     const { recovery } = opened;
@@ -144,7 +141,7 @@ suite(
           }
           const fileBytes = bytesIn(directory);
           const { segments } = storage.statistics();
-          // A few segments more or less may be ready, or wait for their deletion.
+          // Allow for a few segments that are preallocated or awaiting deletion.
           const bound = early + 8 * SEGMENT_BYTES;
           assert.ok(fileBytes <= bound, `${early} bytes grew to ${fileBytes}`);
           assert.ok(fileBytes < 8 * 1024 * 1024, `${fileBytes} bytes`);
@@ -197,9 +194,8 @@ suite(
           await child.until(() =>
             /^failed no space left on the device/m.test(child.stdout) ? true : null,
           );
-          // A segment that could not be prepared gives its space back, for some commits more.
-          // Again and again with nothing done in between: a segment that could not be prepared gives its
-          // space back, for some commits more.
+          // Wait for repeated failures with no success in between. A segment that could not be preallocated
+          // frees its space, which allows a few more commits.
           const full =
             /(?<=\n)(?:failed no space left on the device .*\n(?:(?:checkpoint|begin) .*\n)*){8}$/;
           await child.until(() => (full.test(child.stdout.slice(-10_000)) ? true : null), 60_000);
@@ -220,7 +216,7 @@ suite(
         if (!mountSmallDisk(directory, "24m")) return;
         try {
           let index = 1;
-          /** Makes checkpoints, ever smaller ones, until none finds room. */
+          /** Writes smaller and smaller checkpoints until none fits. */
           const checkpointUntilFull = async (storage: FolderStorage): Promise<void> => {
             for (let bytes = 1_000_000; bytes >= 1; bytes = Math.floor(bytes / 10)) {
               for (;;) {
@@ -249,7 +245,7 @@ suite(
               fillDisk(directory);
             }
             await withStorage(directory, async (opened) => {
-              // That process may have found room for some of its own.
+              // The other process may have had room for some checkpoints of its own.
               assert.ok(rowsOf(opened, 0).size >= index - 1, `round ${round}`);
               await checkpointUntilFull(opened.storage);
             });
@@ -286,13 +282,13 @@ suite(
 );
 
 function bytesIn(directory: string): number {
-  // Segments come and go meanwhile.
+  // Segments are created and deleted concurrently.
   const sizeOf = (name: string): number =>
     statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0;
   return readdirSync(directory).reduce((sum, name) => sum + sizeOf(name), 0);
 }
 
-/** Takes every byte that the disk of the folder has left. */
+/** Uses up all free space on the data directory's disk. */
 function fillDisk(directory: string): void {
   const ballast = openSync(`${directory}-ballast`, "a");
   for (let step = 1024 * 1024; step >= 1;) {
@@ -305,7 +301,7 @@ function fillDisk(directory: string): void {
   closeSync(ballast);
 }
 
-/** Mounts a disk of that size where the data folder is going to be; says so when that is forbidden. */
+/** Mounts a file system of the given size for the data directory. Returns false if mounting is not permitted. */
 function mountSmallDisk(directory: string, size: string): boolean {
   const place = dirname(directory);
   mkdirSync(place, { recursive: true });
@@ -316,14 +312,14 @@ function mountSmallDisk(directory: string, size: string): boolean {
 }
 
 /**
- * What each commit of a traced process did to the segment in use between `begin` and `done`: `log` for
- * bytes written, `flush` for a finished fdatasync. The segment that is prepared meanwhile has another
- * name until it is ready, and is the second one.
+ * Returns each traced commit's operations on the active segment between `begin` and `done`: `log` for a write,
+ * and `flush` for a completed fdatasync. The second segment is preallocated concurrently, under a temporary
+ * name.
  */
 function tracedCommits(trace: string): string[][] {
   const commits: string[][] = [];
   let events: string[] | null = null;
-  /** Threads with an fdatasync of the segment under way: strace tells begin and end apart. */
+  /** The threads with an fdatasync of the segment in progress. strace reports its start and end separately. */
   const flushing = new Set<string>();
   for (const line of trace.split("\n")) {
     const thread = line.split(" ")[0] ?? "";

@@ -1,4 +1,4 @@
-/** The storage behind its port: what was committed is there after a reopen, and nothing else. */
+/** Tests the storage interface: after a reopen, exactly the committed data is present. */
 import * as assert from "uvu/assert";
 import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
@@ -34,7 +34,7 @@ function tamper(directory: string, row: number): void {
   state.close();
 }
 
-/** Fails unless the promise is rejected with a broken invariant. */
+/** Asserts that the promise is rejected with an invariant violation. */
 async function isBug(promise: Promise<unknown>): Promise<void> {
   const outcome = await promise.then(
     () => null,
@@ -262,7 +262,7 @@ suite(
         const bytes = readFileSync(path);
         const at = bytes.indexOf(encodeStateRow(stringRow(5)));
         bytes[at] = (bytes[at] ?? 0) ^ 0x80;
-        // Behind another transaction: alone it could be one that was not finished.
+        // Append another transaction, because a damaged last transaction could pass for an incomplete one.
         await withStorage(directory, ({ storage }) =>
           commit(storage, { state: [checkpoint(2, 1)] }),
         );

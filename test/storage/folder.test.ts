@@ -1,4 +1,4 @@
-/** Refusals of a data folder: each with its code, one line that says what to do, nothing touched. */
+/** Errors when opening a data directory. Each has a code and a one-line remedy, and leaves the directory unchanged. */
 import * as assert from "uvu/assert";
 import fs, {
   chmodSync,
@@ -27,8 +27,8 @@ async function create(directory: string): Promise<void> {
 }
 
 /**
- * Names of files but for segments of the log, of which one more or less may be ready. The record of the
- * owner has the next number each time that somebody looks, and there is room for another one.
+ * Lists the files except log segments, whose preallocated number varies, and the spare owner record. The owner
+ * record's number is masked, because each open increments it.
  */
 function otherFiles(directory: string): string[] {
   return readdirSync(directory)
@@ -263,7 +263,7 @@ suite(
         const number = (): number =>
           Number(/owner-(\d{8})/.exec(readdirSync(directory).join())?.[1]);
         const late = number();
-        // The record that the late one is going to make is free again: two owners have come since.
+        // Two later owners have come, so the record name that the late process will use is free again.
         await create(directory);
         await withStorage(directory, async () => {
           const { readdirSync: read } = fs;

@@ -1,4 +1,4 @@
-/** The folder's own values: round trips, damage, goldens. */
+/** Encoding of the data directory's own metadata: round trips, corruption and golden bytes. */
 import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import {

@@ -1,4 +1,4 @@
-/** Segments as bytes: what was written comes back, what was not finished is told from what was damaged. */
+/** Encoding of log segments: round trips, and distinguishing torn writes from corruption. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
 import { ByteWriter } from "../../src/base/bytes.ts";
@@ -158,7 +158,7 @@ suite("storage/log-segment", (test) => {
     lacking.fill(0, 1_024, 1_536);
     assert.ok(second < 1_024 && third > 1_536);
     assert.is(read(lacking).end.rest.kind, "damaged");
-    // The same with its head: how long it was is not known, but the third is found.
+    // The second frame lacks its header. Its length is unknown, but the third frame is still found.
     const headless = bytes.slice();
     headless.fill(0, second, 512);
     assert.is(read(headless).end.rest.kind, "damaged");

@@ -1,4 +1,7 @@
-/** The log behind the port: segments that come and go, promises that stay, ends that are torn or rot. */
+/**
+ * Tests the log through the storage interface: segment rotation and deletion, durable promises, torn writes and
+ * bit rot.
+ */
 import {
   copyFileSync,
   cpSync,
@@ -64,14 +67,14 @@ async function untilDeleted(directory: string, first: number): Promise<void> {
   );
 }
 
-/** The end of what was written in a segment. */
+/** Returns the offset at which a segment's data ends. */
 function endOf(bytes: Buffer): number {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end -= 1;
   return end;
 }
 
-/** A start of another node's folder. */
+/** Returns the record of a peer's start. */
 function peerStart(boot: number): PeerStart {
   return { incarnation: "0a", boot, session: `session-${boot}` };
 }
@@ -101,7 +104,7 @@ suite(
     test("a segment is deleted only once every group has truncated its records", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
-          // More than is worth to be carried on: this group holds the first segments back.
+          // Too many records to copy forward, so this group prevents deletion of the first segments.
           const next = await fill(storage, 0, 1, 3);
           await fill(storage, 1, 1, 3);
           await commit(storage, { state: [checkpoint(1, 12)] });
@@ -177,7 +180,7 @@ suite(
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { log: [accepted(2, 7), accepted(0, 1)] });
           await fill(storage, 0, 2, 1);
-          // In the second segment; the old one is carried on behind it into the third.
+          // The newer record is in the second segment. The old one is then copied forward into the third.
           await commit(storage, { log: [newer] });
           await fill(storage, 0, 6, 1);
           await commit(storage, { state: [checkpoint(0, 9)] });
@@ -217,13 +220,13 @@ suite(
             log: [accepted(0, 2, 60)],
             promises: [{ group: 0, ballot: 513 }],
           });
-          // As a crash leaves it: a close would record that there are two turns.
+          // Copy the directory as a crash would leave it. A clean close would record that there are two commits.
           copyFolder(directory, whole);
         });
         const bytes = readFileSync(path);
         const to = endOf(bytes);
         assert.ok(to - from > 80);
-        // At every byte: `log-segment.test.ts`.
+        // `log-segment.test.ts` tests a cut at every byte.
         for (const cut of [from, from + 1, from + 9, from + 30, from + 80, to - 2, to - 1, to]) {
           rmSync(directory, { recursive: true });
           copyFolder(whole, directory);
@@ -279,7 +282,7 @@ suite(
           if (end <= 24) continue;
           for (let round = 0; round < 12; round++) {
             const flipped = Buffer.from(bytes);
-            // The first bytes behind the head's check are zeros that mean nothing.
+            // The first bytes after the header checksum are padding.
             const at = round === 0 ? end - 1 : prng.below(end);
             if (at >= 24 && at < 32 && end === 24) continue;
             flipped[at] = (flipped[at] ?? 0) ^ (1 << prng.below(8));
@@ -350,7 +353,8 @@ suite(
         const rows = Array.from({ length: 100_000 }, (_, row) => stringRow(row));
         let [during, index, appliedIndex] = [0, 0, 0];
         await withStorage(directory, async ({ storage }) => {
-          // On a busy machine one flush may take as long as a checkpoint; commits that wait for it would every time.
+          // Retry, because one fsync can be as slow as a checkpoint on a busy machine. Blocked commits would be
+          // slow every time.
           while (during <= 3 && appliedIndex < 5) {
             const progress = { checkpointed: false };
             appliedIndex += 1;
@@ -401,7 +405,7 @@ suite(
         await withStorage(
           directory,
           async ({ storage }) => {
-            // The first commit starts the thread of the log, before that of the state.
+            // The first commit starts the log thread, before the state thread exists.
             const started = new Promise<Worker>((resolve) => process.once("worker", resolve));
             await commit(storage, { log: [accepted(0, 1)] });
 

@@ -1,6 +1,7 @@
 /**
- * Power that goes after a restart. What a start reads may be in the page cache only, so each test has two
- * folders: one as the next process reads it, and one as the disk has it, which gets what the start flushes.
+ * Power loss after a restart. The data read at startup may exist only in the page cache. Each test therefore
+ * has two directories: the view of the next process, and the disk, which receives only the writes that startup
+ * fsyncs.
  */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
@@ -23,14 +24,14 @@ import {
 const SEGMENT = segmentName(1);
 
 interface Write {
-  /** The number of the flush that it waited for. */
+  /** The number of the fsync that made this write durable. */
   readonly flush: number;
   readonly name: string;
   readonly position: number;
   readonly bytes: Uint8Array;
 }
 
-/** Runs `body`, and returns what this thread has written and flushed meanwhile, by the name of its file. */
+/** Runs `body`, and returns the writes that this thread fsynced during it, each with its file name. */
 async function flushedDuring(body: () => Promise<void>): Promise<readonly Write[]> {
   const { openSync, writeSync, fsyncSync, fdatasyncSync } = fs;
   const names = new Map<number, string>();
@@ -73,7 +74,7 @@ async function flushedDuring(body: () => Promise<void>): Promise<readonly Write[
   return flushed;
 }
 
-/** Changes a file of the disk as the writes say, as far as they are within `from` and `to`. */
+/** Applies the parts of the writes between `from` and `to` to a file of the simulated disk. */
 function apply(
   disk: string,
   name: string,
@@ -129,7 +130,7 @@ suite(
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { log: [accepted(0, 1)] });
           copyFolder(directory, cache);
-          // Of this one only the first half comes to the disk, and the next process sees nothing of it.
+          // Only the first half of this commit reaches the disk, and the next process sees none of it.
           await commit(storage, { log: [accepted(0, 2, 20_000)] });
           copyFolder(directory, disk);
         });
@@ -181,7 +182,7 @@ suite(
           ({ name }) => name === DATA_FILE,
         );
 
-        // The power goes during a flush that has brought the last of its writes to the disk alone.
+        // The power fails during an fsync, when only the last of its writes has reached the disk.
         for (const [index, write] of flushed.entries()) {
           if (flushed[index + 1]?.flush === write.flush) continue;
           const after = `${directory}-after-${index}`;
@@ -200,7 +201,7 @@ suite(
         await withStorage(directory, async ({ storage }) => {
           await commit(storage, { state: [checkpoint(0, 1)] });
           copyFolder(directory, cache);
-          // Of this one all but the first sector comes to the disk, and the next process sees all or nothing.
+          // All but the first sector of this transaction reaches the disk. The next process sees all of it or none.
           await commit(storage, { state: [checkpoint(0, 2, rows)] });
           copyFolder(directory, disk);
         });
@@ -215,7 +216,7 @@ suite(
           }),
         );
 
-        // The power may go after any of its flushes.
+        // The power may fail after any fsync of the startup.
         for (let count = 0; count <= flushed.length; count++) {
           const after = `${directory}-after-${count}`;
           copyFolder(disk, after);

@@ -1,4 +1,4 @@
-/** The index of the log against a deliberately dumb twin that scans everything. */
+/** Compares the index of retained log records with a naive reference model that scans everything. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
 import type { AcceptedRecord } from "../../src/base/ports.ts";
@@ -8,7 +8,7 @@ import { accepted } from "./support.ts";
 
 const GROUPS = 3;
 
-/** What a group needs, in order, with the segment that each lies in. */
+/** A record that a group still needs, and the segment that contains it. */
 interface Needed {
   readonly record: AcceptedRecord;
   readonly segment: number;
@@ -44,7 +44,7 @@ suite("storage/retained-records", (test) => {
               for (const [group, needed] of twin.entries()) {
                 const moved = needed.filter((entry) => entry.segment === oldest);
                 needed.splice(0, moved.length);
-                // What was cut and only waited behind a higher log index is not written again.
+                // A truncated record is not copied, even if it was retained behind one with a higher log index.
                 const kept = moved.filter(({ record }) => record.index > (cut[group] ?? 0));
                 needed.push(...kept.map(({ record }) => ({ record, segment })));
               }

@@ -1,4 +1,4 @@
-/** Snapshots: a checkpoint read while newer ones are made, and a state that comes from another node. */
+/** Snapshots: reading a checkpoint while newer ones are written, and installing a state from another node. */
 import * as assert from "uvu/assert";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -24,7 +24,7 @@ import {
   withStorage,
 } from "./support.ts";
 
-/** Everything that a view still has, in pages. */
+/** Reads the remaining rows of a view, page by page. */
 function pages(view: SnapshotView, bytesMax: number): (readonly StoredRow[])[] {
   const found: (readonly StoredRow[])[] = [];
   for (;;) {
@@ -158,7 +158,7 @@ suite(
           assert.is(view?.next(1e9).length, 21);
           view?.close();
 
-          // What is checkpointed from now on goes on from the new state.
+          // Later checkpoints build on the installed state.
           await commit(storage, { state: [checkpoint(1, 101, [stringRow(31)], [10])] });
         });
 
@@ -196,7 +196,7 @@ suite(
             { group: 1, had: true },
             { group: 3, had: false },
           ];
-          // The storage is closed in the middle, as a crash between two transactions would end it.
+          // Closing the storage mid-install simulates a crash between two transactions.
           await withStorage(directory, async ({ storage }) => {
             for (const { group, had } of cases) {
               if (had) await commit(storage, { state: [checkpoint(group, 5, ROWS)] });
@@ -217,7 +217,7 @@ suite(
               const applied = installed ? 100 : had ? 5 : undefined;
               assert.is(opened.recovery.checkpoint(group)?.appliedIndex, applied);
             }
-            // What was left of it does not get into the next one.
+            // Rows of the interrupted install must not appear in the next install.
             for (const { group } of cases) {
               const install = opened.storage.install(group);
               await put(install, storedRows(15, 16, "second"));

@@ -1,6 +1,6 @@
 /**
- * The file of the state against a map, and whatever ends a write or a merge in the middle: a reader finds
- * all transactions that were durable, and of the one after them everything or nothing.
+ * Compares the state file with a map, and interrupts its writes and merges. A reader must find all durable
+ * transactions, and either all or none of the next one.
  */
 import fs, { copyFileSync, readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
@@ -16,10 +16,10 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 const SEED = 7;
 const TABLES = 3;
 
-/** So many rows of 1 KB fill a block. */
+/** The number of 1 KB rows that fill a block. */
 const ROWS_OF_BLOCK = 16;
 
-/** What a file holds: rows of `table row`, in order. */
+/** A file's rows in order, keyed by `table row`. */
 type Contents = ReadonlyMap<string, string>;
 
 function contentsOf(state: StateFile): Contents {
@@ -32,7 +32,7 @@ function contentsOf(state: StateFile): Contents {
   return found;
 }
 
-/** What the file at a path holds; null when it is refused. */
+/** Returns the contents of the file, or null if opening it fails. */
 function read(path: string, through: number | null = null): Contents | null {
   try {
     const state = StateFile.open(path, through);
@@ -47,7 +47,7 @@ function read(path: string, through: number | null = null): Contents | null {
   }
 }
 
-/** A file of random transactions, and what it must hold. */
+/** A reference model that generates random transactions and tracks the expected contents. */
 class Twin {
   readonly #prng: Prng;
   readonly #rows = new Map<
@@ -60,7 +60,7 @@ class Twin {
     this.#prng = new Prng(seed);
   }
 
-  /** Changes the twin, and returns what does the same to a file. */
+  /** Changes the model, and returns a function that makes the same changes to a file. */
   change(count: number, bytesMax = 60): (transaction: Transaction) => void {
     const changes = new Map<string, { table: number; row: number; value: string }>();
     const prng = this.#prng;
@@ -107,7 +107,7 @@ function onFullDisk(count: number, body: () => void): void {
   Object.assign(fs, {
     writeSync: (file: number, bytes: Uint8Array, at: number, length: number, position: number) => {
       if (left-- > 0) return writeSync(file, bytes, at, length, position);
-      // A full disk takes a part first.
+      // A disk that fills up first accepts a partial write.
       if (left === -1 && length > 1) return writeSync(file, bytes, at, length >> 1, position);
       throw Object.assign(new Error("ENOSPC: no space left on device"), { code: "ENOSPC" });
     },
@@ -156,7 +156,7 @@ suite(
         const live = new Map<number, string>();
         let state = StateFile.create(path, SEED, () => undefined);
         for (let round = 0, next = 1; round < 60; round++) {
-          // Some old rows, the ends of blocks among them, then new ones of which one may never have been there.
+          // Change some old rows at block boundaries, then add new rows. Occasionally delete a row that never existed.
           const old = Array.from(
             { length: prng.below(4) },
             () => 1 + ROWS_OF_BLOCK * prng.below(Math.ceil(next / ROWS_OF_BLOCK)) - prng.below(2),
@@ -197,7 +197,7 @@ suite(
           Array.from({ length }, (_, index) => first + index);
         const state = StateFile.create(path, SEED, put([1], 100));
         for (let round = 1; round <= 20; round++) {
-          // As the kept answers of a node do, one old row changes with each checkpoint.
+          // One old row changes with each checkpoint, like the row of a node's stored replies.
           state.append(put([1], 100));
           state.append(put(from(round * 4_000, 4_000), 100));
           assert.not.ok(state.isMergeDue, `round ${round}`);
@@ -276,7 +276,7 @@ suite(
         let steps = 0;
         for (let done = false; !done; steps++) {
           done = merge.next().done === true;
-          // As a crash leaves it: the new file is there in part, or has its name.
+          // Copy the file as a crash would leave it: the merged file is either incomplete or already renamed.
           copyFileSync(path, `${path}-crashed`);
           assert.equal(read(`${path}-crashed`), twin.contents, `step ${steps}`);
           if (!done) state.append(twin.change(5));

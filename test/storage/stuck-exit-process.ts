@@ -1,6 +1,5 @@
 /**
- * A process that exits with code 7 while the thread of its state is in a write that takes much longer than
- * the exit waits for it.
+ * A process that exits with code 7 while its state thread is in a write that far exceeds the exit timeout.
  *
  * `stuck-exit-process.ts <folder>`
  */
@@ -12,10 +11,10 @@ import { WorkThread } from "../../src/storage/work-thread.ts";
 import { listRows } from "../../src/storage/write-list.ts";
 import { META, stored } from "./support.ts";
 
-/** Long enough for a thread that runs to take up a write. */
+/** Long enough for a running thread to begin a write. */
 const TAKEN_UP_MS = 100;
 const EXIT_WAIT_MS = 50;
-/** They take the thread seconds. */
+/** Writing this many rows takes the thread seconds. */
 const ROWS = 3_000_000;
 
 const [directory = ""] = process.argv.slice(2);
@@ -44,7 +43,7 @@ const list = (number: number, rows: number): void => {
     Array.from({ length: rows }, (_, row) => ({ row, bytes })),
   );
 };
-// The thread has started, and is in the next write as soon as it is asked for it.
+// Start the thread first, so that it begins the next write immediately.
 list(sequence + 1, 1);
 await stored((done) => {
   thread.write(done);

@@ -1,4 +1,4 @@
-/** What the storage tests share: folders, commits as promises, records that tell what they are. */
+/** Helpers for the storage tests: data directories, promise-based commits and self-describing records. */
 import { copyFileSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { AcceptedRecord, Commit, StateWrite, Stored } from "../../src/base/ports.ts";
@@ -25,7 +25,7 @@ export const META: FolderMeta = {
   initialMembers: "",
 };
 
-/** Segments of the tests: short, so that many of them can be filled and deleted. */
+/** Tests use small segments, so that many can be filled and deleted. */
 export const SEGMENT_BYTES = 64 * 1024;
 
 /** Runs `body` with the path of a data folder that does not exist yet. */
@@ -57,7 +57,7 @@ export interface Writes extends Commit {
   readonly state: readonly StateWrite[];
 }
 
-/** Writes and waits; rejects when it fails. What is left out is empty. */
+/** Writes the given parts and waits until they are durable. Rejects on failure. Omitted parts are empty. */
 export async function commit(storage: FolderStorage, parts: Partial<Writes>): Promise<void> {
   const { log = [], promises = [], state = [] } = parts;
   if (log.length > 0 || promises.length > 0) {
@@ -82,7 +82,7 @@ export function stored(write: (done: Stored) => void): Promise<void> {
   });
 }
 
-/** Copies what a folder holds, without the lock file and the owner of the moment. */
+/** Copies a data directory, without its lock file and current owner record. */
 export function copyFolder(from: string, to: string): void {
   mkdirSync(to, { recursive: true });
   for (const name of readdirSync(from)) {
@@ -91,7 +91,7 @@ export function copyFolder(from: string, to: string): void {
   }
 }
 
-/** A record whose value tells its group and log index. */
+/** Returns a record whose value encodes its group and log index. */
 export function accepted(group: number, index: number, size = 16): AcceptedRecord {
   const value = new Uint8Array(size);
   for (let at = 0; at < size; at++) value[at] = (group * 31 + index * 7 + at) & 0xff;
@@ -115,7 +115,7 @@ export function stringRow(row: number, value = `owner-${row}`): StateRow {
   };
 }
 
-/** Bytes of a group-wide state. */
+/** Returns a group's encoded metadata. */
 export function metaBytes(nextRow: number): Uint8Array {
   return encodeMachineMeta({
     level: 0,
@@ -134,7 +134,7 @@ export function metaBytes(nextRow: number): Uint8Array {
   });
 }
 
-/** A checkpoint of a group: these rows, those removed, and the log cut through the applied log index. */
+/** Returns a checkpoint with the given changed and removed rows, which truncates the log through `appliedIndex`. */
 export function checkpoint(
   group: number,
   appliedIndex: number,
@@ -159,7 +159,7 @@ export function commitNumber(number: number, bytes: number): Writes {
   return {
     log: [accepted(group, number, bytes)],
     promises: [{ group, ballot: number }],
-    // The cut stays behind by some commits, so that a reader finds a log to look at.
+    // Truncation lags by some commits, so that a reader finds log records to check.
     state: [
       {
         ...checkpoint(group, number, [stringRow(number)], [number - 400]),
@@ -187,7 +187,7 @@ export function rowsOf({ recovery }: OpenedStorage, group: number): Map<number, 
   return rows;
 }
 
-/** The refusal that opening the folder ends with; fails when it opens. */
+/** Asserts that opening the data directory fails, and returns the error. */
 export async function refusal(
   directory: string,
   options: Partial<StorageOptions> = {},

@@ -1,4 +1,4 @@
-/** A node whose storage has lost a thread ends, so that whoever runs it can start a new one. */
+/** A node exits when a storage thread dies, so that its supervisor can restart it. */
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
