@@ -12,7 +12,7 @@ const announces = true;
 /** A short timeout on either side would, on a busy machine, turn a probe's result into "unreachable". */
 const PATIENT = { probeMs: 10_000, handshakeMs: 10_000 };
 
-/** The start of a node that {@link TestNode} has by default, as a peer remembers it. */
+/** Returns a peer's record of each node's start, with the defaults of {@link TestNode}. */
 function met(...ids: number[]): Map<number, FolderStart> {
   return new Map(ids.map((id) => [id, { incarnation: `folder ${id}`, boot: 0, session: "" }]));
 }

@@ -1,4 +1,4 @@
-/** Frames cut from streams of any chunks, and refused when they are damaged. */
+/** Frames are decoded from arbitrarily split streams, and damaged frames are rejected. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import {
@@ -26,7 +26,7 @@ suite("transport/frame", (test) => {
         const read: Uint8Array[] = [];
         for (let at = 0, turn = 0; at < stream.length; turn += 1) {
           const end = at + (sizes[turn % sizes.length] ?? 1);
-          // A copy, as each read of a socket is memory of its own.
+          // Copy the chunk, because each socket read returns a new buffer.
           read.push(...readAll(reader, Uint8Array.from(stream.subarray(at, end))));
           at = end;
         }

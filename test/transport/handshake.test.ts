@@ -1,4 +1,4 @@
-/** The handshake's bytes, and whose calls become links. */
+/** Encoding of the handshake, and which side's connections become links. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import { crc32c } from "../../src/base/crc32c.ts";
@@ -7,7 +7,7 @@ import { dials, encodeHandshake, HandshakeReader } from "../../src/transport/han
 import { golden } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 
-/** Records as literals are, so that they compare equal. */
+/** Generates records with the prototype of object literals, so that they compare equal. */
 const PLAIN = { noNullPrototype: true };
 const word = fc.string({ unit: "grapheme-ascii", maxLength: 40 });
 const node = fc.integer({ min: 1, max: 255 });

@@ -1,4 +1,4 @@
-/** Names are looked up anew, and each once at a time. */
+/** Host names are resolved without caching, with at most one lookup per name in flight. */
 import * as assert from "uvu/assert";
 import type { LookupCallback } from "../../src/transport/lookup.ts";
 import { sharedLookup } from "../../src/transport/lookup.ts";

@@ -1,4 +1,4 @@
-/** Links over a network that is cut, one way or both, slow, or full. */
+/** Links under one-way and two-way partitions, delays and congestion. */
 import * as assert from "uvu/assert";
 import type { PeerAddress } from "../../src/base/ports.ts";
 import { FlakyNetwork } from "../support/flaky-proxy.ts";
@@ -108,7 +108,7 @@ suite("transport/network", (test) => {
       network.cut(1, 2);
       let taken = 0;
       const dropped = (): number => one.transport.links()[0]?.dropped ?? 0;
-      // Some more after the first that is dropped; how fast it comes to that is the machine's.
+      // Send 100 more after the first drop. How soon that drop happens depends on the machine.
       for (let more = 0; more < 100; more += dropped() > 0 ? 1 : 0) {
         if (one.transport.send(2, body)) taken += 1;
         await pause(1);

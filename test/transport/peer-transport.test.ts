@@ -109,7 +109,7 @@ suite("transport/peer-transport", (test) => {
       const body = new Uint8Array(400_000).fill(7);
 
       let taken = 0;
-      // All in one turn, in which nobody reads: the system takes some, and then the queue fills.
+      // Send everything in one event loop turn, so nothing is read. The kernel buffer fills first, then the queue.
       for (let count = 0; count < 100; count += 1) if (one.transport.send(2, body)) taken += 1;
       const queued = one.transport.links()[0]?.queuedBytes ?? 0;
       assert.ok(taken >= 2 && taken < 100, String(taken));
@@ -148,7 +148,7 @@ suite("transport/peer-transport", (test) => {
 
       await two.close();
       await until("noticed", () => !one.transport.isConnected(2));
-      // It has called again by now, or is about to.
+      // Node 1 may or may not have redialled yet.
       const { problem = "" } = one.transport.links()[0] ?? {};
       assert.match(problem, /^(it closed the connection$|connection refused; )/);
       const again = await TestNode.create(2, { port, identity: { boot: 2 } });
@@ -220,7 +220,7 @@ suite("transport/peer-transport", (test) => {
   test("a new link takes the place of one that has not yet been noticed to be dead", async () => {
     await withNodes([{ id: 1 }, { id: 2, timing: { silentTicks: 1_000 } }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
-      // A hole between the two, which the first node leaves without a word.
+      // A proxy between the nodes, which hides the first node's disconnect from the second.
       const held: Socket[] = [];
       const hole = createServer({ allowHalfOpen: true }, (near) => {
         const far = connect({ port: two.listener.endpoint.port, host: "127.0.0.1" });
@@ -239,7 +239,7 @@ suite("transport/peer-transport", (test) => {
         one.transport.setPeers([two.address]);
         await until("linked anew", () => one.events.length === 3);
         await until("linked anew, there too", () => two.events.length === 3);
-        // The old connection still speaks: its bytes must reach nobody.
+        // Bytes that still arrive on the old connection must not be delivered.
         const old = held.at(-1);
         old?.write(frameHeader(bytesOf("late")));
         old?.write("late");
@@ -331,7 +331,7 @@ suite("transport/peer-transport", (test) => {
           1,
         );
 
-        // It becomes a member: the link stays.
+        // The link survives when the node becomes a member.
         two.transport.setPeers([two.address, nine.address, one.address]);
         await pause(30);
         assert.equal(two.with(9), ["connected 9", "received 9 thanks"]);

@@ -1,4 +1,4 @@
-/** Who is not let in, and the one line that each side logs about it. */
+/** Rejected handshakes, and the single line that each side logs about them. */
 import type { Socket } from "node:net";
 import { connect, createServer } from "node:net";
 import * as assert from "uvu/assert";
@@ -70,7 +70,7 @@ suite("transport/refusals", (test) => {
 
       const reason =
         "the address of node 2 leads to node 3; correct it in --peers, or --node-id there";
-      // Node 3 calls as well, and is refused for a reason of its own, before or after.
+      // Node 3 also dials, and is rejected for another reason. The two rejections come in either order.
       const refused = `node 2 at ${three.address.address} refuses this node: ${reason}`;
       await until("node 1 is told", () => one.lines.includes(refused));
       await until("node 3 says so", () =>
@@ -465,7 +465,7 @@ suite("transport/refusals", (test) => {
   });
 });
 
-/** Declares a test in which node 2 is not what node 1 wants, whoever calls. */
+/** Declares a test in which node 1 rejects node 2, whichever of them dials. */
 function refused(
   test: (title: string, body: () => Promise<void>) => void,
   title: string,
@@ -487,7 +487,7 @@ function refused(
         await until("said", () => one.lines.length >= 1 && two.lines.length >= 1);
         await pause(150);
 
-        // Node 1 refuses the call of node 2, and hears why its own call is refused.
+        // Node 1 rejects the connection from node 2, and learns why its own connection is rejected.
         const allowed = [
           `rejected node 2 from 127.0.0.1: ${seenByOne}`,
           `rejected node 2 at ${two.address.address}: ${seenByOne}`,
@@ -507,7 +507,7 @@ function refused(
   });
 }
 
-/** What a node says to the first bytes of a handshake. */
+/** Sends the first bytes of a handshake, and returns the node's reply. */
 function exchange(node: TestNode, bytes: Uint8Array): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const reader = new HandshakeReader();
@@ -536,7 +536,7 @@ function raw(node: TestNode, bytes: Uint8Array | string): Promise<string> {
   });
 }
 
-/** The first line of a node 1 whose peer 2 behaves as given. */
+/** Returns the first line that node 1 logs when peer 2 behaves as given. */
 async function lineAbout(behave: (socket: Socket) => void): Promise<string> {
   const sockets: Socket[] = [];
   const server = createServer((socket) => {

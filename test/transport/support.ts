@@ -1,4 +1,4 @@
-/** Nodes that are nothing but a transport, on loopback, with what they saw and logged. */
+/** Transport-only nodes on loopback, which record their events and log lines. */
 import type { NodeId } from "../../src/base/ids.ts";
 import type { PeerAddress } from "../../src/base/ports.ts";
 import { formatPeers } from "../../src/base/address.ts";
@@ -12,8 +12,8 @@ import type { TlsIdentity } from "../../src/transport/tls.ts";
 import { untilWith } from "../support/until.ts";
 
 /**
- * Short times, and every problem is logged at once. Silence is one that a pause of the machine does not
- * make out of a link that is well.
+ * Short timeouts, with every problem logged immediately. The link timeout is still long enough that a pause of
+ * the machine does not close a healthy link.
  */
 export const FAST: TransportTiming = {
   handshakeMs: 400,
@@ -84,7 +84,7 @@ export class TestNode {
       acquaintances: {
         get: (node) => acquaintances.get(node),
         remember: (node, start, done) => {
-          // As the storage does it: known at once, durable later.
+          // As in the real storage, the value is visible immediately and becomes durable later.
           acquaintances.set(node, start);
           setImmediate(() => {
             done(options.refusesToRemember === true ? new Error("disk full") : null);
@@ -133,7 +133,7 @@ export class TestNode {
     return this;
   }
 
-  /** Sends text, which must be taken. */
+  /** Sends text, and throws if the transport drops it. */
   say(to: NodeId, text: string): void {
     if (!this.transport.send(to, bytesOf(text))) throw new Error(`${text} to ${to} was dropped`);
   }

@@ -255,7 +255,7 @@ function load(files: TlsFiles): TlsIdentity {
   return loaded.tls;
 }
 
-/** Of a node that has read the certificate while it was good. */
+/** Returns the TLS identity of a node that loaded the certificate before it expired. */
 function expiredSinceStart(files: TlsFiles): TlsIdentity {
   const { now } = Date;
   Date.now = () => now() - 2 * 86_400_000;
@@ -276,7 +276,7 @@ function withAuthority(
 
 type Tls = TlsFiles | TlsIdentity | null;
 
-/** Two nodes that must not come together; `judge` sees what they logged. */
+/** Runs two nodes that must fail to connect. `judge` checks their logs. */
 function withTwoNodes(
   files: (ours: Authority, theirs: Authority) => Promise<[Tls, Tls]>,
   judge: (nodes: [TestNode, TestNode]) => void,
