@@ -211,7 +211,7 @@ export class FeatureLoad {
   }
 }
 
-/** The replies as text; of an error, only the code. */
+/** Returns the replies as text. An error is reduced to its code. */
 export async function answers(ports: Ports, queries: readonly Query[]): Promise<readonly string[]> {
   const found: string[] = [];
   for (const { words, user, port = "client" } of queries) {

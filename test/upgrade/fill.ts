@@ -1,9 +1,9 @@
 /**
- * What the folders `format-3` and `format-3-wide` hold: rows of all sizes that came, changed and went, a
- * state that another node sent, one that it was still sending, peers, promises and log.
+ * Writes the contents of the `format-3` and `format-3-wide` directories: inserted, updated and deleted rows of
+ * all sizes, a complete and an incomplete snapshot install, peers, promises and log records.
  *
- * The folders were filled by this function with the storage on LMDB, the second one with pages of 64 KB.
- * Filled the same way, a folder of today must hold the same.
+ * This function filled those directories when the storage used LMDB, the second one with 64 KB pages. A current
+ * data directory that is filled the same way must have the same contents.
  */
 import { encodeStateRow } from "../../src/wire/state-codec.ts";
 import type { OpenedStorage } from "../../src/storage/folder-storage.ts";

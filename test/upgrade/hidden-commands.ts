@@ -105,7 +105,7 @@ function numberedRequests(log: Recorder): void {
   move(log, KeySlots.ALL);
 }
 
-/** Takes places through all of their phases. */
+/** Takes the queue places of polling clients through all of their phases. */
 function places(log: Recorder): void {
   const attempt = (owner: string, request: number, waitMs: number): void => {
     log.run(asking("k", owner, { session: `nx-${request}`, request, waitMs }));

@@ -1,4 +1,4 @@
-/** Folders whose state LMDB wrote: they open whole, whatever ends the first start, or are refused. */
+/** LMDB data directories either migrate completely, however the first start is interrupted, or are rejected. */
 import { execFileSync } from "node:child_process";
 import fs, { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
@@ -17,7 +17,7 @@ import { fill } from "./fill.ts";
 
 const FOLDERS = fileURLToPath(new URL("folders/", import.meta.url));
 
-/** A file of LMDB with one value, `key` with `value`, in no table of its own; base64 of gzip. */
+/** An LMDB file with the single entry `key` = `value` in its unnamed database, gzipped and base64-encoded. */
 const ANOTHER_PROGRAMS =
   "H4sIAAAAAAACA+3XMQrCQBAF0MkKYiEkZ/ESnsMilbYRPJDXEE+R0itYeACFkCiJIKIWBt4rZtlh2GKaz0YMzZp6Op4Pqddvb0U38dq1FW/q5rMAAP7HN/n/SPVhvmf91+9n159fFku7B4Dfyj75/xfyHwAAAMYkPf3LU6So8zq3GwAAABinaVMnsS53++1qU5VxAwkDN64AMAAA";
 
@@ -26,7 +26,7 @@ function unpack(name: string, scratch: string): string {
   return join(scratch, name);
 }
 
-/** All that a folder holds, as text. */
+/** Returns the contents of a data directory as text. */
 function contentsOf(opened: OpenedStorage): string {
   const { recovery, storage } = opened;
   const groups = Array.from({ length: META.groups }, (_, group) => {
@@ -41,13 +41,13 @@ function contentsOf(opened: OpenedStorage): string {
   return JSON.stringify([groups, [...storage.peerStarts()]]);
 }
 
-/** What a new folder holds that was filled as the old ones were. */
+/** Returns the contents of a new data directory that is filled like the old ones. */
 async function expected(directory: string): Promise<string> {
   await withStorage(directory, fill);
   return withStorage(directory, contentsOf);
 }
 
-/** Copies the folder before each call that changes a file or a name, for as long as `body` takes. */
+/** While `body` runs, copies the directory before each call that modifies or renames a file. */
 async function copyBeforeEach(directory: string, body: () => Promise<unknown>): Promise<string[]> {
   const copies: string[] = [];
   const names = ["writeSync", "fsyncSync", "fdatasyncSync", "renameSync", "rmSync"] as const;

@@ -1,16 +1,16 @@
 /**
- * Data folders of older releases: what they hold, and what the entries of their logs do, is what it was there.
+ * Data directories of older releases must have the same contents, and replay to the same state, as in those releases.
  *
- * Of commit 7fc2ca5, the newest release without feature levels, `folders` has one that was stopped in order, one of
- * a node alone that was killed under load, and one of a node of three that were. They hold queues, sessions, tickets,
- * options and answers of scripts.
+ * `folders` has three directories from commit 7fc2ca5, the last release without feature levels: one after a
+ * clean shutdown, one of a single node killed under load, and one of a three-node cluster killed under load.
+ * They contain queues, sessions, tickets, options and script replies.
  *
- * Of commit 2004d19, which released level 1, it has one of a node alone that was killed before its first checkpoint.
- * Its log has values of all types, transactions, locks, and a script that called every command there was by level 2
- * and kept the answers.
+ * It has one directory from commit 2004d19, which released level 1, of a single node killed before its first
+ * checkpoint. Its log has values of all types, transactions, locks, and a script that called every command up
+ * to level 2 and stored the replies.
  *
- * `expected.json.gz` is what `replay` gave with the builds of those commits; that of 2004d19 was given today's digest,
- * which tells types of values apart.
+ * `expected.json.gz` is the output of `replay` with the builds of those commits. The build of 2004d19 was
+ * patched to use the current digest, which distinguishes value types.
  *
  * The other directories come from `record-directories.ts`, each with the results of its own build.
  */

@@ -16,7 +16,7 @@ export interface Recording {
   readonly groups: readonly GroupState[];
   /** Empty for a member of a cluster, which cannot serve alone. */
   readonly queries: readonly Query[];
-  /** What a node that was restarted on the directory replied to them. */
+  /** The replies to `queries` from a node that was restarted on the directory. */
   readonly replies: readonly string[];
 }
 

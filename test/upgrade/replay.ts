@@ -1,4 +1,4 @@
-/** What a data folder holds: the state of each group after all of its log. */
+/** Replays the whole log of a data directory to get the state of each group. */
 import type { LogIndex } from "../../src/base/ids.ts";
 import type { AcceptedRecord } from "../../src/base/ports.ts";
 import { Prng } from "../../src/base/prng.ts";
@@ -23,7 +23,7 @@ export interface GroupState {
   readonly sessions: number;
   readonly tickets: number;
   readonly scripts: number;
-  /** As LOCK.LIST tells of them. */
+  /** The locks in the format of LOCK.LIST. */
   readonly locks: Reply;
 }
 
@@ -35,7 +35,7 @@ export async function replay(directory: string): Promise<readonly GroupState[]> 
   try {
     const { nodeId, groups } = folder.meta;
     const { recovery } = scan(folder);
-    // Groups that were founded later have a log, too.
+    // Groups that were added later also have a log.
     return Array.from({ length: Math.max(groups, recovery.groups) }, (_, id) => {
       const { machine } = recoverGroup({
         ...{ id, self: nodeId, recovery, random: new Prng(1) },

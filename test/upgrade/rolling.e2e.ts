@@ -173,7 +173,7 @@ async function upgradeFrom(release: ReleasedCommit): Promise<void> {
   );
 }
 
-/** Upgrades with the hold, returns to the old release, upgrades again, and confirms. */
+/** Upgrades with `--hold-feature-level`, rolls back to the old release, upgrades again, and confirms. */
 async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promise<void> {
   const root = await releasedBuild(commit);
   const hold = ["--hold-feature-level", String(held)];

@@ -1,6 +1,6 @@
 /**
- * The product on data folders of earlier releases, see `old-folders.e2e.ts`: locks are held as they were, tokens
- * go on, and a cluster does what is new once all of its nodes know it.
+ * Runs real nodes on data directories of earlier releases (see `old-folders.e2e.ts`). Locks keep their holders,
+ * tokens keep increasing, and a cluster enables new features once all its nodes support them.
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
@@ -29,7 +29,7 @@ import { recordings } from "./recordings.ts";
 
 const FOLDERS = fileURLToPath(new URL("folders/", import.meta.url));
 
-/** Leases that end sooner may end before the test looks. */
+/** Shorter leases could expire before the test checks them. */
 const LEASE_MS_MIN = 300_000;
 /** This lock was taken with BIND, and its connection does not come back. */
 const BOUND = "bound";
@@ -43,7 +43,7 @@ interface Lock {
   }[];
 }
 
-/** Who holds which lock with which token, in the order of the keys. */
+/** Lists each lock's holders and tokens, sorted by key. */
 function holders(locks: readonly Lock[]): string[] {
   const lasting = locks.flatMap(({ key, holders: all }) =>
     (key === BOUND ? [] : all)
@@ -53,7 +53,7 @@ function holders(locks: readonly Lock[]): string[] {
   return lasting.sort();
 }
 
-/** What the build of that commit found in a folder. */
+/** Returns the holders that the old release found in the data directory. */
 function expectedHolders(name: string): string[] {
   const text = gunzipSync(readFileSync(join(FOLDERS, "expected.json.gz"))).toString("utf8");
   const folders = JSON.parse(text, (_, value: MapReply | null) =>
@@ -84,8 +84,9 @@ function unpack(name: string, scratch: string, directory: string): void {
 }
 
 /**
- * Makes a folder that of another node: all nodes of the cluster get copies of one, with addresses that are free here.
- * The incarnation stays, since the log goes by it; so it is the one that others know of each node.
+ * Rewrites a data directory's node id and members, so that copies of one directory form a cluster on free local
+ * ports. The incarnation is kept because the log refers to it, so peers know every node by the same
+ * incarnation.
  */
 function becomeNode(directory: string, nodeId: number, initialMembers: string): void {
   const path = join(directory, "data.mdb");
@@ -104,7 +105,7 @@ function becomeNode(directory: string, nodeId: number, initialMembers: string): 
       peer === null
         ? encodeFolderMeta({ ...meta, nodeId, initialMembers })
         : encodePeer({ ...peer, incarnation: meta.incarnation });
-    // Older versions of a page may have it, too.
+    // Older versions of the page may also contain the value.
     for (let at = file.indexOf(value); at >= 0; at = file.indexOf(value, at + 1)) {
       file.set(changed, at);
     }
@@ -112,7 +113,7 @@ function becomeNode(directory: string, nodeId: number, initialMembers: string): 
   writeFileSync(path, file);
 }
 
-/** Asks until an answer will do, while a leader is elected or a level rises. */
+/** Repeats a command until its reply is acceptable, to wait for an election or a feature level change. */
 async function untilReply(
   client: RespClient,
   ask: readonly string[],
