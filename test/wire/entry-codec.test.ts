@@ -47,7 +47,7 @@ import {
   transactionEntry,
 } from "./samples.ts";
 
-/** The kinds of operations that entries show. */
+/** Returns the kinds of operations in the entries. */
 function kindsOf(...entries: readonly Entry[]): Set<string> {
   return new Set(entries.flatMap(({ operations }) => operations.map(({ kind }) => kind)));
 }
@@ -262,7 +262,7 @@ suite("wire/entry-codec", (test) => {
     const name = { node: 1, boot: 1, number: 5 };
     const part = { level: 0, nowMs: 0, wallMs: 0, operations: [], origins: NO_ORIGINS };
     const sound = encodeEntry({ ...part, proposal: { ...name, after: 1 } });
-    // Before the number of operations, which is 0.
+    // The byte before the operation count, which is 0.
     const place = sound.length - 2;
 
     assert.is(sound[place], 4);

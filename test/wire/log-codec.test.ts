@@ -1,4 +1,4 @@
-/** Turn values and promises as bytes: the round trip, every truncation, every bit flip, goldens. */
+/** Encoding of log records and promises: round trips, every truncation, every bit flip and golden bytes. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
 import { ByteWriter } from "../../src/base/bytes.ts";

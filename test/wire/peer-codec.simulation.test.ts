@@ -1,6 +1,6 @@
 /**
- * Groups under every fault of the consensus simulation, with each message passing through the bytes of
- * a body: what real groups say is never refused, and means the same when it arrives.
+ * Runs the consensus simulation with all its faults, passing every message through the peer codec. The codec
+ * must accept every message that real groups send, and preserve its meaning.
  */
 import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/bytes.ts";

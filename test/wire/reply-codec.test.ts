@@ -59,7 +59,7 @@ suite("wire/reply-codec", (test) => {
     const deepest = encodeReply(nested(REPLY_DEPTH_MAX));
     assert.equal(decodeReply(deepest), nested(REPLY_DEPTH_MAX));
 
-    // An array of one around it: code 9, one item.
+    // Wrap the reply in one more array: type code 9, length 1.
     assert.is(decodeReply(Uint8Array.from([9, 1, ...deepest])), undefined);
     assert.throws(
       () => encodeReply(nested(REPLY_DEPTH_MAX + 1)),

@@ -1,4 +1,4 @@
-/** The formats of state rows: what a new field takes, and what older bytes say of it. */
+/** Formats of state rows: how a field is added, and its value when older bytes are decoded. */
 import * as assert from "uvu/assert";
 import { rowFormat } from "../../src/machine/row-fields.ts";
 import { RowReader, RowWriter } from "../../src/wire/row-bytes.ts";
