@@ -1,6 +1,6 @@
 /**
- * The deliberately dumb twin of the linearizability checker: tries every order of every choice of
- * open calls, with the key running out or not before each. For a handful of calls only.
+ * A naive reference model of the linearizability checker. It tries every order of every subset of the open
+ * calls, with and without key expiry before each call. It can handle only a few calls.
  */
 import type { Tolerance } from "./checkers/key-model.ts";
 import { ABSENT, mayRunOut, stepKey } from "./checkers/key-model.ts";
@@ -36,7 +36,7 @@ function agreesWithTime(order: readonly Call[]): boolean {
   );
 }
 
-/** Bit n of `ends`: the key runs out before the n-th call. */
+/** Bit n of `ends` is set if the key expires before the n-th call. */
 function explains(
   key: string,
   order: readonly Call[],

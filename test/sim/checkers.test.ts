@@ -1,4 +1,4 @@
-/** Each checker fires on a history that is bad in its way, and keeps quiet on one that is not. */
+/** Tests that each checker rejects a history that violates its rule and accepts a valid history. */
 import * as assert from "uvu/assert";
 import type { Commit } from "../../src/base/ports.ts";
 import type { Reply } from "../../src/base/reply.ts";
@@ -128,7 +128,7 @@ const world = (...nodes: readonly NodeView[]): WorldView => ({ nowMs: 0, nodes }
 const returned = (ended: Call): Step => ({ kind: "returned", call: ended, nowMs: 0 });
 const invoked = (begun: Call): Step => ({ kind: "invoked", call: begun, nowMs: 0 });
 
-/** Tells the checker of each step; the last one must be the one it fires at. */
+/** Passes the steps to the checker, and asserts that only the last step causes a violation. */
 function fires(checker: Checker, pattern: RegExp, ...steps: readonly Step[]): void {
   for (const step of steps.slice(0, -1)) checker.onStep?.(step);
   assert.throws(

@@ -1,4 +1,4 @@
-/** Hands planned commands to a replica: the counterpart of `server/dispatcher.ts`, without its connection. */
+/** Passes planned commands to a replica: the counterpart of `server/dispatcher.ts`, without a connection. */
 import { END_OF_CURSOR, parseCursor, planPage } from "../../src/commands/cursor.ts";
 import type { EveryGroupPlan, GroupPlan, Plan } from "../../src/commands/plan.ts";
 import type { LockListOperation } from "../../src/machine/locks/lock-operation.ts";
@@ -68,7 +68,7 @@ function submitToGroup(core: NodeCore, plan: GroupPlan, sink: RoutedSink): void 
 function pagePlan(core: NodeCore, { operation, cursor }: PageAsk): Plan {
   const groups = core.groupCount;
   const place = parseCursor(cursor, groups);
-  // It names a group that this node has not founded yet.
+  // The cursor names a group that this node has not created yet.
   if (place === null) return { kind: "reply", reply: END_OF_CURSOR };
   if ("kind" in place) throw new Error(`a page has led to cursor ${cursor}`);
   return planPage(operation, place, { groups, slots: slotsPort(core) });

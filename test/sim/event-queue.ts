@@ -1,13 +1,12 @@
 /**
- * Virtual time: an agenda of events and the one thread of the world that runs them.
+ * Virtual time: the event queue that drives the whole simulation on one thread.
  *
- * Time is a whole number of microseconds since the run began. It moves only from event to event, so
- * an hour of silence costs nothing, and two events never run at once: what is simultaneous runs in
- * the order in which it was put on the agenda.
+ * Time is a whole number of microseconds since the run began. It jumps from event to event, so idle time
+ * costs nothing. Events with the same time run one after another, in the order they were scheduled.
  */
 import { Heap, NOT_IN_HEAP } from "../../src/base/heap.ts";
 
-/** An event on the agenda. */
+/** A scheduled event. */
 export interface Event {
   readonly atUs: number;
   readonly sequence: number;
@@ -19,10 +18,10 @@ function before(left: Event, right: Event): boolean {
   return left.atUs === right.atUs ? left.sequence < right.sequence : left.atUs < right.atUs;
 }
 
-/** So many events at one moment are a loop without end. */
+/** This many events at one instant indicate an infinite loop. */
 const AT_ONCE_MAX = 200_000;
 
-/** Time stands still. */
+/** Thrown when virtual time cannot advance. */
 export class Livelock extends Error {
   override readonly name = "Livelock";
 }
@@ -34,7 +33,7 @@ export class EventQueue {
   #ran = 0;
   #atOnce = 0;
 
-  /** True time, which nobody in the world can read. */
+  /** The true time, which the simulated nodes cannot read. */
   get nowUs(): number {
     return this.#nowUs;
   }
@@ -57,14 +56,14 @@ export class EventQueue {
     return event;
   }
 
-  /** Takes an event off the agenda, if it is still on it. */
+  /** Cancels an event if it has not run yet. */
   cancel(event: Event): void {
     if (event.heapIndex !== NOT_IN_HEAP) this.#agenda.remove(event);
   }
 
   /**
-   * Runs everything due up to `endUs`, which is then the time. May be called from within an event:
-   * that event is then held up in its middle while the others go on.
+   * Runs all events due by `endUs` and advances the time to `endUs`. If an event calls this, that event is
+   * suspended while the others run.
    */
   runUntil(endUs: number): void {
     for (let next = this.#agenda.peek(); next !== null && next.atUs <= endUs;) {

@@ -1,7 +1,7 @@
 /**
- * Carries out the planned faults, undoes them when their time is over, and heals everything at the
- * end. Also the operator of the cluster: a node whose disk is lost is replaced by one with a new id,
- * by the very commands that a person would use.
+ * Injects the planned faults, ends each after its duration, and heals everything at the end. It also acts as
+ * the operator: it replaces a node whose disk is lost with a node that has a new id, using the real admin
+ * commands.
  */
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
@@ -16,7 +16,7 @@ import type { Tally } from "./tally.ts";
 import type { TraceKind } from "./trace.ts";
 import { NONE } from "./trace.ts";
 
-/** What faults are done to. */
+/** The parts of the simulation that faults act on. */
 export interface FaultyWorld {
   readonly swarm: Swarm;
   readonly events: EventQueue;
@@ -27,7 +27,7 @@ export interface FaultyWorld {
   readonly machines: readonly SimNode[];
   addNode(id: NodeId): SimNode;
   boot(node: SimNode): void;
-  /** A clock rate that nodes must live with. */
+  /** Draws a clock drift that the nodes must tolerate. */
   drawPpm(random: Prng): number;
   /** Adds a line to the trace. */
   line(kind: TraceKind, node: number, group: number, a: number, b: number): void;
@@ -41,15 +41,15 @@ interface Errand {
   readonly finished: () => void;
 }
 
-/** Checkers keep sets of nodes as bits. */
+/** Checkers store sets of nodes as bit masks. */
 const NODE_ID_MAX = 30;
 
 export class FaultInjector {
   readonly #world: FaultyWorld;
   readonly #random: Prng;
-  /** Undone at healing if their time is not over before. */
+  /** The undo functions of the active faults. Healing calls any that remain. */
   readonly #undo = new Set<() => void>();
-  /** Changes of membership that are not done yet, one after the other. */
+  /** The queue of membership changes, which run one at a time. */
   readonly #errands: Errand[] = [];
   /** The nodes whose removal has been requested. */
   readonly #leaving = new Set<NodeId>();
@@ -85,7 +85,7 @@ export class FaultInjector {
         }
         break;
       case "isolate-and-crash":
-        // Whoever was cut off from the leader alone now finds a voter without memory.
+        // Isolate the victim while another voter crashes and loses its in-memory state.
         tally.add("partitions");
         this.#cut(fault, this.#pairs(victim, "both"));
         this.#others(victim)[fault.variant % 2]?.kill();
@@ -174,8 +174,9 @@ export class FaultInjector {
   }
 
   /**
-   * A leader has proposed an entry behind an open one: what it sent before is lost, this entry leaves, and then
-   * the leader is cut off for long enough that the next one finds a hole.
+   * Call this when a leader proposes an entry after an undecided one. Its earlier messages are dropped and
+   * this entry is sent. The leader is then partitioned long enough for its successor to find a gap in the
+   * log.
    */
   makeHole(leader: SimNode): void {
     const { network, events, swarm, tally } = this.#world;
@@ -186,7 +187,7 @@ export class FaultInjector {
     });
   }
 
-  /** A process has died: somebody starts it again after a while. */
+  /** Schedules the restart of a crashed node. */
   crashed(node: SimNode): void {
     if (node.retired) return;
     const heldMs = Math.ceil((this.#downUntilMs.get(node.id) ?? 0) - this.#world.events.nowMs);
@@ -207,7 +208,7 @@ export class FaultInjector {
     if (this.#spares(node)) this.replace(node);
   }
 
-  /** The disk of a node is lost: a new node takes its place. */
+  /** Replaces a node whose disk is lost with a new node. */
   replace(node: SimNode, disk: "intact" | "unreadable" = "intact"): void {
     if (disk === "unreadable") this.#unreadable.add(node.id);
     if (node.retired) return;
@@ -272,13 +273,13 @@ export class FaultInjector {
     }
   }
 
-  /** What the operator is still busy with, or null. */
+  /** Describes the operator's unfinished command, or returns null. */
   unrest(): string | null {
     const errand = this.#errands.find(({ done }) => !done);
     return errand === undefined ? null : `${errand.args.join(" ")} is not done`;
   }
 
-  // ── who ─────────────────────────────────────────────────────────────────────────────────────
+  // ── victims ─────────────────────────────────────────────────────────────────────────────────
 
   #victim(fault: Fault): SimNode | null {
     const living = this.#world.machines.filter(({ retired }) => !retired);
@@ -297,8 +298,8 @@ export class FaultInjector {
   }
 
   /**
-   * Whether the cluster can do without this node's disk: all others are sound, up, and vote in every
-   * group, so that whoever was lost before has been replaced.
+   * Whether the cluster can survive the loss of this node's disk. All other nodes must be intact, running and
+   * voters in every group, which implies that earlier losses have been replaced.
    */
   #spares(victim: SimNode): boolean {
     if (this.unrest() !== null || this.#world.swarm.split) return false;
@@ -307,7 +308,7 @@ export class FaultInjector {
     if (living.some((node) => node !== victim && (!node.up || node.disk.rotten > 0))) return false;
     // With placement, a completed removal promises that no group depends on the removed node any more.
     if (living.some(({ core }) => core?.routes.map.placement !== undefined)) return true;
-    // A group that is being founded has yet to find its majority.
+    // A group that is still being created has no majority yet.
     const wanted = living.map(({ core }) => core?.routes.map.openGroups ?? 0);
     const groups = Math.max(
       ...wanted,
@@ -334,7 +335,7 @@ export class FaultInjector {
         this.#cutLater(2 * at * flapMs, { ...fault, forMs: flapMs }, this.#pairs(victim, "both"));
       }
     } else if (fault.name === "clog") {
-      // One direction of one link after the other.
+      // Go through the links in turn, one direction at a time.
       const pairs = this.#world.machines.flatMap((node) => this.#pairs(node, "in"));
       const stepMs = Math.max(1, Math.floor(fault.forMs / Math.max(1, pairs.length)));
       for (const [at, pair] of pairs.entries()) {
@@ -410,7 +411,7 @@ export class FaultInjector {
     return [...named("PAXOS.ADDNODE"), ...lost, ...removals, ...open][0];
   }
 
-  /** Asks some node to do the next errand, again and again until one says that it is done. */
+  /** Sends the next queued admin command to random nodes until one reports success. */
   #runErrands(): void {
     if (this.#runningErrands) return;
     const errand = this.#nextErrand();
@@ -442,7 +443,7 @@ export class FaultInjector {
   }
 }
 
-/** A change that was asked for twice, because the first answer got lost. */
+/** True for an error that means the change was already made, by an attempt whose reply was lost. */
 function isDone(text: string): boolean {
   return !text.startsWith("CLUSTERDOWN ") && /already|is no member|is not a member/.test(text);
 }

@@ -1,11 +1,11 @@
 /**
- * The faults of a run, planned before it begins: each has a number, a time and everything it needs,
- * so that one can be left out without moving the others. That is how a failing run is made small.
+ * Plans the faults of a run in advance. Each fault has its own number, time and parameters, so omitting one
+ * does not change the others. Minimising a failed run relies on this.
  */
 import type { Prng } from "../../src/base/prng.ts";
 import type { FaultKind, Swarm } from "./swarm.ts";
 
-/** What happens, and the kind by which it is switched on and off. */
+/** A specific fault. Faults are enabled and disabled by their broader `FaultKind`. */
 export type FaultName =
   | "partition"
   | "asymmetric-partition"
@@ -39,12 +39,12 @@ export interface Fault {
   readonly atMs: number;
   readonly kind: FaultKind;
   readonly name: FaultName;
-  /** Who it hits: the leader of a group at that time, or the node at this place. */
+  /** The victim is the current leader of this group or, if null, the node at position `place`. */
   readonly leaderOf: number | null;
   readonly place: number;
   /** How long it lasts, milliseconds. */
   readonly forMs: number;
-  /** A count, by the fault: calls until a crash, readings until a stall. */
+  /** Depending on the fault, the port calls until a crash or the clock readings until a stall. */
   readonly count: number;
   /** Chooses among variants, 0 to 2^32 - 1. */
   readonly variant: number;
@@ -77,7 +77,7 @@ const NAMES: { readonly [Kind in FaultKind]: readonly FaultName[] } = {
   members: ["replace", "grow", "wipe"],
 };
 
-/** Rotten bits and wipes cost a replica for good; more than a few leave no majority of disks. */
+/** Bit rot and wipes destroy a replica permanently, so more than a few would leave no majority. */
 export const LASTING: ReadonlySet<FaultName> = new Set<FaultName>([
   "rot",
   "wipe",
@@ -107,7 +107,7 @@ export function planFaults(random: Prng, swarm: Swarm): readonly Fault[] {
   return faults;
 }
 
-/** Every number is drawn for every fault, so that a change of one list moves nothing else. */
+/** Draws every parameter for every fault, so that changing one list of choices does not shift other draws. */
 function drawFault(random: Prng, swarm: Swarm, when: Pick<Fault, "id" | "atMs">): Fault {
   const kind = random.pick(swarm.faults);
   const name = random.pick(NAMES[kind]);
@@ -126,12 +126,13 @@ function drawFault(random: Prng, swarm: Swarm, when: Pick<Fault, "id" | "atMs">)
   };
 }
 
-/** One step of a move in so many is followed by a fault. */
+/** One in this many move steps is followed by a fault. */
 const AIMED_ODDS = 10;
 
 /**
- * Now and then a fault for the leader of a group in which a step of a move is proposed or applied: few that are
- * planned fall into those milliseconds. It has no number, and is left out with its kind only.
+ * Occasionally returns a fault for the leader of a group that is proposing or applying a move step. Planned
+ * faults rarely hit those few milliseconds. The fault has no number, so it can be omitted only by disabling
+ * its kind.
  */
 export function aimedFault(random: Prng, swarm: Swarm, group: number): Fault | null {
   if (swarm.faults.length === 0 || !random.chance(1, AIMED_ODDS)) return null;
@@ -140,7 +141,7 @@ export function aimedFault(random: Prng, swarm: Swarm, group: number): Fault | n
   return { ...fault, leaderOf: group, forMs: Math.min(fault.forMs, 2 * swarm.leaseMs) };
 }
 
-/** A fault in words. */
+/** Formats a fault for reports. */
 export function describeFault(fault: Fault): string {
   const { id, atMs, kind, name, leaderOf, place, forMs, count } = fault;
   const victim = leaderOf === null ? `place ${place}` : `leader of group ${leaderOf}`;

@@ -17,7 +17,7 @@ export interface HandshakeOptions {
   readonly session: string;
   readonly disk: SimDisk;
   readonly isFounder: boolean;
-  /** The highest that its release knows, and the highest in its groups. */
+  /** The highest feature level that the node's release supports, and the highest in use in its groups. */
   readonly featureLevel: number;
   readonly levelInUse: () => number;
   /** True until the `BootstrapCheck` of a node on an empty disk has passed. */
@@ -37,7 +37,7 @@ export class SimHandshake {
   lineage: Lineage | null = null;
   readonly #checksMembers: boolean;
   readonly #removed = new Set<NodeId>();
-  /** The simulator's own record of the log ends that the senders of delivered bodies had. */
+  /** The simulator's own record of each peer's log end, taken from the delivered messages. */
   readonly #witnessed: Map<NodeId, number>;
   readonly #start: Pick<Identity, "incarnation" | "boot" | "logEnd">;
 
@@ -142,7 +142,7 @@ export class SimHandshake {
     for (const [node, logEnd] of this.#witnessed) this.options.disk.witnessed.set(node, logEnd);
   }
 
-  /** Returns how far this node has seen the log of `node` come, without asking the code under test. */
+  /** Returns the log end of `node` that this node has seen, independently of the code under test. */
   witnessedEndOf(node: NodeId): number {
     return this.#witnessed.get(node) ?? 0;
   }

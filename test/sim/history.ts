@@ -1,10 +1,8 @@
-/**
- * What clients asked and were told, with the true times: the history that checkers judge.
- */
+/** The history that checkers verify: client requests and replies, with their true times. */
 import type { GroupId, NodeId } from "../../src/base/ids.ts";
 import type { Reply } from "../../src/base/reply.ts";
 
-/** What a client asks. Owners and values are unique in a run, and so are amounts and lengths. */
+/** A client's request. Owners, values, amounts and lengths are all unique within a run. */
 export type Action =
   | {
       readonly kind: "acquire";
@@ -21,7 +19,7 @@ export type Action =
     }
   | { readonly kind: "expire"; readonly key: string; readonly ttlMs: number }
   | { readonly kind: "add"; readonly key: string; readonly by: number }
-  /** MSET, or the same by other means. */
+  /** MSET, or an equivalent transaction or script. */
   | {
       readonly kind: "put";
       readonly keys: readonly string[];
@@ -39,7 +37,10 @@ export type Action =
       readonly from: string | null;
       readonly value: string;
     }
-  /** MGET of keys that share a slot, or a transaction; by `parts`, an MGET that reads each key at a moment of its own. */
+  /**
+   * An atomic read: MGET within one slot, or a transaction. With `parts`, an MGET that may read each key at a
+   * different time.
+   */
   | {
       readonly kind: "get-all";
       readonly keys: readonly string[];
@@ -47,7 +48,7 @@ export type Action =
     }
   | { readonly kind: "ttl"; readonly key: string }
   | { readonly kind: "token"; readonly key: string }
-  /** LOCK.ACQUIRE, exclusive: answers a grant or nil, in the end. */
+  /** An exclusive LOCK.ACQUIRE, which eventually returns a grant or nil. */
   | {
       readonly kind: "lock";
       readonly key: string;
@@ -64,7 +65,7 @@ export type Action =
       readonly owner: string;
       readonly ttlMs: number;
     }
-  /** LOCK.BREAK; every reason is another one. */
+  /** LOCK.BREAK. Each call has a unique reason. */
   | { readonly kind: "break"; readonly key: string; readonly reason: string };
 
 /** How a call ended. `unknown`: it may or may not have taken effect, and may still. */
@@ -81,15 +82,14 @@ export interface Call {
   readonly action: Action;
   /** True time when it was handed to a node. */
   readonly invokedMs: number;
-  /** From when its lease counts, where a checker has moved `invokedMs`. */
+  /** The start of the lease, if a checker has changed `invokedMs`. */
   readonly askedMs?: number;
-  /** True time of the answer; `Infinity` while there is none, and for ever when the outcome is unknown. */
+  /** The true time of the reply. `Infinity` while the call is pending or if its outcome is unknown. */
   returnedMs: number;
   outcome: Outcome;
   reply: Reply;
 }
 
-/** The keys of an action. */
 export function keysOf(action: Action): readonly string[] {
   return "keys" in action ? action.keys : [action.key];
 }

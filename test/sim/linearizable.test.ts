@@ -1,6 +1,6 @@
 /**
- * The linearizability checker against its brute-force twin on thousands of tiny histories, and on
- * histories whose verdict a reader can see.
+ * Compares the linearizability checker with a brute-force model on thousands of tiny histories, and tests it
+ * on hand-written histories with obvious results.
  */
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";

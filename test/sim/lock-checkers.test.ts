@@ -1,6 +1,6 @@
 /**
- * The checkers of the lock engine keep quiet about what a real machine does with hand-made and random
- * operations, and fire where its answers, outcomes or state are tampered with in one place.
+ * Tests that the lock checkers accept a real machine's results for hand-written and random operations, and
+ * report a violation when a single reply, outcome or state is tampered with.
  */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
@@ -91,7 +91,7 @@ const sessionEnd = (owner: string, graceMs = 0): Operation => ({
 
 type Applied = Extract<Step, { kind: "applied" }>;
 
-/** A machine, its twin, and the checkers that go by the twin. */
+/** A machine, its reference model, and the checkers that use the model. */
 class Rig {
   readonly #machine = newMachine();
   readonly queue: LockQueue;
@@ -117,7 +117,7 @@ class Rig {
     this.bound = new LockBound(twins, 0);
   }
 
-  /** Applies an entry; `tamper` changes what the checkers are told of it. */
+  /** Applies an entry. `tamper` alters the step that the checkers receive. */
   apply(
     nowMs: number,
     operations: readonly Operation[],
@@ -152,7 +152,7 @@ function fires(pattern: RegExp, run: () => void): void {
   );
 }
 
-/** As if the outcome had another answer. */
+/** Returns a tamper function that alters the wait outcomes. */
 function withOutcome(change: Partial<LockOutcome>) {
   return ({ outcomes }: Applied): Partial<Applied> => ({
     outcomes: outcomes.map((outcome) => ({ ...outcome, ...change })),
@@ -161,7 +161,7 @@ function withOutcome(change: Partial<LockOutcome>) {
 
 const noOutcomes = (): Partial<Applied> => ({ outcomes: [] });
 
-/** The state of a machine after other operations than those the checkers are told of. */
+/** Returns a tamper function that substitutes a machine which has run different operations. */
 function stateAfter(nowMs: number, operations: readonly Operation[]): () => Partial<Applied> {
   const machine = newMachine();
   machine.apply(localEntry({ nowMs, wallMs: 0, operations }), 1);
@@ -373,7 +373,7 @@ suite("sim/lock-checkers", (test) => {
         })),
       });
     };
-    // The session of the one who is refused ends instead: the queue is the same after that.
+    // End the victim's session instead, which leaves the same queue.
     const open = new Rig();
     cycle(open, 0, false);
     fires(/at no moment did they all wait/, () => {
@@ -441,7 +441,7 @@ suite("sim/lock-checkers", (test) => {
     };
     rig.list.onStep(walked(10, "rw:0"));
     rig.list.onStep(walked(-1));
-    // It came with the moment of the first step, perhaps behind it.
+    // The lock was taken at the same instant as the scan's first step, possibly after it.
     rig.list.onStep(walked(0));
     fires(/has not seen rw:0/, () => {
       rig.list.onStep(walked(10));
@@ -450,7 +450,7 @@ suite("sim/lock-checkers", (test) => {
 
   test("a lock that is listed as held by one who waits for it is found [L12]", () => {
     const rig = new Rig();
-    // As if OWNER chose those of any kind.
+    // Simulates an OWNER filter that does not distinguish held from queued locks.
     const mixUp = ({ machine }: Applied): Partial<Applied> => {
       const read: MachineView["read"] = (operation, context) =>
         machine.read(
@@ -494,7 +494,7 @@ suite("sim/lock-checkers", (test) => {
       tell(held, errorReply("DEADLOCK b -> a -> b"));
     });
 
-    // Who asks once more may be granted by that.
+    // A second request by the same owner may legitimately be granted.
     const again = begin();
     tell(again, null);
     again.refused.onStep({ kind: "asked", call: told(lockWait(ask), 3, 4, null), nowMs: 3 });
@@ -527,7 +527,7 @@ suite("sim/lock-checkers", (test) => {
     tell(closed.rig.bound, told({ kind: "lock-session", resume: "s-a" }, 4, 4, "s-a"));
     isFound(closed);
 
-    // By its owner, an operator, its node, or for good.
+    // A bound hold may end through its owner, an operator, the loss of its node, or a final disconnect.
     const { rig, call } = begin("a");
     tell(rig.bound, told({ kind: "operation", operation: release("rw:0", "a") }, 3, 4, 1));
     rig.apply(5, [sessionEnd("a")]);
@@ -651,7 +651,7 @@ suite("sim/lock-checkers", (test) => {
     rig.apply(0, [acquire("rw:0", "a", { ttlMs: 100 })]);
     assert.is(rig.queue.overdueMs(90, [1_000]), 0);
     assert.is(rig.queue.overdueMs(500, [1_000]), 400);
-    // The time of the group went on from the last entry when its leader began.
+    // Group time resumed from the last entry when the leader took over.
     assert.is(rig.queue.overdueMs(500, [30]), 0);
     assert.is(rig.queue.overdueMs(500, [130]), 30);
     rig.apply(501, []);
@@ -678,11 +678,11 @@ suite("sim/lock-checkers", (test) => {
   });
 });
 
-/** Operations as the simulated clients send them, and some more. */
+/** Generates the operations that simulated clients send, and some others. */
 class RandomOperations {
   readonly #random: Prng;
   readonly #tickets: number[] = [];
-  /** What was granted provisionally, with its tokens. */
+  /** The provisional grants and their tokens. */
   readonly #granted: { readonly asked: LockAcquireAllOperation; readonly tokens: string[] }[] = [];
 
   constructor(random: Prng) {

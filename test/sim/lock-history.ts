@@ -1,4 +1,4 @@
-/** What clients of the lock engine asked and were told, with the true times. */
+/** The requests and replies of lock clients, with their true times. */
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Plan } from "../../src/commands/plan.ts";
@@ -9,7 +9,7 @@ import type {
 import type { Ask } from "./dispatch.ts";
 import type { Outcome } from "./history.ts";
 
-/** What simulated connections carry out: what commands of locks become. */
+/** The plans of lock commands, which simulated connections execute. */
 export type LockAsk =
   | Ask
   | Extract<
@@ -29,20 +29,19 @@ export interface LockCall {
   readonly connection: number;
   readonly ask: LockAsk;
   readonly invokedMs: number;
-  /** `Infinity` while there is no answer, and for ever when the outcome is unknown. */
+  /** `Infinity` while the call is pending or if its outcome is unknown. */
   returnedMs: number;
   outcome: Outcome;
   reply: Reply;
-  /** The wait was ended by CLIENT UNBLOCK: what came before is undone, and the answer is nil. */
+  /** True if CLIENT UNBLOCK ended the wait. The request is then undone, and the reply is nil. */
   interrupted: boolean;
 }
 
-/** The claim of a call that asks for locks, or null. */
+/** Returns the call's acquire operation, or null for other calls. */
 export function claimOf({ ask }: LockCall): LockAcquireOperation | LockAcquireAllOperation | null {
   return ask.kind === "lock-wait" ? ask.operation : null;
 }
 
-/** The keys of a claim. */
 export function keysOfClaim(
   claim: LockAcquireOperation | LockAcquireAllOperation,
 ): readonly string[] {
@@ -54,21 +53,21 @@ const QUEUED = /^\{?(?:mix|rw|sem|all|dead|quiet|poll):/;
 /** Whether the lock engine's clients use the key. */
 export const isQueued = (key: string): boolean => QUEUED.test(key);
 
-/** Whether old and new clients use the key. */
+/** Whether both plain Redis clients and lock clients use the key. */
 export const isMixed = (key: string): boolean => key.startsWith("mix:");
 
-/** How many permits a lock has, where nobody changes that; 0 where somebody does. */
+/** Returns a lock's permit limit if it never changes during a run, otherwise 0. */
 export function fixedLimit(key: string): number {
   return key === "sem:0" ? 2 : 0;
 }
 
-/** What a grant tells of one key. */
+/** The part of a grant reply for one key. */
 export interface ToldGrant {
   readonly key: string;
   readonly token: string;
 }
 
-/** The grants that an answer tells of; none for nil, errors and tickets. */
+/** Returns the grants in a call's reply. Nil, errors and tickets contain none. */
 export function grantsOf(call: LockCall): readonly ToldGrant[] {
   const claim = claimOf(call);
   const { reply } = call;

@@ -1,4 +1,4 @@
-/** The simulator's command line: runs seeds, reports, and ends with a code that says what was found. */
+/** The simulator's command line. It runs seeds, prints a report, and sets an exit code for the kind of failure. */
 import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { setFlagsFromString } from "node:v8";
@@ -15,7 +15,7 @@ import { swarmLines } from "./swarm.ts";
 import { countLine, OF_REAL_CLIENTS, Tally } from "./tally.ts";
 import { TRACE_HEADER } from "./trace.ts";
 
-/** Below so many runs a kind of event that did not happen is chance. */
+/** In a shorter series, a kind of event may be missing by chance. */
 const RUNS_TO_BE_VARIED = 100;
 /** The same for a series that is run with `--placement=any`. */
 const PLACED_RUNS_TO_BE_VARIED = 500;
@@ -34,7 +34,7 @@ function commit(): string {
   }
 }
 
-/** The seed of one of several runs; of a single one, the seed itself. */
+/** Derives the seed of one run in a series. A single run uses the seed unchanged. */
 function seedOf(seed: string, run: number, runs: number): string {
   return runs === 1 ? seed : `${seed}-${run}`;
 }

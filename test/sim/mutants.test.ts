@@ -1,4 +1,4 @@
-/** Planted bugs find their place: said within a second, where planting them all takes minutes. */
+/** Checks that each planted bug still matches the source. This takes a second, while running them takes minutes. */
 import { readFileSync } from "node:fs";
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";

@@ -1,27 +1,27 @@
 /**
- * Known bugs of consensus, leases, sessions and replicas, as changes of the production sources: each
- * replaces one piece of text, which must be there exactly once. The simulator must catch each of them.
+ * Planted bugs in consensus, leases, sessions and replicas. Each replaces a piece of production source text,
+ * which must occur exactly once. The simulator must catch every one.
  */
 
 export interface Mutant {
-  /** What is wrong then. */
+  /** Describes the bug. */
   readonly title: string;
-  /** Below `src`. */
+  /** Relative to `src`. */
   readonly file: string;
   readonly find: string;
   readonly replace: string;
-  /** Within so many runs. @default 60 */
+  /** The bug must be caught within this many runs. @default 60 */
   readonly runs?: number;
-  /** Letters; one whose first runs come to it saves time, as long as runs are drawn as they are now. */
+  /** The seed of the series, in letters. One that exposes the bug early saves time, until the random draws change. */
   readonly seed?: string;
-  /** The seed of a run that has come to it, tried first: the others are for when runs are drawn otherwise. */
+  /** A seed known to expose the bug, which is tried first. The series is the fallback if the random draws change. */
   readonly known?: string;
   /**
-   * Flags that make the situation likely in which it matters. Many groups make it so for what a single
-   * node does wrong: each fault meets all of their leases at once.
+   * Flags that make the bug likely to show. Many groups help with a bug on a single node, because each fault
+   * then hits all their leases at once.
    */
   readonly flags?: readonly string[];
-  /** Where runs hardly come to it: the test that makes the situation by hand, and a part of its title. */
+  /** For a bug that random runs rarely expose: the test that sets up the situation, and part of its title. */
   readonly scenario?: { readonly file: string; readonly title: string };
 }
 

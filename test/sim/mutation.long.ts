@@ -1,8 +1,7 @@
 /**
- * The simulator is worth something only if it catches the bugs we can name: it is built with each of
- * them, and must fail. Prints what caught each. A few come to light in one situation only, which runs
- * hardly ever reach: those must fail the test that makes it.
- * `MUTANT=regex` plants only those whose title matches, `MUTANT_SHARES=3` the third that belongs to the commit.
+ * Builds the simulator with each planted bug, requires it to fail, and prints what caught the bug. A bug that
+ * random runs rarely expose must fail a specific test instead. `MUTANT=regex` selects bugs by title.
+ * `MUTANT_SHARES=3` selects a third of them by commit ID.
  */
 // runner: release
 import { execFile } from "node:child_process";
@@ -23,7 +22,7 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 const RUNS = 60;
 /** Exit codes of the simulator for correctness, liveness and crashes. */
 const FAILURES: readonly (number | null)[] = [10, 11, 12];
-/** Ends what hangs. Most take seconds, but at a low priority, beside whatever else is run. */
+/** A timeout for hangs. Most bugs take seconds, but they run at low priority alongside other tests. */
 const MUTANT_MS_MAX = 600_000;
 const wanted = new RegExp(process.env["MUTANT"] ?? "");
 const shares = Number(process.env["MUTANT_SHARES"] ?? "1");
@@ -31,12 +30,12 @@ const share = shares === 1 ? 0 : checkoutNumber(root) % shares;
 
 interface Caught {
   readonly caught: boolean;
-  /** In which run, or by a test. */
+  /** The run or test that caught the bug. */
   readonly where: string;
   readonly reason: string;
 }
 
-/** Makes the program `entry`, with one thing wrong in it, and returns its path. */
+/** Bundles `entry` with one planted bug, and returns the bundle's path. */
 async function plant(directory: string, mutant: Mutant, entry: string): Promise<string> {
   const changed = join(root, "src", mutant.file);
   let isPlanted = false;
@@ -54,7 +53,7 @@ async function plant(directory: string, mutant: Mutant, entry: string): Promise<
   return outfile;
 }
 
-/** Runs the simulator, or a test, with one thing wrong. */
+/** Runs the simulator or a test with one planted bug. */
 async function runMutant(directory: string, mutant: Mutant): Promise<Caught> {
   if (mutant.scenario !== undefined) return runScenario(directory, mutant, mutant.scenario);
   const program = await plant(directory, mutant, "test/sim/main.ts");
@@ -69,7 +68,7 @@ async function search(
   { seed, runs }: { readonly seed: string; readonly runs: number },
 ): Promise<Caught> {
   const flags = [`--seed=${seed}`, `--runs=${runs}`, "--no-minimise", ...given];
-  // What is not about locks is found sooner without clients of theirs.
+  // Bugs outside the lock engine are found faster without lock clients.
   if (!given.some((flag) => flag.startsWith("--lock-clients"))) flags.push("--lock-clients=0");
   if (!given.includes("--moves")) flags.push("--no-moves");
   if (!given.includes("--empty-disks")) flags.push("--no-empty-disks");
@@ -86,7 +85,7 @@ async function search(
   return { caught, where: `${run}, ${seconds} s`, reason };
 }
 
-/** Runs the test that makes the situation, and no other of its file. */
+/** Runs only the test that the planted bug names. */
 async function runScenario(
   directory: string,
   mutant: Mutant,
@@ -122,9 +121,9 @@ interface Executed {
 function execute(args: readonly string[], given: NodeJS.ProcessEnv = {}): Promise<Executed> {
   const env = { ...process.env };
   delete env["ONLY"];
-  // Which refuses ONLY.
+  // ONLY is rejected when CI is set.
   delete env["CI"];
-  // What a scenario's tests find out is no result of this run.
+  // The results of a scenario's tests must not count towards this test run.
   delete env["PAXLOCK_TEST_RESULTS"];
   const options = {
     env: { ...env, ...given },
@@ -138,7 +137,7 @@ function execute(args: readonly string[], given: NodeJS.ProcessEnv = {}): Promis
   });
 }
 
-/** A mutant for each core at a time: each is a process of its own. */
+/** Runs the planted bugs in separate processes, one per core at a time. */
 function runAll(mutants: readonly Mutant[]): ReadonlyMap<Mutant, Promise<Caught>> {
   const lanes = Array.from({ length: availableParallelism() }, () => Promise.resolve());
   const results = new Map<Mutant, Promise<Caught>>();

@@ -1,7 +1,6 @@
 /**
- * Looking over the shoulder of production objects: what a group proposes and decides and what its
- * machine applies is told to the witness, and nothing is changed. Done from outside, by wrapping
- * methods of each object, so that production code knows nothing of being watched.
+ * Reports each group's proposals, decisions and applied entries to a witness, without changing behaviour. It
+ * wraps methods of the production objects, so production code needs no hooks.
  */
 import type { GroupId, LogIndex } from "../../src/base/ids.ts";
 import type { Reply } from "../../src/base/reply.ts";
@@ -24,11 +23,11 @@ import { ALL_EVENTS, outcomesOf } from "../support/events.ts";
 
 /** What a machine has applied. */
 export interface Applied {
-  /** With its operations as they ran, see {@link asExecuted}. */
+  /** The entry with its operations as they ran; see {@link asExecuted}. */
   readonly entry: Entry;
   readonly isVoid: boolean;
   readonly replies: readonly Reply[];
-  /** The waits that came to their end with it. */
+  /** The outcomes of the waits that this entry ended. */
   readonly outcomes: readonly LockOutcome[];
   readonly events: BuiltEvents;
   readonly machine: Machine;
@@ -39,7 +38,7 @@ export interface GroupWitness {
   effect(group: GroupId, effect: Effect): void;
   /** True if a checker needs every event of this entry. */
   needsAllEvents(group: GroupId, index: LogIndex): boolean;
-  /** A void entry is told without its operations: it did nothing. */
+  /** A void entry had no effect, so it is reported without its operations. */
   applied(group: GroupId, index: LogIndex, applied: Applied): void;
 }
 
@@ -58,13 +57,13 @@ export function observePaxos(group: GroupId, paxos: PaxosGroup, witness: GroupWi
   };
 }
 
-/** A late copy, or one that its group has no room to answer. */
+/** The error for a late duplicate, or for an operation whose reply the group has no room to store. */
 const NOT_EXECUTED = /^UNKNOWN .*not executed now/;
 
-/** An operation without its guard; in place of one whose answer says that it has not run, one that does nothing. */
+/** Returns the operation without its guard, or a no-op if the reply shows that it did not run. */
 function asExecuted(logged: Operation, reply: Reply = null): Operation {
   const operation = upgrade(logged, FEATURE_LEVEL);
-  // The group takes the session up, and answers "moved" all the same.
+  // The group attaches the session even though it replies "moved".
   if (operation.kind === "lock-session-attach" && isMoved(reply)) return operation;
   if (isError(reply) && (isMoved(reply) || NOT_EXECUTED.test(reply.text))) return NO_OP;
   return operation.kind === "guard" ? operation.operation : operation;

@@ -1,6 +1,6 @@
 /**
- * An operator who never leaves the slots in peace: moves keys in use and ranges, moves them back, cancels, founds groups,
- * spreads slots over them and closes them. No wish is repeated: one that is refused or lost is as good as another.
+ * An operator who constantly moves slots. It moves active keys and slot ranges, moves them back, cancels
+ * moves, creates groups, spreads slots over them and closes them. A rejected or lost request is not retried.
  */
 import { HASH_SLOTS } from "../../src/base/hash-slot.ts";
 import type { GroupId } from "../../src/base/ids.ts";
@@ -17,7 +17,7 @@ import type { SimNode } from "./sim-node.ts";
 import { operatorGroupsMaxOf, tickMsOf } from "./swarm.ts";
 import type { Count } from "./tally.ts";
 
-/** A wish, and what it counts as when the map takes it. */
+/** A map change, and the counter to increment if it is accepted. */
 type Deed = readonly [MapChange, Count];
 
 const wishFor = (slots: KeySlots, to: MoveRequest["to"]): MoveRequest => ({
@@ -35,7 +35,7 @@ export class Operator {
   #last: { readonly slots: KeySlots; readonly from: GroupId } | null = null;
   #isStopped = false;
 
-  /** `keys` are those that are worth moving just now. */
+  /** `keys` returns the keys that are currently worth moving. */
   constructor(world: FaultyWorld, random: Prng, keys: () => readonly string[]) {
     this.#world = world;
     this.#random = random;
@@ -55,7 +55,7 @@ export class Operator {
     this.#isStopped = true;
   }
 
-  /** A packet of a move is about to leave: only a cancellation at this moment brings it back. */
+  /** Called just before a move sends a packet. Only a cancellation at this moment makes the packet return. */
   leaves(move: number): void {
     if (move === 0 || this.#isStopped || !this.#random.chance(1, 6)) return;
     this.#world.events.in(0, () => {
@@ -63,7 +63,7 @@ export class Operator {
     });
   }
 
-  /** What is left to do about moves as a node sees them, or null. */
+  /** Describes the unfinished move work that a node knows of, or returns null. */
   static unrest({ id, core }: SimNode): string | null {
     if (core === null) return null;
     const { map } = core.routes;

@@ -1,4 +1,4 @@
-/** The flags: what is read, what is refused, and what a replay line must repeat. */
+/** Tests flag parsing, invalid flags, and the flags that a replay command must include. */
 import * as assert from "uvu/assert";
 import { readFlags } from "./options.ts";
 import { suite } from "../support/suite.ts";

@@ -11,10 +11,10 @@ import {
 import type { TraceLevel } from "./trace.ts";
 
 export interface Flags {
-  /** Null: one is drawn from the system. */
+  /** Null to use a random seed. */
   readonly seed: string | null;
   readonly runs: number;
-  /** Ends with the run that is on its way then; null for no limit. */
+  /** The time limit of the series, or null. The run in progress is completed. */
   readonly minutes: number | null;
   /** This process runs every `count`-th run of the series, starting with run `index`. */
   readonly shard: { readonly index: number; readonly count: number };
@@ -27,7 +27,7 @@ export interface Flags {
   readonly trace: TraceLevel;
   /** Run everything twice and compare the digests. */
   readonly twice: boolean;
-  /** Whether a failing run is made small. */
+  /** Whether to minimise the fault list of a failed run. */
   readonly minimise: boolean;
   /** The flags that change what a run does, as they were given. */
   readonly overrides: readonly string[];

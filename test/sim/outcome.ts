@@ -1,4 +1,4 @@
-/** Runs one seed and says how it ended; and makes a failing run small. */
+/** Runs one seed, reports its outcome, and minimises a failed run. */
 import { BugError } from "../../src/base/assert.ts";
 import { Violation } from "./checkers/checker.ts";
 import { Livelock } from "./event-queue.ts";
@@ -30,9 +30,9 @@ export interface Failed {
   readonly kind: "failed";
   readonly exit: number;
   readonly swarm: Swarm;
-  /** Which checker and invariant, or which assertion. */
+  /** The checker and invariant, or the assertion, that failed. */
   readonly reason: string;
-  /** Where an assertion failed; empty for a checker's verdict. */
+  /** The stack trace of a failed assertion. Empty for a checker violation. */
   readonly stack: string;
   readonly atMs: number;
   readonly nodes: readonly string[];
@@ -87,7 +87,7 @@ function exitOf(thrown: Error): number {
   return thrown instanceof NotAlive || thrown instanceof Livelock ? EXIT.liveness : EXIT.crash;
 }
 
-/** What a failing run can do without. */
+/** The reduced set of faults with which a run still fails. */
 export interface Minimised {
   readonly kinds: readonly FaultKind[];
   readonly without: ReadonlySet<number>;
@@ -95,13 +95,12 @@ export interface Minimised {
   readonly tries: number;
 }
 
-/** Tries at most, so that making it small does not take longer than finding it. */
+/** Limits the attempts, so that minimising a failure takes no longer than finding it. */
 const TRIES_MAX = 120;
 
 /**
- * Leaves out kinds of faults and then single faults, as long as the run ends with the same exit
- * code. Another run of the same kind of failure may have another reason; the smaller one is the
- * better to read.
+ * Removes kinds of faults, and then individual faults, as long as the run ends with the same exit code. The
+ * smaller run may fail for a different reason, but is easier to read.
  */
 export function minimise(
   options: RunOptions,
@@ -128,7 +127,7 @@ export function minimise(
     const fewer = kinds.filter((other) => other !== kind);
     if (stillFails(fewer, without)) kinds = fewer;
   }
-  // Halves, quarters and so on, then one by one.
+  // Try to remove half of the faults, then a quarter, and so on down to single faults.
   let share = Math.ceil(best.faults.length / 2);
   while (share >= 1 && tries < triesMax) {
     const ids = best.faults.map(({ id }) => id);

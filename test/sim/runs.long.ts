@@ -1,6 +1,6 @@
 /**
- * `npm run sim` with two hundred seeds, half of them in each of two processes: every checker content,
- * and everything that should happen did.
+ * Runs `npm run sim` with 200 seeds, split over two processes. Every checker must pass, and every expected
+ * kind of event must occur.
  */
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -11,7 +11,7 @@ import { SIMULATOR_NODE } from "./simulator-node.ts";
 
 const RUNS = 100;
 const CLIENT_RUNS = 150;
-/** Ends what hangs: they run at a low priority, beside the tests that have to run alone. */
+/** A timeout for hangs. The simulations run at low priority, alongside the timed tests. */
 const LIMIT_MS = 1_200_000;
 const root = fileURLToPath(new URL("../../", import.meta.url));
 

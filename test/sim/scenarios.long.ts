@@ -1,7 +1,7 @@
 /**
- * Runs that have once shown a fault, each by the name of the rule that was broken. The checkers had to
- * learn to see some of them first; a seed draws other runs when the simulator draws otherwise, so what a
- * run is to meet is counted.
+ * Regression tests that replay seeds which once exposed a bug. Each is named after the rule that was broken.
+ * A seed produces a different run when the simulator's random draws change, so the tests also count the
+ * events that the run must contain.
  */
 import * as assert from "uvu/assert";
 import { COMMIT_LAG_GROUPS_MIN } from "../../src/base/limits.ts";
@@ -94,27 +94,28 @@ suite(
       passed("commit-lag", { ...shape, placement: "off", faults: ["crash"], faultEveryMs: 400 });
     });
 
-    // Their shared lock went with the upgrade, and a writer had the lock beside who read on.
     test("a restarted leader gives Redlock holders a token while a member is down", () => {
       const load = { clients: 1, collections: true, short: true, moves: true, redlock: true };
       const tally = passed("coll-9", { ...load, faults: ["network", "disk", "members"] });
       assert.ok(tally.of("Redlock tokens") > 0);
     });
 
+    // Withdrawing an upgrade also ended the shared hold, so a writer got the lock while the reader relied on it.
     test("who cannot be told that it writes reads on for as long as it was told", () => {
       const tally = passed("upgrade-8", { lockClients: 12 });
       assert.ok(tally.of("requests withdrawn") > 5, `${tally.of("requests withdrawn")} withdrawn`);
       assert.ok(tally.of("waits interrupted") > 5, `${tally.of("waits interrupted")} interrupted`);
     });
 
-    // The model of a key took nil for "never held", and could not explain the LOCK.BREAK that had ended the grant.
+    // The key model treated nil as "never held", and could not explain the LOCK.BREAK that ended the grant.
     test("a grant that is lost on its way, and broken before anybody asks, is told as nil", () => {
       const tally = passed("thb-439", { short: true, moves: true });
       assert.ok(tally.of("locks granted in turn") > 0, "nobody had its turn");
       assert.ok(tally.of("waits that timed out") > 0, "nobody was told nil");
     });
 
-    // An MGET sent to the only group came back when there were more, behind the answer of a later write, and ran again.
+    // An MGET was sent while there was only one group. It bounced after more were added, and ran again after a later
+    // write had been answered.
     test("a read whose slots have moved does not run again behind a later write of its pipeline", () => {
       for (const seed of ["tho-38", "tht-313"]) {
         const tally = passed(seed, { short: true, moves: true });
@@ -123,7 +124,7 @@ suite(
       }
     });
 
-    // Group 0 changed hands in the middle of a look, and the next leader took another for the youngest.
+    // Group 0 changed leader during a deadlock search, and the new leader chose a different victim.
     test("a cycle that two leaders of group 0 see is broken once", () => {
       const cycles = { lockClients: 12, clients: 1, cycles: true } as const;
       const cluster = { groups: 3, nodes: 3, ticks: 10_000 } as const;
@@ -133,31 +134,31 @@ suite(
       assert.ok(tally.of("handovers") > 10, "groups hardly changed hands");
     });
 
-    // The simulator held what had come until the planned end of the pause, long after all was healed.
+    // The simulator held events until the planned end of the pause, long after healing.
     test("who asks a node that is paused is answered as soon as it goes on", () => {
       const tally = passed("hand-78", { lockClients: 8 });
       assert.ok(tally.of("pauses") > 0, "nobody was paused");
     });
 
-    // The link broke while a chunk was on its way to the disk: a checkpoint came between, and the node fell.
+    // The link broke while a snapshot chunk was being written. A checkpoint then started, and the node crashed.
     test("a snapshot that is given up holds checkpoints off until the disk is done with it", () => {
       const tally = passed("eyf-3-66", { nodes: 5, lockClients: 8 });
       assert.ok(tally.of("snapshots installed") > 0, "nobody got a snapshot");
     });
 
-    // Whoever had proposed a wait gave up on it with the snapshot, before it looked there for the grant.
+    // On receiving a snapshot, the node that proposed a wait abandoned it before checking the snapshot for the grant.
     test("a node that led and gets a snapshot tells its clients what they were granted", () => {
       const tally = passed("22-78", { groups: 1, lockClients: 12 });
       assert.ok(tally.of("snapshots installed") > 0, "nobody got a snapshot");
     });
 
-    // A batch that was lost after its clients had given up on it was proposed again, and they were told twice.
+    // A lost batch was proposed again after its clients had timed out, so they received two replies.
     test("who was told that nobody knows is told nothing else", () => {
       const tally = passed("latest-491", { groups: 3, lockClients: 12 });
       assert.ok(tally.of("handovers") > 0, "groups did not change hands");
     });
 
-    // Its client was told that nothing was held for it, and it went on waiting, for nobody.
+    // The client was told that it held nothing, but its request stayed in the queue.
     test("who was queued after the snapshot that its node gets waits on", () => {
       const tally = passed("61-168", { lockClients: 12 });
       assert.ok(tally.of("snapshots installed") > 0, "nobody got a snapshot");
@@ -170,7 +171,7 @@ suite(
       assert.ok(tally.of("disks wiped") > 0, "no node was replaced");
     });
 
-    // The group had looked for the request before it came, and that answer arrived behind QUEUED: the client got nil.
+    // A status check reached the group before the request, but its reply arrived after QUEUED, so the client got nil.
     test("an old answer that a request is unknown does not end its wait", () => {
       const clients = { lockClients: 8, clients: 1, ticks: 2_000 } as const;
       const faults = ["network", "crash", "pause", "handover"] as const;
@@ -178,7 +179,7 @@ suite(
       assert.ok(tally.of("waits that timed out") > 0, "no wait came to its end");
     });
 
-    // A new node was asked for a ticket of a group that it had no replica of yet, and ended with an assertion.
+    // A new node failed an assertion when asked for a ticket of a group that it had no replica of yet.
     test("a ticket of a founded group is found by a node that does not know the group", () => {
       const tally = passed("moves2-178", { moves: true, short: true });
       assert.ok(tally.of("groups founded") > 0, "no group was founded");
@@ -343,7 +344,7 @@ suite(
       assert.ok(["one", "two", "three", "four", "five", "six"].some(isCleanedUp));
     });
 
-    // The first step of a walk came before an entry of the same moment, and the walk had missed its lock.
+    // A scan's first step ran just before an entry with the same timestamp, and so missed that entry's lock.
     test("a walk through LOCK.LIST need not show what came with its first step", () => {
       const tally = passed("eye-1-2", { lockClients: 8 });
       assert.ok(tally.of("locks granted in turn") > 0, "nobody had a turn");

@@ -1,6 +1,6 @@
 /**
- * Scripts without Lua: those that nearly every lock client sends, which run natively in production
- * too, {@link PUT} and {@link CALL}. Any other is refused; the simulated clients send none.
+ * Runs scripts without Lua. It supports the common lock scripts, which also run natively in production, and
+ * the simulator's own scripts, such as {@link PUT} and {@link CALL}. It rejects any other script.
  */
 import { errorReply, isError, OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
@@ -19,7 +19,7 @@ import { hold, HOLD_SHA } from "./clients/collection-scripts.ts";
 
 const NO_LUA = errorReply("ERR the simulator runs the scripts of lock clients only");
 
-/** Writes ARGV[1] to its keys, and to keys that it has not named: the rest of ARGV. */
+/** Writes ARGV[1] to the declared keys, and to the undeclared keys in the rest of ARGV. */
 export const PUT = `for _, key in ipairs(KEYS) do redis.call("set", key, ARGV[1]) end
 for at = 2, #ARGV do redis.call("set", ARGV[at], ARGV[1]) end
 return redis.status_reply("OK")`;
@@ -28,7 +28,8 @@ export const PUT_SHA = sha1Hex(PUT);
 function put({ keys, args, level }: ScriptRun, host: ScriptHost): ScriptOutcome {
   const [value = "", ...others] = args;
   const error = [...keys, ...others].map((key) => host.call(["set", key, value])).find(isError);
-  // Until a group has heard of all its nodes it ties nothing, and the script would end half done: it is sent again.
+  // A group ties no slots until it knows the feature level of all its nodes. Abort and retry, so that the script does
+  // not end half done.
   if (error !== undefined && level < FEATURES.moves) return { kind: "aborted", reply: MOVED };
   return { kind: "done", reply: error ?? OK };
 }

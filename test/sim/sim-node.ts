@@ -1,6 +1,6 @@
 /**
- * One machine: a disk that lasts, and one process after another that runs the production replica on
- * fake ports. The counterpart of `node/node.ts`.
+ * One simulated machine: a persistent disk, and successive processes that run the production replica on fake
+ * ports. The counterpart of `node/node.ts`.
  */
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Recovery, Scheduler } from "../../src/base/ports.ts";
@@ -40,10 +40,10 @@ import type { Swarm } from "./swarm.ts";
 import { ELECTION_TICKS, tickMsOf, zoneOfNode } from "./swarm.ts";
 import type { Tally } from "./tally.ts";
 
-/** What the cluster's nodes agree on, as options would say it. */
+/** The configuration that all nodes of the cluster share. */
 export interface ClusterOptions {
   readonly swarm: Swarm;
-  /** The founding voters, by id. */
+  /** The ids of the initial voters. */
   readonly founders: readonly NodeId[];
   /** @default "sim" */
   readonly id?: string;
@@ -56,7 +56,7 @@ export interface NodeWitness extends GroupWitness {
   created(core: NodeCore): void;
   restored(group: RecoveredGroup): void;
   killed(inFlight: { readonly kept: number; readonly lost: number }): void;
-  /** `lost` writes went with the power. */
+  /** Called after a power cut that discarded `lost` writes. */
   powerLost(lost: number): void;
   event(event: NodeEvent): void;
 }
@@ -83,7 +83,7 @@ export interface NodeFrontEnd {
   killed(): void;
 }
 
-/** What a node needs of the world. */
+/** The parts of the simulation that a node uses. */
 export interface World {
   readonly events: EventQueue;
   readonly network: Network;
@@ -95,7 +95,7 @@ export interface World {
 
 export const addressOf = (id: NodeId): string => `node-${id}:7000`;
 
-/** The release after this one, as far as it is simulated: it knows one feature more. */
+/** The feature level of a simulated next release. */
 const NEWER_LEVEL = FEATURE_LEVEL + 1;
 
 export const WALL_START_MS = 1_800_000_000_000;
@@ -109,7 +109,7 @@ export class SimNode {
   readonly #world: World;
   readonly #random: Prng;
   readonly #witness: NodeWitness;
-  /** How far its clock's rate is from true, as drawn; the machine's, not the process's. */
+  /** The clock drift. It belongs to the machine, so it survives restarts. */
   ppm: number;
   #wallMs: number;
   #clock: NodeClock;
@@ -119,19 +119,19 @@ export class SimNode {
   /** Connections to the process that runs. */
   readonly #connections = new Set<SimConnection>();
   #stalls = 0;
-  /** The power goes as soon as the process is dead. */
+  /** True if the power is to be cut as soon as the process dies. */
   #losesPower = false;
-  /** Counts its processes. */
+  /** The number of processes started so far. */
   life = 0;
-  /** What its release knows: founders are upgraded at one of their restarts, by and by. */
+  /** The feature level of the node's release. Initial members are upgraded at a random restart. */
   #featureLevel: number;
-  /** The next read that this node answers as a leader is held up in its middle for so long; 0 is none. */
+  /** How long to stall in the middle of the next read that this node serves as leader, or 0. */
   stallReadMs = 0;
   /** True once its process has replayed its log. */
   isReady = false;
   /** True while a retired node runs again with its old disk. */
   isRevived = false;
-  /** It left the cluster for good: its disk is lost, rotten, or the node was removed. */
+  /** True if the node has left permanently, because it was removed or its disk is lost or corrupt. */
   retired = false;
   /** True from the point of no return of a split that takes it to the new cluster. */
   hasSeceded = false;
@@ -183,16 +183,16 @@ export class SimNode {
     return this.#clock;
   }
 
-  /** Times a process was held up in the middle of something. */
+  /** The number of stalls in all of this node's processes. */
   get stalls(): number {
     return this.#stalls + (this.#process?.stalls ?? 0);
   }
 
-  /** Starts a process on the disk. Throws a {@link DiskFault} when the disk refuses. */
+  /** Starts a process. Throws a {@link DiskFault} if the disk cannot be opened. */
   boot(): void {
     const { events, network, cluster } = this.#world;
     const { turnUs, nodeCapacity, nodeBytesMax } = cluster.swarm;
-    // The machine's wall clock goes on; the monotonic one of the new process begins anew.
+    // The wall clock continues, but the new process gets a new monotonic clock.
     this.#wallMs = this.#clock.wallMs();
     const process = new SimProcess(events, { turnUs }, () => {
       frontEnd?.killed();
@@ -365,19 +365,19 @@ export class SimNode {
     this.#process?.exit();
   }
 
-  /** The process dies; `silent`: its peers notice late. */
+  /** Kills the process, if there is one. */
   kill(): void {
     this.#process?.kill();
   }
 
-  /** The machine loses its power: the process dies, and what it had not flushed may be gone. */
+  /** Cuts the power. The process dies, and unsynced writes may be lost. */
   losePower(): void {
     this.#losesPower = true;
     if (this.up) this.kill();
     else this.#powerLost();
   }
 
-  /** Hands a pipeline of commands to the process; false when there is none, or it does not listen. */
+  /** Sends a pipeline to the process. Returns false if no process is listening. */
   request(pipeline: readonly { readonly ask: Ask; readonly sink: RoutedSink }[]): boolean {
     const process = this.#process;
     const core = this.#core;
@@ -391,7 +391,7 @@ export class SimNode {
     return true;
   }
 
-  /** Connects a client that sends commands of locks; null when there is no process. */
+  /** Connects a lock client. Returns null if no process is running. */
   connect(id: number, user: ConnectionUser): SimConnection | null {
     const process = this.#process;
     const core = this.#core;
@@ -423,7 +423,7 @@ export class SimNode {
     };
   }
 
-  /** Between the two looks at the lease there is a reading of the clock, or several. */
+  /** Aims a stall at one of the clock readings between a read's two lease checks. */
   #armStall(process: SimProcess, core: NodeCore, ask: Ask): void {
     if (this.stallReadMs === 0 || !process.running) return;
     if (ask.kind !== "operation" || isWrite(ask.operation)) return;
@@ -517,7 +517,7 @@ export class SimNode {
     const connections = [...this.#connections];
     this.#connections.clear();
     for (const connection of connections) connection.lost();
-    // Without power nobody closes its connections.
+    // After a power cut, the peers see no connection close.
     this.#world.network.detach(this.id, this.#random.chance(1, 3) || this.#losesPower);
     this.#witness.killed(this.disk.crashed());
     if (this.#losesPower) this.#powerLost();

@@ -1,9 +1,10 @@
 /**
- * One run: a cluster, its clients, its faults and its judges, in one world of virtual time.
+ * One simulation run: a cluster with its clients, faults and checkers, in virtual time.
  *
- * Two phases. Under faults only safety is asked for. Then everything is healed, and the cluster must
- * come to rest within a bound: every group led, every call answered, every replica at the same log index
- * with the same state. Then every key is read through every node, and the history is judged.
+ * In the first phase, faults are injected and only safety is checked. In the second, all faults are healed
+ * and the cluster must come to rest within a time limit: every group has a leader, every call has a reply,
+ * and all replicas have the same log index and state. Finally, every key is read through every node and the
+ * history is checked.
  */
 import { present } from "../../src/base/assert.ts";
 import type { GroupId, NodeId, LogIndex } from "../../src/base/ids.ts";
@@ -86,7 +87,6 @@ import { Tally } from "./tally.ts";
 import type { TraceLevel } from "./trace.ts";
 import { NONE, Trace } from "./trace.ts";
 
-/** What a run is asked to be. */
 export interface RunOptions {
   readonly seed: string;
   readonly given: Partial<Swarm>;
@@ -96,23 +96,23 @@ export interface RunOptions {
   readonly write: (line: string) => void;
 }
 
-/** How often the cheap state checks look, and the dear ones, in virtual milliseconds. */
+/** The intervals of the cheap and the expensive state checks, in virtual milliseconds. */
 const LOOK_EVERY_MS = 1;
 const COMPARE_EVERY_MS = 400;
-/** How often the healed cluster is asked whether it has come to rest. */
+/** How often to check whether the healed cluster has come to rest. */
 const REST_EVERY_MS = 50;
-/** How often the healed cluster is asked whether somebody is forgotten. */
+/** How often to check the healed cluster for overdue replies and deadlines. */
 const FORGOTTEN_EVERY_MS = 100;
-/** Between an end and its being carried out on every node: ticks, disks, the network. */
+/** The time allowed for an expiry to be applied on every node: ticks, disks and the network. */
 const SLACK_MS = 500;
-/** One entry in so many that are proposed behind an open one is left behind a hole; so often in a run. */
+/** One in HOLE_ODDS proposals that follow an undecided entry causes a log gap, up to HOLES_MAX per run. */
 const HOLE_ODDS = 20;
 const HOLES_MAX = 2;
-/** Without faults every group is led by then. */
+/** Without faults, every group has a leader by this time. */
 const CALM_FROM_MS = 1_500;
-/** What is promised: found within a second. */
+/** Without faults, a deadlock must be detected within a second. */
 const CALM_TERMS: DeadlockTerms = { patienceMs: 1_000, skewMs: 50 };
-/** After faults everything takes its time, and group time has stood still now and then. */
+/** After faults, detection is slower and group time may have paused. */
 const ROUGH_TERMS: DeadlockTerms = { patienceMs: 3_000, skewMs: 3_000 };
 
 const MAP_OPERATIONS: readonly Operation["kind"][] = [
@@ -151,7 +151,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #aim: Prng;
   readonly #aimHoles: Prng;
   #holes = 0;
-  /** How many groups the map has founded. */
+  /** The number of groups that the cluster map has created. */
   #groups: number;
   #mapText = "";
   readonly #lockQueue: LockQueue;
@@ -173,10 +173,10 @@ export class Simulation implements World, FaultyWorld {
   readonly #bounds: Bounds;
   #running: SimNode | null = null;
   #healed = false;
-  /** Since when nothing is broken. */
+  /** The start of the fault-free period. */
   #calmMs = Infinity;
   #connections = 0;
-  /** By group: in which ballot it is led, as of the last look, 0 for none, and since when. */
+  /** Per group: the leader's ballot at the last check (0 without a leader), and when it was first seen. */
   readonly #led: { readonly ballot: number; readonly sinceMs: number }[];
 
   constructor(options: RunOptions) {
@@ -340,12 +340,12 @@ export class Simulation implements World, FaultyWorld {
     return this.#nodes;
   }
 
-  /** Whether nothing ever breaks. */
+  /** True if this run has no faults or other disruptions. */
   get #isCalm(): boolean {
     return this.swarm.faults.length === 0 && !this.swarm.redlock && this.swarm.placement === "off";
   }
 
-  /** A machine with an empty disk. */
+  /** Adds a machine with an empty disk. */
   addNode(id: NodeId): SimNode {
     const random = this.#root.split(`node ${id}`);
     const disk = this.newDisk(id, random.split("disk"));
@@ -392,7 +392,7 @@ export class Simulation implements World, FaultyWorld {
     });
   }
 
-  /** A clock rate that nodes must live with; beyond it when the run asks for that. */
+  /** Draws a clock drift within the nodes' tolerance, or beyond it if `driftFactor` is above 1. */
   drawPpm(random: Prng): number {
     const most = this.swarm.driftPpm * this.swarm.driftFactor;
     return most === 0 ? 0 : random.between(0, 2 * most) - most;
@@ -463,7 +463,7 @@ export class Simulation implements World, FaultyWorld {
     return this.tally;
   }
 
-  /** Starts a node; one whose disk refuses tries again, or is retired. */
+  /** Starts a node. After a disk fault, the start is retried or the node is retired. */
   boot(node: SimNode): void {
     if (!node.mayBoot) return;
     try {
@@ -482,7 +482,7 @@ export class Simulation implements World, FaultyWorld {
           this.boot(node);
         });
       } else if (node.disk.rotten === 0) {
-        // Its rows do not fit together, or cannot be read: the node wrote them so.
+        // The node itself wrote inconsistent or unreadable rows.
         const what = `node ${node.id} refuses what it wrote itself: ${thrown.message}`;
         throw new Violation("a sound disk is read", what);
       } else {
@@ -623,7 +623,7 @@ export class Simulation implements World, FaultyWorld {
     }
   }
 
-  /** Chance alone hardly ever loses an open entry and keeps the one behind it. Streams never do. */
+  /** Random loss rarely drops an undecided entry and delivers the next, so force it. Streams cannot do this. */
   #aimAtOpenEntry(leader: SimNode, value: Uint8Array): void {
     if (this.swarm.mode === "stream" || this.#healed || this.#holes === HOLES_MAX) return;
     const after = decodeEntry(value)?.proposal?.after ?? 0;
@@ -724,7 +724,7 @@ export class Simulation implements World, FaultyWorld {
         this.step({ kind: "told", call, nowMs: this.events.nowMs });
       },
       shared: (action, node, group) => {
-        // It is counted already.
+        // The call was already counted as a lock call.
         this.tally.add("operations", -1);
         return this.clients.record(0, { node, group, action });
       },
@@ -789,7 +789,7 @@ export class Simulation implements World, FaultyWorld {
     );
   }
 
-  // ── checks now and then ─────────────────────────────────────────────────────────────────────
+  // ── periodic checks ─────────────────────────────────────────────────────────────────────────
 
   #view(): WorldView {
     const nodes = this.#nodes.map((node) =>
@@ -885,15 +885,15 @@ export class Simulation implements World, FaultyWorld {
       const overdueMs = this.#lockQueue.overdueMs(nowMs, this.#ledForMs());
       this.#lockAnswers.look(nowMs, this.#calmMs, overdueMs);
       this.#lockDeadlocks.look(nowMs, this.#calmMs);
-      // After faults whatever is on its way to a leader may have to be sent again.
+      // After faults, requests to a leader may need to be resent, so this check would be too strict.
       if (this.#isCalm) this.#lockClosed.look(nowMs, this.#calmMs);
       this.#lookForForgotten();
     });
   }
 
   /**
-   * For how long each group has had its leader, as of the looks for what is forgotten: with the next one
-   * group time goes on from the last entry, however long ago that was.
+   * Returns how long each group has had its current leader, as sampled by the liveness checks. Under a new
+   * leader, group time resumes from the last entry, however old that entry is.
    */
   #ledForMs(): readonly number[] {
     const { nowMs } = this.events;
@@ -911,9 +911,8 @@ export class Simulation implements World, FaultyWorld {
   }
 
   /**
-   * All connections close: nothing that belongs to them must be left after that. A leader that has only just
-   * taken over gives a node that it does not hear the whole session timeout. The timeout of a removed node starts when its
-   * removal is recorded.
+   * Closes all connections and checks that they leave nothing behind. A new leader gives a silent node the
+   * full session timeout. The timeout of a removed node starts when its removal is recorded.
    */
   #endSessions(): void {
     const { lockClients, sessionGraceMs, sessionTimeoutMs, quietMs } = this.swarm;

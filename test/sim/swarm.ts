@@ -1,6 +1,7 @@
 /**
- * What a run is like: drawn from its seed, so that many runs are unlike one another (some kinds of
- * faults are off altogether), and printed before the first event. Flags override what is drawn.
+ * The parameters of a run. They are drawn from the seed, so that runs differ widely (swarm testing); some
+ * runs disable whole kinds of faults. Flags override the drawn values, and the result is printed before the
+ * first event.
  */
 import type { Prng } from "../../src/base/prng.ts";
 
@@ -51,9 +52,9 @@ export interface Swarm {
   readonly redlock: boolean;
   /** Clients have identities, see `checkers/holder-clients.ts`. The longer entries change the timing of a seed. */
   readonly identities: boolean;
-  /** Those that the cluster is founded with. */
+  /** The initial number of groups. */
   readonly groups: number;
-  /** An operator moves slots and founds groups, and clients use keys of several groups together. */
+  /** An operator moves slots and creates groups, and clients use keys of several groups together. */
   readonly moves: boolean;
   /** A tenant with limits takes locks too, see `tenant-client.ts`. */
   readonly tenant: boolean;
@@ -71,13 +72,13 @@ export interface Swarm {
   readonly numbered: boolean;
   /** The client with a database of its own also sends scripts that use keys which they do not declare. */
   readonly scripts: boolean;
-  /** The run is small, for many of them: see {@link shortened}. */
+  /** Makes the run small, for long series; see {@link shortened}. */
   readonly short: boolean;
-  /** Milliseconds between two wishes of that operator, on average. */
+  /** The average time between two requests of the operator who moves slots, in milliseconds. */
   readonly moveEveryMs: number;
   /** Virtual milliseconds under faults. */
   readonly ticks: number;
-  /** Virtual milliseconds after healing in which clients go on. */
+  /** How long the clients keep working after healing, in virtual milliseconds. */
   readonly aftermathMs: number;
   /** Virtual milliseconds after healing in which the cluster must come to rest. */
   readonly quietMs: number;
@@ -85,17 +86,17 @@ export interface Swarm {
   /** Milliseconds between two faults, on average. */
   readonly faultEveryMs: number;
   readonly clients: number;
-  /** Clients of the lock engine: with connections, that wait for their turn. */
+  /** The number of lock engine clients, which keep connections and wait in queues. */
   readonly lockClients: number;
   /** Clients that use only LOCK.WATCH and tickets. */
   readonly watchers: number;
-  /** Clients that wait for elements of lists, where there are none of locks. */
+  /** The number of clients that wait for list elements, in runs without lock clients. */
   readonly elementClients: number;
-  /** They do nothing but wait for one another in cycles. */
+  /** True if the lock clients only create deadlocks. */
   readonly cycles: boolean;
   readonly lockWaitMsMost: number;
   readonly sessionGraceMs: number;
-  /** The silence of a node after which its clients' sessions end. */
+  /** How long a node may be silent before its clients' sessions end. */
   readonly sessionTimeoutMs: number;
   readonly locks: number;
   /** Milliseconds a client waits between two calls, at most. */
@@ -107,7 +108,7 @@ export interface Swarm {
   readonly requestTimeoutMs: number;
   /** Whether leaders take leases. With `mixed`, each node decides again whenever it starts. */
   readonly reads: (typeof READ_MODES)[number];
-  /** The leader lease; ticks, elections and policies go with it. */
+  /** The leader lease. Tick, election and policy timings scale with it. */
   readonly leaseMs: number;
   /** Entries in one page of a promise or of catch-up. */
   readonly pageEntries: number;
@@ -119,7 +120,7 @@ export interface Swarm {
   /** The balancing interval, as a multiple of the leader lease. */
   readonly balanceLeases: number;
   readonly delayUsMost: number;
-  /** One body in so many is late, lost, doubled; 0 is never. */
+  /** One in this many messages is delayed, lost or duplicated, respectively. 0 means never. */
   readonly lateOdds: number;
   readonly lossOdds: number;
   readonly doubleOdds: number;
@@ -129,13 +130,13 @@ export interface Swarm {
   readonly checkpointBytes: number;
   readonly keptEntries: number;
   readonly turnUs: number;
-  /** The rate of clocks is within this of true, which is what the nodes assume. */
+  /** The maximum clock drift that the nodes assume. */
   readonly driftPpm: number;
-  /** Multiplies what the clocks really do; 1 is as assumed. Above, leases must be seen to break. */
+  /** The ratio of actual to assumed drift. Above 1, the checkers are expected to find lease violations. */
   readonly driftFactor: number;
 }
 
-/** Beyond what any machine does: the mode in which runs must fail. */
+/** An unrealistically large drift factor, for the mode in which runs must fail. */
 export const DRIFT_BEYOND = 40;
 
 const LATE_ODDS_OF_CIRCLES = 10;
@@ -143,7 +144,7 @@ const LATE_ODDS_OF_CIRCLES = 10;
 /** A cluster with placement does not grow beyond this, except to replace a node. */
 export const PLACED_NODES_MAX = 9;
 
-/** One in so many runs with placement has a split. It costs several times as much as the others. */
+/** One in this many runs with placement has a split. It costs several times as much as the others. */
 const SPLIT_ODDS = 32;
 
 /** Room for a few of the filler's values in each group. */
@@ -154,7 +155,7 @@ export const SMALL_NODE_CAPACITY = 100;
 /** The balancer may create this many groups in addition to the operator's. */
 const BALANCER_GROUPS_MAX = 14;
 
-/** A leader lease lasts about so many ticks, and nobody seeks to lead before. */
+/** The approximate number of ticks in a leader lease. No node starts an election sooner. */
 export const ELECTION_TICKS = 12;
 
 export function tickMsOf({ leaseMs }: Pick<Swarm, "leaseMs">): number {
@@ -163,7 +164,7 @@ export function tickMsOf({ leaseMs }: Pick<Swarm, "leaseMs">): number {
 
 type Shape = Pick<Swarm, "groups" | "moves" | "placement">;
 
-/** The operator founds two groups at most. */
+/** The operator creates at most two groups. */
 export function operatorGroupsMaxOf({ groups, moves, placement }: Shape): number {
   return moves || placement !== "off" ? groups + 2 : groups;
 }
@@ -276,7 +277,7 @@ function shortenedWithPlacement(random: Prng): Partial<Swarm> {
 }
 
 function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
-  // Each of them is on in two thirds of the runs.
+  // Each kind of fault is enabled in two thirds of the runs.
   const faults = FAULT_KINDS.filter(() => random.chance(2, 3));
   const mode = random.pick(["stream", "stream", "datagram"] as const);
   const noisy = given.faults ?? faults;
@@ -285,10 +286,10 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
   const beyond = given.driftFactor !== undefined;
   const locks = random.split("locks");
   const lockClients = given.lockClients ?? locks.pick([0, 0, 0, 3, 8]);
-  // Those that were asked for do everything.
+  // Lock clients requested by a flag run the full workload by default, not only deadlocks.
   const cycles =
     given.cycles ?? (given.lockClients === undefined && random.split("cycles").chance(1, 3));
-  // Each of them does what several of the others do: with them a run is smaller, to take no longer.
+  // Lock clients and slot moves are expensive, so runs with them are smaller to take the same time.
   const moving = random.split("moves");
   const isMoving = moving.chance(1, 3);
   const moves = given.moves ?? isMoving;
@@ -357,11 +358,11 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     checkpointBytes: random.pick([2_000, 20_000, 4_000_000]),
     keptEntries: random.pick([0, 8, 200, 8_192]),
     turnUs: random.pick([0, 50, 300]),
-    // Much more than quartz does: a margin that is left out must be wide enough to be seen.
+    // Far more than real clocks drift, so that a missing safety margin becomes visible.
     driftPpm: !clock ? 0 : beyond ? 20_000 : random.pick([20_000, 20_000, 150_000]),
     driftFactor: 1,
   };
-  // A verdict that is late, while others look already, is what cycles are there for.
+  // Deadlock runs should cover a victim decision that arrives after the next search has begun.
   const late = cycles && network ? { lateOdds: LATE_ODDS_OF_CIRCLES } : {};
   const short = given.short === true ? shortened(random.split("short"), given) : {};
   const emptying = random.split("empty disks");
@@ -380,7 +381,7 @@ function withEmptyDisks(random: Prng): Partial<Swarm> {
   return { ...shape, emptyDisks: true };
 }
 
-/** Few clients in a small cluster that soon has its leaders, with faults and moves close together. */
+/** A small cluster with few clients, fast elections, and frequent faults and moves. */
 function shortened(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
   const drawn = random.pick([0, 3, 4, 5]);
   const lockClients = given.lockClients ?? drawn;

@@ -1,4 +1,4 @@
-/** What happened in a run, counted: a run in which nothing happened proves nothing. */
+/** Counts the events of a run, to verify that the run exercised what it should. */
 
 /** These occur only with `--recovery`. */
 export const OF_DISASTERS = [
@@ -261,12 +261,12 @@ export class Tally {
     return this.#counts.get(kind) ?? 0;
   }
 
-  /** Adds all of another tally. */
+  /** Adds the counts of another tally. */
   merge(other: Tally): void {
     for (const kind of KINDS) this.add(kind, other.of(kind));
   }
 
-  /** Kinds of which nothing happened. */
+  /** Returns the required kinds of events that never occurred. */
   missing(): readonly Count[] {
     return KINDS.filter((kind) => this.of(kind) === 0 && !OPTIONAL.has(kind));
   }

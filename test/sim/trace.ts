@@ -10,11 +10,11 @@
  * a           14  log index, peer, client or count, by the event; `-` for none
  * b           14  ballot, milliseconds, bytes or call, by the event; `-` for none
  * ```
- * Lines are kept as numbers and written only when somebody reads them, so that tracing is nearly
+ * Lines are kept as numbers and formatted only on demand, so that tracing is nearly
  * free. Two runs of one seed have the same digest.
  */
 
-/** With what `a` and `b` mean. */
+/** The kinds of trace events. The comments give the meaning of the columns `a` and `b`. */
 export const TRACE_KINDS = [
   "start", // a boot
   "crash", // a writes lost, b writes kept
@@ -83,7 +83,7 @@ export const LAST_LINES = 50;
 
 export const TRACE_HEADER = `${"ms".padStart(12)} ${"node".padStart(4)} ${"grp".padStart(4)} ${"event".padEnd(14)} ${"a".padStart(14)} ${"b".padStart(14)}`;
 
-/** A place that an event has none of. */
+/** The value of a column that does not apply to an event. */
 export const NONE = -1;
 
 export class Trace {
@@ -138,7 +138,7 @@ export class Trace {
   }
 
   #mix(value: number): void {
-    // Both halves: microseconds outgrow 32 bits in little more than an hour.
+    // Hash both halves, because microseconds overflow 32 bits after little more than an hour.
     const low = value | 0;
     const high = Math.floor(value / 4_294_967_296) | 0;
     this.#one = Math.imul(this.#one ^ low, 0x01000193) ^ high;

@@ -1,6 +1,6 @@
 /**
- * No acknowledged write is lost and no refused one happens: a write that was answered is in an
- * applied entry by then, one that was refused never is.
+ * Checks that an acknowledged write has been applied by the time of its reply, and that a rejected write is
+ * never applied.
  */
 import type { LockOutcome } from "../../support/events.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
@@ -10,7 +10,7 @@ import { PUT_SHA } from "../script-engine.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
-/** What tells one write from all others, or null for those that nothing tells apart. */
+/** Returns a value that uniquely identifies a write, or null if there is none. */
 function identityOfOperation(operation: Operation): string | number | null {
   if (operation.kind === "set") return operation.value;
   if (operation.kind === "mset") return operation.values[0] ?? null;
@@ -65,7 +65,7 @@ function granted(owner: string): string {
   return `+${owner}`;
 }
 
-/** The name of a request for locks, as its node gave it. */
+/** The identifier that a node assigned to a lock request. */
 export function requestName({
   node,
   boot,
@@ -74,7 +74,7 @@ export function requestName({
   return `${node}.${boot}.${request}`;
 }
 
-/** Sent again as they are, or not unique: that one of two was refused says nothing about the other. */
+/** These actions are retried unchanged or are not unique, so a rejected one may have an applied duplicate. */
 const REPEATABLE: ReadonlySet<Action["kind"]> = new Set<Action["kind"]>([
   "release",
   "unlock",
@@ -83,10 +83,10 @@ const REPEATABLE: ReadonlySet<Action["kind"]> = new Set<Action["kind"]>([
 
 export class Acknowledged implements Checker {
   readonly name = "what is acknowledged is applied, what is refused is not";
-  /** When each write was first applied by anybody, true time. */
+  /** The true time at which each write was first applied by any replica. */
   readonly #applied = new Map<string | number, number>();
   readonly #highest: number[];
-  /** Owners of the requests for locks, by their names. */
+  /** The owner of each lock request, by request identifier. */
   readonly #owners = new Map<string, string>();
 
   constructor(groups: number) {

@@ -1,10 +1,10 @@
 /**
- * One value per log index, from the disks and the commits alone.
+ * Checks that each log index has one value, using only the disks and the commits.
  *
- * - [P1] In one ballot a log index has one value, on whichever disk.
- * - [P2] Whoever commits a log index commits the same value.
- * - [P3] What is committed is on a majority of disks, in one ballot.
- * - [P6] A node commits each log index once in a life, in order.
+ * - [P1] In one ballot, a log index has the same value on all disks.
+ * - [P2] All nodes that commit a log index commit the same value.
+ * - [P3] A committed value is on a majority of disks, in one ballot.
+ * - [P6] Between restarts, a node commits each log index once, in order.
  */
 import { crc32c } from "../../../src/base/crc32c.ts";
 import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
@@ -22,7 +22,7 @@ interface Proposal {
 interface SlotFacts {
   /** One for each ballot; hardly ever more than one. */
   readonly proposals: Proposal[];
-  /** The mark of the committed value; null until somebody commits. */
+  /** The fingerprint of the committed value, or null until a node commits it. */
   committed: number | null;
 }
 
@@ -34,15 +34,15 @@ interface Last {
 
 interface GroupFacts {
   readonly indexes: Map<LogIndex, SlotFacts>;
-  /** Who votes from which log index on, ascending. */
+  /** The voter sets, each with its first log index, in ascending order. */
   readonly voters: { readonly from: LogIndex; readonly ids: readonly NodeId[] }[];
-  /** By node: its life, the last log index it committed, and what a snapshot or its checkpoint covers. */
+  /** Per node: its incarnation, its last committed log index, and the log index of its snapshot or checkpoint. */
   readonly last: Map<NodeId, Last>;
 }
 
 const MARKS = new WeakMap<Uint8Array, number>();
 
-/** Tells values apart: their checksum and length in one number. */
+/** Returns a fingerprint of a value, which combines its checksum and length. */
 export function markOf(value: Uint8Array): number {
   let mark = MARKS.get(value);
   if (mark === undefined) {
@@ -64,19 +64,19 @@ export class Agreement implements Checker {
     }));
   }
 
-  /** A group that the cluster did not begin with has these voters at first. */
+  /** Sets the initial voters of a group that was created after the cluster. */
   founded(group: GroupId, ids: readonly NodeId[]): void {
     this.#group(group).voters[0] = { from: 1, ids };
   }
 
-  /** The mark of the value that was committed in a log index, or null. */
+  /** Returns the fingerprint of the value committed at a log index, or null. */
   committed(group: GroupId, index: LogIndex): number | null {
     return this.#group(group).indexes.get(index)?.committed ?? null;
   }
 
   /**
-   * Whether a majority of disks other than that of `without` has accepted a value in a ballot: then it is
-   * chosen, also while nobody has committed it, because log indexes before it are open.
+   * Whether a majority of disks, not counting node `without`, has accepted a value in a ballot. Such a value
+   * is chosen, even if no node has committed it because earlier log indexes are undecided.
    */
   isAccepted(
     group: GroupId,
@@ -127,7 +127,7 @@ export class Agreement implements Checker {
     const before = last.get(node);
     const isSameLife = before?.life === life;
     const covered = isSameLife ? before.covered : 0;
-    // What was decided before a snapshot was installed may be handed out after it.
+    // Entries decided before a snapshot was installed may be delivered after the installation.
     if (index > covered) {
       if (isSameLife && before.index + 1 !== index) {
         throw this.#violation(`[P6] node ${node} commits log index ${index} after ${before.index}`);
@@ -151,7 +151,7 @@ export class Agreement implements Checker {
     }
   }
 
-  /** What a snapshot or a checkpoint covers is not committed one by one. */
+  /** Entries covered by a snapshot or checkpoint are not committed individually. */
   #restored(step: Extract<Step, { kind: "restored" }>): void {
     const { node, life, group, appliedIndex } = step;
     this.#group(group).last.set(node, { life, index: appliedIndex, covered: appliedIndex });

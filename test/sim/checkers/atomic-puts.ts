@@ -1,4 +1,4 @@
-/** What one MSET wrote together is read together: an MGET of its keys sees one value in all of them. */
+/** Checks that MSET is atomic: an MGET of its keys sees the same value in all of them. */
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 

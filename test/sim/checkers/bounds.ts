@@ -1,4 +1,4 @@
-/** Queues are bounded: what is open in a log, what a node keeps in flight, what waits on a link. */
+/** Checks that a leader's open entries fit in its window, and that no node applies an unchosen entry. */
 import type { Checker, WorldView } from "./checker.ts";
 import { Violation } from "./checker.ts";
 

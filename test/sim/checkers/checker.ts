@@ -1,7 +1,7 @@
 /**
- * What a checker is. Checkers know the world from outside: disks, chosen values, applied entries,
- * clients' histories and the true time. They are told of each step, look at the state now and then,
- * and judge the whole history at the end. Each can be wrong without the others being wrong.
+ * The interface of a checker. Checkers observe the cluster from outside: disks, chosen values, applied
+ * entries, client histories and the true time. They receive each step, inspect the state periodically, and
+ * check the whole history at the end. A bug in one checker need not affect the others.
  */
 import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { KeySlots } from "../../../src/base/key-slots.ts";
@@ -42,15 +42,15 @@ export interface ConsensusView {
   readonly chosenIndex: LogIndex;
   readonly appliedIndex: LogIndex;
   readonly nextIndex: LogIndex;
-  /** A new leader proposes everything up to here anew. */
+  /** A new leader proposes all entries up to this log index again. */
   readonly recoveredIndex: LogIndex;
 }
 
 export interface NodeView {
   readonly id: NodeId;
-  /** Its monotonic clock now. */
+  /** The current time on the node's monotonic clock. */
   readonly clockMs: number;
-  /** Since when that has not stood still. */
+  /** The time since which that clock has run without a suspend. */
   readonly awakeSinceMs: number;
   /** The replicas on this node; empty while the node is down. */
   readonly groups: readonly {
@@ -65,16 +65,16 @@ export interface WorldView {
   readonly nodes: readonly NodeView[];
 }
 
-/** Slots have left a group, or entered one: the old one again, if their packet was refused. */
+/** Slots have left or entered a group. If their packet was rejected, they re-enter the source group. */
 export interface Transfer {
   readonly way: "out" | "in";
-  /** The same on both ways. */
+  /** Identifies the transfer in both the "out" and the "in" record. */
   readonly name: string;
   readonly slots: KeySlots;
   readonly packet: Packet;
 }
 
-/** Something that happened. */
+/** An event in the simulation that is reported to the checkers. */
 export type Step =
   /** A commit reached the disk of `node`. */
   | { readonly kind: "durable"; readonly node: NodeId; readonly commit: Commit }
@@ -106,11 +106,11 @@ export type Step =
       readonly node: NodeId;
       readonly group: GroupId;
       readonly index: LogIndex;
-      /** With its operations as they ran: none where it is void, and no guards. */
+      /** The entry with only the operations that ran. Guards are omitted, and a void entry has no operations. */
       readonly entry: Entry;
       readonly isVoid: boolean;
       readonly replies: readonly Reply[];
-      /** The waits that came to their end with it. */
+      /** The outcomes of the waits that this entry ended. */
       readonly outcomes: readonly LockOutcome[];
       readonly events?: BuiltEvents;
       /** By the index of the operation; only where the entry is applied for the first time. */
@@ -154,7 +154,7 @@ export type Step =
   | { readonly kind: "invoked"; readonly call: Call; readonly nowMs: number }
   /** A client has its answer, or has given up (`outcome` is then `unknown`). */
   | { readonly kind: "returned"; readonly call: Call; readonly nowMs: number }
-  /** The same of clients of the lock engine. */
+  /** The equivalents of "invoked" and "returned" for clients of the lock engine. */
   | { readonly kind: "asked"; readonly call: LockCall; readonly nowMs: number }
   | { readonly kind: "told"; readonly call: LockCall; readonly nowMs: number }
   /** A client of the lock engine has closed its connection. */
@@ -167,7 +167,7 @@ export type Step =
       readonly nowMs: number;
     };
 
-/** A rule that did not hold. `invariant` is cited in brackets. */
+/** The error that a checker throws when its rule is broken. */
 export class Violation extends Error {
   override readonly name = "Violation";
   readonly checker: string;
@@ -179,11 +179,11 @@ export class Violation extends Error {
 }
 
 export interface Checker {
-  /** With the invariant it holds, in brackets where it has a number. */
+  /** Includes the tag of the checked invariant in brackets, if there is one. */
   readonly name: string;
-  /** Throws a {@link Violation}. */
+  /** Called for each step. Throws a {@link Violation} if the rule is broken. */
   onStep?(step: Step): void;
-  /** Called now and then. Throws a {@link Violation}. */
+  /** Called periodically. Throws a {@link Violation} if the rule is broken. */
   onState?(world: WorldView): void;
   /** Called at the end, when everything is healed and quiet. Throws a {@link Violation}. */
   onHistory?(history: readonly Call[]): void;

@@ -1,8 +1,9 @@
 /**
- * An element of a list goes to one client, the one that has waited longest for it, and nobody waits beside one.
+ * Checks that each list element goes to exactly one client, the longest waiter, and that no client waits
+ * while an element is available.
  *
- * The first replica to apply an entry speaks for all. A plain model of the lists and of those who wait says what each
- * operation has to come to.
+ * An entry is checked on the first replica that applies it. A simple model of the lists and their waiters
+ * gives the expected result of each operation.
  */
 import { present } from "../../../src/base/assert.ts";
 import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
@@ -23,16 +24,16 @@ interface Waiting {
   readonly boot: number;
   readonly keys: readonly string[];
   endsMs: number;
-  /** Its node is taken for lost, or has ended its session. */
+  /** True if the waiter's node is considered lost or has ended the session. */
   isAway: boolean;
 }
 
 type Applied = Extract<Step, { kind: "applied" }>;
 
-/** The lists of a group or of a packet, and who waits for them. */
+/** The lists of a group or packet, and their waiters. */
 interface Place {
   readonly lists: Map<string, string[]>;
-  /** In the order in which they came. */
+  /** In arrival order. */
   waiting: Waiting[];
   /** The newest entry of a group. */
   index: LogIndex;
@@ -44,7 +45,7 @@ export class Elements implements Checker {
   readonly name = "an element goes to who has waited longest [L15]";
   /** By group, or by the name of a packet. */
   readonly #places = new Map<GroupId | string, Place>();
-  /** That of the entry which is judged. */
+  /** The state of the group whose entry is being checked. */
   #here = emptyPlace();
   readonly #put = new Set<string>();
   readonly #taken = new Set<string>();
@@ -56,12 +57,12 @@ export class Elements implements Checker {
     for (const key of keys) this.#place(groupOf(key)).lists.set(key, []);
   }
 
-  /** A client is told that its element is in. */
+  /** Call this when a client's push is acknowledged. */
   put(element: string): void {
     if (!this.#put.has(element)) this.#fail(`${element} was acknowledged and is nowhere`);
   }
 
-  /** A client is told that it has an element. */
+  /** Call this when a client receives an element. */
   taken(element: string): void {
     if (!this.#taken.has(element)) this.#fail(`${element} was told of and given to nobody`);
     if (this.#told.has(element)) this.#fail(`${element} was told to two`);
@@ -97,7 +98,7 @@ export class Elements implements Checker {
   }
 
   #applied({ group, entry, replies, outcomes, machine, transfers }: Applied): void {
-    // Waits whose time is over end before any slot leaves.
+    // Waits time out before any slot leaves the group.
     this.#here.waiting = this.#here.waiting.filter(({ endsMs }) => endsMs >= entry.nowMs);
     const origins = new Map(entry.origins.map((origin) => [origin.index, origin]));
     const expected: string[] = [];
@@ -140,7 +141,7 @@ export class Elements implements Checker {
       this.#put.add(element);
       this.#here.lists.get(key)?.push(element);
     } else if (operation.kind === "element-put-back") {
-      // Its client had gone before it was told.
+      // The element is put back because its client disconnected before receiving it.
       const [, , back = ""] = operation.args;
       if (this.#told.has(back)) this.#fail(`${back} was told of, and put back`);
       if (!this.#taken.delete(back)) this.#fail(`${back} was put back, and nobody had it`);
@@ -169,7 +170,7 @@ export class Elements implements Checker {
     return element;
   }
 
-  /** Who has to get an element now, and which. */
+  /** Assigns available elements to waiters, and returns the expected deliveries. */
   #handOut(nowMs: number): string[] {
     const handed: string[] = [];
     for (const key of this.#here.lists.keys()) {

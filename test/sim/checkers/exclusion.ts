@@ -1,8 +1,7 @@
 /**
- * Mutual exclusion as clients live it, in true time: from the moment the answer to an acquire is
- * there until the client lets go, or its lease, counted from when it *asked*, has run out, nobody
- * else is told that the lock is theirs. Fencing tokens say the same by order: a later holder's token
- * is higher, and one grant has one token.
+ * Checks mutual exclusion as clients observe it, in true time. A hold starts with the reply to an acquire. It
+ * ends when the client releases the lock or the lease, counted from the *request*, expires. No other client
+ * may receive the lock in between. Each grant has one fencing token, and a later holder has a higher token.
  */
 import type { Call } from "../history.ts";
 import type { Checker, Step } from "./checker.ts";
@@ -30,8 +29,8 @@ export class Exclusion implements Checker {
   readonly #grants = new Map<string, Grant>();
 
   /**
-   * Clients' clocks may be slow by as much: they use a lease a little shorter, as Redlock says.
-   * `isLock`: only owners change the lease of such a key.
+   * Client clocks may be slow by `driftPpm`, so clients shorten their leases slightly, as Redlock prescribes.
+   * `isLock` is true for keys whose lease only the owner changes.
    */
   constructor(driftPpm: number, isLock: (key: string) => boolean) {
     this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
@@ -45,7 +44,7 @@ export class Exclusion implements Checker {
       this.#answered(step.call);
   }
 
-  /** Who asked for a lock to be broken may have done so long before it was granted. */
+  /** Breaks are tracked when applied, because the request may have been sent long before the grant. */
   #break({ entry, nowMs }: Extract<Step, { kind: "applied" }>): void {
     for (const operation of entry.operations) {
       if (operation.kind !== "lock-break") continue;
@@ -103,9 +102,9 @@ export class Exclusion implements Checker {
     const { key, owner, ttlMs } = action;
     const { invokedMs, returnedMs, client } = call;
     const untilMs = this.#endMs(invokedMs, ttlMs);
-    // The answer came too late to be of use, and the client knows.
+    // The reply arrived after the lease ended, so the client does not rely on it.
     if (untilMs <= returnedMs) return;
-    // It may have been taken away on the way.
+    // The lock may have been broken while the reply was in flight.
     if ((this.#brokenMs.get(key) ?? -Infinity) >= invokedMs) return;
     const hold = this.#holds.get(key);
     if (hold !== undefined && hold.untilMs > returnedMs) {
@@ -117,7 +116,7 @@ export class Exclusion implements Checker {
     this.#holds.set(key, { owner, client, untilMs });
   }
 
-  /** A token read by a holder while it surely held. */
+  /** Checks a token that a client read while it certainly held the lock. */
   #token(call: Call, key: string, token: bigint): void {
     const hold = this.#holds.get(key);
     if (hold?.client !== call.client || hold.untilMs <= call.returnedMs) return;

@@ -1,6 +1,7 @@
 /**
- * One comparison for all groups, since tokens and tickets move with their locks. Two groups may issue the same token,
- * for different keys: so a token is known by its issuer, too.
+ * Compares all groups with their reference models (twins) in one place, because tokens and tickets move with
+ * their locks. Two groups may issue the same token for different keys, so a token's identity includes its
+ * issuer.
  */
 import type { GroupId } from "../../../src/base/ids.ts";
 import { ticketId } from "../../../src/machine/locks/tickets/ticket-id.ts";
@@ -11,7 +12,7 @@ import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 export class GroupComparison extends Comparison {
   /** The group whose entry is compared. */
   group: GroupId = 0;
-  /** By the twins' number of a token. */
+  /** The group that issued each token, indexed by the token's number in the twins. */
   readonly #issuers: GroupId[] = [];
 
   /** To be called when the twin of {@link group} may have issued tokens. */
@@ -27,7 +28,7 @@ export class GroupComparison extends Comparison {
     super.ticket(String(ticketId(this.group, Number(actual))), expected, where);
   }
 
-  /** An operation of the log with the tokens and tickets of the twin. */
+  /** Translates the tokens and tickets in a log operation into those of the twin. */
   forTwin(operation: Operation, twin: LockMachineTwin): Operation {
     if ("ticket" in operation) {
       const ticket = ticketId(this.group, operation.ticket);
@@ -42,7 +43,7 @@ export class GroupComparison extends Comparison {
       );
       if ("token" in own && own.token === String(token)) return own;
     }
-    // No holder has it, and no name is without its issuer.
+    // No holder has this token. Without an issuer in its name, it matches no known token.
     return this.translate(operation, "twin");
   }
 

@@ -1,16 +1,16 @@
 /**
- * No lease ends before its length has passed on the true clock.
+ * Checks that no lease ends early in true time.
  *
- * Leases are counted in group time, so it is enough that group time never runs faster than true
- * time: between any two stamps of a group lies at least as much true time as they differ by, less
- * what clocks may drift. Each stamp is held against all before it by one running minimum.
+ * Leases are measured in group time, so it is enough that group time never runs faster than true time. The
+ * true time between any two timestamps of a group must be at least their difference, minus the allowed drift.
+ * A running minimum compares each timestamp with all earlier ones.
  */
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import { markOf } from "./agreement.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
-/** Stamps are whole milliseconds, and so are two readings that differ by nothing. */
+/** The tolerance for comparing two timestamps that are rounded to whole milliseconds. */
 const ROUNDING_MS = 2;
 
 interface Proposed {
@@ -32,7 +32,7 @@ export class GroupTimeIsSlow implements Checker {
     readonly groups: number;
     readonly driftPpm: number;
     readonly committed: (group: GroupId, index: LogIndex) => number | null;
-    /** When the turn began that is running: a stamp of it is not older. */
+    /** Returns the start time of the current turn. No timestamp taken in the turn is earlier. */
     readonly turnBeganMs: () => number;
   }) {
     this.#rate = 1 + options.driftPpm / 1_000_000;

@@ -1,10 +1,9 @@
 /**
- * What one key is to its clients: a value that is written, locked, counted, and that may run out.
+ * Models one key as clients see it: a value that can be written, locked and incremented, and can expire.
  *
- * A key may run out only after its lease has passed on the true clock, counted from the moment at
- * which its client *asked*; when it does after that is the cluster's business, since a lease may
- * outlive its end. So a state carries the earliest end, and the search may let the key run out at
- * any moment from then on.
+ * A key may expire only after its lease has passed in true time, counted from the client's *request*. It may
+ * expire any time later. A state therefore holds the earliest expiry time, and the search may expire the key
+ * at any moment from then on.
  */
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
@@ -13,9 +12,9 @@ import { isMixed } from "../lock-history.ts";
 
 export interface KeyState {
   readonly value: string | null;
-  /** True time before which the key cannot run out; `Infinity` without a lease. */
+  /** The earliest true time at which the key can expire; `Infinity` without a lease. */
   readonly endMs: number;
-  /** The lease's length and when it was asked for, for what PTTL may answer. */
+  /** The lease's length and request time, which determine the valid PTTL replies. */
   readonly ttlMs: number;
   readonly fromMs: number;
 }
@@ -27,10 +26,10 @@ export interface Tolerance {
   readonly driftPpm: number;
 }
 
-/** Two stamps, each rounded down. */
+/** The tolerance for two timestamps that are each rounded down. */
 const ROUNDING_MS = 2;
 
-/** Whether the key may have run out at some moment up to `nowMs`. */
+/** Whether the key may have expired by `nowMs`. */
 export function mayRunOut(state: KeyState, nowMs: number, { driftPpm }: Tolerance): boolean {
   if (state.value === null || state.endMs === Infinity) return false;
   const earlyMs = (state.ttlMs * driftPpm) / 1_000_000 + ROUNDING_MS;
@@ -49,8 +48,8 @@ export function onlyReads(action: Action): boolean {
 }
 
 /**
- * The state after `call` took effect on `key` in `state`, or null when its answer cannot have been
- * given there. A call without an answer may have had any.
+ * Returns the state after `call` takes effect on `key`, or null if its reply is impossible in `state`. A call
+ * without a reply matches any result.
  */
 export function stepKey(
   state: KeyState,
@@ -63,13 +62,13 @@ export function stepKey(
     case "acquire":
       if (state.value !== null) return answers(call, null) ? state : null;
       if (succeeded(call)) return leased(action.owner, call, action.ttlMs);
-      // Nobody passes those who wait, of whom this model knows nothing.
+      // A free lock may be refused because it has waiters, which this model does not track.
       return isMixed(key) ? state : null;
     case "lock":
       if (call.outcome === "answered" && call.reply === null) return state;
       if (state.value !== null) return call.outcome === "answered" ? null : state;
       if (call.outcome === "answered") return leased(action.owner, call, action.ttlMs);
-      // What was granted to one who is gone is given back, nobody knows when.
+      // A lock granted to a disconnected client is released at an unknown time.
       return { ...leased(action.owner, call, action.ttlMs), endMs: -Infinity };
     case "renew":
       if (state.value !== action.owner) return answers(call, null) ? state : null;
@@ -115,7 +114,7 @@ export function stepKey(
   }
 }
 
-/** Whether the call may have had this answer: it had, or nobody knows. */
+/** True if the call received `expected` or its reply is unknown. */
 function answers(call: Call, expected: Reply): boolean {
   return call.outcome !== "answered" || call.reply === expected;
 }
@@ -141,7 +140,7 @@ function leased(value: string, call: Call, ttlMs: number): KeyState {
   return { value, endMs: fromMs + ttlMs, ttlMs, fromMs };
 }
 
-/** At most the whole lease is left, and at least what true time since the asking has not used up. */
+/** The TTL must be at most the whole lease, and at least the lease minus the true time since its request. */
 function ttlFits(state: KeyState, call: Call, { driftPpm }: Tolerance): boolean {
   const { reply } = call;
   if (state.value === null) return reply === -2;

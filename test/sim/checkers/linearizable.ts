@@ -1,15 +1,16 @@
 /**
- * Each key's history is linearizable: there is one order of its calls that agrees with the true
- * times (a call that had returned before another began comes first) and explains every answer.
+ * Checks that each key's history is linearizable: some order of its calls explains every reply and respects
+ * true time (a call that returned before another began comes first).
  *
- * The search is that of Wing and Gong as improved by Lowe: it walks through the returns in time
- * order and keeps every *configuration* that is still possible, a state of the key and the set of
- * calls that have taken effect though they have not returned. At a return it lets pending calls take
- * effect until the returning one has. Three things keep the number of configurations near one:
- * a call that changes nothing takes effect as soon as its answer fits, for it stands in nobody's
- * way; a configuration that was reached twice is visited once; and of the calls whose outcome the
- * client never learned, only those are kept open that some replica has applied. An open call may
- * take effect at any time after it was sent, or never.
+ * The search is the Wing-Gong algorithm with Lowe's improvements. It visits the returns in time order and
+ * keeps every *configuration* that is still possible. A configuration is a state of the key and the set of
+ * calls that have taken effect but not returned. At each return, the search applies pending calls until the
+ * returning call has taken effect. Three rules keep the number of configurations near one:
+ *
+ * - A call that changes nothing takes effect as soon as its reply fits, because it cannot affect other calls.
+ * - A configuration that is reached twice is visited once.
+ * - A call with an unknown outcome is kept *open* only if some replica has applied it. An open call may take
+ *   effect at any time after it was sent, or never.
  */
 import type { Call } from "../history.ts";
 import { keysOf } from "../history.ts";
@@ -18,13 +19,13 @@ import { Violation } from "./checker.ts";
 import type { KeyState, Tolerance } from "./key-model.ts";
 import { ABSENT, mayRunOut, onlyReads, stepKey } from "./key-model.ts";
 
-/** Calls pending at once on one key: bits of a mask. Beyond, the key is left unjudged and counted. */
+/** Concurrent calls on one key must fit in a bit mask. A key with more is counted as undecided. */
 const PENDING_MAX = 30;
 
-/** Configurations visited for one key; beyond, it is left unjudged and counted. */
+/** A key that needs more configurations than this is counted as undecided. */
 const VISITS_MAX = 50_000;
 
-/** How long before its first apply an open call is taken to have had its effect, at the first try. */
+/** The first search assumes that an open call took effect at most this long before it was first applied. */
 const GUESS_MS = 20;
 
 export type Verdict =
@@ -35,11 +36,11 @@ export type Verdict =
 
 interface Configuration {
   readonly state: KeyState;
-  /** The pending calls that have taken effect, by place. */
+  /** A bit mask of the pending calls that have taken effect. */
   readonly done: number;
 }
 
-/** Judges the calls of one key. Those that never returned have `returnedMs` Infinity. */
+/** Checks the calls of one key. Calls that never returned have `returnedMs` Infinity. */
 export function judge(key: string, calls: readonly Call[], tolerance: Tolerance): Verdict {
   return new Search(key, tolerance).run(calls);
 }
@@ -67,7 +68,7 @@ class Search {
     for (const call of ends) {
       for (; begun < begins.length; begun += 1) {
         const next = begins[begun];
-        // What begins at the very moment of a return may still come before it.
+        // A call that begins at the exact time of a return may still be ordered before the returning call.
         if (next === undefined || next.invokedMs > call.returnedMs) break;
         if (!this.#begin(next)) return { kind: "undecided", why: "too many calls at once" };
       }
@@ -101,7 +102,7 @@ class Search {
     return true;
   }
 
-  /** Goes on from a configuration until the call at `place` has taken effect, in every way possible. */
+  /** Explores all paths from a configuration until the call at `place` has taken effect. */
   #visit(from: Configuration, place: number, nowMs: number): boolean {
     const done = this.#takeFree(from);
     const { state } = from;
@@ -125,7 +126,7 @@ class Search {
       const pending = this.#places[index] ?? null;
       if (pending === null || (done & (1 << index)) !== 0 || onlyReads(pending.action)) continue;
       const after = stepKey(state, pending, this.#key, this.#tolerance);
-      // Without effect: of use only to a call whose time is over.
+      // A step that changes nothing is useful only for the returning call.
       if (after === null || (after === state && index !== place)) continue;
       if (!this.#visit({ state: after, done: done | (1 << index) }, place, nowMs)) return false;
     }
@@ -133,7 +134,7 @@ class Search {
     return this.#visit({ state: ABSENT, done }, place, nowMs);
   }
 
-  /** Lets every pending call take effect that has its answer and changes nothing here. */
+  /** Applies every pending call whose reply fits this state and that leaves the state unchanged. */
   #takeFree({ state, done: before }: Configuration): number {
     let done = before;
     for (let index = 0; index < this.#places.length; index += 1) {
@@ -144,7 +145,7 @@ class Search {
     return done;
   }
 
-  /** An open call that has taken effect in every possible world needs no place any more. */
+  /** Frees the mask bit of each open call that has taken effect in every configuration. */
   #freeOpen(): void {
     let everywhere = -1;
     for (const { done } of this.#configurations) everywhere &= done;
@@ -170,8 +171,8 @@ export class Linearizable implements Checker {
   undecided = 0;
 
   /**
-   * `wasApplied`: whether a replica may have applied a call of which its client knows nothing;
-   * `appliedMs`: when one first did, or null where nobody can tell.
+   * `wasApplied` returns whether a replica may have applied a call with an unknown outcome. `appliedMs`
+   * returns when the call was first applied, or null if that is unknown.
    */
   constructor(
     tolerance: Tolerance,
@@ -193,15 +194,15 @@ export class Linearizable implements Checker {
   }
 
   /**
-   * First with every open call near the time at which it was applied: an order that is found so is
-   * an order. Only when there is none are open calls taken for what clients know of them.
+   * First searches with each open call restricted to about the time when it was applied. Any order found this
+   * way is valid. If there is none, searches again with only the times that the clients know.
    */
   #judge(key: string, calls: readonly Call[]): Verdict {
     const guessed = calls.map((call): Call => {
       const appliedMs = call.outcome === "answered" ? null : this.#appliedMs(call);
       if (appliedMs === null) return call;
       const invokedMs = Math.max(call.invokedMs, appliedMs - GUESS_MS);
-      // The entry may have been stamped long before: its lease counts from the asking.
+      // The entry's timestamp may be much earlier, so the lease still counts from the request.
       return { ...call, invokedMs, returnedMs: appliedMs, askedMs: call.invokedMs };
     });
     const verdict = judge(key, guessed, this.#tolerance);
@@ -209,8 +210,9 @@ export class Linearizable implements Checker {
   }
 
   /**
-   * A waiter whose grant was lost on the way, and had ended when its node asked, is told nil: it has held the key for
-   * a while within its call. That it holds nothing from the answer on is for `lock-refused.ts` to check.
+   * A waiter receives nil if its grant was lost in transit and had ended by the time its node asked again.
+   * Such a waiter held the key during part of its call. `lock-refused.ts` checks that it holds nothing after
+   * the reply.
    */
   #asItWas(call: Call): Call {
     const { action, outcome, reply } = call;

@@ -1,13 +1,13 @@
 /**
- * Nobody is forgotten: once the cluster is healed, every client of the lock engine is answered at the
- * latest when its wait and the time of a request are over; and what is due in a group comes about.
+ * Checks liveness after the faults are healed. Every lock client must get a reply within its wait time plus
+ * the request timeout, and every group must act on its deadlines.
  */
 import type { LockCall } from "../lock-history.ts";
 import { claimOf } from "../lock-history.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
-/** What a node needs beyond: the ticks by which it counts, disks and the network. */
+/** An allowance for tick granularity, disk latency and network latency. */
 const SLACK_MS = 700;
 
 export class LockAnswers implements Checker {
@@ -26,7 +26,7 @@ export class LockAnswers implements Checker {
     else if (step.kind === "told") this.#open.delete(step.call);
   }
 
-  /** Called now and then after healing. `overdueMs`: by how much the groups are behind with what is due. */
+  /** Call this periodically after healing. `overdueMs` is how far the groups are behind their deadlines. */
   look(nowMs: number, healedMs: number, overdueMs: number): void {
     for (const call of this.#open) {
       const dueMs = Math.max(call.invokedMs, healedMs) + this.#patienceMs(call) * this.#rate;

@@ -1,10 +1,11 @@
 /**
- * A lock that was taken with BIND stays its owner's while the connection is open over which the owner was
- * told, or came back with its session in time: whatever it has asked at nodes that it left since, and
- * whenever those carry it out. It ends by its own lease, by its owner, by an operator, and with a node of
- * which the others have heard nothing for the session timeout.
+ * Checks that a lock taken with BIND stays held while its connection is open. That is the connection that
+ * received the grant, or one that resumed the session in time. Late requests on nodes that the client has
+ * left must not end the hold. It may end only by lease expiry, by its owner, by an operator, or when its node
+ * has been silent for the session timeout.
  *
- * LOCK.SESSION RESUME does not return the id of a session that lost a bound lock while its client was away.
+ * LOCK.SESSION RESUME must not return the id of a session that lost a bound lock while its client was
+ * disconnected.
  */
 import type { NodeId } from "../../../src/base/ids.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
@@ -18,14 +19,14 @@ interface Bound {
   readonly key: string;
   readonly owner: string;
   readonly token: string;
-  /** True time through which its lease goes at least; `Infinity` for one without end. */
+  /** The earliest true time at which the lease can end; `Infinity` for an unlimited lease. */
   untilMs: number;
-  /** 0 while its client is away. */
+  /** 0 while the client is disconnected. */
   connection: number;
   node: NodeId;
-  /** The id with which the client can come back; empty for none. */
+  /** The id with which the client can resume the session, or empty. */
   readonly session: string;
-  /** True once it has ended while its client was away. */
+  /** True if the hold ended while the client was disconnected. */
   isLost: boolean;
 }
 
@@ -34,9 +35,9 @@ export class LockBound implements Checker {
   readonly #twins: () => readonly LockMachineTwin[];
   readonly #slowest: number;
   #locks: readonly Bound[] = [];
-  /** By connection: the id of its session, where it has asked for that. */
+  /** The session id of each connection that has requested one. */
   readonly #sessions = new Map<number, string>();
-  /** When the others gave up a node last. */
+  /** When each node was last declared lost. */
   readonly #lostMs = new Map<NodeId, number>();
 
   constructor(twins: () => readonly LockMachineTwin[], driftPpm: number) {
@@ -52,7 +53,7 @@ export class LockBound implements Checker {
     else if (step.kind === "applied") this.#noteLost(step);
   }
 
-  /** A request may end what its client has, or make it shorter. */
+  /** A request may end or shorten its client's holds. */
   #asked(call: LockCall): void {
     const { ask, invokedMs } = call;
     const claim = claimOf(call);
@@ -82,10 +83,10 @@ export class LockBound implements Checker {
     }
     const claim = claimOf(call);
     if (claim?.kind !== "lock-acquire" || !claim.bind || interrupted) return;
-    // Nobody knows what the others have ended while the answer was on its way.
+    // If the node was declared lost during the call, the hold may already have ended.
     if ((this.#lostMs.get(node) ?? -1) >= invokedMs) return;
     const { owner } = claim;
-    // An owner that has the lock already, by a request it was not told of, keeps the lease of that one.
+    // If an earlier unanswered request already took the lock, the owner keeps that request's lease.
     const remainingMs = isArray(reply) ? Number(reply[1]) : 0;
     const leaseMs = remainingMs === -1 ? 0 : Math.max(1, remainingMs);
     for (const { key, token } of grantsOf(call)) {
@@ -117,7 +118,7 @@ export class LockBound implements Checker {
     }
   }
 
-  /** Without an id to come back with, its locks are given up. */
+  /** A closed connection loses its locks unless the client has a session id to resume. */
   #closed(connection: number): void {
     for (const lock of this.#locks) {
       if (lock.connection !== connection) continue;

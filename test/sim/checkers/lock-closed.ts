@@ -1,20 +1,20 @@
 /**
- * Nobody waits behind a client that is gone: what a closed connection has waited for leaves its queue at
- * once, while its node lives, and not when a session or a wait is over. One that may be resumed keeps its
- * place for a while, and a ticket outlives its connection.
+ * Checks that a closed connection's requests leave their queues promptly if its node is alive, without
+ * waiting for a session or wait timeout. A resumable session keeps its place for a while, and a ticket
+ * outlives its connection.
  */
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
-/** The way to the leaders of all groups, through their logs, and back. */
+/** Time for a round trip through the leaders and logs of all groups. */
 const PATIENCE_MS = 100;
 
 export class LockClosed implements Checker {
   readonly name = "a closed connection waits for nothing";
   readonly #twins: () => readonly LockMachineTwin[];
   readonly #resumable = new Set<number>();
-  /** By the client's address, as waiters have it: when its connection was closed. */
+  /** When each connection was closed, by the client address that waiters record. */
   readonly #closed = new Map<string, number>();
 
   constructor(twins: () => readonly LockMachineTwin[]) {
@@ -30,7 +30,7 @@ export class LockClosed implements Checker {
     }
   }
 
-  /** Called now and then while nothing is broken, which has been so since `calmMs`. */
+  /** Call this periodically while there are no faults. `calmMs` is when the fault-free period began. */
   look(nowMs: number, calmMs: number): void {
     for (const { claim, async } of this.#twins().flatMap(({ state }) => state.waiters)) {
       const closedMs = this.#closed.get(claim.address);

@@ -1,13 +1,14 @@
 /**
- * Deadlocks: no victim without a cycle, one victim for each, the youngest, and no cycle that stays.
+ * Checks deadlock detection: every victim is in a cycle, each cycle has one victim (its youngest waiter), and
+ * no cycle persists.
  *
- * Who waits for whom is taken from the twins of the groups, each edge with the true time at which it
- * came and went. A victim is just where the owners that its error names waited for one another all at
- * one moment, behind those very requests for the first time: cycles that share a waiter may each have a
- * victim of their own. What is found may be carried out late: the moment need not be the last one.
+ * The wait-for graph comes from the groups' reference models. Each edge records the true times at which it
+ * appeared and disappeared. A victim is justified if the owners named in its error all waited for one another
+ * at one moment, and that exact set of requests has had no victim yet. Cycles that share a waiter may each
+ * have a victim. The moment may be in the past, because a victim may be aborted some time after detection.
  *
- * How long somebody has waited is a matter of group time, which stands still while a group has no leader;
- * and groups are asked at different times. So another one must have waited for clearly less.
+ * Waiting time is measured in group time, which stops while a group has no leader, and groups are queried at
+ * different times. The choice of victim is therefore wrong only if another waiter is clearly younger.
  */
 import type { GroupId, Millis } from "../../../src/base/ids.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
@@ -17,26 +18,26 @@ import type { Refused } from "./lock-queue.ts";
 
 interface Edge {
   readonly group: GroupId;
-  /** Its place, which it keeps when it moves. */
+  /** Identifies the waiter by its queue place, which survives a slot move. */
   readonly waiter: string;
-  /** By group time. */
+  /** The arrival time, in group time. */
   readonly arrivedMs: Millis;
   readonly owner: string;
   readonly holder: string;
   readonly fromMs: number;
-  /** `Infinity` while it is there. */
+  /** `Infinity` while the edge exists. */
   untilMs: number;
 }
 
-/** What a run allows for. */
+/** The tolerances of the deadlock check. */
 export interface DeadlockTerms {
-  /** How long a cycle may stay while nothing is broken. */
+  /** How long a cycle may persist while there are no faults. */
   readonly patienceMs: Millis;
-  /** Of two who have waited for nearly the same time either may be taken for the younger. */
+  /** If two waiting times differ by less than this, either waiter may count as the younger. */
   readonly skewMs: Millis;
 }
 
-/** The time of a group when its newest entry was applied first. */
+/** The group time and true time at which a group's newest entry was first applied. */
 interface GroupTime {
   readonly groupMs: Millis;
   readonly trueMs: Millis;
@@ -47,11 +48,11 @@ export class LockDeadlocks implements Checker {
   readonly #twins: () => readonly LockMachineTwin[];
   readonly #terms: DeadlockTerms;
   readonly #times = new Map<GroupId, GroupTime>();
-  /** By group: the edges that are there, by name. */
+  /** The current edges, by group and name. */
   readonly #present = new Map<number, Map<string, Edge>>();
-  /** By owner that waits. */
+  /** The edges, by waiting owner. */
   readonly #edges = new Map<string, Edge[]>();
-  /** Cycles that had their victim, by their waiters. */
+  /** The cycles that already have a victim, identified by their waiters. */
   readonly #broken = new Set<string>();
 
   constructor(twins: () => readonly LockMachineTwin[], terms: DeadlockTerms) {
@@ -68,7 +69,7 @@ export class LockDeadlocks implements Checker {
       this.#update(step.group, twin, step.nowMs);
   }
 
-  /** A victim was refused; told before it has left its queue. */
+  /** Checks a deadlock victim. Call this before the victim leaves its queue. */
   refused({ group, cycle }: Refused, nowMs: number): void {
     const twin = this.#twins()[group];
     if (twin !== undefined) {
@@ -81,7 +82,7 @@ export class LockDeadlocks implements Checker {
         (this.#edges.get(owner) ?? []).filter(({ holder }) => holder === cycle[index + 1]),
       );
     const moments = links.flat().map(({ fromMs }) => fromMs);
-    // At the moment at which a request took the place of another, both are there.
+    // At the instant when one request replaces another, both edges exist.
     const cycles = moments
       .flatMap((ms) => [
         links.flatMap((edges) => edges.find((edge) => isThere(edge, ms)) ?? []),
@@ -105,7 +106,7 @@ export class LockDeadlocks implements Checker {
     this.#broken.add(nameOf(just));
   }
 
-  /** Called now and then while nothing is broken, which has been so since `calmMs`. */
+  /** Call this periodically while there are no faults. `calmMs` is when the fault-free period began. */
   look(nowMs: number, calmMs: number): void {
     const sinceMs = nowMs - this.#terms.patienceMs;
     const cycle = sinceMs < calmMs ? null : this.#findCycle(sinceMs);
@@ -120,13 +121,13 @@ export class LockDeadlocks implements Checker {
     if (this.#times.get(group)?.groupMs !== groupMs) this.#times.set(group, { groupMs, trueMs });
   }
 
-  /** Whether none of the others has surely waited for less than the first. */
+  /** True unless another waiter has certainly waited for less time than the victim. */
   #isYoungest([victim, ...others]: readonly Edge[], nowMs: number): boolean {
     const leastMs = victim === undefined ? 0 : this.#waitedMs(victim, 0);
     return others.every((edge) => this.#waitedMs(edge, nowMs) + this.#terms.skewMs >= leastMs);
   }
 
-  /** By the last stamp of the group, or further on to `nowMs`. */
+  /** Returns the waiting time up to the group's last timestamp, extrapolated to `nowMs` if that is later. */
   #waitedMs({ group, arrivedMs }: Edge, nowMs: number): number {
     const { groupMs, trueMs } = this.#times.get(group) ?? { groupMs: 0, trueMs: 0 };
     return groupMs + Math.max(0, nowMs - trueMs) - arrivedMs;
@@ -155,7 +156,7 @@ export class LockDeadlocks implements Checker {
     }
   }
 
-  /** An owner that has waited for itself since then, or null. */
+  /** Returns an owner in a cycle that has existed since `sinceMs`, or null. */
   #findCycle(sinceMs: number): string | null {
     const next = new Map<string, Set<string>>();
     for (const present of this.#present.values()) {

@@ -1,7 +1,7 @@
 /**
- * A node that knows that a request of its client was granted tells the client so: nobody is told that
- * the outcome is not known, or to ask again, of what its node has applied, or got with a snapshot, and
- * what is all held still. A node that is behind the others may say that it is in doubt.
+ * Checks that a node delivers the grants that it knows of. If it has applied a grant or received it in a
+ * snapshot, and all the locks are still held, it must not report an unknown outcome or ask the client to
+ * retry. A lagging node may reply that the outcome is in doubt.
  */
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import { WAIT_DOUBTFUL } from "../../../src/group/error-replies.ts";
@@ -21,12 +21,12 @@ interface Grant {
 export class LockDelivered implements Checker {
   readonly name = "what is granted is told";
   readonly #twins: () => readonly LockMachineTwin[];
-  /** By owner: the grant of a wait. */
+  /** The grant that ended each owner's wait. */
   readonly #grants = new Map<string, Grant>();
   readonly #requests = new Map<string, { readonly owner: string; readonly key: string }>();
-  /** By owner: how many requests it has made; of several, nobody can tell which was granted. */
+  /** The number of requests per owner. With more than one, a grant cannot be matched to its request. */
   readonly #asked = new Map<string, number>();
-  /** By node and group: how far it knows the log. */
+  /** The last known log index, by node and group. */
   readonly #reached = new Map<string, LogIndex>();
 
   constructor(twins: () => readonly LockMachineTwin[]) {
@@ -59,7 +59,7 @@ export class LockDelivered implements Checker {
 
   #told(call: LockCall): void {
     const { ask, outcome, reply, node, interrupted } = call;
-    // Without a reply the connection broke: there was nobody to tell.
+    // A missing reply means that the connection broke, so the grant could not be delivered.
     if (ask.kind !== "lock-wait" || interrupted || reply === null || outcome === "answered") return;
     if (reply === WAIT_DOUBTFUL) return;
     const { owner } = ask.operation;
@@ -67,7 +67,7 @@ export class LockDelivered implements Checker {
     const grant = this.#grants.get(owner);
     if (grant === undefined || this.#asked.get(owner) !== 1) return;
     if ((this.#reached.get(`${node}/${grant.group}`) ?? 0) < grant.index) return;
-    // Of several locks nobody is told a part.
+    // A grant of several locks is delivered only if all of them are still held.
     const isHeld = (key: string): boolean =>
       this.#twins()
         .flatMap((twin) => twin.find(0, key)?.holders ?? [])

@@ -1,6 +1,6 @@
 /**
- * LOCK.LIST misses no lock that was held all the time of a walk, however it moved in the meantime; and
- * of an owner it lists what that one holds as held, and what it waits for as queued.
+ * Checks that a LOCK.LIST scan includes every lock that was held throughout the scan, even if its slot moved.
+ * For a given owner, the held and queued locks must be listed correctly.
  */
 import { keySlot } from "../../../src/base/key-slots.ts";
 import { guarded } from "../../../src/machine/moves/guard.ts";
@@ -12,15 +12,15 @@ import { Violation } from "./checker.ts";
 
 type Applied = Extract<Step, { kind: "applied" }>;
 
-/** More than there are. */
+/** A count that exceeds the number of locks in any run. */
 const ALL = 100_000;
 
 export class LockList implements Checker {
   readonly name = "LOCK.LIST shows what stays [L12]";
   readonly #twins: () => readonly LockMachineTwin[];
-  /** By key: since when it has been held or waited for without a break, true time. */
+  /** The true time since which each key has continuously had a holder or waiter. */
   readonly #sinceMs = new Map<string, number>();
-  /** By group: the newest entry that was applied anywhere, as of which the twins are. */
+  /** The newest log index of each group that any replica has applied. The twins are at this index. */
   readonly #appliedIndexes: number[] = [];
 
   constructor(twins: () => readonly LockMachineTwin[]) {
@@ -44,7 +44,7 @@ export class LockList implements Checker {
     }
   }
 
-  /** Looks at one owner after the other, with each entry that changes locks. */
+  /** Checks one owner, in rotation, after each entry that changes locks. */
   #compareOwner(step: Applied): void {
     const twin = this.#twins()[step.group];
     if (twin === undefined || step.isVoid || step.index <= (this.#appliedIndexes[step.group] ?? 0))
@@ -72,7 +72,7 @@ export class LockList implements Checker {
 
   #walked({ fromMs, keys, nowMs }: Extract<Step, { kind: "walked" }>): void {
     for (const [key, sinceMs] of this.#sinceMs) {
-      // What came at the very moment at which the walk began may have come behind its first step.
+      // A lock taken at the instant when the scan began may have missed the scan's first step.
       if (sinceMs >= fromMs || keys.has(key)) continue;
       throw new Violation(
         this.name,
@@ -82,7 +82,7 @@ export class LockList implements Checker {
   }
 }
 
-/** `index` is one that the group owns. */
+/** The group must own `slot`. */
 function listOf(
   { machine, entry: { nowMs, wallMs } }: Applied,
   whose: { readonly owner: string; readonly which: "held" | "queued" },
@@ -97,7 +97,7 @@ function listOf(
     : [];
 }
 
-/** Each of the locks of the queue once, sorted. */
+/** Formats the lock engine's keys as a sorted list without duplicates. */
 function namesOf(keys: readonly string[]): string {
   return [...new Set(keys)].filter(isQueued).sort().join(" ");
 }

@@ -1,12 +1,11 @@
 /**
- * Locks are granted in the order of their queues, and to nobody else.
+ * Checks that locks are granted in queue order, and to no other client.
  *
- * The first replica to apply an entry speaks for all, which are equal. The twin of the lock machine is fed
- * with the operations of the entry that are about locks of the lock engine's clients. What the machine
- * answers to each of them and to those who have waited must be what the twin expects, and so must be who
- * holds and who waits for the keys it touched. So no newcomer passes one who waits, nobody gets a lock
- * when the time to wait is over, readers and writers never overlap, permits are counted once, and nothing
- * is held by a session that has ended. When slots move, their locks go from one twin to the other.
+ * Replicas are equal, so an entry is checked on the first replica that applies it. The operations on the lock
+ * clients' keys also run on a reference model, the twin. The machine's replies, its wait outcomes, and the
+ * holders and waiters of the affected keys must match the twin. This verifies that no request overtakes a
+ * waiter, no lock is granted after the wait has timed out, readers and writers never overlap, permits are
+ * counted once, and an ended session holds nothing. When slots move, their locks move between twins.
  */
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import type { Reply } from "../../../src/base/reply.ts";
@@ -27,40 +26,40 @@ import { countOn, putInto, takeOutOf } from "./twin-moves.ts";
 
 type Applied = Extract<Step, { kind: "applied" }>;
 
-/** The machine did not execute the operation, or not now: the reply says nothing of the lock. */
+/** These errors mean that the operation did not run in this entry, so they say nothing about the lock. */
 const NOT_NOW = /^(?:UNKNOWN|OOM|NOSCRIPT) /;
 
 /** A waiter was refused to break a deadlock. */
 export interface Refused {
   readonly group: GroupId;
-  /** The victim first and last. */
+  /** The owners in the cycle, starting and ending with the victim. */
   readonly cycle: readonly string[];
 }
 
 interface Facts {
   readonly twin: LockMachineTwin;
-  /** The same for all groups, as is {@link newest}. */
+  /** Shared by all groups, like {@link newest}. */
   readonly comparison: GroupComparison;
   index: LogIndex;
   /** True time at which the newest entry was applied first. */
   appliedMs: number;
-  /** Forwarded operations that were executed: node, start and sequence. */
+  /** The forwarded operations that have run, identified by node, boot and sequence number. */
   readonly executed: Set<string>;
-  /** By key: the newest token, as the twin numbers them and as the machine does. */
+  /** The newest token of each key, in the twin (`expected`) and in the machine (`actual`). */
   readonly newest: Map<string, { readonly expected: number; readonly actual: bigint }>;
 }
 
 export class LockQueue implements Checker {
   readonly name = "locks are granted in the order of their queues [L2]";
   readonly #groups: Facts[];
-  /** By name: those on their way. */
+  /** The packets in transit, by name. */
   readonly #packets = new Map<string, LockMachineTwin>();
   /** The twin that has run last. */
   #last = new LockMachineTwin();
   readonly #tally: Tally;
   readonly #onRefused: (refused: Refused, nowMs: number) => void;
 
-  /** `onRefused` is told of each deadlock's victim before it leaves the twin. */
+  /** `onRefused` is called for each deadlock victim before it is removed from the twin. */
   constructor(
     groups: number,
     tally: Tally,
@@ -80,14 +79,14 @@ export class LockQueue implements Checker {
     }));
   }
 
-  /** What the groups are as of the newest applied entries; behind them, the packets on their way. */
+  /** The twins of the groups at their newest applied entries, followed by those of the packets in transit. */
   get twins(): readonly LockMachineTwin[] {
     return [...this.#groups.map(({ twin }) => twin), ...this.#packets.values()];
   }
 
   /**
-   * Milliseconds by which something that is due in a group has not come about, while the group had a
-   * leader; 0 for none. `ledForMs`: by group, for how long it has this one.
+   * Returns the longest time that a deadline has been overdue in a group with a leader, or 0. `ledForMs` is
+   * how long each group has had its current leader.
    */
   overdueMs(nowMs: number, ledForMs: readonly number[]): number {
     let most = 0;
@@ -134,11 +133,11 @@ export class LockQueue implements Checker {
       const reply = step.replies[index] ?? null;
       const origin = origins.get(index);
       if (isError(reply) && NOT_NOW.test(reply.text)) continue;
-      // One that does nothing may have come in its place, as its client had given up.
+      // If the client gave up, a no-op may already have used this sequence number.
       if (origin !== undefined && !isFirst(facts, origin)) continue;
       if (!isOfLocks(operation)) continue;
       if (operation.kind === "lock-victim") {
-        // Only the machine knows whether that one still waits.
+        // Only the machine knows whether the victim is still waiting.
         if (reply !== 1) continue;
         operation = { ...operation, waiter: this.#refused(step, facts, operation) };
       }
@@ -150,7 +149,7 @@ export class LockQueue implements Checker {
         givenUp === null
           ? twin.run(comparison.forTwin(withoutScript(operation), twin))
           : twin.giveUp(givenUp);
-      // Of a session that is taken up, a group whose slots have moved tells nothing.
+      // When a session is resumed, a group whose slots have moved returns no result to compare.
       expected.push(isMoved(reply) ? { kind: "anything" } : answer);
       this.#count(operation, reply);
     }
@@ -177,7 +176,7 @@ export class LockQueue implements Checker {
     putInto(twin, packet);
   }
 
-  /** The twin knows the victim by what that one is told; answers its id there. */
+  /** Identifies the victim from its wait outcome, and returns its id in the twin. */
   #refused(
     { group, outcomes, nowMs }: Applied,
     { twin }: Facts,
@@ -204,7 +203,7 @@ export class LockQueue implements Checker {
   }
 }
 
-/** Operations that answer how many they have found. */
+/** Operations that reply with a count, and the tally that each adds to. */
 const COUNTED: { readonly [Kind in Operation["kind"]]?: Count } = {
   "lock-withdraw": "requests withdrawn",
   "lock-node-lost": "sessions of lost nodes",
@@ -219,13 +218,13 @@ function compareKey({ entry, machine }: Applied, facts: Facts, key: string): voi
     { kind: "lock-queue", db: 0, key, count: 1_000 },
   ] as const) {
     const actual = machine.read(look, entry);
-    // It has left with this entry, and is compared where it arrives.
+    // The lock left the group in this entry, and is compared at its destination.
     if (isMoved(actual) && twin.find(0, key) === undefined) return;
     comparison.reply(actual, twin.read(look, entry), `${look.kind} ${key}`);
   }
   const expected = Math.max(0, ...(twin.find(0, key)?.holders ?? []).map(({ token }) => token));
   const before = newest.get(key) ?? { expected: 0, actual: 0n };
-  // Who reads on after it wrote has the token of before.
+  // A downgraded hold keeps its earlier token.
   if (expected <= before.expected) return;
   const actual = BigInt(String(machine.read({ kind: "lock-token", db: 0, key }, entry)));
   if (actual <= before.actual) {
@@ -256,7 +255,7 @@ export function givenUpBy(
   return operation.kind === "lock-give-up" ? { ...operation, kind: "lock-withdraw" } : null;
 }
 
-/** The scripts by which lock clients let go and extend, each as the one operation that it comes to. */
+/** Replaces a release or extend script with the equivalent single operation. */
 function withoutScript(operation: Operation): Operation {
   if (operation.kind !== "eval") return operation;
   const { db, keys, args } = operation;

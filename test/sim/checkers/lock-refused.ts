@@ -1,7 +1,7 @@
 /**
- * Who is told that it gets nothing gets nothing: nil, because the wait is over or was ended by others,
- * or an error that says why. From that answer on the owner neither waits for those keys nor holds them;
- * for nobody would let go of them, and nobody would know.
+ * Checks that a refused request leaves nothing behind. After a nil reply (the wait timed out or was ended) or
+ * a definite error, the owner must neither hold nor wait for those keys. The client would not know of such a
+ * hold and would never release it.
  */
 import { claimOf, grantsOf, keysOfClaim } from "../lock-history.ts";
 import type { LockCall } from "../lock-history.ts";
@@ -12,9 +12,9 @@ import { Violation } from "./checker.ts";
 export class LockRefused implements Checker {
   readonly name = "who is told that it gets nothing neither waits nor holds";
   readonly #twins: () => readonly LockMachineTwin[];
-  /** By key and owner: how many calls have asked; of several, another may have been granted. */
+  /** The number of requests, by key and owner. If there are several, another one may have been granted. */
   readonly #asked = new Map<string, number>();
-  /** By key: the owners that were refused it. */
+  /** The owners whose requests were refused, by key. */
   readonly #refused = new Map<string, Set<string>>();
 
   constructor(twins: () => readonly LockMachineTwin[]) {
@@ -36,7 +36,7 @@ export class LockRefused implements Checker {
     for (const key of keysOfClaim(claim)) {
       const name = `${key} ${claim.owner}`;
       this.#asked.set(name, (this.#asked.get(name) ?? 0) + 1);
-      // It may get by this what it did not get before.
+      // The new request may be granted even though an earlier one was refused.
       this.#refused.get(key)?.delete(claim.owner);
     }
   }

@@ -1,11 +1,11 @@
 /**
- * What clients of the lock engine are told, in true time: from the answer until a client lets go, or
- * its lease, counted from when it asked, has run out, nobody else is told that a lock is theirs which
- * does not go with that. Readers share, a writer is alone, permits never add up to more than there are;
- * and who is told later, having asked after the other was told, has a higher token.
+ * Checks the grants that lock clients receive, in true time. A hold starts with the reply. It ends when the
+ * client releases the lock or the lease, counted from the request, expires. No conflicting grant may arrive
+ * in between: readers share, a writer is alone, and permits stay within the limit. A request sent after
+ * another client received its grant must get a higher token.
  *
- * Locks that are bound to a session end with it, which their client may be the last to hear: of those
- * only the tokens are judged.
+ * For locks bound to a session only the tokens are checked, because a session can end before its client finds
+ * out.
  */
 import type { LockMode } from "../../../src/machine/locks/lock-operation.ts";
 import type { LockCall } from "../lock-history.ts";
@@ -27,7 +27,7 @@ interface Told {
   readonly owner: string;
 }
 
-/** What one owner has asked of a key, all its calls together. */
+/** A summary of all of one owner's requests for a key. */
 interface Asked {
   /** The earliest end that any of its leases may have. */
   untilMs: number;
@@ -41,10 +41,10 @@ export class LockTold implements Checker {
   readonly #holds = new Map<string, Hold[]>();
   readonly #asked = new Map<string, Asked>();
   readonly #brokenMs = new Map<string, number>();
-  /** By key: what was told, each with a higher token than those before. */
+  /** The grants received for each key, in increasing token order. */
   readonly #told = new Map<string, Told[]>();
 
-  /** Clients' clocks may be slow by as much. */
+  /** `driftPpm` is how much slower the clients' clocks may run. */
   constructor(driftPpm: number) {
     this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
   }
@@ -55,7 +55,7 @@ export class LockTold implements Checker {
     else if (step.kind === "told") this.#tell(step.call);
   }
 
-  /** Who asked for a lock to be broken may have done so long before it was granted. */
+  /** Breaks are tracked when applied, because the request may have been sent long before the grant. */
   #break({ entry, nowMs }: Extract<Step, { kind: "applied" }>): void {
     for (const operation of entry.operations) {
       if (operation.kind !== "lock-break") continue;
@@ -74,10 +74,10 @@ export class LockTold implements Checker {
         if (!endless) own.untilMs = Math.min(own.untilMs, this.#endMs(invokedMs, claim.ttlMs));
         own.bound ||= claim.bind;
         own.calls += 1;
-        // What it holds by a lease ends with this connection from now on, or may.
+        // An existing leased hold may now become bound, and end with this connection.
         if (own.bound) this.#letGo(key, claim.owner);
         const hold = this.#holdOf(key, claim.owner);
-        // Who reads and would write reads on, for as long as it was told, until it is told more.
+        // During an upgrade, the shared hold keeps its lease until the client receives the reply.
         if (hold === undefined || (hold.mode === "shared" && claim.mode === "exclusive")) continue;
         hold.untilMs = Math.min(hold.untilMs, own.untilMs);
         hold.mode = claim.mode;
@@ -102,7 +102,7 @@ export class LockTold implements Checker {
       this.#judgeToken(call, { key, owner: claim.owner, token: BigInt(token) }, own);
       const { untilMs } = own;
       if (own.bound || untilMs <= call.returnedMs) continue;
-      // It may have been taken away on the way.
+      // The lock may have been broken while the reply was in flight.
       if ((this.#brokenMs.get(key) ?? -Infinity) >= call.invokedMs) continue;
       const { owner, mode, permits } = claim;
       const hold: Hold = { owner, mode, permits, untilMs };
@@ -139,7 +139,7 @@ export class LockTold implements Checker {
     const { key, owner, token } = grant;
     const told = this.#told.get(key) ?? [];
     this.#told.set(key, told);
-    // Who asks again is answered with what it has.
+    // A repeated request returns the existing token.
     const before = own.calls > 1 ? undefined : told.findLast(({ atMs }) => atMs < call.invokedMs);
     if (before !== undefined && before.owner !== owner && token <= before.token) {
       throw new Violation(

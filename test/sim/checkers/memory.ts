@@ -1,7 +1,7 @@
 /**
- * Promises and accepted values are never forgotten [P1] [P3]: after a promise is durable, the same
- * disk takes nothing of a lower ballot, whatever crashes, and a restart finds the promise again. A
- * value that is known to be chosen may be learned in the ballot it was chosen in, a lower one.
+ * Checks that promises and accepted values are never forgotten [P1] [P3]. Once a promise is durable, it
+ * survives crashes and restarts, and the disk accepts no lower ballot. The exception is a value that is
+ * already chosen, which may be learned with the lower ballot that chose it.
  */
 import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { Agreement } from "./agreement.ts";
@@ -15,7 +15,7 @@ export class Memory implements Checker {
   readonly #accepted = new Map<number, Map<LogIndex, { ballot: Ballot; mark: number }>>();
   readonly #chosen: Pick<Agreement, "committed" | "isAccepted">;
 
-  /** `chosen` tells which values are chosen, as of the step before or this one. */
+  /** `chosen` reports the chosen values as of the previous or the current step. */
   constructor(chosen: Pick<Agreement, "committed" | "isAccepted">) {
     this.#chosen = chosen;
   }
@@ -26,7 +26,7 @@ export class Memory implements Checker {
   }
 
   #durable({ node, commit }: Extract<Step, { kind: "durable" }>): void {
-    // What one commit holds came in an order that is not known here: it is held against the ones before.
+    // The order within a commit is unknown, so compare its records only with earlier commits.
     const raised = new Map<number, Ballot>();
     for (const { group, index, ballot, value } of commit.log) {
       const place = node * 65_536 + group;
@@ -67,7 +67,7 @@ export class Memory implements Checker {
     }
   }
 
-  /** Whether what comes in a lower ballot than promised is chosen, or on this disk already. */
+  /** Whether a value with a ballot below the promise is chosen or already on this disk. */
   #isKnown(
     node: NodeId,
     what: {

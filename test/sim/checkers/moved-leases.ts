@@ -1,4 +1,4 @@
-/** A key has no less of its lease left as it enters a group than as it left the other. */
+/** Checks that a slot move never shortens the remaining lease of a key. */
 import { keySlot } from "../../../src/base/key-slots.ts";
 import { slotsOf } from "../../../src/machine/operations/table.ts";
 import { isQueued } from "../lock-history.ts";
@@ -23,13 +23,13 @@ export class MovedLeases implements Checker {
     { packet }: Transfer,
   ): void {
     const later = entry.operations.slice(index + 1);
-    // What follows in the same entry may have changed a key, or taken it away again.
+    // Later operations in the same entry may have changed or removed a key.
     if (later.some(({ kind }) => kind === "flush" || kind === "eval")) return;
     if ([...(transfers ?? [])].some(([at, { way }]) => at > index && way === "out")) return;
     const changed = new Set(later.flatMap(slotsOf));
     for (const row of packet.rows) {
       if (row.kind !== "string" || changed.has(keySlot(row.db, row.key))) continue;
-      // Their holders have leases of their own, which the twin follows to the millisecond.
+      // Holders of these locks have individual leases, which the twin checks to the millisecond.
       if (isQueued(row.key)) continue;
       const { db, key, deadlineMs } = row;
       const before = deadlineMs === 0 ? Infinity : deadlineMs - packet.nowMs;

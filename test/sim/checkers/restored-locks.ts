@@ -43,7 +43,7 @@ export class RestoredLocks {
     return this.#byKey.get(key)?.some(({ askedMs }) => askedMs >= sinceMs) ?? false;
   }
 
-  /** The number of locks that clients believe to hold at a time. */
+  /** Returns the number of locks that clients believe they hold at `nowMs`. */
   heldAt(nowMs: number): number {
     return [...this.#byKey.values()].flat().filter(({ untilMs }) => untilMs > nowMs).length;
   }

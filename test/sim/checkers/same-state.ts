@@ -1,7 +1,7 @@
 /**
- * Replicas that have applied the same log indexes are equal: same stamp, same answers, same digest, also
- * one that began from a checkpoint or a snapshot. Digests read every key, so they are compared at
- * every so many log indexes, and at the end.
+ * Checks that replicas at the same log index have the same timestamp, replies and digest, including replicas
+ * restored from a checkpoint or snapshot. A digest reads every key, so digests are compared only periodically
+ * and at the end.
  */
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import type { Reply } from "../../../src/base/reply.ts";
@@ -17,7 +17,7 @@ interface Facts {
   readonly digest: string | null;
 }
 
-/** Whether two answers are the same; shapes and texts, not objects. */
+/** Compares two replies by value. */
 export function sameReply(one: Reply, other: Reply): boolean {
   if (one === other) return true;
   if (typeof one !== "object" || typeof other !== "object") return false;
@@ -75,7 +75,7 @@ export class SameState implements Checker {
     }
   }
 
-  /** Compares whatever stands at the same log index now. */
+  /** Compares the replicas that are currently at the same log index. */
   onState(world: WorldView): void {
     const digests = new Map<string, { readonly node: number; readonly digest: string }>();
     for (const node of world.nodes) {

@@ -1,8 +1,10 @@
 /**
- * A slot has one owner, or is in one packet [M1], and an operation runs in that group or nowhere [M2] [M3].
+ * Checks that each slot is in exactly one group or packet [M1], and that an operation runs only in the owning
+ * group [M2] [M3].
  *
- * The first replica to apply an entry speaks for all. From the steps of moves in the logs, and their answers, follows
- * where each slot is; the groups must think the same. Other checkers learn from this one when keys change groups.
+ * An entry is checked on the first replica that applies it. The checker derives each slot's location from the
+ * logged move steps and their replies, and the groups must agree. It also informs other checkers when keys
+ * change groups.
  */
 import { slotsOfGroup } from "../../../src/base/hash-slot.ts";
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
@@ -36,13 +38,13 @@ interface GroupFacts {
   index: LogIndex;
   /** The slots of the machine that were last found equal to `owned`. */
   compared: unknown;
-  /** Forwarded operations that were answered, by node, start and sequence: true for "moved". */
+  /** The answered forwarded operations, by node, boot and sequence number. True if the reply was "moved". */
   readonly answered: Map<string, boolean>;
 }
 
 const NO_TRANSFERS: ReadonlyMap<number, Transfer> = new Map();
 
-/** The step of a move that an operation is, or null. */
+/** Returns the operation's move step, or null for other operations. */
 export function moveStepOf(operation: Operation): MoveStep | null {
   return operation.kind === "move-step" ? operation.step : null;
 }
@@ -72,7 +74,7 @@ export class SlotOwners {
     return this.#groups[group]?.owned ?? KeySlots.NONE;
   }
 
-  /** Judges an entry; answers the slots that have left or entered with it, by the index of the operation. */
+  /** Checks an entry. Returns the slot transfers in it, by operation index. */
   follow(group: GroupId, index: LogIndex, applied: Applied): ReadonlyMap<number, Transfer> {
     const facts = this.#groups[group];
     if (facts === undefined || index <= facts.index) return NO_TRANSFERS;
@@ -130,7 +132,7 @@ export class SlotOwners {
     }
   }
 
-  /** The packet is there still: a step that ends it is proposed after this entry is applied. */
+  /** The packet still exists, because the step that removes it is proposed only after this entry is applied. */
   #leave(facts: GroupFacts, { name, to }: Pick<Sent, "name" | "to">, machine: Machine): Transfer {
     const packet = decodePacket(machine.inspect.document("packet"));
     const slots = new KeySlots(packet.slots);

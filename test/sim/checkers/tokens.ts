@@ -1,4 +1,4 @@
-/** The fencing token of a key rises strictly from grant to grant, seen from inside the machines. */
+/** Checks in the state machines that a key's fencing token strictly increases with each grant. */
 import { OK } from "../../../src/base/reply.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
@@ -16,7 +16,7 @@ export class TokensRise implements Checker {
   onStep(step: Step): void {
     if (step.kind !== "applied") return;
     const { group, index, entry, replies, machine } = step;
-    // The first replica to apply an entry speaks for all: they are equal.
+    // Replicas are equal, so check an entry only on the first replica that applies it.
     if (index <= (this.#applied[group] ?? 0)) return;
     this.#applied[group] = index;
     const granted = new Map<string, string>();
@@ -27,7 +27,7 @@ export class TokensRise implements Checker {
     }
     for (const [key, owner] of granted) {
       const context = { nowMs: machine.nowMs, wallMs: entry.wallMs };
-      // Released or moved in the same entry, or a repeat of an operation whose grant is over.
+      // Skip a lock that was released or moved in this entry, and a duplicate whose grant has ended.
       if (machine.read({ kind: "get", db: 0, key }, context) !== owner) continue;
       const reply = machine.read({ kind: "lock-token", db: 0, key }, context);
       if (typeof reply !== "string") {

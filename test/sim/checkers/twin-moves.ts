@@ -1,16 +1,17 @@
 /**
- * Carries the locks of key slots from one twin to another. A packet is a twin in which no time passes, so a checker that
- * looks for a lock finds it on its way, too. All twins of a run count tokens, rows and waiters on from one another.
+ * Moves the locks of hash slots between reference models (twins). A packet is modelled as a twin whose time
+ * is frozen, so checkers also find locks in transit. All twins of a run share one numbering of tokens, rows
+ * and waiters.
  */
 import type { KeySlots } from "../../../src/base/key-slots.ts";
 import { keySlot } from "../../../src/base/key-slots.ts";
 import { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import type { TwinBond, TwinHolder, TwinSession, TwinState } from "../../twin/lock-state.twin.ts";
 
-/** A move makes each time longer by this, since stamps are rounded down. */
+/** A move extends each deadline by this much, because timestamps are rounded down. */
 export const MOVE_ROUNDING_MS = 1;
 
-/** Changes nothing; after it the twin grants whose turn it is, and forgets sessions that have nothing. */
+/** A no-op that makes the twin grant locks to eligible waiters and drop empty sessions. */
 const SETTLE = { kind: "lock-look", look: 0 } as const;
 
 const stateOf = (twin: LockMachineTwin): TwinState => twin.state;
@@ -20,7 +21,7 @@ export function countOn(twin: LockMachineTwin, from: LockMachineTwin): void {
   Object.assign(stateOf(twin), { tokens, rows, waiterIds });
 }
 
-/** Takes all of the slots out of a twin, with copies of the sessions that it belongs to. */
+/** Removes the state of `slots` from a twin. Returns it as a packet, with copies of the sessions involved. */
 export function takeOutOf(twin: LockMachineTwin, slots: KeySlots): LockMachineTwin {
   const packet = new LockMachineTwin();
   packet.begin({ nowMs: twin.nowMs, wallMs: 0 });
@@ -41,7 +42,7 @@ export function takeOutOf(twin: LockMachineTwin, slots: KeySlots): LockMachineTw
   return packet;
 }
 
-/** Puts a packet into a twin: times go on with what was left of them, and its rows are the newest. */
+/** Merges a packet into a twin. Deadlines keep their remaining time, and the packet's rows become the newest. */
 export function putInto(twin: LockMachineTwin, packet: LockMachineTwin): void {
   const [from, to] = [stateOf(packet), stateOf(twin)];
   shiftTimes(from, twin.nowMs - packet.nowMs + MOVE_ROUNDING_MS);
@@ -73,7 +74,7 @@ function withReader(holder: TwinHolder): TwinHolder[] {
 
 function shiftTimes(state: TwinState, byMs: number): void {
   const { keys, waiters, locks, sessions, tickets, acquisitions } = state;
-  // 0 is no end.
+  // 0 means no deadline.
   const end = (ms: number): number => (ms === 0 ? 0 : Math.max(1, ms + byMs));
   for (const holder of keys.flatMap((key) => key.holders).flatMap(withReader)) {
     holder.deadlineMs = end(holder.deadlineMs);
@@ -87,7 +88,7 @@ function shiftTimes(state: TwinState, byMs: number): void {
   for (const lock of locks) {
     lock.delayUntilMs = end(lock.delayUntilMs);
     if (lock.revoke !== null) lock.revoke.atMs += byMs;
-    // A group whose time has just begun cannot say that a break is older than that.
+    // A break cannot be dated before the start of the destination group's time.
     if (lock.lastBreak !== null) lock.lastBreak.atMs = Math.max(0, lock.lastBreak.atMs + byMs);
   }
   for (const session of sessions) session.endsMs = end(session.endsMs);
@@ -98,7 +99,7 @@ function shiftTimes(state: TwinState, byMs: number): void {
   }
 }
 
-/** Of a session that both know, the longer life counts. */
+/** If both the packet and the twin have the session, the later end time wins. */
 function merge(state: TwinState, session: TwinSession): void {
   const known = state.sessions.find(({ id }) => id === session.id);
   if (known === undefined) {
@@ -115,7 +116,7 @@ function merge(state: TwinState, session: TwinSession): void {
   }
 }
 
-/** A lock of several sessions is shown as that of the one that lives longest. */
+/** A hold bound to several sessions is reported under the session that ends last. */
 function showLongest({ sessions }: TwinState, holder: TwinHolder): void {
   const endOf = ({ session }: TwinBond): number =>
     sessions.find(({ id }) => id === session)?.endsMs || Infinity;

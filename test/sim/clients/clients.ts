@@ -1,6 +1,6 @@
 /**
- * The clients: each does one thing after another, asks another node when it has waited for too long,
- * and may die with a lock in its hands. What they ask and are told is the history.
+ * Clients that use plain Redis commands. Each sends one request at a time, switches nodes after a timeout,
+ * and may die while holding a lock. Their requests and replies form the history.
  */
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -22,7 +22,7 @@ import type { Swarm } from "../swarm.ts";
 /** Where clients send their operations. */
 export interface Servers {
   readonly ids: readonly NodeId[];
-  /** Hands an operation to a node; false when nobody listens there. */
+  /** Sends an operation to a node. Returns false if the node is not listening. */
   request(node: NodeId, operation: Operation, sink: ReplySink): boolean;
 }
 
@@ -45,7 +45,7 @@ interface Keys {
   readonly leases: readonly string[];
   readonly counters: readonly string[];
   readonly pairs: readonly (readonly [string, string])[];
-  /** Pairs of two slots, which are tied as they are written; only where slots move. */
+  /** Key pairs that span two slots, which a write ties together. Used only in runs with slot moves. */
   readonly farPairs: readonly (readonly [string, string])[];
   /** Written by transactions alone. */
   readonly watched: readonly string[];
@@ -59,7 +59,7 @@ const WATCHED = 2;
 /** Whether only its owner changes the lease of a key. */
 export const isLock = (key: string): boolean => key.startsWith("lock:") || isMixed(key);
 
-/** What an answer means for the operation; any other error is a bug of the server or of this file. */
+/** Classifies error replies. Any other error is a bug in the server or in this file. */
 const REFUSED = /^(TRYAGAIN|CLUSTERDOWN|MISCONF|WRONGCLUSTER) /;
 const UNKNOWN = /^UNKNOWN /;
 
@@ -94,7 +94,7 @@ export class Clients {
     this.#witness = parts.witness;
     const named = (name: string, count: number): string[] =>
       Array.from({ length: count }, (_, index) => `${name}:${index}`);
-    // Where there are clients of queues, they lock some of these keys, too.
+    // These keys are shared with the lock clients, if the run has any.
     const mixed = parts.swarm.lockClients > 0 ? MIXED_KEYS : [];
     this.#keys = {
       locks: [...named("lock", parts.swarm.locks), ...mixed],
@@ -119,12 +119,12 @@ export class Clients {
     }
   }
 
-  /** No client begins anything new. */
+  /** Prevents the clients from starting new work. */
   stop(): void {
     this.#stopped = true;
   }
 
-  /** Reads every key through every node: what was acknowledged must be there. */
+  /** Reads every key through every node, to verify that acknowledged writes are present. */
   readEverything(): void {
     const { locks, leases, counters, pairs, farPairs, watched } = this.#keys;
     const done: Next = () => undefined;
@@ -168,7 +168,7 @@ export class Clients {
     this.#witness.died();
   }
 
-  /** Sends an action to a node; false when nobody listens there. `next` is called once. */
+  /** Sends an action to a node and calls `next` once. Returns false if the node is not listening. */
   call(client: number, node: NodeId, action: Action, next: Next): boolean {
     const { groups, clientTimeoutMs } = this.#swarm;
     const key = "keys" in action ? (action.keys[0] ?? "") : action.key;
@@ -196,7 +196,7 @@ export class Clients {
     return false;
   }
 
-  /** Begins a call in the history, also one that others carry out. */
+  /** Adds a call to the history. Other kinds of clients record their calls here too. */
   record(client: number, what: Pick<Call, "node" | "group" | "action">): Call {
     const call: Call = {
       id: this.#nextCall,
@@ -228,7 +228,7 @@ export function outcomeOf(reply: Reply): Outcome {
   throw new Error(`a client was told: ${reply.text}`);
 }
 
-/** One client: a loop of thinking and doing. */
+/** One client, which alternates between idle time and requests. */
 class Client {
   readonly #id: number;
   readonly #clients: Clients;
@@ -265,9 +265,9 @@ class Client {
     else this.#look(this.#random.pick([...locks, ...leases, ...counters]));
   }
 
-  /** Asks a node, another one when it refuses or is silent; then `next`. */
+  /** Sends an action, then calls `next`. The client switches nodes after an error or timeout. */
   #ask(action: Action, next: Next): void {
-    // Now and then for no reason, so that every node is asked for every group.
+    // Sometimes switch nodes anyway, so that every node receives requests for every group.
     if (this.#random.chance(1, 20)) this.#move();
     const asked = this.#clients.call(this.#id, this.#node, action, (call) => {
       if (call.outcome !== "answered") this.#move();
@@ -295,7 +295,7 @@ class Client {
     });
   }
 
-  /** Nobody knows whether it has the lock: it lets go through another node, as Redlock does. */
+  /** After an acquire with an unknown outcome, releases the lock through another node, as Redlock does. */
   #giveUp(key: string, owner: string): void {
     this.#ask({ kind: "release", key, owner }, () => {
       this.think();
@@ -305,7 +305,7 @@ class Client {
   #hold(key: string, owner: string, ttlMs: number): void {
     const drawn = this.#random.below(100);
     if (drawn < 4) {
-      // Dies holding; somebody else takes its place.
+      // The client dies while holding the lock, and a new client replaces it.
       this.#clients.died();
       this.#clients.later(ttlMs, () => {
         this.think();
@@ -328,7 +328,7 @@ class Client {
     const heldMs = this.#random.chance(1, 8) ? ttlMs + 5 : this.#random.below(3);
     this.#clients.later(heldMs, () => {
       this.#ask({ kind: "release", key, owner }, (call) => {
-        // Sent once more through another node: the second answer is 0 or 1, and either is right.
+        // Retry through another node. The second reply may correctly be 0 or 1.
         if (call.outcome === "answered") this.think();
         else this.#giveUp(key, owner);
       });
@@ -391,7 +391,7 @@ class Client {
     });
   }
 
-  /** Changes a key unless others have since it was seen. */
+  /** Changes a key with WATCH and a transaction (compare-and-set). */
   #swap(key: string): void {
     this.#ask({ kind: "watch", key }, ({ outcome, reply }) => {
       if (outcome !== "answered") {
@@ -444,7 +444,7 @@ function putOperation({ keys, value, by }: Extract<Action, { kind: "put" }>): Op
   return { kind: "eval", db: 0, sha: PUT_SHA, body: PUT, ...named, readOnly: false };
 }
 
-/** The operation that the command of an action becomes. */
+/** Translates an action into the operation that its command produces. */
 export function operationOf(action: Action): Operation {
   if (action.kind === "add" && COUNTS_IN_HASH.test(action.key)) {
     return inHash("HINCRBY", action.key, String(action.by));

@@ -1,6 +1,6 @@
 /**
- * Clients that put elements into lists and wait for those of others, over connections that break at any moment:
- * BLPOP and RPUSH. Each element is put in once.
+ * Clients that push list elements with RPUSH and wait for them with BLPOP, over connections that may break at
+ * any time. Each element is pushed once.
  */
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -14,20 +14,20 @@ import { isArray } from "../lock-history.ts";
 import type { Swarm } from "../swarm.ts";
 import type { Count } from "../tally.ts";
 
-/** Of one slot; where slots move, of two, which are tied by a wait for both. */
+/** The keys share a slot. In runs with slot moves they use two slots, which a wait for both keys ties together. */
 export function elementKeysOf({ moves }: Pick<Swarm, "moves">): readonly [string, string] {
   return moves ? ["queue:0", "queue:1"] : ["{queue}:0", "{queue}:1"];
 }
 
 export interface ElementWitness {
-  /** A client is told that its element is in a list. */
+  /** Called when a client's push is acknowledged. */
   put(element: string): void;
-  /** A client is told that it has an element. */
+  /** Called when a client receives an element. */
   taken(element: string): void;
   did(what: Count): void;
 }
 
-/** Longer than an answer takes, but for a node that is silent. */
+/** Longer than any reply takes, unless the node is unresponsive. */
 const PATIENCE_MS = 600;
 const WAIT_MS_MOST = 900;
 
@@ -199,5 +199,5 @@ class ElementClient {
   }
 }
 
-/** The first entries may be of a time when the nodes did not know each other's release. */
+/** "Unknown command" can occur at the start, before the nodes know one another's feature level. */
 const EXPECTED = /^(?:TRYAGAIN|CLUSTERDOWN|MISCONF|UNKNOWN|ERR unknown command) ?/;

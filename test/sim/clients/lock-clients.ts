@@ -1,9 +1,9 @@
 /**
- * The clients of the lock engine: each has a connection, waits for its turn, loses its connection at
- * any moment, comes back with its session or without, and does on purpose what leads to deadlocks.
+ * Clients of the lock engine. Each has a connection, waits in lock queues, may disconnect at any time,
+ * reconnects with or without its session, and causes deadlocks on purpose.
  *
- * They end what they begin: a play (see {@link LockClient}) takes locks, does something with them and
- * lets go, or leaves them to their leases and sessions.
+ * A client runs a series of *plays* (see {@link LockClient}). A play takes locks, uses them, and then
+ * releases them or lets their leases or sessions end.
  */
 import type { GroupId, NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -26,24 +26,24 @@ import type { Count } from "../tally.ts";
 /** Where clients connect. */
 export interface LockServers {
   readonly ids: readonly NodeId[];
-  /** Null when nobody listens there. */
+  /** Returns null if the node is not listening. */
   connect(node: NodeId, user: ConnectionUser): SimConnection | null;
 }
 
 export interface LockClientsWitness {
   asked(call: LockCall): void;
   told(call: LockCall): void;
-  /** Begins a call in the history of old clients, too: it shares keys with them. */
+  /** Also records a call in the history of the plain Redis clients, for keys that both kinds use. */
   shared(action: Action, node: NodeId, group: GroupId): Call;
   returned(call: Call): void;
   /** A connection has ended, by its client or by the death of its node. */
   disconnected(connection: number, by: "client" | "node"): void;
-  /** A walk through LOCK.LIST began and ended at these times and has shown these keys. */
+  /** Reports a complete LOCK.LIST scan, with its start time and the keys that it returned. */
   walked(walk: { readonly fromMs: number; readonly keys: ReadonlySet<string> }): void;
   did(what: LockDeed): void;
 }
 
-/** What clients count. */
+/** The tally counters that lock clients update. */
 export type LockDeed = Extract<
   Count,
   | "connections closed"
@@ -72,7 +72,7 @@ const CIRCLES = [
 ] as const;
 const APART = ["all:1", "all:2", "all:3", "all:4"] as const;
 
-/** The keys that old clients lock, too. */
+/** The keys that the plain Redis clients also lock. */
 export const MIXED_KEYS: readonly string[] = MIXED;
 
 export const LOCK_KEYS: readonly string[] = [
@@ -86,7 +86,7 @@ export const LOCK_KEYS: readonly string[] = [
 
 const LIMITS = { "sem:0": 2, "sem:1": 5 } as const;
 
-/** Errors that say something about the lock: answers like any other. */
+/** Errors that describe the lock's state, and so count as definite replies. */
 const ABOUT_LOCK =
   /^(?:WRONGTYPE|LIMITDIFFERS|QUEUEFULL|DEADLOCK|STALE|ERR the owner|ERR more permits) ?/;
 const REFUSED = /^(?:TRYAGAIN|CLUSTERDOWN|MISCONF|WRONGCLUSTER|ERR syntax error: SEQ needs) /;
@@ -95,13 +95,13 @@ const UNKNOWN = /^UNKNOWN /;
 /** What a client does next when its call has ended. */
 type Next = (call: LockCall) => void;
 
-/** How long a client waits for a silent node, at least and at most, beyond what it has asked for. */
+/** The range of a client's reply timeout, in addition to the wait time that it requested. */
 const PATIENCE_MS = { least: 60, most: 400 } as const;
 
-/** How long a wait may be that only a deadlock's end should shorten. */
+/** A wait so long that deadlock detection should end it before it times out. */
 const LONG_WAIT_MS = 4_000;
 
-/** What a claim may say beyond owner, lease and wait. */
+/** The options of a lock request other than owner, lease and wait time. */
 interface Wish {
   readonly mode?: LockMode;
   readonly permits?: number;
@@ -110,7 +110,7 @@ interface Wish {
   readonly reentrant?: boolean;
   readonly bind?: boolean;
   readonly delayMs?: number;
-  /** Takes the number for each attempt. */
+  /** Returns the request number for each attempt. */
   readonly nextNumber?: () => Sequence;
   readonly token?: string;
 }
@@ -169,12 +169,12 @@ export class LockClients {
     }
   }
 
-  /** No client begins anything new. */
+  /** Prevents the clients from starting new work. */
   stop(): void {
     this.#stopped = true;
   }
 
-  /** Every connection closes. */
+  /** Closes all connections. */
   closeAll(): void {
     for (const client of this.#clients) client.disconnect();
   }
@@ -228,18 +228,18 @@ function outcomeOf(reply: Reply): LockCall["outcome"] {
   throw new Error(`a client of locks was told: ${reply.text}`);
 }
 
-/** One client: a loop of thinking and playing. */
+/** One client, which alternates between idle time and plays (sequences of lock commands). */
 class LockClient {
   readonly #id: number;
   readonly #all: LockClients;
   readonly #random: Prng;
   readonly #patience: Prng;
   #node: NodeId;
-  /** The node that has just left it without an answer; 0 for none. */
+  /** The node that just failed to reply, or 0. */
   #silent: NodeId = 0;
   #connection: SimConnection | null = null;
   #connectionNumber = 0;
-  /** The session that it may come back with. */
+  /** The session that the client can resume. */
   #session: string | null = null;
   #call: LockCall | null = null;
   #shared: Call | null = null;
@@ -280,7 +280,7 @@ class LockClient {
 
   // ── connection ──────────────────────────────────────────────────────────────────────────────
 
-  /** Does `then` with a connection; thinks again when nobody listens. */
+  /** Connects if necessary and calls `then`. Goes idle instead if the node is not listening. */
   #connected(then: () => void): void {
     if (this.#connection !== null) {
       then();
@@ -289,7 +289,7 @@ class LockClient {
     const others = this.#all.servers.ids.filter((id) => id !== this.#silent);
     this.#node = this.#random.pick(others.length === 0 ? this.#all.servers.ids : others);
     const user: ConnectionUser = {
-      // An answer is on its way while the client goes on with something else.
+      // The client may have moved on by the time the reply arrives.
       answered: (reply) => {
         const call = this.#call;
         this.#all.later(0, () => {
@@ -316,7 +316,7 @@ class LockClient {
     if (session !== null && this.#random.chance(2, 3)) {
       this.#ask({ kind: "lock-session", resume: session }, (call) => {
         if (call.outcome === "answered") this.#all.witness.did("sessions resumed");
-        // After a silent node it tries the next one.
+        // If the node did not reply, keep the session to resume it on the next node.
         else if (this.#silent === 0) this.#session = null;
         then();
       });
@@ -331,7 +331,7 @@ class LockClient {
     }
   }
 
-  /** Asks over the connection; `next` is called once, also when the connection breaks. */
+  /** Sends a request. `next` is called exactly once, even if the connection breaks. */
   #ask(ask: LockAsk, next: Next): void {
     const connection = this.#connection;
     if (connection === null) {
@@ -358,11 +358,11 @@ class LockClient {
     this.#watch(call);
   }
 
-  /** Leaves a node that does not answer: what it has asked there may still be carried out, much later. */
+  /** Disconnects if the node does not reply in time. The request may still run there much later. */
   #watch(call: LockCall): void {
     this.#silent = 0;
     const claim = claimOf(call);
-    // Some are in a hurry, and do not wait for as long as they have said.
+    // Some clients give up before their requested wait time has passed.
     const waitMs = claim === null || this.#patience.chance(1, 4) ? 0 : claim.waitMs;
     const delayMs = waitMs + this.#patience.between(PATIENCE_MS.least, PATIENCE_MS.most);
     this.#all.later(delayMs, () => {
@@ -373,7 +373,7 @@ class LockClient {
     });
   }
 
-  /** Now and then something happens in the middle of a wait. */
+  /** Occasionally disrupts a call while it waits. */
   #disturb(call: LockCall): void {
     const claim = claimOf(call);
     const waitMs = claim === null ? 20 : claim.waitMs + 5;
@@ -414,7 +414,7 @@ class LockClient {
   // ── plays ───────────────────────────────────────────────────────────────────────────────────
 
   #play(): void {
-    // Between two plays many a connection is closed, and with it go the locks bound to it.
+    // Sometimes disconnect between plays, which ends the locks bound to the connection.
     if (this.#random.chance(1, 8)) this.disconnect();
     this.#connected(() => {
       if (this.#all.swarm.cycles) {
@@ -439,7 +439,7 @@ class LockClient {
     });
   }
 
-  /** The few clients of a short run meet at the first key of each kind. */
+  /** A short run has few clients, so they all use the first key of each kind to create contention. */
   #pick<Key>(keys: readonly Key[]): Key {
     return this.#random.pick(this.#all.swarm.short ? keys.slice(0, 1) : keys);
   }
@@ -460,7 +460,7 @@ class LockClient {
     return this.#random.between(leaseMsLeast, leaseMsMost);
   }
 
-  /** Options that go with every mode, of keys that only these clients use. */
+  /** Draws options that are valid in every mode, for keys that only lock clients use. */
   #wish(): Wish {
     return {
       priority: this.#random.below(10),
@@ -479,8 +479,8 @@ class LockClient {
     const ttlMs = what.ttlMs ?? (bind && this.#random.chance(1, 2) ? 0 : this.#ttlMs());
     const told: Next = (call) => {
       const isLeft = call.outcome === "unknown" && this.#silent !== 0;
-      // How often it holds a reentrant lock then, it could not tell; and old clients know of no owner that
-      // is granted the same again.
+      // An unnumbered reentrant request is not retried, because the hold count would become unknown. Nor is a request
+      // for a key of the plain Redis clients, whose checkers expect one grant per owner.
       if (!isLeft || (reentrant && what.nextNumber === undefined) || isMixed(key)) next(call);
       else this.#acquire(key, { ...what, ttlMs }, next);
     };
@@ -513,7 +513,7 @@ class LockClient {
     );
   }
 
-  /** Takes one lock, does something while it holds it, lets go. */
+  /** Acquires one lock, uses it and releases it. */
   #single(key: string, wish: Wish): void {
     const owner = this.#owner();
     this.#acquire(key, { owner, waitMs: this.#waitMs(), ...wish }, (call) => {
@@ -524,7 +524,7 @@ class LockClient {
     });
   }
 
-  /** Takes a lock as old clients do, of a key for which others wait, with others or after a delay. */
+  /** Tries SET NX on a key that may have waiters, shared holders or a lock delay. */
   #plain(key: string): void {
     const owner = this.#owner();
     const operation: Operation = {
@@ -547,7 +547,7 @@ class LockClient {
   #hold(key: string, owner: string, token: string): void {
     const drawn = this.#random.below(100);
     if (drawn < 6) {
-      // Leaves it to the lease.
+      // Let the lease expire.
       this.think();
     } else if (drawn < 10) {
       this.disconnect();
@@ -578,7 +578,7 @@ class LockClient {
     });
   }
 
-  /** Reads or writes, and some that read go on to write, and the reverse. */
+  /** Takes a shared or exclusive lock, and sometimes upgrades or downgrades it. */
   #readOrWrite(key: string): void {
     const owner = this.#owner();
     const mode = this.#random.chance(2, 3) ? "shared" : "exclusive";
@@ -685,7 +685,7 @@ class LockClient {
     this.#single(key, { ...this.#wish(), mode: "permits", permits, limit });
   }
 
-  /** Several keys, all or none: of one group, or of several. */
+  /** Acquires several keys, all or none, from one or more groups. */
   #several(): void {
     const among = this.#random.chance(1, 2) ? TOGETHER : [...APART, ...TOGETHER, ...SHARED];
     const keys = this.#random.shuffle(among).slice(0, 2 + this.#random.below(2));
@@ -730,7 +730,7 @@ class LockClient {
     });
   }
 
-  /** Takes one or two locks, and then several of which they are some, at times over another connection. */
+  /** Acquires one or two locks, and then a set of locks that includes them, sometimes on a new connection. */
   #andOthers(): void {
     const mode = this.#random.chance(1, 4) ? "shared" : "exclusive";
     const among = mode === "shared" ? SHARED : [...APART, ...TOGETHER];
@@ -772,7 +772,7 @@ class LockClient {
 
   /** Takes two or three keys one after the other, each client in its own order. */
   #crossed(): void {
-    // Where that is all they do, there are several cycles at a time.
+    // If the clients only create deadlocks, use several key sets to get concurrent cycles.
     const among = this.#all.swarm.cycles ? this.#random.pick(CIRCLES) : CROSSED;
     const keys = this.#random.shuffle(among).slice(0, 2 + this.#random.below(2));
     const owner = this.#owner();
@@ -795,7 +795,7 @@ class LockClient {
         // Some wait for long before others close the cycle.
         const isSlow = this.#all.swarm.cycles && this.#random.chance(1, 4);
         this.#all.later(this.#random.below(isSlow ? 300 : 6), () => {
-          // Who was sent home does not come back; what it has taken ends with its session.
+          // A stopped client does not reconnect. Its locks end with its session.
           if (!this.#all.stopped || this.#connection !== null) takeNext();
         });
       });
@@ -803,7 +803,7 @@ class LockClient {
     takeNext();
   }
 
-  /** Does not stay to wait, and looks later, or never. */
+  /** Requests a lock with a ticket instead of blocking, and may check the ticket later. */
   #ticket(key: string): void {
     const owner = this.#owner();
     const group = this.#all.groupOf(key);
@@ -905,7 +905,7 @@ class LockClient {
     });
   }
 
-  /** LOCK.LIST from its beginning to its end. */
+  /** Runs a complete LOCK.LIST scan. */
   #walk(cursor: string, walk: { readonly fromMs: number; readonly keys: Set<string> }): void {
     const operation = {
       kind: "lock-list",
@@ -935,7 +935,7 @@ class LockClient {
     });
   }
 
-  /** What an operator does: breaks, asks back, changes the rules of a lock. */
+  /** Acts as an operator: breaks a lock, revokes it, or changes its settings. */
   #rule(): void {
     const done: Next = () => {
       this.think();
@@ -965,9 +965,9 @@ class LockClient {
   }
 }
 
-// ── the history that these clients share with the old ones ────────────────────────────────────
+// ── the history shared with the plain Redis clients ────────────────────────────────────────────
 
-/** What old clients' checkers see of a command on a key that both use. */
+/** Translates a command on a shared key into an action for the plain Redis clients' checkers. */
 function actionOf(ask: LockAsk): Extract<Action, { readonly key: string }> | null {
   if (ask.kind === "lock-wait") {
     const { operation } = ask;
@@ -989,7 +989,7 @@ function sharedReply(call: LockCall): Reply {
   return isError(call.reply) ? null : call.reply;
 }
 
-/** A wait that was refused or ended by others may have had its turn in between, and lost it again. */
+/** A wait that was rejected or interrupted may have held the lock briefly in the meantime. */
 function sharedOutcome(call: LockCall): Call["outcome"] {
   const claim = claimOf(call);
   if (claim === null) return call.outcome;

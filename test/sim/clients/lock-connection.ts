@@ -1,7 +1,7 @@
 /**
- * A client's connection to a simulated node, without a socket: the counterpart of `server/connection`
- * for clients that send one command at a time. What it asks is carried out by the server's own
- * `LockPlans`; what the client sends is received in the order in which it was sent, and its end last.
+ * A socketless client connection to a simulated node: the counterpart of `server/connection` for clients that
+ * send one command at a time. The server's real `LockPlans` runs the commands. The node receives them in
+ * order, and sees the close last.
  */
 import type { Reply } from "../../../src/base/reply.ts";
 import type { LockSession } from "../../../src/router/lock-session.ts";
@@ -16,21 +16,21 @@ import { dispatch } from "../dispatch.ts";
 import type { LockAsk } from "../lock-history.ts";
 import type { SimProcess } from "../host/process.ts";
 
-/** Who is told. */
+/** The client's callbacks. */
 export interface ConnectionUser {
   answered(reply: Reply): void;
   /** The process at the other end is gone. */
   broken(): void;
 }
 
-/** The other end. */
+/** The server side of the connection. */
 export interface ConnectionHost {
   readonly process: SimProcess;
   readonly core: NodeCore;
   readonly plans: LockPlans;
   /** True if writes name their client. */
   readonly identities: boolean;
-  /** The connection is closed. */
+  /** Called when the connection closes. */
   forget(connection: SimConnection): void;
 }
 
@@ -44,7 +44,7 @@ export class SimConnection implements LockConnection {
   readonly #context: ClientContext;
   #blocker: Blocker | null = null;
   #blocked = false;
-  /** Nothing is told to the client any more. */
+  /** True once the client receives no more callbacks. */
   #closed = false;
 
   constructor(id: number, host: ConnectionHost, user: ConnectionUser) {
@@ -54,7 +54,7 @@ export class SimConnection implements LockConnection {
     const client = host.identities ? identityOfConnection(id) : undefined;
     this.#context = { lane: new Lane(), client };
     const lockSession: LockSession | null = null;
-    // Odd ones hear of what they lose.
+    // Connections with odd ids use RESP3, so they are notified of lost locks.
     const about = { address: `client:${id}`, name: "", blocked: false, db: 0 };
     this.session = { ...about, protocol: id % 2 === 0 ? 2 : 3, lockSession };
   }
@@ -72,14 +72,14 @@ export class SimConnection implements LockConnection {
     });
   }
 
-  /** Somebody sends CLIENT UNBLOCK for this connection. */
+  /** Simulates CLIENT UNBLOCK for this connection. */
   unblock(): void {
     this.#send(() => {
       this.#blocker?.interrupt(null);
     });
   }
 
-  /** Closes it, in the middle of whatever goes on. */
+  /** Closes the connection, even during a command. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -88,7 +88,7 @@ export class SimConnection implements LockConnection {
     });
   }
 
-  /** The process has died. */
+  /** Notifies the client that the server side has closed or died. */
   lost(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -141,7 +141,7 @@ export class SimConnection implements LockConnection {
   }
 
   push(): void {
-    // What is told unasked changes nothing for these clients.
+    // These clients ignore push messages.
   }
 
   /** Closes the connection from the server's end. */
@@ -161,7 +161,7 @@ export class SimConnection implements LockConnection {
     this.#host.forget(this);
   }
 
-  /** As the dispatcher does. */
+  /** Runs a request as the server's dispatcher would. */
   #carryOut(ask: LockAsk): void {
     switch (ask.kind) {
       case "operation":

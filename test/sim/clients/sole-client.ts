@@ -1,10 +1,11 @@
 /**
- * A client that has a database to itself, and so knows what each answer must be: to pipelines on few keys, to DEL and
- * MGET over several groups, and to FLUSHDB, DBSIZE and SCAN, while slots move. After a write whose outcome nobody knows it
- * goes on in the next database.
+ * A client that has a database to itself, and can therefore predict every reply while slots move. It sends
+ * pipelines on a few keys, DEL and MGET across groups, FLUSHDB, DBSIZE and SCAN. After a write with an
+ * unknown outcome, it switches to the next database.
  *
- * This is the checker of pipeline order: the replies must be those of running each pipeline from first to last,
- * without the commands that were rejected. With `scripts`, commands also run inside scripts that declare other keys.
+ * This is the checker of pipeline order: the replies must be those of running each pipeline from first to
+ * last, without the commands that were rejected. With `scripts`, commands also run inside scripts that
+ * declare other keys.
  */
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -29,12 +30,12 @@ const NAME = "a client that is alone in a database is told what it has done";
 
 export const SOLE_KEYS = ["own:0", "own:1", "own:2", "own:3", "own:4", "own:5"] as const;
 
-/** Database 0 is that of the other clients. */
+/** The other clients use database 0. */
 const DATABASES = { first: 1, last: 15 } as const;
 
 const THINK_MS_MOST = 40;
 
-/** Undefined where no answer has come in time. */
+/** Undefined if the request timed out. */
 type Answer = Reply | undefined;
 
 export class SoleClient {
@@ -61,7 +62,7 @@ export class SoleClient {
     });
   }
 
-  /** A flush is worth most while keys are on their way. */
+  /** FLUSHDB is most likely to expose a bug while keys are in transit between groups. */
   packetLeft({ rows }: Packet): void {
     const hasKeys = rows.some((row) => row.kind === "string" && row.db === this.#db);
     if (this.#thinking === null || !hasKeys || this.#random.chance(1, 2)) return;
@@ -86,7 +87,7 @@ export class SoleClient {
     else if (drawn === 2) this.#scan("0", new Set());
     else {
       const keys = this.#random.shuffle(SOLE_KEYS).slice(0, this.#random.between(1, 4));
-      // The order of a pipeline rests on that of the links between nodes.
+      // Pipeline order is guaranteed only if the links between nodes preserve order.
       const length = this.#world.swarm.mode === "stream" ? this.#random.between(1, 6) : 1;
       this.#run(Array.from({ length }, () => this.#draw(keys)));
     }
@@ -160,7 +161,7 @@ export class SoleClient {
     }
   }
 
-  /** Does it to the values, and says the answer. */
+  /** Applies an operation to the model and returns the expected reply. */
   #expect(operation: Operation): Reply {
     const values = this.#values;
     if (operation.kind === "get") return values.get(operation.key) ?? null;
@@ -208,7 +209,7 @@ export class SoleClient {
     });
   }
 
-  /** Sends a pipeline to some node; `then` is called once, when all is answered or the client's time is over. */
+  /** Sends a pipeline to a random node. Calls `then` once, after all replies or a timeout. */
   #send(asks: readonly Ask[], then: (answers: readonly Answer[]) => void): void {
     const { events, nodes, swarm, tally } = this.#world;
     const up = nodes.filter((node) => node.up && !node.retired);
@@ -254,7 +255,7 @@ export class SoleClient {
   }
 }
 
-/** The command as a script calls it; null for one over all keys. */
+/** Returns the command's arguments for use in a script, or null for a command on all keys. */
 function argumentsOf(operation: Operation): readonly string[] | null {
   if (operation.kind === "append") return ["append", operation.key, operation.value];
   if (operation.kind === "get") return ["get", operation.key];

@@ -83,7 +83,7 @@ export class TenantClient {
     return { kind: "transaction", watched: [], operations };
   }
 
-  /** Sends through a node that knows the rollback to be in force. No reply may ever come. */
+  /** Sends through a node that knows that rollback is enabled. The reply may never arrive. */
   #send(ask: Ask, resolve: (reply: Reply) => void): void {
     const ready = this.#world.nodes.filter(
       ({ up, retired, core }) =>

@@ -1,4 +1,4 @@
-/** Clients that take locks, and go on believing in their leases whatever happens to the cluster. */
+/** Clients that take locks and keep relying on their leases, whatever happens to the cluster. */
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { lockAcquireAllSpec } from "../../../src/commands/lock/lock-acquire-all.ts";

@@ -1,14 +1,14 @@
 /**
- * The disk of one machine, which outlives its processes, and the storage port on it.
+ * The disk of one machine, which outlives its processes, and its implementation of the storage port.
  *
  * ```
  * commit ─▶ bytes as the log codec makes them ─▶ in flight ─▶ written ─▶ flushed ─▶ done
  *                    a crash here: written, or nothing ┘          └ a power cut here: flushed, or nothing
  * ```
- * That a commit is whole or not there is assumed; the end-to-end tests of the storage prove it there.
- * So is that a start writes again what it finds and flushes it, before anything rests on it
- * (`test/storage/power-loss.test.ts`). What is kept are bytes in the formats of `wire`, so that a bit
- * that turns over is found by the very checksums that find it in production.
+ * The model assumes that a commit is atomic, which the end-to-end storage tests verify. It also assumes
+ * that startup rewrites and fsyncs the data that it finds before relying on it
+ * (`test/storage/power-loss.test.ts`). Data is stored in the formats of `wire`, so the production
+ * checksums detect flipped bits.
  */
 import { assert, present } from "../../../src/base/assert.ts";
 import { ByteWriter } from "../../../src/base/bytes.ts";
@@ -34,7 +34,7 @@ import { PageCache } from "./page-cache.ts";
 import type { SimProcess } from "./process.ts";
 import { TurnIndex } from "./turn-index.ts";
 
-/** A start that the disk refuses. `transient`: the next one may succeed. */
+/** A disk error that prevents a node from starting. If it is `transient`, the next start may succeed. */
 export class DiskFault extends Error {
   override readonly name = "DiskFault";
   readonly transient: boolean;
@@ -49,12 +49,12 @@ export class DiskFault extends Error {
 export interface DiskTiming {
   readonly leastUs: number;
   readonly mostUs: number;
-  /** One commit in so many takes {@link slowUs}; 0 is never. */
+  /** One in this many commits takes {@link slowUs}. 0 means never. */
   readonly slowOdds: number;
   readonly slowUs: number;
 }
 
-/** Whom the disk tells what has become durable, before the process knows. */
+/** An observer that is notified of durable writes before the process is. */
 export interface DiskWitness {
   durable(commit: Commit): void;
   checkpointed(group: GroupId, appliedIndex: LogIndex): void;
@@ -67,20 +67,20 @@ interface DurableState {
   readonly rows: ReadonlyMap<number, Uint8Array>;
 }
 
-/** Something handed over that is not durable yet. */
+/** A submitted write that is not durable yet. */
 interface DiskWrite {
-  /** Brings it into the page cache. */
+  /** Writes the data to the page cache. */
   readonly write: () => void;
   readonly flush: () => void;
-  /** The flush fails; what is in the page cache stays there. */
+  /** Simulates a failed fsync, which leaves the data in the page cache. */
   readonly fail: () => void;
 }
 
-/** A write that nobody reads before another one names it. */
+/** A write that stays invisible until a later write refers to it. */
 const STAGED: DiskWrite = { write: nothing, flush: nothing, fail: nothing };
 
 function nothing(): void {
-  // For what changes nothing that a process reads.
+  // Used for steps that have no visible effect.
 }
 
 const scratch = new ByteWriter(64 * 1024);
@@ -97,12 +97,12 @@ export class SimDisk {
   readonly #dropped = new Map<GroupId, DropMark>();
   readonly #cuts: LogIndex[];
   #index: TurnIndex;
-  /** Of the last commit that the next one follows. */
+  /** The sequence number of the commit that the next commit follows. */
   #sequence = 0;
   #inFlight: DiskWrite[] = [];
   readonly #logCache = new PageCache();
   readonly #stateCache = new PageCache();
-  /** Draws of its own, so that no other run changes by them. */
+  /** A separate random stream for power cuts, so that they do not shift other draws. */
   readonly #power: Prng;
   #boot = 0;
   /** The peer records stored by the handshake. */
@@ -110,19 +110,19 @@ export class SimDisk {
   /** The simulator's own record of the log ends that {@link peers} must contain. */
   readonly witnessed = new Map<NodeId, number>();
   readonly incarnation: string;
-  /** No process starts on a disk that has one. */
+  /** No process can start on a disk that stores a verdict. */
   verdict: VerdictKind | null = null;
   /** Until this true time every write fails. */
   fullUntilUs = 0;
   /** Until this true time every write takes {@link DiskTiming.slowUs} at least. */
   slowUntilUs = 0;
-  /** So many of the next starts fail to read. */
+  /** The number of upcoming starts that fail with a read error. */
   readErrors = 0;
-  /** Bits that were turned over and have not been found. */
+  /** The number of flipped bits that have not been detected. */
   rotten = 0;
 
   constructor(options: {
-    /** The most that there will be. */
+    /** The maximum number of groups in the run. */
     readonly groups: number;
     readonly timing: DiskTiming;
     readonly random: Prng;
@@ -141,7 +141,7 @@ export class SimDisk {
     this.incarnation = options.incarnation ?? options.random.next().toString(16).padStart(8, "0");
   }
 
-  /** How often the folder was opened. */
+  /** The number of times that the data directory has been opened. */
   get boot(): number {
     return this.#boot;
   }
@@ -168,7 +168,7 @@ export class SimDisk {
     return copy;
   }
 
-  /** The process died: what was in flight is written or not, each write as a whole. */
+  /** Call this when the process dies. Each write in flight is either kept or lost as a whole. */
   crashed(): { readonly kept: number; readonly lost: number } {
     const flying = this.#inFlight;
     this.#inFlight = [];
@@ -181,13 +181,13 @@ export class SimDisk {
     return { kept, lost: flying.length - kept };
   }
 
-  /** The machine lost its power, and no process runs. Returns how many writes went with it. */
+  /** Simulates a power cut. No process may be running. Returns the number of lost writes. */
   losePower(): number {
     this.#sequence = Math.max(this.#sequence, this.#logCache.lastPlace);
     return this.#logCache.losePower(this.#power) + this.#stateCache.losePower(this.#power);
   }
 
-  /** Turns one bit over in something durable; false when there is nothing. */
+  /** Flips one bit of durable data. Returns false if there is no data. */
   rot(): boolean {
     this.#writeAgain();
     const places: Uint8Array[] = [...this.#turns.values(), ...this.#promises.values()];
@@ -200,7 +200,7 @@ export class SimDisk {
     return true;
   }
 
-  /** Opens the folder for a new process. Throws {@link DiskFault} when it is not whole. */
+  /** Opens the data directory for a new process. Throws {@link DiskFault} if it is damaged. */
   open(process: SimProcess, nowUs: () => number): { storage: Storage; recovery: Recovery } {
     assert(this.#inFlight.length === 0, "the process before is dead");
     if (this.readErrors > 0) {
@@ -228,7 +228,7 @@ export class SimDisk {
     this.#inFlight.push(write);
   }
 
-  /** The write is over, one way or the other. */
+  /** Marks a write as finished, whether it succeeded or failed. */
   end(write: DiskWrite): void {
     this.#inFlight = this.#inFlight.filter((other) => other !== write);
   }
@@ -241,7 +241,7 @@ export class SimDisk {
     return this.#states.get(group);
   }
 
-  /** One commit, behind the last one that succeeded: tried again, it covers what the failed one has left. */
+  /** Appends a commit after the last successful one, so a retry overwrites the remains of a failed commit. */
   commit(commit: Commit): DiskWrite {
     const write = (): void => {
       this.#logCache.write({
@@ -268,7 +268,7 @@ export class SimDisk {
     };
   }
 
-  /** One transaction of the state, which is read once it is whole: of one that fails nothing is. */
+  /** Writes a checkpoint in one transaction. It is visible only when complete, and never if it fails. */
   checkpoint(write: StateWrite): DiskWrite {
     return this.replace(write, () => {
       const rows = new Map(this.#states.get(write.group)?.rows);
@@ -280,7 +280,7 @@ export class SimDisk {
     });
   }
 
-  /** The same for a state that takes the place of the one before. */
+  /** Replaces a group's stored state in one transaction. */
   replace(head: StateHead, rows: () => ReadonlyMap<number, Uint8Array>): DiskWrite {
     const { group, appliedIndex, cutThrough } = head;
     return {
@@ -362,7 +362,7 @@ export class SimDisk {
     };
   }
 
-  /** As the storage does at each start with what the process before may not have flushed. */
+  /** Rewrites and fsyncs data that the previous process may not have synced, as the real storage does at startup. */
   #writeAgain(): void {
     for (const cache of [this.#logCache, this.#stateCache]) {
       cache.writeAgain();
@@ -370,7 +370,7 @@ export class SimDisk {
     }
   }
 
-  // ── a start ─────────────────────────────────────────────────────────────────────────────────
+  // ── startup ─────────────────────────────────────────────────────────────────────────────────
 
   #recover(): Recovery {
     const index = new TurnIndex(this.#groups);
@@ -420,7 +420,7 @@ export class SimDisk {
   }
 }
 
-/** What a stored state says besides its rows. */
+/** The metadata of a stored state. */
 interface StateHead {
   readonly group: GroupId;
   readonly appliedIndex: LogIndex;
@@ -432,7 +432,7 @@ function copyInto<Key, Value>(to: Map<Key, Value>, from: ReadonlyMap<Key, Value>
   for (const [key, value] of from) to.set(key, value);
 }
 
-/** Sets a value, and returns what brings the one before back, unless another has come since. */
+/** Sets a value. Returns a function that restores the previous value, unless the key was set again. */
 function put<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): () => void {
   const before = map.get(key);
   map.set(key, value);
@@ -560,7 +560,7 @@ class ProcessStorage implements Storage {
     const disk = this.#disk;
     const latencyUs = disk.latencyUs(this.#nowUs(), bytes);
     if (this.#nowUs() < disk.fullUntilUs) {
-      // Some disks are full when bytes are written, some only when they are flushed.
+      // A full disk may fail either the write or only the fsync.
       this.#failures += 1;
       if (this.#failures % 2 === 1) write.fail();
       this.#process.post(latencyUs, () => {
@@ -569,7 +569,7 @@ class ProcessStorage implements Storage {
       return;
     }
     disk.begin(write);
-    // Durable while the process may be stopped; it learns of it when it runs again.
+    // The write becomes durable even while the process is paused. The callback runs when it resumes.
     this.#process.outside(latencyUs, () => {
       write.write();
       write.flush();

@@ -1,12 +1,12 @@
 /**
- * The network between the nodes, and the transport port on it.
+ * The simulated network between the nodes, and its implementation of the transport port.
  *
- * A **stream** link behaves as TCP does: what is sent arrives once and in order, or not at all; when
- * a direction is cut the bytes wait, and after a while the link breaks as a whole, at different
- * moments on its two ends, with everything on it. A **datagram** link loses, doubles and reorders
- * single bodies; the nodes must survive that too, for nothing in them may depend on order.
+ * A **stream** link behaves like TCP: messages arrive once and in order, or not at all. When a direction is
+ * cut, its bytes are queued. After a while the whole link breaks and loses its queued data, and the two ends
+ * notice at different times. A **datagram** link loses, duplicates and reorders individual messages. Nodes
+ * must tolerate that too, because they may not depend on message order.
  *
- * A link comes about by a handshake that needs both directions. `handshake.ts` decides its result.
+ * A link is established by a handshake that needs both directions. `handshake.ts` decides its result.
  */
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { PeerAddress, Transport, TransportHandler } from "../../../src/base/ports.ts";
@@ -24,10 +24,10 @@ export interface NetworkOptions {
   readonly mode: "stream" | "datagram";
   readonly leastUs: number;
   readonly mostUs: number;
-  /** One body in so many is late; 0 is never. */
+  /** One in this many messages is delayed. 0 means never. */
   readonly lateOdds: number;
   readonly lateUs: number;
-  /** One body in so many is lost, or is sent twice; datagram links only; 0 is never. */
+  /** On datagram links, one in this many messages is lost or duplicated. 0 means never. */
   readonly lossOdds: number;
   readonly doubleOdds: number;
   /** How long a cut stream is kept before it breaks. */
@@ -38,7 +38,7 @@ export interface NetworkOptions {
   readonly checksMembers: boolean;
 }
 
-/** Bytes that may wait on one direction of a link before bodies are dropped. */
+/** The bytes that may be queued in one direction of a link before messages are dropped. */
 const QUEUE_BYTES_MAX = 16 * 1024 * 1024;
 
 /** One side of a link that is attached to the network. */
@@ -49,9 +49,9 @@ interface Endpoint {
   handler: TransportHandler | null;
   /** True once a peer has rejected this node as removed. */
   isRemoved: boolean;
-  /** By peer: the link that this side believes in. */
+  /** The link to each peer that this side considers open. */
   readonly links: Map<NodeId, Link>;
-  /** By peer: what it knew when it was linked last. */
+  /** Each peer's feature level at its last handshake. */
   readonly featureLevels: Map<NodeId, number>;
   /** The peers whose handshake has said that a split took them to another cluster. */
   readonly seceded: Set<NodeId>;
@@ -59,7 +59,7 @@ interface Endpoint {
 
 interface Packet {
   readonly body: Uint8Array;
-  /** The end of the log of the sender when it sent the body. */
+  /** The sender's log end when it sent the message. */
   readonly logEnd: number;
 }
 
@@ -68,7 +68,7 @@ class Direction {
   readonly queue: Packet[] = [];
   /** Arrived, and not yet taken by the process at this end of the stream. */
   readonly inbox: Packet[] = [];
-  /** When the last body arrives. */
+  /** The arrival time of the last message. */
   lastUs = 0;
   bytes = 0;
 }
@@ -108,7 +108,7 @@ export class Network {
   /** Directed pairs that are cut, with how many faults cut them. */
   readonly #cuts = new Map<number, number>();
   readonly #lastingCuts = new Set<number>();
-  /** By sender: how often its datagrams on the way were lost all at once. */
+  /** For each sender, the number of times that all its datagrams in flight were dropped. */
   readonly #losses = new Map<NodeId, number>();
 
   constructor(
@@ -129,7 +129,7 @@ export class Network {
     this.#options = { ...this.#options, lateOdds: 0, lossOdds: 0, doubleOdds: 0 };
   }
 
-  /** Cuts one direction until {@link join} has been called as often. */
+  /** Cuts one direction. Each cut must be undone by its own call to {@link join}. */
   cut(from: NodeId, to: NodeId): void {
     const pair = from * 256 + to;
     this.#cuts.set(pair, (this.#cuts.get(pair) ?? 0) + 1);
@@ -147,7 +147,7 @@ export class Network {
     else this.#cuts.delete(pair);
   }
 
-  /** The datagrams of a node that are on their way do not arrive; those that it sends from now on may. */
+  /** Drops a node's datagrams that are in flight. Later datagrams are not affected. */
   loseDatagramsOf(id: NodeId): void {
     this.#losses.set(id, (this.#losses.get(id) ?? 0) + 1);
   }
@@ -168,7 +168,7 @@ export class Network {
     return this.#endpoints.get(id)?.handshake;
   }
 
-  /** The transport port of a process that has just started. Its handler is told of links by events. */
+  /** Returns the transport port for a new process. Its handler is notified of links asynchronously. */
   attach(options: HandshakeOptions, process: SimProcess): Transport & AttachedTransport {
     const { id } = options;
     const handshake = new SimHandshake(options, this.#options.checksMembers);
@@ -219,7 +219,7 @@ export class Network {
     };
   }
 
-  /** The process is gone. `silent`: its peers find out only when nothing has come for a while. */
+  /** Detaches a dead process. If `silent`, its peers notice only after a timeout. */
   detach(id: NodeId, silent: boolean): void {
     const endpoint = this.#endpoints.get(id);
     if (endpoint === undefined) return;
@@ -239,7 +239,7 @@ export class Network {
     if (link !== undefined) this.#break(link);
   }
 
-  /** Bytes that wait on all links from `id`; for the bound on queues. */
+  /** Returns the bytes queued on all links from `id`, for checking the queue limit. */
   queuedBytes(id: NodeId): number {
     const endpoint = this.#endpoints.get(id);
     let bytes = 0;
@@ -344,7 +344,7 @@ export class Network {
     this.#dropEnd(link.other, link, this.#delayUs());
   }
 
-  /** One side finds out that its link is gone; until then it sends into the void. */
+  /** Makes one side notice the broken link after `delayUs`. Messages that it sends until then are lost. */
   #dropEnd(end: Endpoint, link: Link, delayUs: number): void {
     const peer = link.far(end).id;
     end.process.post(delayUs, () => {
@@ -360,7 +360,7 @@ export class Network {
     });
   }
 
-  // ── bodies ──────────────────────────────────────────────────────────────────────────────────
+  // ── messages ────────────────────────────────────────────────────────────────────────────────
 
   #send(from: Endpoint, to: NodeId, body: Uint8Array): boolean {
     from.process.called();
@@ -397,7 +397,7 @@ export class Network {
     });
   }
 
-  /** One body is due on a stream; bodies leave in order, and none while the direction is cut. */
+  /** Called when a message is due on a stream. Delivery is in order, and stops while the direction is cut. */
   #arrive(link: Link, from: Endpoint): void {
     if (link.broken) return;
     const far = link.far(from);
@@ -409,7 +409,7 @@ export class Network {
     const packet = direction.queue.shift();
     if (packet === undefined) return;
     direction.bytes -= packet.body.length;
-    // A process that was stopped finds everything in order when it goes on.
+    // The inbox preserves the order of messages while the process is paused.
     direction.inbox.push(packet);
     link.far(from).process.post(0, () => {
       const next = direction.inbox.shift();
@@ -467,9 +467,9 @@ export class Network {
   }
 }
 
-/** What the composition root gives the network beside the port. */
+/** The methods that node startup needs in addition to the transport port. */
 export interface AttachedTransport {
-  /** Who is told of bodies and links; links come about only from then on. */
+  /** Sets the handler for messages and link events. No link is established before this call. */
   listen(handler: TransportHandler): void;
   /** Makes no links until every peer has been dialled once, as a restarted node does. */
   askForVerdict(): void;

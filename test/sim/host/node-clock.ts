@@ -1,10 +1,9 @@
 /**
- * The clocks of one machine. The monotonic one runs at a rate near true, which may change within
- * bounds, and stands still while the machine is suspended, as Linux has it. The wall clock and the time
- * since boot run on; the wall clock is set to anything at any time.
+ * The clocks of one machine. The monotonic clock drifts at a limited, variable rate and, as on Linux, stops
+ * while the machine is suspended. The wall clock and the uptime keep running. The wall clock may jump to any
+ * value at any time.
  *
- * A reading is also a moment at which the process may have been held up since the instruction
- * before: `onReading` is the seam for that.
+ * Each reading calls `onReading`, which lets the simulator stall the process at that point.
  */
 import type { Clock } from "../../../src/base/ports.ts";
 import { SuspendAwareClock } from "../../../src/base/suspend-aware-clock.ts";
@@ -12,14 +11,14 @@ import type { EventQueue } from "../event-queue.ts";
 
 const MILLION = 1_000_000;
 
-/** The time since boot comes in such steps. */
+/** The resolution of the uptime clock. */
 const UPTIME_STEP_MS = 10;
 
 export class NodeClock implements Clock {
   readonly #events: EventQueue;
   readonly #onReading: () => void;
   readonly #aware: SuspendAwareClock;
-  /** The last change of its course; ahead of the present while the machine is suspended. */
+  /** The true time from which the clock runs at its current rate. It is in the future during a suspend. */
   #sinceUs: number;
   #monotonicAtMs: number;
   #ppm: number;
@@ -30,10 +29,10 @@ export class NodeClock implements Clock {
   constructor(
     events: EventQueue,
     start: {
-      /** What the monotonic clock shows now; arbitrary, and another one after each restart. */
+      /** The initial monotonic time, which is arbitrary and differs after each restart. */
       readonly monotonicMs: number;
       readonly wallMs: number;
-      /** How far its rate is from true, in parts per million. */
+      /** The clock's drift, in parts per million. */
       readonly ppm: number;
       readonly onReading: () => void;
     },
@@ -71,23 +70,23 @@ export class NodeClock implements Clock {
     return this.#peekWallMs();
   }
 
-  /** The monotonic clock as a checker reads it: without holding anybody up. */
+  /** Reads the monotonic clock for a checker, without triggering a stall. */
   peekMs(): number {
     const elapsedUs = Math.max(0, this.#events.nowUs - this.#sinceUs);
     return this.#monotonicAtMs + (elapsedUs * (1 + this.#ppm / MILLION)) / 1000;
   }
 
-  /** Since when, by the monotonic clock, the machine has in truth not been suspended. */
+  /** The monotonic time since which the machine has really been awake. */
   get peekAwakeSinceMs(): number {
     return this.#awakeSinceMs;
   }
 
-  /** For how long the machine has been suspended, all in all. */
+  /** The total time that the machine has been suspended. */
   get suspendedMs(): number {
     return this.#suspendedMs;
   }
 
-  /** True microseconds until this clock has gone on by `ms`. */
+  /** Returns the true microseconds that this clock needs to advance by `ms`. */
   trueUs(ms: number): number {
     return Math.ceil((ms * 1000) / (1 + this.#ppm / MILLION));
   }
@@ -99,12 +98,12 @@ export class NodeClock implements Clock {
     this.#ppm = ppm;
   }
 
-  /** Somebody sets the wall clock. */
+  /** Shifts the wall clock. */
   jump(byMs: number): void {
     this.#wallAheadMs += byMs;
   }
 
-  /** The machine is suspended for `ms` from now, during which nothing on it may run. */
+  /** Suspends the machine for `ms`. The caller must ensure that nothing runs on it meanwhile. */
   suspend(ms: number): void {
     this.wake();
     this.#monotonicAtMs = this.peekMs();
@@ -113,7 +112,7 @@ export class NodeClock implements Clock {
     this.#slept(ms);
   }
 
-  /** The machine wakes up before its time. */
+  /** Ends a suspend early. */
   wake(): void {
     const leftUs = this.#sinceUs - this.#events.nowUs;
     if (leftUs <= 0) return;

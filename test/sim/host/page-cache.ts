@@ -1,30 +1,29 @@
 /**
- * What was written to a file and is not on the disk yet, as Linux has it: the next process reads it, and
- * a power cut takes it away. A flush that fails leaves it looking flushed, so that no later flush takes it
- * to the disk: it has to be written again.
+ * Models the Linux page cache. Unsynced writes are visible to the next process, but a power cut can discard
+ * them. A failed fsync marks them clean, so no later fsync persists them unless they are written again.
  */
 import type { Prng } from "../../../src/base/prng.ts";
 
 export interface FileWrite {
-  /** A later write at the same place covers this one. */
+  /** A later write to the same position overwrites this one. */
   readonly place: number;
-  /** Changes what processes read, and returns what changes it back. */
+  /** Makes the write visible to processes. Returns the undo function. */
   readonly apply: () => () => void;
-  /** Called when it is on the disk. */
+  /** Called when the write reaches the disk. */
   readonly flushed: () => void;
 }
 
 interface CachedWrite {
   readonly write: FileWrite;
   readonly takeBack: () => void;
-  /** The next flush takes it to the disk. */
+  /** True if the next fsync will persist the write. */
   dirty: boolean;
 }
 
 export class PageCache {
   readonly #writes = new Map<number, CachedWrite>();
 
-  /** The last place of what is not on the disk, or 0. */
+  /** The highest position with an unsynced write, or 0. */
   get lastPlace(): number {
     return Math.max(0, ...this.#writes.keys());
   }
@@ -46,12 +45,12 @@ export class PageCache {
     for (const cached of this.#writes.values()) cached.dirty = false;
   }
 
-  /** Writes in place, unchanged, all that is not on the disk. */
+  /** Rewrites all unsynced data in place, which marks it dirty again. */
   writeAgain(): void {
     for (const cached of this.#writes.values()) cached.dirty = true;
   }
 
-  /** Each write is gone, or had come to the disk by itself. Returns how many are gone. */
+  /** Randomly discards or persists each unsynced write. Returns the number of discarded writes. */
   losePower(random: Prng): number {
     const cached = [...this.#writes.values()].reverse();
     this.#writes.clear();

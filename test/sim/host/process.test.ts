@@ -36,7 +36,7 @@ suite("sim/process", (test) => {
     assert.equal(ran, ["first at 1000", "second at 1000"]);
   });
 
-  // What had come was held until the planned end of the pause, long after everything was healed.
+  // Regression: events were held until the planned end of the pause, long after healing.
   test("what came while it was paused runs as soon as it is resumed", () => {
     const { events, process, ran } = processWith();
     process.pause(1_000);

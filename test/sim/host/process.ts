@@ -1,32 +1,32 @@
 /**
- * One process at a time on a simulated machine: an event loop that can be killed between any two
- * effects, stopped for a while, and held up in the middle of a function.
+ * A process on a simulated machine, which runs one process at a time. It is an event loop that can be killed
+ * between any two effects, paused, or stalled in the middle of a function.
  *
- * - **Crash.** Armed with a count, it strikes at that call of a port: the call throws a
- *   {@link Killed}, which unwinds to here, and everything of this life is left to the garbage
- *   collector. What the disk and the network had been given by then is theirs.
- * - **Pause.** Events wait until it is over, as with SIGSTOP.
- * - **Stall.** At a reading of the clock the world goes on without this process for a while, as when
- *   the system takes the processor away between two instructions.
+ * - **Crash.** After a given number of port calls, the call throws {@link Killed}, which unwinds to this
+ *   class. The process's memory is left to the garbage collector. The disk and the network keep the data that
+ *   they have already received.
+ * - **Pause.** Events wait until the pause ends, as with SIGSTOP.
+ * - **Stall.** At a clock reading, the rest of the simulation runs for a while without this process, as when
+ *   the kernel preempts it between two instructions.
  */
 import type { Scheduler } from "../../../src/base/ports.ts";
 import type { Event, EventQueue } from "../event-queue.ts";
 import type { NodeClock } from "./node-clock.ts";
 
-/** Ends the life of a process in the middle of a call. Not an error: nothing but the process sees it. */
+/** Thrown to kill a process in the middle of a call. It is not a failure, and only `SimProcess` sees it. */
 export class Killed extends Error {
   override readonly name = "Killed";
 }
 
-/** Node's timers take at least so long. */
+/** The minimum delay of a Node.js timer. */
 const TIMER_MS_MIN = 1;
 
-/** How long what comes for a busy process waits before it tries again. */
+/** The delay before an event for a busy process is retried. */
 const BUSY_AGAIN_US = 200;
 
-/** How long an event-loop turn takes to come to its end. */
+/** The duration of an event-loop turn. */
 export interface ProcessTiming {
-  /** Virtual microseconds after which what was deferred runs. */
+  /** The delay of deferred tasks, in virtual microseconds. */
   readonly turnUs: number;
 }
 
@@ -37,15 +37,15 @@ export class SimProcess {
   #alive = true;
   #busy = false;
   #pausedUntilUs = 0;
-  /** What came while it was paused, in that order. */
+  /** The tasks that arrived during a pause, in order. */
   #held: (() => void)[] = [];
   #callsUntilKilled = 0;
-  /** True once it was killed in the middle of something. Unlike an armed crash, that cannot be called off. */
+  /** True once `kill` has been called. Unlike a crash scheduled by `killAfter`, this cannot be cancelled. */
   #isDoomed = false;
   #readingsUntilStall = 0;
   #stallUs = 0;
   #stalledUntilUs = 0;
-  /** When the event began that runs or ran last. */
+  /** The start time of the current or most recent event. */
   #enteredUs = 0;
   /** Stalls that happened; for the tally. */
   stalls = 0;
@@ -60,7 +60,7 @@ export class SimProcess {
     return this.#alive;
   }
 
-  /** True time at which the event began that runs now, or ran last. */
+  /** The true start time of the current or most recent event. */
   get enteredUs(): number {
     return this.#enteredUs;
   }
@@ -70,14 +70,14 @@ export class SimProcess {
     return this.#alive && !this.#busy && this.#pausedUntilUs <= this.#events.nowUs;
   }
 
-  /** Runs `task` in this process after `delayUs`, or when it gets to it; never after its death. */
+  /** Runs `task` in this process after `delayUs`, or later if it is busy or paused. A dead process runs nothing. */
   post(delayUs: number, task: () => void): Event {
     return this.#events.in(delayUs, () => {
       this.#attempt(task);
     });
   }
 
-  /** Runs `task` on behalf of this process but not in it, also while it is stopped; not after its death. */
+  /** Runs `task` outside the process after `delayUs`, even during a pause, unless the process has died. */
   outside(delayUs: number, task: () => void): void {
     this.#events.in(delayUs, () => {
       if (this.#alive) task();
@@ -98,7 +98,7 @@ export class SimProcess {
     }
   }
 
-  /** Dies now, unless it is in the middle of something: then at its next call of a port. */
+  /** Kills the process now or, if it is running an event, at its next port call. */
   kill(): void {
     this.#isDoomed = true;
     if (this.#busy) this.#callsUntilKilled = 1;
@@ -122,7 +122,7 @@ export class SimProcess {
     });
   }
 
-  /** Goes on at once, with what came while it was paused first; nothing is armed any more. */
+  /** Ends a pause, runs the queued tasks first, and cancels any scheduled crash or stall. */
   resume(): void {
     this.#pausedUntilUs = 0;
     this.#takeUp();
@@ -130,20 +130,20 @@ export class SimProcess {
     this.#readingsUntilStall = 0;
   }
 
-  /** Held up for `forUs` at the `readings`-th reading of the clock from now. */
+  /** Schedules a stall of `forUs` at the `readings`-th clock reading from now. */
   stallAfter(readings: number, forUs: number): void {
     this.#readingsUntilStall = readings;
     this.#stallUs = forUs;
   }
 
-  /** A port was called: the moment at which an armed crash strikes. */
+  /** Call this on every port call. It triggers a scheduled crash. */
   called(): void {
     if (this.#callsUntilKilled === 0) return;
     this.#callsUntilKilled -= 1;
     if (this.#callsUntilKilled === 0 && this.#busy) throw new Killed();
   }
 
-  /** The clock was read: the moment at which an armed stall strikes. */
+  /** Call this on every clock reading. It triggers a scheduled stall. */
   read(): void {
     if (this.#readingsUntilStall === 0 || !this.#busy) return;
     this.#readingsUntilStall -= 1;
@@ -160,14 +160,14 @@ export class SimProcess {
         this.post(this.#timing.turnUs, task);
       },
       after: (delayMs, task) => {
-        // The event may have become another one, that waits for the end of a pause.
+        // Cancelling the event is not enough, because its task may already be waiting for a pause to end.
         let wanted = true;
         const wait = (waitMs: number): Event => {
           const { suspendedMs } = clock;
           const dueMs = clock.peekMs() + waitMs;
           return this.post(clock.trueUs(waitMs), () => {
             if (!wanted) return;
-            // Timers go by the monotonic clock, which has stood still while the machine was suspended.
+            // Timers use the monotonic clock, which stops while the machine is suspended.
             const leftMs = clock.suspendedMs > suspendedMs ? dueMs - clock.peekMs() : 0;
             if (leftMs > 0) event = wait(leftMs);
             else task();
@@ -191,8 +191,8 @@ export class SimProcess {
   #attempt(task: () => void): void {
     if (!this.#alive) return;
     if (this.#busy) {
-      // Held up in the middle of something: after that. Another process may be held up meanwhile,
-      // and this one cannot go on before that one does.
+      // The process is stalled inside an event, so retry afterwards. Stalls nest: if another process stalls meanwhile,
+      // this one cannot continue before that one does.
       const leftUs = this.#stalledUntilUs + 1 - this.#events.nowUs;
       this.#events.in(Math.max(leftUs, BUSY_AGAIN_US), () => {
         this.#attempt(task);

@@ -1,4 +1,4 @@
-/** Which turns of a simulated log are still needed, and how many bytes each group keeps in them. */
+/** Tracks which turns (commits) of a simulated log are still needed, and each group's bytes in them. */
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import type { AcceptedRecord } from "../../../src/base/ports.ts";
 
@@ -41,7 +41,7 @@ export class TurnIndex {
     this.#needed.set(sequence, needed);
   }
 
-  /** The group needs nothing at or below `through`; returns the turns that nobody needs any more. */
+  /** Releases a group's entries up to and including `through`. Returns the turns that no group needs any more. */
   cut(group: GroupId, through: LogIndex): readonly number[] {
     const free: number[] = [];
     const parts = this.#parts[group] ?? [];

@@ -112,7 +112,7 @@ export class Filler implements Checker {
     });
   }
 
-  /** No reply may ever come. */
+  /** The reply may never arrive. */
   #send(operation: Operation, resolve: (reply: Reply) => void): void {
     const { nodes, events } = this.#world;
     const later = (reply: Reply): void => void events.in(0, () => resolve(reply));

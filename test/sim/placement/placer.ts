@@ -24,7 +24,7 @@ interface View {
   readonly candidates: readonly NodeId[];
 }
 
-/** One in so many drops and joins is interrupted by a crash or a power cut. */
+/** One in this many replica drops and joins is interrupted by a crash or a power cut. */
 const INTERRUPT_ODDS = 6;
 
 export class Placer {

@@ -19,7 +19,7 @@ export interface Scenario {
   /** True if programs set `maxHoldMs` on some locks. */
   readonly limitsHolds: boolean;
   readonly faults: readonly ClientFault[];
-  /** One in so many lock requests is delayed, has its reply delayed, or loses its reply. 0 means never. */
+  /** One in this many lock requests is delayed, has its reply delayed, or loses its reply. 0 means never. */
   readonly odds: { readonly late: number; readonly slow: number; readonly lost: number };
 }
 

@@ -26,7 +26,10 @@ import { SplitClient } from "./split-client.ts";
 
 const ASK_EVERY_MS = 40;
 
-/** One in so many replicas crashes when it applies a step or a seal, and one in so many nodes while it switches. */
+/**
+ * The odds (one in N) that a replica crashes when it applies a step or seal, and that a node crashes while it
+ * switches.
+ */
 const STEP_FAULT_ODDS = 12;
 const SWITCH_FAULT_ODDS = 3;
 
