@@ -1,6 +1,6 @@
 /**
- * Makes JavaScript of programs and all that they import. Where a source is loaded often or runs for long,
- * that is cheaper than tsx, which compiles and loads hundreds of files in each process.
+ * Bundles programs and their imports into JavaScript. For programs that start often or run for long, this is
+ * cheaper than tsx, which compiles and loads hundreds of files in each process.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -14,7 +14,7 @@ interface Source {
   readonly loader: "ts";
 }
 
-/** What is used of the compiler that tsx brings. */
+/** The part of the esbuild API used here. esbuild is installed as a dependency of tsx. */
 interface Esbuild {
   build(
     options: Output & {
@@ -46,7 +46,7 @@ type Output =
       readonly sourcemap: "linked";
     };
 
-/** Sources that start what lies beside them, as a thread or a process: that is built beside them, too. */
+/** Sources that start sibling files as threads or processes. Those files must be built next to them. */
 const STARTING: Readonly<Record<string, readonly string[]>> = {
   "src/storage/work-thread.ts": ["src/storage/log-thread.ts", "src/storage/state-thread.ts"],
   "src/history/embedded/database.ts": ["src/history/embedded/history-thread.ts"],
@@ -64,12 +64,12 @@ export interface Bundle {
   readonly edit?: Edit;
 }
 
-/** One file. What a source finds beside itself is found from the bundle, too. */
+/** Builds a single file. Paths relative to a source file still resolve from the bundle. */
 export async function bundle({ entry, outfile, edit = (text) => text }: Bundle): Promise<void> {
   await build([entry], { outfile }, (text, path) => located(edit(text, path), path));
 }
 
-/** Where `bundleAll` puts what it makes of a source. */
+/** Returns the output path of `bundleAll` for a source file. */
 export function bundled(source: string, outdir: string): string {
   return join(outdir, relative(root, source).replace(/\.ts$/, ".js"));
 }
@@ -88,7 +88,7 @@ export async function bundleAll(entries: readonly string[], outdir: string): Pro
   ]);
 }
 
-/** The text of a source that takes itself to be at `path`; lines keep their numbers. */
+/** Rewrites `import.meta` as if the source were at `path`. Line numbers are preserved. */
 function located(text: string, path: string): string {
   if (!text.includes("import.meta.")) return text;
   const [url, folderName] = [pathToFileURL(path).href, dirname(path)].map((it) =>
@@ -128,7 +128,7 @@ async function build(entryPoints: readonly string[], output: Output, edit: Edit)
 let folder: string | null = null;
 const compiled = new Map<string, Promise<string>>();
 
-/** A bundle of this program for as long as this process lives, made when it is first asked for. */
+/** Bundles a program on first use. The bundle exists until this process exits. */
 export function compile(entry: string): Promise<string> {
   if (folder === null) {
     const made = join(root, ".tmp");

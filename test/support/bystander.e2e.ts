@@ -1,4 +1,4 @@
-/** What a machine that does other things takes from a measurement, and what it does not take. */
+/** Tests which delays `measured` attributes to other load on the machine. */
 import { spawn } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -6,9 +6,9 @@ import * as assert from "uvu/assert";
 import { measured } from "./bystander.ts";
 import { suite } from "./suite.ts";
 
-/** Keeps this process busy until all its threads together have had so much of a processor. */
+/** Spins until the threads of this process have used `ms` of CPU time in total. */
 function compute(ms: number): void {
-  // To look at the clock takes time of the kernel, which counts as well.
+  // Reading the clock uses system time, which also counts.
   const used = (): number => process.cpuUsage().user + process.cpuUsage().system;
   const endMicros = used() + ms * 1_000;
   while (used() < endMicros);
@@ -31,7 +31,7 @@ suite(
         if (ownMs >= 250) return;
         assert.ok(heldUpMs > 40, `held up for ${heldUpMs} of ${tookMs} ms`);
       }
-      // The machine was never at rest; the other test is about that.
+      // The machine was never idle. The other test covers that case.
     });
 
     test("the time in which others have the processors does not count", async () => {

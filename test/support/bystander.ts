@@ -1,10 +1,10 @@
 /**
- * How long something took, less what the machine took from it: a claim in milliseconds is about the
- * product, and a test may share two cores with whatever else runs.
+ * Measures a duration and subtracts the delays caused by other load. A timing assertion is about the product,
+ * but a test may share two cores with other processes.
  *
- * Two things are taken off. What the kernel says the processes concerned waited for a processor while
- * they were ready to run; and how long a bystander, a process that does nothing but look at the clock
- * every few milliseconds, could not do even that. Neither grows on a machine that is at rest.
+ * Two delays are subtracted. One is the time that the measured processes waited for a CPU, as the kernel
+ * reports it. The other is the stall time of a *bystander*, a process that only reads the clock every few
+ * milliseconds. Neither grows on an idle machine.
  */
 import { ManagedProcess } from "./managed-process.ts";
 import { waitedMs } from "./own-clock.ts";
@@ -12,17 +12,17 @@ import { waitedMs } from "./own-clock.ts";
 export interface Measured<T> {
   readonly result: T;
   readonly tookMs: number;
-  /** What the machine took of it. */
+  /** The delay caused by other load on the machine. */
   readonly heldUpMs: number;
-  /** What is left. */
+  /** The duration without that delay. */
   readonly ownMs: number;
 }
 
-/** The bystander looks at the clock so often, and calls it a pause when it comes so much later. */
+/** The bystander reads the clock every LOOK_MS, and counts a delay beyond PAUSE_MS as a pause. */
 const LOOK_MS = 5;
 const PAUSE_MS = 20;
 
-/** Prints all pauses so far, in ms, whenever there was one, and now and then. */
+/** A script that prints its total pause time in ms, after each pause and periodically. */
 const BYSTANDER = `
 let [lastMs, pausedMs] = [performance.now(), 0];
 let looks = 0;
@@ -35,7 +35,7 @@ setInterval(() => {
   console.log(looks + " " + pausedMs);
 }, ${LOOK_MS});`;
 
-/** Runs `body`, which is about what this process and the given ones do; they must outlive it. */
+/** Measures `body`, whose work is done by this process and by `pids`. Those processes must outlive it. */
 export async function measured<T>(
   pids: readonly number[],
   body: () => Promise<T>,
@@ -49,7 +49,7 @@ export async function measured<T>(
     const result = await body();
     const tookMs = performance.now() - startedMs;
     const waited = waitedMs([process.pid, ...pids]) - waitedBefore;
-    // What held it up may have held up the bystander until now.
+    // The bystander may not have reported the latest stall yet.
     await nextLook(bystander);
     const heldUpMs = waited + pausedMs(bystander) - pausedBefore;
     return { result, tookMs, heldUpMs, ownMs: tookMs - heldUpMs };
@@ -61,7 +61,7 @@ export async function measured<T>(
 /** Waits until the bystander has looked at the clock after this call. */
 async function nextLook(bystander: ManagedProcess): Promise<void> {
   const before = looks(bystander);
-  // The line after the next one was begun when this call had been made.
+  // Only the second line from now is certain to have been started after this call.
   await bystander.until(() => (looks(bystander) >= before + 2 ? true : null));
 }
 

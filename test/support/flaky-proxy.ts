@@ -1,15 +1,15 @@
 /**
- * A network between nodes that can be cut, slowed and broken, link by link and way by way.
+ * A network between nodes in which each direction of each link can be cut, delayed or reset.
  *
- * Each node is reached through a proxy of its own; its address in `--peers` is the proxy's, and
- * `--peer-bind` the node's. A proxy knows who calls by the number in the caller's handshake (in the
- * clear only), so that a rule can be for the way from one node to another:
+ * Each node has its own proxy: `--peers` has the proxy's address, and `--peer-bind` the node's. The proxy
+ * reads the caller's node id from the handshake (only without TLS), so a rule can apply to one direction
+ * between two nodes:
  *
- *     1 ──▶ proxy of 2 ──▶ 2        cut(1, 2) holds what goes right, cut(2, 1) what goes left
+ *     1 ──▶ proxy of 2 ──▶ 2        cut(1, 2) blocks left to right, cut(2, 1) right to left
  *
- * A cut way holds bytes back, closings too, as a network that loses all packets does: whoever sends
- * notices nothing but silence, and new connections seem to be taken. What a healed way has held
- * still arrives, if the connection lives.
+ * A cut direction holds back both data and closes, like a network that drops all packets. The sender sees
+ * only silence, and new connections appear to be accepted. After healing, the held data arrives if the
+ * connection is still open.
  */
 import type { AddressInfo, Server, Socket } from "node:net";
 import { connect, createServer } from "node:net";
@@ -19,10 +19,10 @@ interface Endpoint {
   readonly port: number;
 }
 
-/** The number of a node whose handshake cannot be read. */
+/** The id used for a caller whose handshake cannot be read. */
 const UNKNOWN = 0;
 
-/** In the handshake: eight bytes of magic, version, kind, the caller's number. */
+/** The offset of the caller's id in the handshake, after eight magic bytes, the version and the kind. */
 const CALLER_PLACE = 10;
 
 interface Rule {
@@ -30,7 +30,7 @@ interface Rule {
   delayMs: number;
 }
 
-/** The proxies of some nodes, and the rules for the ways between them. */
+/** The proxies of a set of nodes, and the rule for each direction between them. */
 export class FlakyNetwork {
   readonly #proxies = new Map<number, Proxy>();
   readonly #rules = new Map<string, Rule>();
@@ -42,14 +42,14 @@ export class FlakyNetwork {
     return proxy.listen(host);
   }
 
-  /** Where a node listens from now on, for new connections. */
+  /** Changes the address to which a node's proxy forwards new connections. */
   retarget(node: number, target: Endpoint): void {
     const proxy = this.#proxies.get(node);
     if (proxy === undefined) throw new Error(`node ${node} has no proxy`);
     proxy.target = target;
   }
 
-  /** Nothing of `from` arrives at `to` any more. */
+  /** Blocks all traffic from `from` to `to`. */
   cut(from: number, to: number): void {
     this.#change(from, to, (rule) => {
       rule.cut = true;
@@ -67,14 +67,14 @@ export class FlakyNetwork {
     for (const other of this.#proxies.keys()) if (other !== node) this.part(node, other);
   }
 
-  /** What `from` sends arrives at `to` so much later, in order. */
+  /** Delays the traffic from `from` to `to`, preserving its order. */
   delay(from: number, to: number, delayMs: number): void {
     this.#change(from, to, (rule) => {
       rule.delayMs = delayMs;
     });
   }
 
-  /** The way is as it should be again, and what was held arrives. */
+  /** Removes the cut and delay of one direction, and delivers the held data. */
   heal(from: number, to: number): void {
     this.#change(from, to, (rule) => {
       rule.cut = false;
@@ -82,7 +82,7 @@ export class FlakyNetwork {
     });
   }
 
-  /** Heals all ways. */
+  /** Heals every direction of every link. */
   healAll(): void {
     for (const rule of this.#rules.values()) {
       rule.cut = false;
@@ -104,7 +104,7 @@ export class FlakyNetwork {
     return count(one, other) + count(other, one);
   }
 
-  /** Breaks everything and gives the ports free. */
+  /** Closes all connections and releases the ports. */
   async close(): Promise<void> {
     await Promise.all([...this.#proxies.values()].map((proxy) => proxy.close()));
   }
@@ -125,7 +125,7 @@ export class FlakyNetwork {
   }
 }
 
-/** What is in front of one node. */
+/** The proxy in front of one node. */
 class Proxy {
   readonly #node: number;
   target: Endpoint;
@@ -220,12 +220,12 @@ class Tunnel {
   }
 }
 
-/** One way of a connection. */
+/** One direction of a connection. */
 class Pipe {
   readonly #source: Socket;
   readonly #sink: Socket;
   readonly #rule: () => Rule;
-  /** What came and has not yet gone on: bytes, the end, or a breakdown. */
+  /** The items received and not yet forwarded: data, an orderly close or a reset. */
   readonly #held: { readonly dueMs: number; readonly what: Buffer | "end" | "break" }[] = [];
   #timer: NodeJS.Timeout | null = null;
 
@@ -250,7 +250,7 @@ class Pipe {
     });
   }
 
-  /** Lets go on what may. */
+  /** Forwards the items that are due, unless the direction is cut. */
   pump(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
@@ -269,7 +269,7 @@ class Pipe {
       else if (next.what === "break") this.#sink.resetAndDestroy();
       else this.#sink.write(next.what);
     }
-    // What waits here fills the buffers of whoever sends, as it would in a network.
+    // Apply backpressure to the sender, as a real network would.
     if (this.#held.length > 16) this.#source.pause();
     else this.#source.resume();
   }

@@ -7,8 +7,8 @@ import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /**
- * The bytes of `test/golden/<name>.hex`. With `REWRITE=1` they are replaced by `written` first: only
- * right for a format that no release has written yet.
+ * Returns the bytes of `test/golden/<name>.hex`. `REWRITE=1` first overwrites the file with `written`, which
+ * is allowed only for an unreleased format.
  */
 export function golden(name: string, written: () => Uint8Array): Uint8Array {
   const path = pathOf(name);
@@ -21,7 +21,7 @@ export function golden(name: string, written: () => Uint8Array): Uint8Array {
   return released(name);
 }
 
-/** The bytes of `test/golden/<name>.hex`, of a format that is read still and written no more. */
+/** Returns the bytes of `test/golden/<name>.hex`, for a format that is still read but no longer written. */
 export function released(name: string): Uint8Array {
   const digits = readFileSync(pathOf(name), "utf8").replace(/\s/g, "");
   return Uint8Array.from(Buffer.from(digits, "hex"));

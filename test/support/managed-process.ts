@@ -1,7 +1,7 @@
 /**
- * A child process whose output is kept and which never outlives the test process, nor does what it has started.
+ * A child process whose output is captured. Neither it nor its descendants outlive the test process.
  *
- * It stays in the test's process group, so the runner ends it together with a test that hangs.
+ * It stays in the test's process group, so the runner kills it together with a hung test.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
@@ -20,7 +20,7 @@ export interface SpawnOptions {
   readonly env?: NodeJS.ProcessEnv;
 }
 
-/** For a start, a stop or a line of output, on a machine that does other things, in ms. */
+/** The timeout for a start, a stop or a line of output on a busy machine. */
 const WAIT_LIMIT_MS = 30_000;
 
 const running = new Set<ChildProcess>();
@@ -28,7 +28,7 @@ process.on("exit", () => {
   for (const child of running) killWithDescendants(child);
 });
 
-/** Who is killed cannot end its own servers any more. */
+/** A killed process cannot stop the servers that it started, so kill those too. */
 function killWithDescendants(child: ChildProcess): void {
   const below = child.pid === undefined ? [] : descendants(child.pid);
   child.kill("SIGKILL");
@@ -36,12 +36,12 @@ function killWithDescendants(child: ChildProcess): void {
     try {
       process.kill(pid, "SIGKILL");
     } catch {
-      // It ended meanwhile.
+      // The process has already exited.
     }
   }
 }
 
-/** Linux only, else empty. */
+/** Returns an empty list outside Linux. */
 function descendants(pid: number): number[] {
   try {
     const children = readdirSync(`/proc/${pid}/task`)
@@ -100,13 +100,13 @@ export class ManagedProcess {
     return this.#child.kill(signal);
   }
 
-  /** Sends a signal and waits for the end, which must come within `limitMs`. */
+  /** Sends a signal and waits up to `limitMs` for the process to exit. */
   async end(signal: NodeJS.Signals, limitMs = WAIT_LIMIT_MS): Promise<Exit> {
     this.signal(signal);
     return this.waitForExit(limitMs);
   }
 
-  /** Waits for the end; past `limitMs` the process is killed with all that it has started, and the test fails. */
+  /** Waits for the process to exit. After `limitMs`, kills it and its descendants and throws. */
   async waitForExit(limitMs: number): Promise<Exit> {
     const stop = new AbortController();
     const late = sleep(limitMs, null, { signal: stop.signal }).catch(() => null);
@@ -118,7 +118,7 @@ export class ManagedProcess {
     throw new Error(`did not end within ${limitMs} ms\n${this.describe()}`);
   }
 
-  /** Calls `probe` until it gives something, for as long as the process runs, within `limitMs`. */
+  /** Polls `probe` until it returns neither false nor null. Throws if the process exits or `limitMs` passes. */
   async until<T extends Probed>(
     probe: () => T | Promise<T>,
     limitMs = WAIT_LIMIT_MS,
@@ -136,7 +136,7 @@ export class ManagedProcess {
     );
   }
 
-  /** Command, state and output, for messages of failure. */
+  /** Returns the command, state and output, for failure messages. */
   describe(): string {
     const { code, signal } = this.#exit ?? {};
     const state = this.#exit === null ? "running" : `ended with ${signal ?? `code ${code}`}`;

@@ -1,4 +1,4 @@
-/** An operator's steps with groups and moves, each followed to its end: for tests and for the benchmark. */
+/** Admin operations on groups and slot moves that wait for completion, for tests and benchmarks. */
 import { hashSlot } from "../../src/base/hash-slot.ts";
 import type { RespClient } from "./resp-client.ts";
 import { RespError, type RespValue } from "./resp3-reader.ts";
@@ -6,7 +6,7 @@ import { until } from "./until.ts";
 
 export type Words = readonly (string | number)[];
 
-/** A move, as PAXOS.MOVES tells of it. */
+/** A move as reported by PAXOS.MOVES. */
 export interface ShownMove {
   readonly id: number;
   readonly state: "moving" | "done" | "cancelled" | "failed";
@@ -17,7 +17,7 @@ export interface ShownMove {
   readonly reason: string;
 }
 
-/** A group, as PAXOS.GROUPS tells of it. */
+/** A group as reported by PAXOS.GROUPS. */
 export interface ShownGroup {
   readonly state: "founding" | "serving" | "emptying" | "closed";
   readonly slots: number;
@@ -25,7 +25,7 @@ export interface ShownGroup {
   readonly "tenant-slots": Words;
 }
 
-/** A reply as text, that of an error included. */
+/** Converts a reply, including an error reply, to text. */
 export function textOf(reply: RespValue | undefined): string {
   return reply instanceof RespError ? reply.message : String(reply);
 }
@@ -40,7 +40,7 @@ export function fieldsOf(reply: RespValue): Readonly<Record<string, RespValue>> 
   return fields;
 }
 
-/** Sends a command again while it is refused for a reason that passes; any other error is thrown. */
+/** Sends a command and retries it after transient errors. Throws any other error. */
 export async function taken(client: RespClient, ...words: Words): Promise<RespValue> {
   const [reply = null] = await until(words.join(" "), async () => {
     const answer = await client.call(...words);
@@ -63,7 +63,7 @@ export async function movesOf(client: RespClient): Promise<readonly ShownMove[]>
   return listOf(client, "PAXOS.MOVES");
 }
 
-/** Waits until the node of `client` sees so many hash slots in each group. */
+/** Waits until the node of `client` reports the given number of hash slots for each group. */
 export async function untilSlots(client: RespClient, ...slots: readonly number[]): Promise<void> {
   await until(`the groups have ${slots.join(", ")} slots`, async () => {
     const found = (await groupsOf(client)).map((group) => group.slots);
@@ -84,13 +84,13 @@ export async function beginMove(client: RespClient, ...words: Words): Promise<nu
   return Number(await taken(client, "PAXOS.MOVE", ...words));
 }
 
-/** Waits until a move has ended, or is as `isFarEnough` wants it. */
+/** Waits until a move has ended or satisfies `isFarEnough`. */
 export async function followMove(
   client: RespClient,
   id: number,
   isFarEnough: (move: ShownMove) => boolean = () => false,
 ): Promise<ShownMove> {
-  // The time is bounded for each step: a million locks take theirs.
+  // The timeout applies to each step, because moving a million locks takes a long time.
   for (let arrived = -1; ;) {
     const before = arrived;
     const next = await until(`move ${id} goes on`, async () => {
@@ -104,14 +104,14 @@ export async function followMove(
   }
 }
 
-/** A whole move, which has to succeed. */
+/** Runs a move to completion. Throws unless it succeeds. */
 export async function move(client: RespClient, ...words: Words): Promise<ShownMove> {
   const ended = await followMove(client, await beginMove(client, ...words));
   if (ended.state !== "done") throw new Error(`${words.join(" ")}: ${JSON.stringify(ended)}`);
   return ended;
 }
 
-/** The group of a key as the node of `client` sees it; -1 while it is on its way. */
+/** Returns a key's group according to the node of `client`, or -1 while its slot is in transit. */
 export async function groupOf(client: RespClient, key: string): Promise<number> {
   const slot = hashSlot(key);
   return (await groupsOf(client)).findIndex(({ ranges }) =>

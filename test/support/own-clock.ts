@@ -1,14 +1,14 @@
 /** Measures time without the part that a process spent waiting for a CPU. */
 import { readFileSync } from "node:fs";
 
-/** A clock that stands still while a process, this one unless named, waits for a processor. */
+/** A clock that stops while a process (by default, this one) waits for a CPU. */
 export function ownClockMs(pid = process.pid): number {
   return performance.now() - waitedMs([pid]);
 }
 
 /**
- * How long main threads were ready to run and waited for a processor, in ms since each began; 0 where
- * nobody says, and for a process that has ended.
+ * Returns the total ms that the main threads of these processes have spent waiting for a CPU. A process
+ * counts as 0 if it has exited or the system does not report this.
  */
 export function waitedMs(pids: readonly number[]): number {
   let sum = 0;
@@ -17,7 +17,7 @@ export function waitedMs(pids: readonly number[]): number {
       const [, nanoseconds] = readFileSync(`/proc/${pid}/schedstat`, "latin1").split(" ");
       sum += Number(nanoseconds) / 1e6;
     } catch {
-      // No Linux, or a kernel that does not count.
+      // Not Linux, or a kernel without scheduler statistics.
     }
   }
   return sum;

@@ -18,11 +18,11 @@ export interface ClusterOptions {
   readonly args?: readonly string[];
   /** Additional environment variables for every node. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Further kinds of ports for clients that every node has. */
+  /** Additional kinds of client ports to open on every node. */
   readonly doors?: readonly Door[];
-  /** Clients speak TLS alone, see `PaxlockOptions`. */
+  /** Makes the client ports TLS-only; see `PaxlockOptions`. */
   readonly tls?: TlsFiles | undefined;
-  /** Between the nodes; without one they reach one another directly. It is closed with the cluster. */
+  /** Proxies the peer connections, which are otherwise direct. It is closed with the cluster. */
   readonly network?: FlakyNetwork;
   /** The checkout of another release, which the nodes run. */
   readonly root?: URL | undefined;
@@ -35,7 +35,7 @@ type Door = "redlock" | "sentinel" | "cluster" | "http" | "tls";
 /** A probe connects to every node, so it runs less often than usual. */
 const until = untilWith({ everyMs: 50 });
 
-/** Runs `body` with a cluster in which every group has a leader, and ends all of it. */
+/** Runs `body` with a cluster in which every group has a leader, then destroys the cluster. */
 export async function withPaxlockCluster<T>(
   options: ClusterOptions,
   body: (cluster: PaxlockCluster, scratch: string) => Promise<T>,
@@ -64,7 +64,7 @@ export async function withUnstartedCluster<T>(
 interface Ports {
   readonly client: number;
   readonly peer: number;
-  /** Where it listens for its peers. */
+  /** The port on which the node listens for peers. */
   readonly peerBind: number;
   readonly doors: ReadonlyMap<Door, number>;
 }
@@ -87,7 +87,7 @@ export class PaxlockCluster {
     return cluster;
   }
 
-  /** Ids of the nodes that were started and not taken away, running or not, ascending. */
+  /** The ids of the nodes that were started and not removed, running or not, in ascending order. */
   get ids(): readonly number[] {
     return [...this.#nodes.keys()].sort((left, right) => left - right);
   }
@@ -137,7 +137,7 @@ export class PaxlockCluster {
     await Promise.all(starts);
   }
 
-  /** Starts all nodes at once and waits until every group is led, and Redlock ports are open. */
+  /** Starts all nodes, and waits until every group has a leader and the Redlock ports are open. */
   async startAll(): Promise<void> {
     const ids = [...this.#ports.keys()];
     await this.start(ids);
@@ -146,13 +146,13 @@ export class PaxlockCluster {
     for (const id of ids) await this.#untilRedlockOpens(id);
   }
 
-  /** Starts an empty node that waits to be added, knowing the given nodes. */
+  /** Starts an empty node that waits to be added, with the `known` nodes as its peers. */
   async startJoining(id: number, known: readonly number[]): Promise<Paxlock> {
     await this.#choosePorts(id);
     return this.#start(id, ["--peers", this.peers([...known, id]), "--join", "yes"]);
   }
 
-  /** What a node says, or null while it does not answer. */
+  /** Returns a node's status, or null if it does not reply. */
   async status(id: number): Promise<NodeStatus | null> {
     let client: RespClient | null = null;
     try {
@@ -166,7 +166,7 @@ export class PaxlockCluster {
     }
   }
 
-  /** The picture that the given nodes, all that run by default, give of the cluster. */
+  /** Combines the status of the given nodes (by default, all running nodes) into a cluster view. */
   async view(ids: readonly number[] = this.#running()): Promise<ClusterView | null> {
     const said = await Promise.all(ids.map(async (id) => this.status(id)));
     const [asked, ...others] = said.filter((status) => status !== null);
@@ -180,7 +180,7 @@ export class PaxlockCluster {
       if (late !== undefined) return `group ${late.group} has members that are behind`;
       return view.problems[0] ?? null;
     });
-    // The view asks each node directly, so it can be well before a node that has just started has all of its links.
+    // The view queries each node directly, so it can look healthy before a new node has all its links.
     for (const { node } of nodes) {
       await until(`node ${node} is connected to all members`, async () => {
         const status = await this.status(node);
@@ -189,7 +189,7 @@ export class PaxlockCluster {
     }
   }
 
-  /** Waits until `missing` finds nothing; otherwise what it said last is the error. */
+  /** Waits until `missing` returns null. On timeout, the error includes its last result. */
   async until(what: string, missing: (view: ClusterView) => string | null): Promise<ClusterView> {
     let view: ClusterView | null = null;
     let problem: string | null = null;
@@ -203,7 +203,7 @@ export class PaxlockCluster {
     );
   }
 
-  /** Ends whatever is left, by force. */
+  /** Kills the remaining nodes and closes the network. */
   async destroy(): Promise<void> {
     for (const node of this.#nodes.values()) await node.destroy();
     await this.#options.network?.close();

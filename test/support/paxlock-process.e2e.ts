@@ -1,6 +1,6 @@
 /**
- * The real command from the outside, in one breath: it serves, keeps what it acknowledged through
- * `kill -9`, and stops in order. Also the smoke test under other versions of Node.
+ * A short black-box test of the real command: it serves clients, keeps acknowledged writes through `kill -9`,
+ * and shuts down gracefully. It is also the smoke test for other Node versions.
  */
 // runner: smoke
 import { existsSync } from "node:fs";

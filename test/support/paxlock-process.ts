@@ -15,13 +15,13 @@ import { withTemporaryDirectory } from "./temporary-directory.ts";
 export interface PaxlockOptions {
   /** More options of `paxlock serve`, such as `["--groups", "2"]`. */
   readonly args?: readonly string[];
-  /** Data folder; without it one that is removed at the end. */
+  /** The data directory. The default is a temporary directory. */
   readonly directory?: string;
-  /** Variables besides the test's own, of which `PAXLOCK_*` are left out. */
+  /** Added to the test's environment variables. The test's own `PAXLOCK_*` variables are not inherited. */
   readonly env?: Readonly<Record<string, string>>;
   /** A port the caller has chosen. @default a free one */
   readonly port?: number;
-  /** The port is for TLS, and there is none without. Clients show a certificate, those of the tests the same one. */
+  /** Makes the node TLS-only. Clients must present a certificate, and test clients use this same one. */
   readonly tls?: TlsFiles | undefined;
   /** The checkout of another release, which the node runs. */
   readonly root?: URL | undefined;
@@ -35,7 +35,7 @@ export interface PaxlockResult extends Exit {
 /** One line of the structured log. */
 export type LogLine = Readonly<Record<string, unknown>> & { readonly msg?: string };
 
-/** Runs `body` with a node that accepts connections, then stops it in order, which must succeed. */
+/** Runs `body` with a node that accepts connections, then requires a clean shutdown. */
 export async function withPaxlock<T>(
   options: PaxlockOptions,
   body: (paxlock: Paxlock) => T | Promise<T>,
@@ -128,7 +128,7 @@ export class Paxlock {
     return this.#process.exit;
   }
 
-  /** A new connection; closed at the end if not before. */
+  /** Opens a connection, which is closed automatically when the node is destroyed. */
   async client(): Promise<RespClient> {
     const client = await RespClient.connect({ port: this.port, tls: this.#options.tls });
     this.#clients.push(client);
@@ -140,14 +140,14 @@ export class Paxlock {
     this.#process.signal(signal);
   }
 
-  /** Sends a signal and waits for the end. */
+  /** Sends a signal and waits for the process to exit. */
   async kill(signal: NodeJS.Signals = "SIGKILL"): Promise<Exit> {
     return this.#process.end(signal);
   }
 
   /**
-   * Starts the node again on the same folder and port; stops it in order first if it runs. `root` is the
-   * checkout of another release, which it runs from then on.
+   * Restarts the node with the same directory and port, stopping it gracefully first if it is running. `root`
+   * switches the node to the checkout of another release from now on.
    */
   async restart(root: URL = this.#root, addedArgs: readonly string[] = []): Promise<void> {
     await this.stop();
@@ -159,14 +159,14 @@ export class Paxlock {
     await this.#untilReady();
   }
 
-  /** Stops in order if it still runs, and fails unless that ends with exit code 0. */
+  /** Stops the node gracefully if it is running. Throws unless the exit code is 0. */
   async stop(): Promise<void> {
     if (this.#process.exit !== null) return;
     const { code } = await this.#process.end("SIGTERM");
     if (code !== 0) throw new Error(`SIGTERM must end with code 0\n${this.#process.describe()}`);
   }
 
-  /** Ends whatever is left, by force. */
+  /** Closes the clients, and kills the process if it is still running. */
   async destroy(): Promise<void> {
     for (const client of this.#clients) client.close();
     if (this.#process.exit === null) await this.#process.end("SIGKILL");
@@ -205,7 +205,7 @@ export function tlsOptions(port: number | string, { cert, key, ca }: TlsFiles): 
   ];
 }
 
-/** How to start `paxlock <args>`, for a test that minds the child's standard streams itself. */
+/** Returns the spawn options for `paxlock <args>`, for tests that handle the standard streams themselves. */
 export function paxlockCommand(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
@@ -231,7 +231,7 @@ function logLines(stdout: string): LogLine[] {
       const parsed: unknown = JSON.parse(line);
       return typeof parsed === "object" && parsed !== null ? [parsed as LogLine] : [];
     } catch {
-      // The banner for people is no JSON.
+      // Skip lines that are not JSON, such as the banner.
       return [];
     }
   });

@@ -8,7 +8,7 @@ suite(
   (test) => {
     test("no port is given twice, also while nobody listens on those before", async () => {
       const ports = new Set<number>();
-      // Of some 14,000 the system draws one at random: among 500 a few would come twice.
+      // Ports are chosen at random, so 500 draws would include duplicates unless they are tracked.
       for (let count = 0; count < 500; count += 1) ports.add(await freePort());
       assert.is(ports.size, 500);
     });

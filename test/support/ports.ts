@@ -2,14 +2,14 @@
 import { createServer } from "node:net";
 import { until } from "./until.ts";
 
-/** Ports that this process was given, and on which nobody may listen yet. */
+/** The ports already handed out in this process, which may not have a listener yet. */
 const given = new Set<number>();
 
-/** Below those that the system gives to connections: one of them could take the port meanwhile. */
+/** Below the ephemeral port range, so that no outgoing connection can take a chosen port. */
 const FIRST = 10_000;
 const COUNT = 22_000;
 
-/** Processes that the runner has at work together each draw from a stripe of their own: 20 ports of each 100. */
+/** Concurrent test processes use disjoint ports: each gets 20 of every 100. */
 const STRIPE = Number(process.env["PAXLOCK_TEST_LANE"] ?? 0) % 5;
 
 /** The first of `count` ports in a row, below `end`. */
@@ -19,8 +19,8 @@ function draw(count: number, end: number): number {
 }
 
 /**
- * A loopback port that was free a moment ago, another one each time. Another process may take it
- * first, so a caller that starts a server on it should try again when the server finds it taken.
+ * Returns a loopback port that was free a moment ago, and never the same one twice. Another process may take
+ * it first, so the caller should retry if its server cannot bind.
  */
 export async function freePort(): Promise<number> {
   for (;;) {
@@ -32,8 +32,8 @@ export async function freePort(): Promise<number> {
 }
 
 /**
- * The first of `count` loopback ports in a row that were free a moment ago, and so were those
- * `distance` above each. This process has not been given any of them before.
+ * Returns the first of `count` consecutive loopback ports that were free a moment ago, as was the port
+ * `distance` above each. None of them has been handed out in this process before.
  */
 export async function freePortRange(count: number, distance: number): Promise<number> {
   for (;;) {

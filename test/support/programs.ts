@@ -5,7 +5,7 @@
 import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
-/** Debian's package by program. */
+/** The Debian package of each program. */
 const packages = {
   cargo: "cargo",
   cc: "gcc",
@@ -48,7 +48,7 @@ const packages = {
 
 export type Program = keyof typeof packages;
 
-/** Where Debian keeps the network's tools; a plain user's `PATH` lacks it. */
+/** Debian installs network tools here, outside an ordinary user's `PATH`. */
 const systemFolders = ["/usr/sbin", "/sbin"];
 
 /** Debian keeps PostgreSQL's server programs off `PATH`, in one directory per major version. */
@@ -78,7 +78,7 @@ export function findProgram(program: Program): string | null {
   return null;
 }
 
-/** A sentence for each program that is not installed. */
+/** Returns a message for each program that is not installed. */
 export function missingPrograms(needed: readonly Program[]): string[] {
   return needed
     .filter((program) => findProgram(program) === null)

@@ -1,6 +1,6 @@
 /**
- * Gives a seed to each property that names none, so that a commit passes or fails by what it is. `PROPERTY_SEED` is
- * another one, or `random`.
+ * Sets a default seed for property tests, so that results depend only on the commit. `PROPERTY_SEED`
+ * overrides it with a number or `random`.
  */
 import fc from "fast-check";
 

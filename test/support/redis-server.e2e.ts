@@ -1,4 +1,4 @@
-/** The oracle itself: it starts, answers in both protocols, and is gone afterwards. */
+/** Tests the reference Redis server: it starts, replies in RESP2 and RESP3, and stops afterwards. */
 import { existsSync } from "node:fs";
 import * as assert from "uvu/assert";
 import { withRedisServer } from "./redis-server.ts";

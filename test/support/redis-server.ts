@@ -1,6 +1,4 @@
-/**
- * A real Redis beside the test: the oracle. Suites that use it declare `needs: "redis-server"`.
- */
+/** Runs a real Redis as the reference for tests. Suites that use it declare `needs: "redis-server"`. */
 import { ManagedProcess } from "./managed-process.ts";
 import { freePort } from "./ports.ts";
 import { findProgram } from "./programs.ts";
@@ -11,7 +9,7 @@ export interface RedisServer {
   readonly port: number;
   readonly pid: number;
   readonly directory: string;
-  /** A new connection; closed with the server if not before. */
+  /** Opens a connection, which is closed automatically with the server. */
   client(): Promise<RespClient>;
 }
 
@@ -62,7 +60,7 @@ async function start(
       return { server, port };
     } catch (error) {
       await server.end("SIGKILL");
-      // Someone may have taken the port between looking and listening.
+      // Another process may have taken the port between the check and the bind.
       if (attempt === 3 || !server.stdout.includes("in use")) throw error;
     }
   }

@@ -122,7 +122,7 @@ suite("support/resp-client", (test) => {
   test("gives each of several callers the replies to its own commands", async () => {
     await withScriptedServer(["+a\r\n", "+b\r\n+c\r\n", ""], async (client) => {
       const several = client.pipeline([["A"], ["B"]]);
-      // The server has answered the first of the two, and all wait.
+      // The server has answered only the first of two commands, so all callers are still waiting.
       await client.rawBytes(4);
       const next = client.reply();
       await client.send("a second chunk");

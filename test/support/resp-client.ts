@@ -1,9 +1,9 @@
 /**
- * A small RESP client for tests: it sends exactly the bytes it is told and shows what came back,
- * parsed and raw. It never reconnects, never reorders and hides nothing.
+ * A small RESP client for tests. It sends exactly the given bytes, and exposes replies both parsed and raw.
+ * It never reconnects, reorders or hides anything.
  *
- * RESP2 is read by `redis-parser`, so that our own decoder is not its own judge; RESP3 by
- * {@link Resp3Reader}. Strings are latin-1, one character per byte, both ways.
+ * RESP2 is parsed by `redis-parser`, so that tests do not rely on Paxlock's own decoder. RESP3 is parsed by
+ * {@link Resp3Reader}. Strings in both directions are latin-1, one character per byte.
  */
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
@@ -15,17 +15,17 @@ import { Resp3Reader, RespError, type RespValue } from "./resp3-reader.ts";
 export interface ConnectOptions {
   readonly port: number;
   readonly host?: string;
-  /** Bound on each wait for a reply or for the end, in ms. @default 15000 */
+  /** The timeout for each wait for a reply or a close, in ms. @default 15000 */
   readonly timeoutMs?: number;
-  /** Speaks TLS, with this certificate of its own. */
+  /** Connects over TLS with this client certificate. */
   readonly tls?: TlsFiles | undefined;
 }
 
-/** Longer than a node waits before it says why it cannot answer, on a busy machine, too. */
+/** Longer than a node's own request timeout, even on a busy machine. */
 const TIMEOUT_MS = 15_000;
 
 interface Waiter {
-  /** True once it has what it waits for. Asked in the order in which the waiters came. */
+  /** Returns true once the wait is over. Waiters are polled in arrival order. */
   readonly ready: () => boolean;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
@@ -37,7 +37,7 @@ export function encodeCommand(args: readonly (string | number)[]): string {
   return `*${args.length}\r\n${parts.join("")}`;
 }
 
-/** The files as options of Node and of client libraries. */
+/** Reads the TLS files into options for Node and client libraries. */
 export function contents({ cert, key, ca }: TlsFiles): Record<keyof TlsFiles, Buffer> {
   return { cert: readFileSync(cert), key: readFileSync(key), ca: readFileSync(ca) };
 }
@@ -132,7 +132,7 @@ export class RespClient {
     return this.#pushes.shift() ?? [];
   }
 
-  /** Says `HELLO 3` and reads RESP3 from its reply on. */
+  /** Sends `HELLO 3`, and parses its reply and all later ones as RESP3. */
   async hello3(...more: readonly string[]): Promise<RespValue> {
     this.readResp3();
     return this.call("HELLO", "3", ...more);
@@ -161,7 +161,7 @@ export class RespClient {
     await this.#until("the end of the connection", () => this.#ended);
   }
 
-  /** True also where a write has just failed since the server had ended the connection. */
+  /** Also true if a write has just failed because the server closed the connection. */
   get isClosed(): boolean {
     return this.#ended || this.#socket.destroyed;
   }
@@ -176,7 +176,7 @@ export class RespClient {
     return this.#pushes.length;
   }
 
-  /** Stops and resumes reading, to be a client that does not read. */
+  /** Stops reading from the socket, to imitate a client that does not read its replies. */
   pause(): void {
     this.#socket.pause();
   }
@@ -185,7 +185,7 @@ export class RespClient {
     this.#socket.resume();
   }
 
-  /** Ends our side in order, after what was sent. */
+  /** Half-closes the connection after the pending writes. */
   endWriting(): void {
     this.#socket.end();
   }
@@ -212,7 +212,7 @@ export class RespClient {
     this.#wake();
   }
 
-  /** The next replies, taken as they come, so that a later caller gets none of them. */
+  /** Takes the next `count` replies as they arrive, so that a later caller cannot get them. */
   async #take(count: number): Promise<RespValue[]> {
     const taken: RespValue[] = [];
     await this.#until("a reply", (timer) => {

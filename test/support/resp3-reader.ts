@@ -1,8 +1,8 @@
 /** RESP3 for the test client: slow, small and strict. It reads RESP2 as well, which RESP3 includes. */
 
 /**
- * An error reply as a value; the message is the whole line, code first. It is no `Error`, since
- * `assert.equal` holds any two errors of one class for equal, whatever their messages.
+ * An error reply as a value. The message is the whole line, starting with the code. It does not extend
+ * `Error`, because `assert.equal` treats two errors of one class as equal regardless of their messages.
  */
 export class RespError {
   readonly message: string;
@@ -34,7 +34,7 @@ export interface Resp3Message {
   readonly value: RespValue;
 }
 
-/** What the bytes so far do not hold yet. */
+/** Thrown when the received bytes do not yet form a complete message. */
 class Incomplete extends Error {}
 
 export class Resp3Reader {

@@ -1,6 +1,6 @@
 /**
- * What a test process tells the runner: one JSON line per event, appended at once to the file named
- * by `PAXLOCK_TEST_RESULTS`, so that the count survives a crash, a kill and a `process.exit`.
+ * Reports test results to the runner. Each event is appended immediately, as one JSON line, to the file named
+ * by `PAXLOCK_TEST_RESULTS`, so that the count survives a crash, a kill or `process.exit`.
  */
 import { appendFileSync, readFileSync } from "node:fs";
 
@@ -55,14 +55,14 @@ export class ResultsReader {
   }
 }
 
-/** What the records of one file add up to. */
+/** The totals of one test file's records. */
 export class Tally {
   passed = 0;
   failed = 0;
   skipped = 0;
   declared = 0;
   suites = 0;
-  /** The longest time a test of the suites seen may take, in ms. */
+  /** The longest test timeout of the suites seen so far, in ms. */
   timeoutMs = 0;
   readonly failures: string[] = [];
 
@@ -77,7 +77,7 @@ export class Tally {
     }
   }
 
-  /** Tests that were declared and neither passed nor failed: the process ended under them. */
+  /** The number of declared tests without a result, for example because the process exited early. */
   get unsettled(): number {
     return this.declared - this.passed - this.failed - this.skipped;
   }
@@ -88,7 +88,7 @@ export class Tally {
     return `${this.passed} passed, ${this.failed} failed${skipped}`;
   }
 
-  /** Counts something that is not a test but must not pass in silence. */
+  /** Records a failure that does not belong to any test. */
   fail(why: string): void {
     this.failed += 1;
     this.failures.push(why);

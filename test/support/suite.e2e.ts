@@ -1,6 +1,6 @@
 /**
- * The wrapper and the runner do not end green by accident: each fixture is a way in which a test
- * run can go wrong, run by itself, as a unit test file, and as an end-to-end file.
+ * Tests that the suite wrapper and the runner never pass by accident. Each fixture shows one way in which a
+ * test run can go wrong, and is run directly, as a unit test and as an end-to-end test.
  */
 // runner: slow
 import { spawn } from "node:child_process";
@@ -44,11 +44,11 @@ async function node(
 const unit = (...names: string[]): Promise<Outcome> =>
   node([runner, "unit", ...names.map(fixture)]);
 
-/** One by one, in processes of their own; the build they would wait for is not asked for. */
+/** Runs the fixtures as end-to-end files, each in its own process, and skips the build. */
 const endToEnd = async (...names: string[]): Promise<Outcome> =>
   node([runner, "e2e", ...names.map(fixture)], { PAXLOCK_TEST_BUILT: "1" });
 
-/** Gone, or dead and waiting for a parent that never looks. */
+/** True if the process no longer exists or is a zombie. */
 function hasEnded(pid: number): boolean {
   try {
     return / Z /.test(readFileSync(`/proc/${pid}/stat`, "utf8"));
@@ -60,7 +60,7 @@ function hasEnded(pid: number): boolean {
 interface Expectation {
   readonly name: string;
   readonly lastLine: string;
-  /** Part of the output by which a developer finds the reason. */
+  /** Text that the output must contain to explain the failure. */
   readonly says: string;
 }
 
@@ -144,7 +144,7 @@ suite(
     test("an end-to-end file that hangs is killed, and the next one runs", async () => {
       const { lastLine, output } = await endToEnd("spins", "leaves-process", "leaks", "passes");
 
-      // Two unsettled and the kill; the process left; the timer that never lets its process end.
+      // The failures: two unfinished tests, the kill, the leftover process, and the leaked timer.
       assert.is(lastLine, "4 passed, 5 failed", output);
       assert.match(output, /left running: \d+/);
     });
@@ -179,7 +179,7 @@ suite(
       assert.is(child.lastLine, "1 passed, 1 failed", child.output);
       const pid = Number(/left running: (\d+)/.exec(child.output)?.[1]);
       assert.ok(pid > 0, child.output);
-      // It was killed, which takes effect when the machine comes to it.
+      // The process was killed, but may take a moment to exit.
       for (let looks = 0; looks < 500 && !hasEnded(pid); looks += 1) await sleep(10);
       assert.ok(hasEnded(pid));
     });

@@ -1,9 +1,9 @@
 /**
- * The only door to uvu: test files import this, never uvu itself.
+ * The wrapper around uvu. Test files import this module, never uvu itself.
  *
- * It closes uvu's holes: there are no hooks that can fail silently, no forgotten `.run()`, no
- * committed `.only`, no test that hangs for ever, and a suite or a file that declares nothing fails.
- * Build fixtures inside a test or with a `with…` helper. `ONLY=regex` focuses, and is refused in CI.
+ * It prevents uvu's pitfalls: hooks that fail silently, a forgotten `.run()`, a committed `.only`, tests that
+ * hang forever, and empty suites or files that pass. Build fixtures inside a test or with a `with…` helper.
+ * `ONLY=regex` selects tests, and is rejected in CI.
  */
 import { inspect } from "node:util";
 import { suite as uvuSuite } from "uvu";
@@ -17,7 +17,7 @@ export type Body = () => void | Promise<void>;
 export type Test = (title: string, body: Body) => void;
 
 export interface SuiteOptions {
-  /** Bound on each test, in ms, without what it waits for a processor. @default 5000 */
+  /** The timeout of each test in ms, excluding time spent waiting for a CPU. @default 5000 */
   readonly timeoutMs?: number;
   /** Programs without which the tests are skipped, or fail when `CI` is set. */
   readonly needs?: Program | readonly Program[];

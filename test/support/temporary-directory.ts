@@ -1,4 +1,4 @@
-/** Folders that live as long as one test. */
+/** Temporary directories for tests. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

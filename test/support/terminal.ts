@@ -1,4 +1,4 @@
-/** A terminal for a command, by `script` of Debian's bsdutils. */
+/** Runs a command in a pseudo-terminal, using `script` from Debian's bsdutils. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ManagedProcess, type SpawnOptions } from "./managed-process.ts";
@@ -7,8 +7,8 @@ import { findProgram } from "./programs.ts";
 import { withTemporaryDirectory } from "./temporary-directory.ts";
 
 /**
- * Starts a command as the first process of a terminal. The terminal's screen is the output, its exit
- * code that of the command, and SIGKILL closes it. `streams` may lead the standard streams elsewhere.
+ * Starts a command as the first process of a terminal. The returned process has the screen as its output and
+ * the command's exit code, and SIGKILL closes the terminal. `streams` may hold shell redirections.
  */
 export function startOnTerminal(
   { command, args, ...rest }: SpawnOptions,
@@ -20,7 +20,7 @@ export function startOnTerminal(
   return new ManagedProcess({ command: program, args: terminal, ...rest });
 }
 
-/** Runs a command under `script`, which stands for a terminal; `person` is what is typed. */
+/** Runs a command in a terminal. `person` is a shell command whose output is typed into it. */
 export async function onTerminal(
   args: readonly string[],
   { person, cwd }: { readonly person: string; readonly cwd: string },

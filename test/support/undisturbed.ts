@@ -1,12 +1,12 @@
 /**
- * Runs again what a busy machine has spoilt. A server that closes who is silent for a second is right
- * to do so when it was this process that had no processor for two: then nothing can be said.
+ * Retries an attempt that a busy machine has made inconclusive. For example, a server with an idle timeout of
+ * one second is right to disconnect a test process that got no CPU for two seconds.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
 const ATTEMPTS_MAX = 20;
 
-/** Runs `attempt` until it can tell, that is, until it gives something else than null. */
+/** Repeats `attempt` until it returns a result other than null, which means inconclusive. */
 export async function undisturbed<T>(attempt: () => Promise<T | null>): Promise<T> {
   for (let count = 0; count < ATTEMPTS_MAX; count += 1) {
     const result = await attempt();
@@ -15,7 +15,7 @@ export async function undisturbed<T>(attempt: () => Promise<T | null>): Promise<
   throw new Error(`the machine was too busy to tell, ${ATTEMPTS_MAX} times in a row`);
 }
 
-/** Does something again and again for as long as it is asked to; the longest time between two ends of it. */
+/** Repeats `act` while `goesOn` is true. Returns the longest time between two completions. */
 export async function regularly(
   everyMs: number,
   goesOn: () => boolean,

@@ -29,7 +29,7 @@ export type Check = () => Promise<unknown>;
 
 const TSC = "node_modules/typescript7/bin/tsc";
 
-/** No end-to-end test is run without it. */
+/** Builds the product. End-to-end tests depend on this step. */
 const build: Check = async () => {
   const npm = process.env["npm_execpath"];
   const byShell = [
@@ -52,7 +52,7 @@ const typesOfSource: Check = () =>
     "null",
   ]);
 
-/** Format, lint and types; those of `src` are checked by `ofSource`. */
+/** Returns the format, lint and type checks. `ofSource` type-checks `src`. */
 function staticChecks(ofSource: Check): readonly Check[] {
   const cached = ["--incremental", "--tsBuildInfoFile", ".tmp/types.tsbuildinfo"];
   const lint = ["node_modules/oxlint/bin/oxlint", "--deny-warnings"];

@@ -5,11 +5,11 @@ import { constants, setPriority } from "node:os";
 import { root } from "./test-files.ts";
 
 const pollMs = 100;
-/** For killed processes to be gone, which on a busy machine takes a while. */
+/** How long killed processes may take to exit on a busy machine. */
 const leftoverLimitMs = 6_000;
 
 const groups = new Set<number>();
-/** Numbers of the processes at work, by which `ports.ts` keeps them apart. */
+/** The lane numbers of the running processes. `ports.ts` gives each lane its own ports. */
 const busyLanes = new Set<number>();
 
 // This also covers a closed output pipe, which ends the runner early.
@@ -22,7 +22,7 @@ interface Ended {
   readonly signal: NodeJS.Signals | null;
   /** Null, or why the runner ended the process group. */
   readonly killed: string | null;
-  /** Processor time of the process and of those that it has waited for. */
+  /** The CPU time of the process and of the children that it has waited for. */
   readonly computedMs: number;
 }
 
@@ -89,7 +89,7 @@ let computedBeforeMs = 0;
 function computedSinceLastMs(): number {
   const beforeMs = computedBeforeMs;
   try {
-    // The 16th and the 17th number, in hundredths of a second; the command may hold spaces and brackets.
+    // Fields 16 and 17, in hundredths of a second. The command name may contain spaces and parentheses.
     const fields = readFileSync("/proc/self/stat", "utf8").split(") ").at(-1)?.split(" ") ?? [];
     computedBeforeMs = 10 * (Number(fields[13]) + Number(fields[14]));
   } catch {
@@ -99,8 +99,8 @@ function computedSinceLastMs(): number {
 }
 
 /**
- * Lowers the priority of a process. Threads and processes that it starts from here on inherit that.
- * Linux shares processors out among sessions first, and priorities count within one: a session has its own.
+ * Lowers the priority of a process and of the threads and processes that it starts later. Linux autogroups
+ * divide CPU time among sessions first, so the session's priority must be lowered too.
  */
 function lowerPriority(session: number): void {
   const nice = constants.priority.PRIORITY_LOW;
@@ -108,7 +108,7 @@ function lowerPriority(session: number): void {
   try {
     writeFileSync(`/proc/${session}/autogroup`, String(nice));
   } catch {
-    // Nothing is shared out among sessions here.
+    // Autogroups are not available on this system.
   }
 }
 
@@ -116,11 +116,11 @@ function killGroup(group: number): void {
   try {
     process.kill(-group, "SIGKILL");
   } catch {
-    // Nobody is left in the group.
+    // The process group is already empty.
   }
 }
 
-/** Commands still running in a process group after a moment to wind up; Linux only, else empty. */
+/** Returns the commands still running in a process group after a grace period. Empty outside Linux. */
 async function leftovers(group: number): Promise<string[]> {
   for (const endMs = performance.now() + leftoverLimitMs; ;) {
     const found = members(group);
@@ -147,7 +147,7 @@ function members(group: number): string[] {
         found.push(`${pid} ${line.slice(line.indexOf("(") + 1, close)}`);
       }
     } catch {
-      // It ended meanwhile.
+      // The process has already exited.
     }
   }
   return found;

@@ -1,6 +1,6 @@
 /**
- * The output of a test run, in a terminal and in a log alike: a line for each step and file that ends,
- * a list of what is running when none has ended for a while, and the count of all tests at the end.
+ * Prints the progress of a test run, in the same form for terminals and logs: a line per finished step or
+ * file, the running parts if none has finished for a while, and the final test count.
  */
 import { Tally } from "../results.ts";
 
@@ -9,7 +9,7 @@ interface Part {
   readonly tally: Tally;
 }
 
-/** After so long without a line, one says what is running. */
+/** After this long without output, the running parts are listed. */
 const SILENCE_MS = 30_000;
 
 class Progress {
@@ -26,7 +26,7 @@ class Progress {
     }, SILENCE_MS).unref();
   }
 
-  /** Adds steps and files to those that are to come. */
+  /** Adds to the number of planned steps and files. */
   plan(parts: number): void {
     this.#planned += parts;
   }
@@ -39,8 +39,8 @@ class Progress {
   }
 
   /**
-   * Prints one line, with the output below it on failure, and adds to the total. Where a part had processes of its
-   * own, their processor time stands behind the time it took.
+   * Prints a part's result line, followed by its output if it failed, and adds it to the total. If the part
+   * ran its own processes, their CPU time follows the elapsed time.
    */
   end(title: string, output: () => string, computedMs = 0): void {
     const part = this.#running.get(title);
@@ -51,13 +51,13 @@ class Progress {
     const { tally, startedMs } = part;
     const place = `${String(this.#ended).padStart(String(this.#planned).length)}/${this.#planned}`;
     const result = tally.failed === 0 ? "ok  " : "FAIL";
-    // A search for "failed" is to find failures only.
+    // Searching the log for "failed" should find only real failures.
     const count = tally.count.replace(", 0 failed", "");
     const computed = computedMs === 0 ? "" : `, computed ${(computedMs / 1000).toFixed(1)}`;
     console.log(`${result}  ${place}  ${title}  ${count}  ${secondsSince(startedMs)} s${computed}`);
     if (tally.failed === 0) {
       for (const line of output().split("\n")) {
-        // uvu's marks may stand before what a test prints.
+        // uvu's progress marks may precede a test's output on the same line.
         const [shown] = /^suite ".*" skipped: .*|\bsummary: .*/.exec(line) ?? [];
         if (shown !== undefined) console.log(`      ${shown}`);
       }

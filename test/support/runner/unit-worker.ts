@@ -20,14 +20,14 @@ uvuGlobals.UVU_DEFER = 1;
 
 const [claims = "", bundles = "", ...files] = process.argv.slice(2);
 const { exec } = await import("uvu");
-/** What is left open for so long is; a busy machine takes its time to close what is being closed. */
+/** A handle counts as leaked after this long. Closing one can be slow on a busy machine. */
 const leakGraceMs = 5_000;
 const leaky: string[] = [];
 
 for (const [index, file] of files.entries()) {
   if (claim(index)) await runFile(file);
 }
-// What a file left open was reported; it must not also keep the process alive.
+// Leaked handles have been reported, and must not keep the process alive.
 if (leaky.length > 0) process.exit();
 
 function claim(index: number): boolean {
@@ -58,7 +58,7 @@ async function runFile(file: string): Promise<void> {
   record({ kind: "file-end", file, outputTo: fstatSync(1).size, leaked });
 }
 
-/** Handles that would keep the process alive; files and the standard streams are no leak. */
+/** Returns the handles that would keep the process alive, except files and the standard streams. */
 function openHandles(): string[] {
   return process
     .getActiveResourcesInfo()

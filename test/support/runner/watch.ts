@@ -16,7 +16,7 @@ export class Watch {
     this.#onRecord = onRecord;
   }
 
-  /** Hands on what was recorded since the last call. */
+  /** Forwards the records written since the last call. */
   take(): boolean {
     const fresh = this.#reader.take();
     for (const entry of fresh) {
