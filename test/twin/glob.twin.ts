@@ -1,4 +1,4 @@
-/** The glob matcher again, by definition: every star tries every length. Exponential, for tests. */
+/** A reference glob matcher for tests. Every star tries every length, so it takes exponential time. */
 
 export function matchesGlobTwin(pattern: string, text: string): boolean {
   if (pattern === "*") return true;

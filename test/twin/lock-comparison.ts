@@ -1,6 +1,6 @@
 /**
- * Holds what the machine answers against what the twin expects. The two number tokens and tickets by
- * themselves; which number stands for which is learnt when it is first seen, and must stay so.
+ * Compares the machine's replies with those of its reference model, the twin. The two number tokens and
+ * tickets independently. Each pairing of numbers is learned on first use, and must never change.
  */
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
@@ -12,7 +12,7 @@ import type { Expected, TwinOutcome } from "./lock-state.twin.ts";
 
 type Side = "machine" | "twin";
 
-/** A difference, told as where it is and what the two say. */
+/** A mismatch between the machine and the twin, with its location and both values. */
 export class Difference extends Error {
   constructor(where: string, actual: unknown, expected: unknown) {
     super(`${where}: the machine says ${show(actual)}, the twin ${show(expected)}`);
@@ -27,7 +27,7 @@ export class Comparison {
   /** Set once entries name their clients. The twin sees only operations, so it cannot know those addresses. */
   skipsAddresses = false;
 
-  /** The same operation with the tokens and tickets of the side that it is for. */
+  /** Translates an operation's tokens and tickets into the numbering of `side`. */
   translate(operation: Operation, side: Side = "machine"): Operation {
     if ("token" in operation) {
       const { token } = operation;
@@ -65,7 +65,7 @@ export class Comparison {
     return this.#tickets.knows(expected);
   }
 
-  /** What an entry answers to its operations, and to those who have waited. */
+  /** Compares an entry's replies and wait outcomes. */
   answers(
     operations: readonly Operation[],
     machine: { readonly replies: readonly Reply[]; readonly outcomes: readonly LockOutcome[] },
@@ -76,7 +76,7 @@ export class Comparison {
     for (const [index, operation] of operations.entries()) {
       const isAsk = operation.kind === "lock-acquire" || operation.kind === "lock-acquire-all";
       const name = isAsk ? nameOf({ ...operation, ticket: 0 }) : "";
-      // Who is granted in the entry that it came with may be told so at once or by an outcome.
+      // A request granted within its own entry may get the grant as its reply or as a wait outcome.
       const actual = answers.get(name) ?? machine.replies[index] ?? null;
       const expected = wanted.get(name) ?? twin.replies[index] ?? null;
       answers.delete(name);
@@ -141,7 +141,7 @@ export class Comparison {
   }
 }
 
-/** Which of the machine's numbers stand for which of the twin's. */
+/** A two-way mapping between the machine's numbers and the twin's. */
 class Names {
   readonly #kind: string;
   readonly #actual = new Map<number, string>();
@@ -155,7 +155,7 @@ class Names {
     return this.#actual.has(expected);
   }
 
-  /** What the side calls a number of the other. One that was not told yet stands for none. */
+  /** Translates a number into the numbering of `side`. An unknown number maps to one that matches nothing. */
   of(number: string | number, side: Side): string {
     const known =
       side === "machine" ? this.#actual.get(Number(number)) : this.#expected.get(String(number));
@@ -175,7 +175,7 @@ class Names {
   }
 }
 
-/** Who is answered, by request or ticket. */
+/** Identifies the recipient of an outcome, by request or ticket. */
 export function nameOf(
   one: Pick<LockOutcome, "session" | "node" | "boot" | "request" | "ticket">,
 ): string {

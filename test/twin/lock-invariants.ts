@@ -1,16 +1,15 @@
 /**
- * What must hold of locks whatever happens, seen from outside: by LOCK.INFO and LOCK.QUEUE after each
- * entry, and by the answers to requests. It knows no rules of granting, and so shares no mistake with
- * those that do.
+ * Checks lock invariants from outside, using only the replies, and LOCK.INFO and LOCK.QUEUE after each entry.
+ * It does not implement the granting rules, so it cannot share a bug with the code that does.
  *
- * - An exclusive lock has one holder; who reads and who writes never hold together.
- * - Permits stay within the limit; one that was lowered under them lets nobody in.
- * - Tokens only rise, also from one key to another; but who wrote may read on under an older one.
- * - No waiter is granted after its wait was over.
- * - Nobody is granted before one who stood in front and still waits; but who asks for several keys and
- *   holds one of them waits for the others alone.
- * - Nothing that is bound, and no waiter, is left of a session that ended.
- * - Nobody who waits is forgotten: who is not answered stands in a queue.
+ * - An exclusive lock has one holder. Readers and writers never hold a lock together.
+ * - Permits stay within the limit. While a lowered limit is exceeded, nothing is granted.
+ * - Tokens only increase, even across keys. A writer may fall back to a shared hold with an older token.
+ * - No waiter is granted a lock after its wait has timed out.
+ * - No request overtakes an earlier waiter. A multi-key request waits only for keys that its owner does not
+ *   hold.
+ * - An ended session leaves no bound hold and no waiter.
+ * - Every unanswered request is in a queue.
  *
  * Requests carry their number in their address, `10.0.0.1:<number>`, which both commands show.
  */
@@ -45,14 +44,14 @@ interface SeenHolder {
 interface Request {
   readonly claim: Acquisition;
   readonly async: boolean;
-  /** It asks for several keys. */
+  /** True for a multi-key request. */
   readonly all: boolean;
-  /** Through which group time it may be granted. */
+  /** The last group time at which the request may be granted. */
   readonly deadlineMs: number;
   waiting: boolean;
-  /** Bound to its session for good. */
+  /** True if the hold is permanently bound to its session. */
   readonly bound: boolean;
-  /** It waits for other groups, too: what it is granted may be answered to others first. */
+  /** True if the request also waits for other groups. Another request may receive its grant first. */
   readonly provisional: boolean;
 }
 
@@ -63,18 +62,18 @@ export class LockInvariants {
   readonly #places: readonly Place[];
   readonly #isBehind: (nowMs: number) => boolean;
   readonly #requests = new Map<number, Request>();
-  /** Sessions that certainly end, with the time through which they are there. */
+  /** The sessions that are certain to end, each with the last time at which it exists. */
   readonly #ending = new Map<string, number>();
-  /** Sessions that may live on at another node than the one whose connection ends. */
+  /** Sessions that may survive a disconnect because they are also attached to another node. */
   readonly #spread = new Set<string>();
   #seen = new Map<string, Seen>();
   #newestToken = 0n;
-  /** By token: its owner. */
+  /** The owner of each token. */
   readonly #owners = new Map<bigint, string>();
-  /** How many grants from a queue were held against their order. */
+  /** The number of grants that were checked against the queue order. */
   ordered = 0;
 
-  /** `isBehind`: whether something is due and waits for its turn to end, as the end of a session may. */
+  /** `isBehind` returns whether an expiry, such as that of a session, is due but not yet processed. */
   constructor(
     machine: Pick<Machine, "read">,
     places: readonly Place[],
@@ -85,7 +84,7 @@ export class LockInvariants {
     this.#isBehind = isBehind;
   }
 
-  /** Looks at the machine after an entry; the first thing that is wrong, or null. */
+  /** Checks the machine after an entry. Returns the first violation, or null. */
   check(
     entry: Pick<Entry, "nowMs" | "wallMs" | "operations">,
     replies: readonly Reply[],
@@ -157,11 +156,11 @@ export class LockInvariants {
     before: Seen,
     { granted, entry }: { granted: ReadonlySet<number>; entry: Pick<Entry, "operations"> },
   ): string | null {
-    // A change of policy turns the queue over, and one who goes from reading to writing stands first.
+    // A policy change reorders the queue, and an upgrade goes to the front.
     if (hasOptions(entry)) return null;
     const still = new Set(seen.queue);
     let front: number | null = null;
-    /** Who stood in front of the first request of an owner that was granted: those behind are told as well. */
+    /** The waiter ahead of each owner's first granted request. The owner's later requests share that grant. */
     const fronts = new Map<string, number | null>();
     for (const number of before.queue) {
       if (granted.has(number)) {
@@ -180,7 +179,7 @@ export class LockInvariants {
     return null;
   }
 
-  /** Who went from reading to writing stands first for as long as it reads. */
+  /** An upgrade stays at the front of the queue only while its owner has the shared hold. */
   #hasStoppedReading(number: number, before: Seen, seen: Seen): boolean {
     const claim = this.#requests.get(number)?.claim;
     const reads = ({ mode, holders }: Seen): boolean =>
@@ -189,8 +188,9 @@ export class LockInvariants {
   }
 
   /**
-   * Whether a granted request has brought its owner the key, which it may have had for others of its
-   * keys; of what goes over to another connection in the same entry one cannot see it.
+   * Whether a granted request created a new hold on the key. The owner of a multi-key request may have held
+   * the key already. Returns false if the hold may have moved to another connection in this entry, because
+   * that hides the difference.
    */
   #isNew(
     number: number,
@@ -267,7 +267,7 @@ export class LockInvariants {
   }
 }
 
-/** Whether an owner wrote and reads again, under the token that it had before it wrote. */
+/** Whether a writer has fallen back to its shared hold, with the token from before its upgrade. */
 function readsOn(seen: Seen, before: Seen, owner: string, token: bigint): boolean {
   const [writer] = before.mode === "exclusive" ? before.holders : [];
   return seen.mode === "shared" && writer?.owner === owner && token < writer.token;

@@ -1,12 +1,11 @@
 /**
- * The lock machine again, by definition, from what the manual and the comments of the
- * operations promise, not from the machine: arrays that are searched from the front, whole states
- * copied to undo a script, and after each operation the question "whose turn is it?" asked of every
- * waiter anew.
+ * The reference model (twin) of the lock machine. It is written from the manual and the operations' comments,
+ * not from the machine's code. It searches arrays linearly, copies the whole state to roll back a script, and
+ * rechecks every waiter after each operation.
  *
- * Strings and locks share one key space: a string is an exclusive lock that its value holds.
+ * Strings and locks share one key space: a string is an exclusive lock whose owner is the value.
  *
- * The simulator's checkers of locks go by it as well: a rule of the machine that changes, changes here.
+ * The simulator's lock checkers also use this model. When a rule of the machine changes, change it here too.
  */
 import { LOCK_TOGETHER_MARGIN_MS, LOCK_TOGETHER_MAX } from "../../src/base/limits.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
@@ -51,14 +50,14 @@ const BREAK_KEPT_MS = 3_600_000;
 export class LockMachineTwin {
   /** Names of keys that may have changed since {@link begin}. */
   readonly touched = new Set<string>();
-  /** Of those, the ones that nobody held or waited for after one of the operations. */
+  /** The touched keys that had no holder or waiter after some operation. */
   readonly freed = new Set<string>();
   readonly #store = new LockStoreTwin(this.touched);
   readonly #strings = new LockStringsTwin(this.#store);
   readonly #numbered = new NumberedTwin(this.#store);
   readonly #places = new PlacesTwin(this.#store);
   #level = 0;
-  /** Inside a script nobody waits. */
+  /** True inside a script, where requests cannot wait. */
   #scripted = false;
   #isReading = false;
   #appliedMs = 0;
@@ -77,7 +76,7 @@ export class LockMachineTwin {
     return this.#store.find(db, name);
   }
 
-  /** Who waits for a key, the next one first. */
+  /** Returns a key's waiters in queue order. */
   queue(db: number, name: string): readonly TwinWaiter[] {
     return this.#store.queue(db, name);
   }
@@ -95,7 +94,7 @@ export class LockMachineTwin {
     return entry.operations.map((operation) => this.run(operation));
   }
 
-  /** An entry with these stamps begins. */
+  /** Begins an entry with these timestamps. */
   begin({
     nowMs,
     wallMs,
@@ -112,7 +111,7 @@ export class LockMachineTwin {
     this.#forget();
   }
 
-  /** One operation of the entry. */
+  /** Runs one operation of the entry and returns the expected reply. */
   run(operation: Operation): Expected {
     const isNumbered = "sequence" in operation && "owner" in operation;
     const reply = isNumbered ? this.#inOrder(operation) : this.#run(operation);
@@ -133,8 +132,8 @@ export class LockMachineTwin {
   }
 
   /**
-   * The first moment after which something ends that somebody is waiting to see: a lease, a wait, the
-   * delay before a waiter's turn, a session, the time to claim a ticket.
+   * Returns the earliest deadline that a client can observe: the end of a lease, a wait, a lock delay before
+   * a waiter, a session, or a ticket's claim period.
    */
   nextDeadlineMs(): number | null {
     const { keys, waiters, sessions, tickets } = this.#store.state;
@@ -153,9 +152,9 @@ export class LockMachineTwin {
     return deadlines.length === 0 ? null : Math.min(...deadlines);
   }
 
-  // --- what time brings ---
+  // --- expiry ---
 
-  /** What comes to its end before others does so first; of what ends together, the older. */
+  /** Processes due deadlines in time order. For equal deadlines, the older row goes first. */
   #endWhatIsDue(): void {
     const { keys, sessions, tickets, waiters } = this.#store.state;
     const ends: { readonly row: number; readonly ms: number; readonly end: () => void }[] = [];
@@ -232,7 +231,7 @@ export class LockMachineTwin {
     return waiter.claim.session === session && (!waiter.async || waiter.claim.bind);
   }
 
-  /** Drops what says nothing any more. */
+  /** Drops state that is no longer needed. */
   #forget(): void {
     this.#numbered.forget();
     const state = this.#store.state;
@@ -268,10 +267,10 @@ export class LockMachineTwin {
 
   // --- waiters ---
 
-  /** Grants whose turn it is until it is nobody's. */
+  /** Grants locks until no waiter is eligible. */
   #settle(): void {
     for (;;) {
-      // Who has let go of reading, or lost it, does not go before others any more.
+      // An upgrade loses its priority once its shared hold is released or lost.
       for (const waiter of this.#store.state.waiters) {
         waiter.upgrade &&= this.#reads(waiter.claim.db, waiter.keys[0] ?? "", waiter.claim.owner);
       }
@@ -306,7 +305,7 @@ export class LockMachineTwin {
         ticket.token = replies[0]?.token ?? 0;
       }
       if (waiter.async && ticket?.state === "pending" && had === ticket.token) {
-        // It held the lock before its turn came: nothing is left to be claimed.
+        // The owner already held the lock, so there is nothing to claim.
         this.#store.endTicket(waiter.id, "claimed");
       } else if (waiter.async && ticket?.state === "pending") {
         ticket.state = "granted";
@@ -317,14 +316,14 @@ export class LockMachineTwin {
     }
   }
 
-  /** Of those whose turn it is the first to come, but who has some of its keys already goes last. */
+  /** Returns the earliest eligible waiter. Waiters that already hold some of their keys go last. */
   #nextToGrant(): TwinWaiter | undefined {
     const ready = this.#store.state.waiters.filter((one) => this.#hasTurn(one));
     const [oldest] = [...ready].sort((a, b) => a.place - b.place);
     return ready.find((one) => !one.keys.some((name) => this.#hasPart(one, name))) ?? oldest;
   }
 
-  /** Who asked for all of its keys and has this one as it wants it: it needs no turn here. */
+  /** True if a multi-key request's owner already holds this key as requested, and so need not queue for it. */
   #hasPart({ all, claim }: TwinWaiter, name: string): boolean {
     const { db, owner, mode, permits } = claim;
     const key = this.#store.find(db, name);
@@ -332,12 +331,12 @@ export class LockMachineTwin {
     return key.holders.some((one) => one.owner === owner && one.permits === permits);
   }
 
-  /** Who waits for a turn with a key, in order. */
+  /** Returns the waiters that are competing for a key, in order. */
   #line(db: number, name: string): TwinWaiter[] {
     return this.#store.queue(db, name).filter((one) => !isIdle(one) && !this.#hasPart(one, name));
   }
 
-  /** First in a queue for more permits than there are by now. */
+  /** True if the waiter is first in a queue and wants more permits than the current limit. */
   #isTooMany(waiter: TwinWaiter): boolean {
     const { db, mode, permits } = waiter.claim;
     if (mode !== "permits") return false;
@@ -359,7 +358,7 @@ export class LockMachineTwin {
       const isDue = waiter.poller.phase === "blocked" || waiter.poller.phase === "expected";
       return isDue && waiter.keys.every((name) => !this.#store.isTaken(db, name, waiter));
     }
-    // Whoever is away gets nothing.
+    // A waiter whose session is disconnected gets no grant.
     if (sessions.some(({ id, endsMs }) => endsMs !== 0 && this.#belongs(waiter, id))) return false;
     return waiter.keys.every(
       (name) =>
@@ -370,7 +369,7 @@ export class LockMachineTwin {
     );
   }
 
-  /** Whether a claim may stand beside those who hold the key. */
+  /** Whether a request is compatible with the key's current holders. */
   #fits({ db, owner, mode, permits }: Acquisition, name: string): boolean {
     const key = this.#store.find(db, name);
     if (key === undefined) return mode !== "permits" || permits <= this.#store.limitOf(db, name);
@@ -382,7 +381,7 @@ export class LockMachineTwin {
     return used + permits <= this.#store.limitOf(db, name);
   }
 
-  /** Lets the claim hold the key, which it fits; who has that right already keeps it as it is. */
+  /** Grants a key to a compatible request. If the owner already has such a hold, it stays unchanged. */
   #grant(waiter: Pick<TwinWaiter, "claim" | "provisional">, name: string): TwinHolder {
     const { claim, provisional } = waiter;
     const { db, owner, mode } = claim;
@@ -390,7 +389,7 @@ export class LockMachineTwin {
     const own = key?.holders.find((holder) => holder.owner === owner);
     if (key !== undefined && own !== undefined) {
       if (key.mode === mode) return this.#again(claim, key, own, provisional);
-      // The only one that reads becomes the one that writes: a new right.
+      // The only reader upgrades to a writer, which creates a new hold.
       key.holders = [];
       this.#store.state.keys = this.#store.state.keys.filter((one) => one !== key);
       if (own.ticket !== 0) this.#store.endTicket(own.ticket, "lost");
@@ -404,7 +403,7 @@ export class LockMachineTwin {
       owner,
       holds: 1,
       permits: claim.permits,
-      // Who has to wait for other groups still loses no time by that.
+      // The lease does not start while the request is still waiting for other groups.
       deadlineMs: provisional ? 0 : this.#leaseEnd(claim, name),
       session: claim.session,
       node: claim.node,
@@ -417,7 +416,7 @@ export class LockMachineTwin {
       boundWhenConfirmed: claim.bind,
       provisional,
       ticket: 0,
-      // Who was never told that it reads has nothing to go back to.
+      // The writer cannot fall back to a shared hold whose ticket was never claimed.
       reader: own === undefined || own.ticket !== 0 ? null : own,
       repeats: [],
       also: [],
@@ -430,12 +429,15 @@ export class LockMachineTwin {
     return most !== 0 && (ttlMs === 0 || ttlMs > most);
   }
 
-  /** A claim that waited while MAXTTL came down gets what there is. */
+  /** If MAXTTL was lowered while the request waited, the lease is capped at the new value. */
   #leaseEnd({ db, ttlMs }: Pick<Acquisition, "db" | "ttlMs">, name: string): number {
     return this.#store.leaseEnd(db, name, ttlMs);
   }
 
-  /** The same owner asks for what it has: at once, or when other groups have granted theirs. */
+  /**
+   * Handles a request for a lock that its owner holds. A provisional request applies only after the other
+   * groups grant.
+   */
   #again(claim: Acquisition, key: TwinKey, own: TwinHolder, provisional = false): TwinHolder {
     if (provisional) {
       this.#meet(claim);
@@ -447,7 +449,7 @@ export class LockMachineTwin {
     return this.#rely(claim, key, own, claim.delayMs);
   }
 
-  /** Whoever asks again may rely on it: what the first request was told is not given back any more. */
+  /** The repeated request now relies on the hold, so the first request can no longer withdraw it. */
   #rely(
     claim: Of<"lock-confirm"> | Acquisition,
     key: TwinKey,
@@ -457,7 +459,7 @@ export class LockMachineTwin {
   ): TwinHolder {
     own.request = 0;
     if (own.provisional) {
-      // Nobody knows of it yet: it is as this one asks for it.
+      // No client knows of the provisional hold yet, so it takes this request's terms.
       own.provisional = false;
       own.delayMs = delayMs;
       own.deadlineMs = this.#leaseEnd(claim, key.key);
@@ -492,7 +494,7 @@ export class LockMachineTwin {
     return own;
   }
 
-  /** It belongs to the connection that asks, and ends with that if it is bound. */
+  /** Transfers the hold to the requesting connection. A bound hold then ends with that connection. */
   #moveTo(claim: Of<"lock-confirm"> | Acquisition, own: TwinHolder): void {
     own.session = claim.session;
     own.node = claim.node;
@@ -503,7 +505,7 @@ export class LockMachineTwin {
     if (claim.bind) this.#meet(claim);
   }
 
-  /** Whoever else was told of it may rely on it, whatever becomes of the request for several. */
+  /** Makes a provisional hold permanent. Another request relies on it, even if the multi-key request fails. */
   #isForGood(holder: TwinHolder, by: Pick<Acquisition, "db" | "ttlMs">, name: string): void {
     if (!holder.provisional) return;
     holder.bound = holder.boundWhenConfirmed;
@@ -511,7 +513,7 @@ export class LockMachineTwin {
     holder.deadlineMs = this.#leaseEnd(by, name);
   }
 
-  /** What is answered to an owner that has the key in a way with which this does not go. */
+  /** Returns the error for a request that conflicts with its owner's existing hold, or null. */
   #refusalOf(claim: Acquisition, name: string, all: boolean): Expected {
     const key = this.#store.find(claim.db, name);
     const own = key?.holders.find((holder) => holder.owner === claim.owner);
@@ -527,7 +529,7 @@ export class LockMachineTwin {
   ): Expected {
     const { mode, permits, reentrant, bind, session } = further;
     const reads = held === "exclusive" && mode === "shared";
-    // It would wait for itself.
+    // The request would wait for its owner's own shared hold.
     if (reads && all) return REFUSED;
     if (mode !== held && !(reads && reentrant)) {
       return reentrant || own.holds !== 1 ? REFUSED : null;
@@ -552,7 +554,7 @@ export class LockMachineTwin {
     return [holders.map((holder, index) => [keys[index] ?? "", token(holder)]), least];
   }
 
-  /** What is left of the lease that ends first. */
+  /** Returns the shortest remaining lease of the holders. */
   #shortest(holders: readonly TwinHolder[]): number {
     const ends = holders.map((holder) => this.#remaining(holder)).filter((ms) => ms >= 0);
     return ends.length === 0 ? -1 : Math.min(...ends);
@@ -567,7 +569,7 @@ export class LockMachineTwin {
     this.#store.outcomes.push({ session, node, boot, request, ticket: async ? id : 0, reply });
   }
 
-  /** A waiter waits no more, and was not granted. */
+  /** Removes a waiter without granting its request. */
   #dismiss(waiter: TwinWaiter, reply: Expected, state: TicketState): void {
     this.#store.leave(waiter);
     if (waiter.async) this.#store.endTicket(waiter.id, state);
@@ -724,7 +726,7 @@ export class LockMachineTwin {
     return this.#claim({ claim: operation, keys: [name], all: false, provisional: false });
   }
 
-  /** Exclusive becomes shared, with the token it has. */
+  /** Downgrades an exclusive hold to shared, keeping its token. */
   #downgrade(operation: Of<"lock-acquire">, key: TwinKey, own: TwinHolder): Expected {
     this.#store.relyOn(key, own, idOf(operation));
     key.mode = "shared";
@@ -749,7 +751,7 @@ export class LockMachineTwin {
       : this.#grantReply({ all: false, keys: [key.key] }, [own]);
   }
 
-  /** A ticket for what the owner holds already: nothing is left to be claimed or to be given back. */
+  /** Issues a ticket for a lock that the owner already holds, so there is nothing to claim or release. */
   #ticketFor(operation: Of<"lock-acquire">, { token: held, owner }: TwinHolder): Expected {
     this.#store.state.waiterIds += 1;
     const waiter = this.#store.state.waiterIds;
@@ -804,7 +806,7 @@ export class LockMachineTwin {
     return this.#claim({ claim: operation, keys, all: true, provisional });
   }
 
-  /** Grants a claim at once, or lets it wait if it may. */
+  /** Grants a request immediately, or queues it if it may wait. */
   #claim(
     asked: Pick<TwinWaiter, "keys" | "all" | "provisional"> & {
       claim: Of<"lock-acquire" | "lock-acquire-all">;
@@ -942,7 +944,7 @@ export class LockMachineTwin {
     return key?.mode === "shared" && key.holders.some((holder) => holder.owner === owner);
   }
 
-  /** {@link #fits}, where the first to ask for permits says how many there are. */
+  /** Like {@link #fits}, but the first request for permits sets the limit. */
   #fitsNow(claim: Acquisition, name: string): boolean {
     if (claim.mode === "permits" && this.#store.limitOf(claim.db, name) === 0) return true;
     return this.#fits(claim, name);
@@ -956,7 +958,7 @@ export class LockMachineTwin {
     }
   }
 
-  /** Something will belong to the session. */
+  /** Creates the session if it does not exist yet. */
   #meet({ session, node, boot }: Pick<Acquisition, "session" | "node" | "boot">): void {
     if (this.#store.state.sessions.some(({ id }) => id === session)) return;
     const row = this.#store.nextRow();
@@ -968,10 +970,10 @@ export class LockMachineTwin {
     const parts = keys.map((name, index) => {
       const holder = this.#holder(db, name, owner, tokens[index] ?? "none");
       const key = this.#store.find(db, name);
-      // Repeats are of the right that the owner has now, also where it names one of before.
+      // Repeated requests belong to the owner's current hold, even if the operation names an earlier hold.
       const right = key?.holders.find((one) => one.owner === owner);
       const repeat = right?.repeats.find(({ claim }) => isOf(operation, claim));
-      // The owner may have come to hold it in another way since.
+      // The owner's hold may have changed since the request.
       const permits = repeat?.claim.permits ?? 1;
       const isRefused =
         holder !== undefined &&
@@ -1003,7 +1005,7 @@ export class LockMachineTwin {
 
   // --- LOCK.RELEASE and the rest ---
 
-  /** A writer may be named by the token under which it reads. */
+  /** An upgraded hold can also be identified by the token of its shared hold. */
   #holder(db: number, name: string, owner: string, wanted: string): TwinHolder | undefined {
     const holder = this.#store.find(db, name)?.holders.find((one) => one.owner === owner);
     if (holder === undefined || wanted === "" || String(holder.token) === wanted) return holder;
@@ -1029,7 +1031,7 @@ export class LockMachineTwin {
     if (ttlMs === 0 && !holder.boundWhenConfirmed) return REFUSED;
     if (this.#isTooLong({ db, ttlMs }, name)) return OVER_MAX_TTL;
     const ends = [holder.deadlineMs, this.#leaseEnd({ db, ttlMs }, name)] as const;
-    // One of several holds is renewed, and the others may count on more.
+    // Renewing one of several reentrant holds must not shorten the lease that the others rely on.
     if (holder.holds === 1) holder.deadlineMs = ends[1];
     else holder.deadlineMs = ends.includes(0) ? 0 : Math.max(...ends);
     const reader = this.#store.readerOf(holder);
@@ -1151,7 +1153,7 @@ export class LockMachineTwin {
     return found;
   }
 
-  /** CLIENT UNBLOCK: what stands in the same place ends as well. */
+  /** CLIENT UNBLOCK, which also ends the owner's other requests that share the queue place. */
   giveUp(asked: Of<"lock-withdraw">): Expected {
     const { waiters } = this.#store.state;
     const waiter = waiters.find(({ claim, async }) => !async && isOf(asked, claim));
@@ -1175,7 +1177,7 @@ export class LockMachineTwin {
     if (graceMs === 0) this.#endSession(session);
   }
 
-  /** A lock of several sessions is shown as that of the one that lives longest. */
+  /** A hold bound to several sessions is reported under the session that ends last. */
   #showLongest(session: string): void {
     const endOf = (one: TwinBond): number => {
       const known = this.#store.state.sessions.find(({ id }) => id === one.session);
@@ -1195,7 +1197,7 @@ export class LockMachineTwin {
 
   #sessionEnd({ session: id, node, boot, graceMs }: Of<"lock-session-end">): Expected {
     const session = this.#store.state.sessions.find((one) => one.id === id);
-    // The last one stays, for who asks where it was.
+    // The last node stays in the list, so that the session's last location is known.
     const others = session?.homes.filter((home) => home.node !== node || home.boot !== boot) ?? [];
     if (session === undefined || others.length === session.homes.length) return 0;
     if (others.length > 0) session.homes = others;
@@ -1203,7 +1205,7 @@ export class LockMachineTwin {
     return 1;
   }
 
-  /** Whoever asks for what will belong to its session has a connection. */
+  /** A lock request proves that its session has a connection, so attach the session. */
   #comeBack({ session, node, boot }: Acquisition): void {
     if (!this.#scripted) this.#sessionAttach({ session, node, boot });
   }
@@ -1232,7 +1234,7 @@ export class LockMachineTwin {
       if (lost.includes(session)) session.homes.splice(1);
       else session.homes = session.homes.filter((home) => !isThere(home));
     }
-    // Whoever went on elsewhere is not waiting for what the node was gathering for it.
+    // A session that continues on another node no longer needs this node's provisional grants.
     const isAlone = (one: Acquisition | TwinHolder): boolean =>
       isThere(one) && !lost.some(({ id }) => id === one.session);
     for (const { holders } of keys) {
@@ -1267,7 +1269,7 @@ export class LockMachineTwin {
     return 1;
   }
 
-  // --- looks ---
+  // --- queries ---
 
   #info(db: number, name: string): Expected {
     const key = this.#store.findLock(db, name);
@@ -1313,7 +1315,7 @@ export class LockMachineTwin {
     };
   }
 
-  /** A read may be of a later time than the last entry, which alone ends a delay. */
+  /** A read may be later than the last entry, but only an entry can end a lock delay. */
   #isDelayedAt(db: number, name: string): boolean {
     const until = this.#store.lockOf(db, name)?.delayUntilMs ?? 0;
     return until !== 0 && this.#appliedMs <= until;
@@ -1369,7 +1371,7 @@ export class LockMachineTwin {
     };
   }
 
-  /** The names that all steps of a LOCK.LIST together show, sorted. */
+  /** Returns the sorted keys that a complete LOCK.LIST scan must report. */
   listed({
     db,
     match,
@@ -1402,23 +1404,23 @@ export class LockMachineTwin {
   }
 
   /**
-   * The owners that have to let go before an owner that waits can have its turn, and those that these
-   * wait for in turn. Not who might let go so that it is granted the sooner: of several who hold
-   * permits, one may do.
+   * Returns the owners that must release before a waiting owner can be granted, and transitively those that
+   * they wait for. It omits owners whose release would help but is not required, such as one of several
+   * permit holders.
    */
   waitsFor(who: { readonly db: number; readonly owner: string }): string[] {
     return this.#reach(who, (waiter) => this.#inTheWayOf(waiter));
   }
 
   /**
-   * The same with those in front that an owner would go together with, where they wait for what it
-   * has, or it stands in front of them elsewhere: there it waits for them, too.
+   * Like {@link waitsFor}, but includes compatible waiters ahead in the queue if they wait for a lock of this
+   * owner, or are behind it in another queue.
    */
   mayWaitFor(who: { readonly db: number; readonly owner: string }): string[] {
     return this.#reach(who, (waiter) => this.#aheadOf(waiter));
   }
 
-  /** Who waits for whom, each request by itself. */
+  /** Returns the edges of the wait-for graph, separately for each request. */
   edges(): TwinEdge[] {
     return this.#store.state.waiters.flatMap((waiter) => {
       const { place, arrivedMs, claim } = waiter;
@@ -1432,7 +1434,7 @@ export class LockMachineTwin {
     return [...this.#inTheWayOf(waiter), ...this.#knotOf(waiter)];
   }
 
-  /** Whether an owner never has its turn by itself: it waits for others that wait for it. */
+  /** Whether an owner is deadlocked: it waits for other owners that wait for it. */
   isStuck(who: { readonly db: number; readonly owner: string }): boolean {
     if (this.waitsFor(who).includes(who.owner)) return true;
     return this.#waitersOf(who).some((waiter) => this.#knotOf(waiter).length > 0);
@@ -1461,7 +1463,7 @@ export class LockMachineTwin {
     return [...found].sort();
   }
 
-  /** The owners of those in front that a waiter goes with and that wait for it, or for its owner. */
+  /** Returns the owners of the compatible waiters ahead that themselves wait for this waiter or its owner. */
   #knotOf(waiter: TwinWaiter): string[] {
     const { owner } = waiter.claim;
     return this.#standsBehind(waiter)
@@ -1473,7 +1475,7 @@ export class LockMachineTwin {
       .map((other) => other.claim.owner);
   }
 
-  /** Those that go with it in front of it at one of its keys, and those in front of them. */
+  /** Returns the compatible waiters ahead of this one in any of its queues, transitively. */
   #standsBehind(waiter: TwinWaiter): TwinWaiter[] {
     const found = new Set<TwinWaiter>();
     const open = [waiter];
@@ -1491,7 +1493,7 @@ export class LockMachineTwin {
     return [...found];
   }
 
-  /** Whether two claims, or a claim and a hold, of one key never go together. */
+  /** Whether a request always conflicts with another request or hold on the same key. */
   #clash(
     { db, mode, permits }: Acquisition,
     name: string,
@@ -1640,7 +1642,7 @@ export class LockMachineTwin {
 /** The only limit that the twin's scripts can meet. It rolls a script back. */
 const OVER_MAX_TTL: Expected = { kind: "refusal", code: "ERR" };
 
-/** Whether a request is the one in whose name all is confirmed. */
+/** Whether both arguments identify the same request. Request number 0 matches nothing. */
 function isOf(
   asked: Pick<Acquisition, "session" | "node" | "boot" | "request">,
   one: Pick<Acquisition, "session" | "node" | "boot" | "request">,

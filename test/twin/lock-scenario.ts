@@ -1,8 +1,7 @@
 /**
- * Random entries for the lock machine, from bytes: a list of bytes is a list of operations, and a
- * smaller byte is a simpler choice, so that fast-check can shrink what went wrong. What an operation
- * has to know (a holder's token, a ticket, the node of a session) comes from the twin's state, by the
- * twin's numbers.
+ * Generates random entries for the lock machine from bytes. A smaller byte means a simpler choice, so that
+ * fast-check can shrink a failure. Values that an operation needs (a holder's token, a ticket, a session's
+ * node) come from the twin's state and use the twin's numbering.
  */
 import type { Acquisition, LockMode } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -18,17 +17,17 @@ const SESSIONS = ["s1", "s2", "s3"] as const;
 const LEASES_MS = [20, 5, 1, 60, 200, 100_000] as const;
 const WAITS_MS = [30, 0, 0, 8, 1, 100, 40_000, 100_000] as const;
 const DELAYS_MS = [0, 0, 0, 0, 10, 3, 50] as const;
-/** How far group time goes between two entries; some steps make those who waited long come first. */
+/** Steps of group time between entries. The large ones let old waiters outrank higher priorities. */
 const STEPS_MS = [0, 1, 0, 2, 0, 5, 9, 0, 30, 1, 1, 0, 12_000, 0, 1, 0, 3, 95_000] as const;
 
 /** How many bytes one operation is drawn from. */
 export const BYTES_PER_OPERATION = 16;
 
-/** One entry to be: how time goes on, and the bytes of its operations. */
+/** The input for one entry: its time step and the bytes of its operations. */
 export interface Draft {
   readonly step: number;
   readonly operations: readonly Uint8Array[];
-  /** Whether the second replica is written down and restored after it. */
+  /** Whether the second replica is saved and restored after this entry. */
   readonly restore: boolean;
   readonly checkpoint: boolean;
 }
@@ -43,7 +42,7 @@ export function stepOf({ step }: Draft): number {
   return STEPS_MS[step % STEPS_MS.length] ?? 0;
 }
 
-/** Choices from bytes, one after the other; zeros when they are used up. */
+/** Reads successive choices from bytes. Returns zeros once the bytes are used up. */
 class Choices {
   readonly #bytes: Uint8Array;
   #next = 0;
@@ -74,16 +73,16 @@ class Choices {
 
 type Maker = (world: World, choices: Choices) => Operation;
 
-/** What the scenario remembers beside the twin: where sessions are, and who asked what. */
+/** The scenario's state in addition to the twin: the nodes of the sessions, and the requests made. */
 export class World {
   readonly twin: LockMachineTwin;
   readonly #homes = new Map<string, { node: number; boot: number }>();
-  /** By session: where it was before. */
+  /** The previous node of each session. */
   readonly #earlier = new Map<string, { node: number; boot: number }>();
   readonly #makers: readonly Maker[];
   /** The number of the last request. */
   requests = 0;
-  /** Waiters that tickets were given for. */
+  /** The ids of the waiters that received tickets. */
   readonly tickets: number[] = [];
   wallMs = 0;
 
@@ -104,7 +103,7 @@ export class World {
     );
   }
 
-  /** The node of its client before it came back. */
+  /** Returns the node that a session used before its client reconnected. */
   earlier(session: string): { node: number; boot: number } {
     return this.#earlier.get(session) ?? this.home(session);
   }
@@ -165,7 +164,7 @@ function acquire(mode: LockMode): Maker {
   };
 }
 
-/** A key and one who holds it, mostly; at times any key and any owner. */
+/** Usually picks a held key and one of its holders, and sometimes an arbitrary key and owner. */
 function someHolder(
   world: World,
   choices: Choices,
@@ -176,7 +175,7 @@ function someHolder(
   return { where, owner: owner ?? choices.pick(OWNERS) };
 }
 
-/** The token of a present holder, one under which it has read, one that nobody has, or none. */
+/** Picks a current holder's token, the token of its earlier shared hold, an unused token, or none. */
 function someToken(world: World, choices: Choices, where: { db: number; key: string }): string {
   const which = choices.below(4);
   if (which < 2) return "";
@@ -239,7 +238,7 @@ function release(world: World, choices: Choices): Operation {
   return { kind: "lock-release", ...where, owner, all, token: someToken(world, choices, where) };
 }
 
-/** One who holds a lock asks for it again, in another mode or the same. */
+/** A holder requests its lock again, in the same or another mode. */
 function again(world: World, choices: Choices): Operation {
   const { where, owner } = someHolder(world, choices);
   const held = world.twin.state.keys.find((one) => one.db === where.db && one.key === where.key);
@@ -257,7 +256,7 @@ function acquireAll(world: World, choices: Choices): Operation {
   return { kind: "lock-acquire-all", db: 0, keys, provisional, ...asked };
 }
 
-/** One who holds locks asks for them again, as a part of what it asks of several groups. */
+/** A holder requests its locks again, as part of a request that spans several groups. */
 function repeat(world: World, choices: Choices): Operation {
   const { where, owner } = someHolder(world, choices);
   const held = world.twin.state.keys.filter(({ db, holders }) => {
@@ -273,7 +272,7 @@ function repeat(world: World, choices: Choices): Operation {
   return { kind: "lock-acquire-all", db: 0, keys, provisional: true, ...asked };
 }
 
-/** Somebody who asked for several keys, or for some of them, has them in all groups; or so it says. */
+/** Confirms all or some keys of a multi-key request. The confirmation is not necessarily valid. */
 function confirm(world: World, choices: Choices): Operation {
   const rights = world.twin.state.keys
     .filter(({ db }) => db === 0)

@@ -1,15 +1,15 @@
 /**
- * What the dumb twin of the lock machine remembers: plain arrays of plain objects, copied whole to be
- * undone, searched from the front for everything. A plain string key is an exclusive lock like any
- * other: its one holder's owner is the value.
+ * The state of the lock machine's reference model (twin). It consists of plain arrays of plain objects, which
+ * are searched linearly and copied whole for rollback. A string key is an exclusive lock whose owner is the
+ * value.
  */
 import type { ErrorReply, StatusReply } from "../../src/base/reply.ts";
 import type { LockEventKind } from "../../src/machine/events.ts";
 import type { Acquisition, LockMode, LockPolicy } from "../../src/machine/locks/lock-operation.ts";
 
 /**
- * What a reply must be. Fencing tokens and ids of waiters are the twin's own numbers: whoever compares
- * learns which of the machine's stand for them.
+ * An expected reply. Fencing tokens and waiter ids use the twin's own numbering, which the comparison maps to
+ * the machine's.
  */
 export type Expected =
   | null
@@ -22,26 +22,26 @@ export type Expected =
   | { readonly kind: "map"; readonly fields: Readonly<Record<string, Expected>> }
   | { readonly kind: "token"; readonly token: number }
   | { readonly kind: "ticket"; readonly waiter: number }
-  /** An error of which only the code is told. */
+  /** An error of which only the code is compared. */
   | { readonly kind: "refusal"; readonly code: string }
-  /** Nobody has said what it must be. */
+  /** The reply is unspecified, so any value matches. */
   | { readonly kind: "anything" };
 
 export const WRONG_TYPE: Expected = { kind: "refusal", code: "WRONGTYPE" };
 export const REFUSED: Expected = { kind: "refusal", code: "ERR" };
 
 export interface TwinHolder {
-  /** Keys, holders, sessions and grants to tickets are numbered in the order in which they came. */
+  /** Keys, holders, sessions and ticket grants are numbered in creation order. */
   row: number;
   owner: string;
   token: number;
   holds: number;
   permits: number;
-  /** 0: no end. */
+  /** 0 means that the lease never expires. */
   deadlineMs: number;
   sinceMs: number;
   session: string;
-  /** Who was told of the grant, where nobody else was: 0 for a request that cannot be taken back. */
+  /** Identifies the only request that received the grant. `request` is 0 if the grant cannot be withdrawn. */
   node: number;
   boot: number;
   request: number;
@@ -55,11 +55,11 @@ export interface TwinHolder {
   provisional: boolean;
   /** The ticket that was granted and not claimed yet; 0 for none. */
   ticket: number;
-  /** Writes, and has read before: what is left to it when it writes no more. */
+  /** For an upgraded hold, the shared hold that remains when the exclusive hold ends. */
   reader: TwinHolder | null;
-  /** What its owner asks for again together with keys of other groups, which may refuse still. */
+  /** The owner's repeated requests for this key that also need other groups, and so may still fail. */
   repeats: TwinRepeat[];
-  /** Other sessions that it was granted to as well: it ends with the last. */
+  /** Other sessions that also received this grant. The hold ends with the last session. */
   also: TwinBond[];
 }
 
@@ -68,14 +68,14 @@ export type TwinBond = Pick<TwinHolder, "session" | "node" | "boot" | "address">
 export interface TwinRepeat {
   row: number;
   claim: Acquisition;
-  /** All groups have granted theirs: from now on others come later. */
+  /** True once all groups have granted their keys. Requests that arrive afterwards count as newer. */
   confirmed: boolean;
   /** The owner asked over another connection later. */
   superseded: boolean;
 }
 
 export interface TwinKey {
-  /** Stays what it is until nobody holds the key. */
+  /** Stays the same for as long as the key has a holder. */
   row: number;
   db: number;
   key: string;
@@ -85,23 +85,23 @@ export interface TwinKey {
 
 export interface TwinWaiter {
   id: number;
-  /** The id of the first of those requests of the owner of which each took the other's place. */
+  /** The id of the owner's first request in this queue place. A request that replaces another inherits it. */
   place: number;
   claim: Acquisition;
   keys: readonly string[];
-  /** LOCK.ACQUIREALL. */
+  /** True for LOCK.ACQUIREALL. */
   all: boolean;
   provisional: boolean;
   async: boolean;
   claimMs: number;
   arrivedMs: number;
   deadlineMs: number;
-  /** Held the lock shared when it came: stands before all others. */
+  /** True if the owner had a shared hold when the request arrived. Upgrades go ahead of all other waiters. */
   upgrade: boolean;
   poller?: TwinPoller;
 }
 
-/** The client of a place. */
+/** The polling SET NX client that has a place in the queue. */
 export interface TwinPoller {
   /** Each phase has a new number, see {@link TwinHolder.row}. */
   row: number;
@@ -115,13 +115,13 @@ export interface TwinPoller {
   turnMs: number;
 }
 
-/** An owner cannot have its turn before another has let go, or had its own. */
+/** A wait-for edge: `owner` cannot be granted until `holder` has released the lock or had its turn. */
 export interface TwinEdge extends Pick<TwinWaiter, "place" | "arrivedMs"> {
   owner: string;
   holder: string;
 }
 
-/** What a key has beyond its holders. */
+/** A key's options and state other than its holders. */
 export interface TwinLock {
   db: number;
   key: string;
@@ -130,7 +130,7 @@ export interface TwinLock {
   maxTtlMs: number;
   delayMs: number;
   maxWaiters: number;
-  /** The limit that the present holders and waiters go by; 0 where there are none. */
+  /** The permit limit of the current holders and waiters, or 0 if there are none. */
   limit: number;
   delayUntilMs: number;
   revoke: TwinNote | null;
@@ -146,9 +146,9 @@ export interface TwinNote {
 export interface TwinSession {
   row: number;
   id: string;
-  /** The nodes where it has connections, or had the last one. */
+  /** The nodes to which the session is connected, or the node of its last connection. */
   homes: { readonly node: number; readonly boot: number }[];
-  /** 0: alive. */
+  /** When the session ends, or 0 while it is connected. */
   endsMs: number;
 }
 
@@ -162,7 +162,7 @@ export type TicketState =
   | "lost";
 
 export interface TwinTicket {
-  /** Of its grant. */
+  /** The row number of the ticket's grant. */
   row: number;
   waiter: number;
   state: TicketState;
@@ -170,9 +170,9 @@ export interface TwinTicket {
   key: string;
   owner: string;
   token: number;
-  /** While granted: until when it may be claimed. */
+  /** The deadline for claiming a granted ticket. */
   claimUntilMs: number;
-  /** When it came to its end; 0 while it has not. */
+  /** When the ticket ended, or 0 if it is still active. */
   endedMs: number;
 }
 
@@ -199,7 +199,7 @@ export interface TwinState {
   sessions: TwinSession[];
   tickets: TwinTicket[];
   acquisitions: TwinAcquisition[];
-  /** The highest number of a look for deadlocks. */
+  /** The highest deadlock search number seen. */
   look: number;
 }
 
@@ -220,7 +220,7 @@ export interface TwinEvent {
   readonly owner: string;
   /** 0 for a waiter. */
   readonly token: number;
-  /** In the queue, from 1; 0 for a holder. */
+  /** The 1-based queue position, or 0 for a holder. */
   readonly position: number;
   readonly session: string;
   readonly reason: string;

@@ -1,6 +1,6 @@
 /**
- * The key space of the dumb twin of the lock machine: who holds what and who waits, in plain arrays,
- * and the few changes of which all operations of the twin are made.
+ * The key space of the lock machine's reference model: holders and waiters in plain arrays, and the primitive
+ * changes from which all its operations are built.
  */
 import { isNxRequest } from "../../src/machine/locks/polling/nx-request.ts";
 import type { LockMode } from "../../src/machine/locks/lock-operation.ts";
@@ -16,10 +16,10 @@ import type {
   TwinWaiter,
 } from "./lock-state.twin.ts";
 
-/** One who asks with a higher priority may pass those who came less than this per step before. */
+/** A request overtakes a waiter that arrived less than this much earlier per level of priority difference. */
 const PRIORITY_AGE_MS = 10_000;
 
-/** How a holder's time ended. */
+/** How a hold ended. */
 type Ending = "released" | "expired" | "broken" | "lost";
 
 /** A counter occupies its key like a holder whose name no client can send: this prefix and the value. */
@@ -79,7 +79,7 @@ export class LockStoreTwin {
     return mode === "shared" || mode === "permits";
   }
 
-  /** A newcomer may not take it, although nobody holds it. */
+  /** True if a new request cannot take the key even when it has no holder. */
   isBlocked(db: number, name: string, own?: TwinWaiter): boolean {
     const first = this.ranked(db, name).find((one) => one === own || !isIdle(one));
     return first !== own || this.isDelayed(db, name);
@@ -141,13 +141,13 @@ export class LockStoreTwin {
     const { owner, token = 0, session } = who;
     this.#touched.add(key);
     if (owner.startsWith(COUNTER)) return;
-    // Whoever is queued is the newest of all waiters.
+    // A request that was just queued is the newest waiter.
     const newest = kind === "queued" ? this.state.waiters.at(-1) : undefined;
     const position = newest === undefined ? 0 : this.queue(db, key).indexOf(newest) + 1;
     this.events.push({ kind, db, key, owner, token, position, session, reason });
   }
 
-  /** What a writer goes back to, as long as that is not over. */
+  /** Returns the shared hold to which a writer falls back, or null if there is none or it has ended. */
   readerOf({ reader }: TwinHolder): TwinHolder | null {
     if (reader === null) return null;
     const session = this.state.sessions.find(({ id }) => reader.bound && id === reader.session);
@@ -165,14 +165,14 @@ export class LockStoreTwin {
     }
   }
 
-  /** When a lease ends that begins now; MAXTTL may make it shorter. */
+  /** Returns the end of a lease that starts now, capped by MAXTTL. */
   leaseEnd(db: number, name: string, ttlMs: number): number {
     const most = this.lockOf(db, name)?.maxTtlMs ?? 0;
     const leaseMs = most !== 0 && (ttlMs === 0 || ttlMs > most) ? most : ttlMs;
     return leaseMs === 0 ? 0 : this.nowMs + leaseMs;
   }
 
-  /** The right of a holder ends, but one that asks for the lock again has what that request gets. */
+  /** Passes an ending hold to a pending repeated request of its owner. Returns false if there is none. */
   #succeed(key: TwinKey, holder: TwinHolder, ending: Ending): boolean {
     const next = holder.repeats.find(({ claim }) => {
       const session = this.state.sessions.find(({ id }) => id === claim.session);
@@ -199,7 +199,7 @@ export class LockStoreTwin {
     return true;
   }
 
-  /** The right of a holder ends, but a writer that has read before reads on. */
+  /** Ends a hold. An upgraded writer falls back to its shared hold. */
   endRight(key: TwinKey, holder: TwinHolder, ending: Ending): void {
     if (this.#succeed(key, holder, ending)) return;
     const reader = this.readerOf(holder);
@@ -208,18 +208,18 @@ export class LockStoreTwin {
       return;
     }
     key.mode = "shared";
-    // It counts as held all the time: nobody's notes are forgotten.
+    // Add the reader first, so that the key stays held and keeps its revoke note.
     key.holders.push(reader);
     this.end(key, holder, ending);
     this.tell("renewed", key, reader);
   }
 
-  /** A holder holds no more. */
+  /** Removes a holder from a key. */
   end(key: TwinKey, holder: TwinHolder, ending: Ending, reason = ""): void {
     key.holders = key.holders.filter((one) => one !== holder);
     if (key.holders.length === 0) {
       this.state.keys = this.state.keys.filter((one) => one !== key);
-      // Those who were asked to let go have gone; who comes next was not asked, and counts anew.
+      // The last holder has left. Clear the revoke request, and the permit limit unless a waiter needs it.
       const lock = this.lockOf(key.db, key.key);
       if (lock !== undefined) lock.revoke = null;
       const queue = this.queue(key.db, key.key);
@@ -256,7 +256,7 @@ export class LockStoreTwin {
       holder.deadlineMs = deadlineMs;
       if (!holder.provisional) this.relyOn(found, holder);
       if (!holder.provisional && !isNxRequest(holder)) {
-        // Whoever is told that it has the lock may rely on it.
+        // The client receives a success reply, so the hold can no longer be withdrawn.
         if (holder.ticket !== 0) this.endTicket(holder.ticket, "claimed");
         holder.ticket = 0;
         holder.request = 0;
@@ -297,7 +297,7 @@ export class LockStoreTwin {
     return this.state.rows;
   }
 
-  /** A new right to a key: a new token. */
+  /** Creates a hold on a key, with a new token. */
   hold(
     db: number,
     name: string,
@@ -322,7 +322,7 @@ export class LockStoreTwin {
     return found !== undefined;
   }
 
-  /** Who waits for a key, in the order of their turns. */
+  /** Returns a key's waiters in queue order. */
   queue(db: number, name: string): TwinWaiter[] {
     return this.ranked(db, name).sort((a, b) => Number(isIdle(a)) - Number(isIdle(b)));
   }
@@ -343,7 +343,7 @@ export class LockStoreTwin {
       );
   }
 
-  /** A waiter waits no more. */
+  /** Removes a waiter from its queues. */
   leave(waiter: TwinWaiter): void {
     for (const key of waiter.keys) this.#touched.add(key);
     this.state.waiters = this.state.waiters.filter((one) => one !== waiter);

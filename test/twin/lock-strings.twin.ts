@@ -1,4 +1,4 @@
-/** Strings on the key space of the dumb twin of the lock machine: locks that their values hold. */
+/** String commands for the lock machine's reference model. A string is a lock whose owner is the value. */
 import { OK, status } from "../../src/base/reply.ts";
 import type { LockOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -10,7 +10,7 @@ import type { LockStoreTwin } from "./lock-store.twin.ts";
 
 type Of<Kind extends Operation["kind"]> = Extract<Operation, { kind: Kind }>;
 
-/** Operations that know nothing of LOCK.*. */
+/** The operations that do not come from LOCK.* commands. */
 export type StringOperation = Exclude<
   Operation,
   | LockOperation
@@ -29,7 +29,7 @@ export class LockStringsTwin {
     this.#store = store;
   }
 
-  /** `scripted`: for a script, which may ask in order to take what does not exist. */
+  /** `scripted` is true inside a script, which may check that a key is absent in order to take it. */
   run(operation: StringOperation, scripted: boolean): Expected {
     switch (operation.kind) {
       case "set":
@@ -129,7 +129,7 @@ export class LockStringsTwin {
     }
   }
 
-  /** The deadline to write, or "past" when the key shall be gone. */
+  /** Returns the deadline to store, or "past" if the key must be deleted. */
   #deadline(
     { expireMode, expireMs }: { readonly expireMode: string; readonly expireMs: number },
     present: number,
@@ -154,7 +154,7 @@ export class LockStringsTwin {
     const old = this.#store.value(db, key) ?? null;
     const isThere = this.#store.find(db, key) !== undefined;
     const isTaken = this.#store.isTaken(db, key, this.#store.vacantPlaces(db, key, value)[0]);
-    // Nil would say that it was set.
+    // A nil reply would wrongly mean that the key was set.
     if (when === "nx" && answer === "old" && !isThere && isTaken) {
       return { kind: "refusal", code: "TRYAGAIN" };
     }

@@ -1,7 +1,7 @@
 /**
- * The lock machine again, by definition: one array of keys, searched from the front for everything.
- * It copies whole states to undo a script, sorts all keys to expire some, and has no checkpoints.
- * Every reply of the machine must equal that of this twin, and so must the rows it stores.
+ * A reference model (twin) of the state machine, with one array of keys that is searched linearly. It copies
+ * the whole state to roll back a script, sorts all keys to expire some, and has no checkpoints. The machine's
+ * replies and stored rows must equal those of this twin.
  */
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK, status } from "../../src/base/reply.ts";
@@ -54,7 +54,7 @@ const NO_OPTIONS: Reply = {
   ],
 };
 
-/** Locks have a twin of their own; of their operations this one knows two that look. */
+/** Lock operations have their own twin. This one supports only two read-only lock operations. */
 type StringOperation =
   | Exclude<Operation, LockOperation>
   | (LockKeyOperation & { readonly kind: "lock-info" | "lock-token" });
@@ -107,7 +107,7 @@ export class MachineTwin {
     return key.deadlineMs !== 0 && this.#nowMs > key.deadlineMs;
   }
 
-  /** What all keys are counted with. */
+  /** Returns the accounted size of all keys. */
   bytes(): number {
     return this.#state.keys.reduce(
       (sum, { key, value }) => sum + key.length + value.length + OVERHEAD_BYTES,
@@ -119,7 +119,7 @@ export class MachineTwin {
     return growth <= 0 || this.bytes() + growth <= this.#limits.stateBytesMax;
   }
 
-  /** By how much the write of a value makes the state larger. */
+  /** Returns the number of bytes that writing a value adds to the state. */
   #growth(db: number, name: string, value: string): number {
     const found = this.#find(db, name);
     if (found === undefined) return name.length + value.length + OVERHEAD_BYTES;
@@ -163,7 +163,7 @@ export class MachineTwin {
     Object.assign(this.#find(db, name) ?? {}, { tokenEpoch });
   }
 
-  /** The deadline to write: "past" when the key shall be gone, as it was given if not. */
+  /** Returns the deadline to store, or "past" if the key must be deleted. */
   #deadline(
     { expireMode, expireMs }: { expireMode: string; expireMs: number },
     present: number,

@@ -1,6 +1,6 @@
 /**
- * The dumb twin of the reply window, around counters: it forgets nothing, drops nothing, and looks for
- * what counts by going through everything that ever came.
+ * The reference model of the reply window, with counters as its operations. It keeps every request that it
+ * has ever received, and searches all of them for each decision.
  */
 import type { Reply } from "../../src/base/reply.ts";
 import type { OperationOrigin } from "../../src/machine/entry.ts";
@@ -10,7 +10,7 @@ export type TwinOperation =
   | { readonly kind: "count"; readonly key: string }
   | { readonly kind: "long" }
   | { readonly kind: "fail" }
-  /** A script that is known only once somebody has brought its body. */
+  /** A script that is unknown until a request has supplied its body. */
   | { readonly kind: "script"; readonly body: boolean };
 
 interface Arrival {
@@ -50,7 +50,7 @@ export class ReplyWindowTwin {
     this.#answers = answers;
   }
 
-  /** Times an operation of an origin was executed; never more than once. */
+  /** Returns how often the operation with this origin has run, which must be at most once. */
   executions({ node, boot, sequence }: Omit<OperationOrigin, "index">): number {
     return this.#of(node).filter(
       ({ origin, reply }) =>
@@ -63,7 +63,7 @@ export class ReplyWindowTwin {
     const boot = Math.max(-1, ...before.map((arrival) => arrival.origin.boot));
     const same = before.filter((arrival) => arrival.origin.boot === origin.boot);
     const known = Math.max(-1, ...same.map((arrival) => arrival.origin.floor));
-    // A straggler says nothing new about the floor.
+    // A late request does not update the floor.
     if (origin.boot < boot || origin.sequence < known) return { kind: "straggler" };
     const floor = Math.max(known, origin.floor);
     const done = same.find(
