@@ -1,6 +1,6 @@
 /**
- * An application with one connection: an unmodified ioredis, and the habit of every client of a
- * cluster to go to the next node when the present one fails it.
+ * An application with one unmodified ioredis connection. Like any cluster client, it switches to the next
+ * node when the current node fails.
  */
 import { Redis, type RedisOptions } from "ioredis";
 import { CLIENT_PORT } from "./cluster.ts";
@@ -9,19 +9,19 @@ import type { Outcome } from "./history.ts";
 export type RedisClass = new (options: RedisOptions) => Redis;
 
 export interface ApplicationOptions {
-  /** Addresses in the order tried; one alone is never left. */
+  /** Addresses in the order they are tried. With a single address, the application stays on that node. */
   readonly hosts: readonly string[];
   readonly Client?: RedisClass;
-  /** How long it waits for an answer, in ms. */
+  /** The reply timeout, in ms. */
   readonly patienceMs?: number;
 }
 
-/** Errors that promise that nothing was done, as `docs/reference/errors.md` says. */
+/** Errors that guarantee the command had no effect; see `docs/reference/errors.md`. */
 const WITHOUT_EFFECT: ReadonlySet<string> = new Set(["TRYAGAIN", "CLUSTERDOWN", "MISCONF", "OOM"]);
 
-/** A node that cannot be reached is given up on after this long. */
+/** The timeout for connecting to a node. */
 const CONNECT_MS_MAX = 500;
-/** Between a failure and the next attempt, so that a dead cluster is not stormed. */
+/** The delay after a failure, so that retries do not flood an unavailable cluster. */
 const PAUSE_MS = 20;
 
 export class Application {
@@ -32,7 +32,7 @@ export class Application {
   #redis: Redis | null = null;
   /** Errors that no client should ever see. */
   readonly surprises: string[] = [];
-  /** How often it went on to another node, or connected again. */
+  /** The number of reconnects, to the same node or another. */
   moves = 0;
 
   constructor({ hosts, Client = Redis, patienceMs = 1_500 }: ApplicationOptions) {
@@ -45,7 +45,7 @@ export class Application {
     return this.#hosts[this.#at % this.#hosts.length] ?? "";
   }
 
-  /** Runs commands on the present connection; a failure moves the application on. */
+  /** Runs commands on the current connection. After a failure, the application switches nodes. */
   async use<Value>(work: (redis: Redis) => Promise<Value>): Promise<Outcome<Value>> {
     const redis = await this.#connected();
     if (redis === null) return { kind: "refused", code: "not connected" };
@@ -58,7 +58,7 @@ export class Application {
     }
   }
 
-  /** Leaves the present node for the next. */
+  /** Disconnects and selects the next node. */
   async moveOn(): Promise<void> {
     this.close();
     this.#at += 1;
@@ -80,13 +80,13 @@ export class Application {
       lazyConnect: true,
       connectTimeout: CONNECT_MS_MAX,
       commandTimeout: this.#patienceMs,
-      // The application decides what is sent again, and where; the history must know.
+      // Disable the library's retries, because the history must record every attempt and its node.
       maxRetriesPerRequest: 0,
       autoResendUnfulfilledCommands: false,
       enableOfflineQueue: false,
       retryStrategy: () => null,
     });
-    // Without a listener the library prints what a test provokes.
+    // Without a listener, ioredis prints the errors that the test causes on purpose.
     redis.on("error", () => undefined);
     this.#redis = redis;
     try {

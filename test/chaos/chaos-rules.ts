@@ -1,4 +1,4 @@
-/** What holds whatever happens, as tests for a process that lives in a laboratory. */
+/** Tests of the guarantees that must hold under every fault. They run inside a lab (`lab.ts`). */
 import * as assert from "uvu/assert";
 import { waitedMs } from "../support/own-clock.ts";
 import { RespError } from "../support/resp3-reader.ts";
@@ -15,16 +15,16 @@ import type { LoadOptions } from "./workload.ts";
 
 const SEED = Number(process.env["CHAOS_SEED"] ?? 1);
 const MINUTES = Number(process.env["CHAOS_MINUTES"] ?? 0);
-/** Kills of which the time without progress is measured. */
+/** The number of kills whose failover time is measured. */
 const KILLS = 20;
-/** Segments of the log, filled ahead of their use, and the state. */
+/** Space for the preallocated log segments and the state. */
 const DISK_BYTES = 160 * 1024 * 1024;
-/** Rounds on one cluster, so that a history stays short enough to be judged. */
+/** Limits the rounds per cluster, so that the history stays short enough to check. */
 const ROUNDS_PER_TRIAL = 2;
 
 const FULL_LOAD: LoadOptions = { lockers: 9, redlockers: 6, keepers: 5, probers: true };
 
-/** A name, a cluster with all that can be hurt, and a load. */
+/** Returns the options of a trial whose cluster supports every kind of fault. */
 function options(name: string, nodes: number, seed: number): Omit<TrialOptions, "lab"> {
   const cluster: ClusterOptions = {
     nodes,
@@ -47,7 +47,7 @@ async function inOwnLab(
   }
 }
 
-/** Repeats trials until the time is over, one after another with new seeds; at least one. */
+/** Runs trials with new seeds until the time is up. At least one trial runs. */
 async function repeatedly(
   minutes: number,
   run: (seed: number) => Promise<readonly Felt[]>,
@@ -182,9 +182,9 @@ suite(
 );
 
 interface Pause {
-  /** How long a group that the killed node led took no write. */
+  /** The longest time that a group led by the killed node accepted no write. */
   readonly longestMs: number;
-  /** Of that, how long one of those left was ready to run and had no processor: the machine took it. */
+  /** The part of that time that a surviving node spent runnable but waiting for a CPU. */
   readonly waitedMs: number;
 }
 
@@ -209,7 +209,7 @@ async function failover({ cluster, meter }: Trial, random: Prng): Promise<Pause>
   );
   assert.ok(await meter.all(15_000), `a group hangs after the kill of node ${victim}`);
   const { byGroup } = window("close");
-  // The way of a request leads from one process to the next, so no two of them are added up.
+  // A request is in one process at a time, so take the longest CPU wait rather than the sum.
   const waited = Math.max(...waits.map(({ pid, before }) => waitedMs([pid]) - before));
   await fault.heal();
   return { longestMs: Math.max(...led.map((group) => byGroup[group] ?? 0)), waitedMs: waited };
@@ -236,9 +236,9 @@ suite(
 );
 
 /**
- * A client of the leader holds one lock for long and one for short. While the leader is stopped, the
- * others give the short one, whose lease has ended, to somebody else, and free the long one. What the
- * leader finds in its sockets when it wakes, it must not answer from what it remembers.
+ * A client of the leader holds one lock with a long lease and one with a short lease. While the leader is
+ * paused, the other nodes grant the expired lock to another client and release the long one. When the old
+ * leader resumes, it must not serve the requests in its sockets from its stale state.
  */
 async function stopLeader({ cluster, load }: Trial, group: number): Promise<void> {
   // No node knows a leader while the group returns to its preferred node.
@@ -275,7 +275,7 @@ async function stopLeader({ cluster, load }: Trial, group: number): Promise<void
       ["EVAL", UNLOCK, 1, long, "old"],
       ["GET", long],
     ]);
-    // It is awaited below; a failure before that is the one to be told.
+    // The promise is awaited below. Its rejection must not hide an earlier failure.
     answers.catch(() => undefined);
     await until(
       "the short lease ends",
@@ -307,7 +307,7 @@ async function stopLeader({ cluster, load }: Trial, group: number): Promise<void
   }
 }
 
-/** An error is an honest answer too. */
+/** Asserts that the reply is an allowed value or an error that reports unavailability. */
 function assertOneOf(reply: unknown, allowed: readonly unknown[]): void {
   if (reply instanceof RespError) {
     assert.match(reply.message, /^(?:TRYAGAIN|CLUSTERDOWN|UNKNOWN) /);

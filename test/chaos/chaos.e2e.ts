@@ -1,9 +1,9 @@
 /**
- * Real clusters of three and five nodes under unmodified clients, while nodes are killed, stopped,
- * cut off, restarted, their wall clocks moved and their disks filled.
+ * Runs unmodified clients against real clusters of three and five nodes. Nodes are killed, paused,
+ * partitioned and restarted, their wall clocks jump, and their disks fill up.
  *
- * `CHAOS_SEED=…` repeats a run; `CHAOS_MINUTES=…` goes on for longer, half of it with five nodes.
- * Needs Linux and the right to make namespaces. See `lab.ts` for where all this happens.
+ * `CHAOS_SEED=…` repeats a run. `CHAOS_MINUTES=…` runs for longer, half of the time with five nodes. The test
+ * needs Linux and permission to create namespaces. `lab.ts` describes the environment.
  */
 // runner: timed (limits the outage after each fault)
 import { missingPrograms } from "../support/programs.ts";

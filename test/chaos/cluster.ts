@@ -1,6 +1,6 @@
 /**
- * A cluster of real `paxlock serve` processes in a laboratory, each with an address, a disk and a
- * wall clock of its own, that can be hurt in every way a machine can.
+ * A cluster of real `paxlock serve` processes in a lab (`lab.ts`). Each node has its own address, disk and
+ * wall clock, so that tests can inject machine-level faults.
  */
 import { appendFileSync, mkdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";
@@ -17,7 +17,7 @@ import { address, fakeClock, type Lab } from "./lab.ts";
 export interface ClusterOptions {
   readonly nodes: number;
   readonly groups: number;
-  /** Bytes of each node's disk, a file system in memory; null: a folder on the machine's disk. */
+  /** The size of each node's tmpfs, or null to use a directory on the host's disk. */
   readonly diskBytes: number | null;
   /** Whether wall clocks can be moved. */
   readonly movableClocks: boolean;
@@ -32,9 +32,9 @@ const PEER_PORT = 7379;
 
 /** How long a start may take on a busy machine, in ms. */
 const START_MS_MAX = 30_000;
-/** Beyond the time after which a node gives up on a request, on a busy machine. */
+/** Longer than a node's request timeout, with a margin for a busy machine. */
 const REPLY_MS_MAX = 15_000;
-/** A stop hands everything over first. */
+/** Includes the leadership transfers of a graceful shutdown. */
 const STOP_MS_MAX = 20_000;
 
 /** How long the nodes may take to find one another again, in ms. */
@@ -93,13 +93,13 @@ export class Cluster {
     return found;
   }
 
-  /** Starts all nodes at once, for none is ready without a majority. */
+  /** Starts all nodes concurrently, because no node becomes ready without a majority. */
   async start(): Promise<void> {
     for (const node of this.nodes) await node.prepare();
     await Promise.all(this.nodes.map((node) => node.start()));
   }
 
-  /** The leader of each group as the node with the newest ballot says; 0 where none is known. */
+  /** Returns each group's leader according to the node with the newest ballot, or 0 if unknown. */
   async leaders(): Promise<readonly number[]> {
     const leaders = new Array<number>(this.options.groups).fill(0);
     const rounds = new Array<number>(this.options.groups).fill(-1);
@@ -116,9 +116,8 @@ export class Cluster {
   }
 
   /**
-   * Waits until all nodes are together again and for a lease more, since a node that was restarted
-   * votes for nobody for one lease: what strikes a minority then finds a whole cluster. Resolves with
-   * the leader of each group.
+   * Waits until all nodes are connected, and then for one lease period, during which a restarted node does
+   * not vote. The next fault therefore hits a fully healthy cluster. Returns the leader of each group.
    */
   async settled(): Promise<readonly number[]> {
     await until(
@@ -146,7 +145,7 @@ export class Cluster {
     for (const node of this.nodes) await node.destroy();
   }
 
-  /** Writes all output so far into files; returns their folder. */
+  /** Writes the output of the nodes to files and returns the directory. */
   keepLogs(name: string): string {
     const directory = join(KEPT_LOGS, name);
     mkdirSync(directory, { recursive: true });
@@ -211,7 +210,7 @@ export class ChaosNode {
     );
   }
 
-  /** Of the node itself: what starts it becomes it. */
+  /** The PID of the node itself, because the wrapper programs `exec` it. */
   get pid(): number {
     return this.#running().pid;
   }
@@ -220,7 +219,7 @@ export class ChaosNode {
     return this.#process?.exit === null;
   }
 
-  /** Whether clients can be answered: it runs and is not stopped. */
+  /** True if the node is running and not paused. */
   get awake(): boolean {
     return this.running && !this.#paused;
   }
@@ -250,14 +249,14 @@ export class ChaosNode {
     return this.#running().end("SIGKILL");
   }
 
-  /** Stops in order, which must succeed. */
+  /** Shuts the node down gracefully. Throws if the exit code is not 0. */
   async stop(): Promise<void> {
     const process = this.#running();
     const { code } = await process.end("SIGTERM", STOP_MS_MAX);
     if (code !== 0) throw new Error(`SIGTERM must end with code 0\n${process.describe()}`);
   }
 
-  /** Takes the processor away, as a stopped machine or a long pause does. */
+  /** Freezes the process, to imitate a suspended machine or a long pause. */
   pause(): void {
     this.#running().signal("SIGSTOP");
     this.#paused = true;
@@ -284,12 +283,12 @@ export class ChaosNode {
     }
   }
 
-  /** A connection without a client library's help, for the caller to close. */
+  /** Opens a raw RESP connection, which the caller must close. */
   async client(): Promise<RespClient> {
     return RespClient.connect({ host: this.host, port: CLIENT_PORT, timeoutMs: REPLY_MS_MAX });
   }
 
-  /** What the node says of the cluster. */
+  /** Returns the node's parsed PAXOS.STATUS reply. */
   async status(): Promise<NodeStatus> {
     const client = await this.client();
     try {
@@ -326,7 +325,7 @@ export class ChaosNode {
     return bavail * bsize;
   }
 
-  /** Ends the process by force and takes its disk away. */
+  /** Kills the process and removes its disk. */
   async destroy(): Promise<void> {
     if (this.running) {
       this.#process?.signal("SIGCONT");

@@ -1,6 +1,6 @@
 /**
- * One experiment: a cluster under load, faults one after another, and then the reckoning: what was
- * seen is judged by the checkers, and the figures go into a table.
+ * Runs one trial: injects a series of faults into a cluster under load, checks the recorded history, and
+ * summarises the results in a table.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,12 +16,12 @@ import type { Lab } from "./lab.ts";
 import { ProgressMeter } from "./progress-meter.ts";
 import { Load, type LoadOptions } from "./workload.ts";
 
-/** What the clients felt of one fault. */
+/** The impact of one fault on the clients. */
 export interface Felt {
-  /** The kinds of the faults that came together. */
+  /** The kinds of the faults that were injected simultaneously. */
   readonly kinds: readonly FaultKind[];
   readonly description: string;
-  /** The longest time in which some group took no write, while the fault lasted and after, in ms. */
+  /** The longest time that any group accepted no write, during or after the fault, in ms. */
   readonly gapMs: number;
   readonly done: number;
   readonly refused: number;
@@ -36,7 +36,7 @@ export interface Trial {
   readonly resource: GuardedResource;
   readonly random: Prng;
   readonly felt: Felt[];
-  /** Starts faults at once, heals them after `forMs`, and waits until all groups go on. */
+  /** Starts the faults together, heals them after `forMs`, and waits until all groups make progress. */
   suffer(faults: readonly Fault[], forMs: number): Promise<Felt>;
 }
 
@@ -47,12 +47,12 @@ export interface TrialOptions extends ClusterOptions {
   readonly load: LoadOptions;
 }
 
-/** How long a group may need to go on once everything is healed, in ms; past it, it hangs. */
+/** A group counts as hung if it makes no progress for this long after all faults are healed. */
 const RECOVERY_MS_MAX = 15_000;
-/** A fault's consequences are watched for so long after it is healed. */
+/** How long the measurement continues after a fault is healed. */
 const AFTER_MS = 500;
 
-/** Runs `body` under load, then stops it, reads everything once more and judges. */
+/** Runs `body` under load. Then stops the load, reads the keys again and checks the history. */
 export async function withTrial(
   options: TrialOptions,
   body: (trial: Trial) => Promise<void>,
@@ -117,7 +117,7 @@ async function sufferFrom({
   const window = meter.open();
   await Promise.all(faults.map((fault) => fault.start()));
   await sleep(forMs);
-  // One after another: what comes later may need a node that comes back first.
+  // Heal in order, because a later step may need a node that an earlier step restarts.
   for (const fault of faults) await fault.heal();
   if (!(await meter.all(RECOVERY_MS_MAX))) {
     throw new Error(`a group hangs, although it is healed: ${description}`);
@@ -134,7 +134,7 @@ async function sufferFrom({
   return figures;
 }
 
-/** The summary: a head and one line for each kind of fault. */
+/** Formats the summary as a header and one row per kind of fault. */
 export function table(felt: readonly Felt[]): string[] {
   const rows = [["fault", "times", "operations", "refused", "unknown", "longest gap"]];
   const nameOf = ({ kinds }: Felt): string => [...kinds].sort().join(" + ");

@@ -1,7 +1,4 @@
-/**
- * The faults, each an object that can be started and healed, and what a cluster owes its clients
- * while one of them lasts.
- */
+/** The faults of the chaos test. Each is an object that can be started and healed. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { LOG_SEGMENT_BYTES } from "../../src/base/limits.ts";
 import { Application } from "./application.ts";
@@ -24,14 +21,14 @@ export interface Fault {
   readonly kind: FaultKind;
   /** For the table and for messages. */
   readonly description: string;
-  /** Nodes that cannot be relied on meanwhile. */
+  /** The nodes that are unreliable during the fault. */
   readonly struck: readonly number[];
   start(): Promise<void>;
-  /** Ends it; proves that it was there, as a sentence, or throws when nothing happened. */
+  /** Ends the fault. Throws if the fault turns out to have had no effect. */
   heal(): Promise<void>;
 }
 
-/** Kills a node with -9 and starts it again on what its disk holds. */
+/** Kills a node with SIGKILL. Healing restarts the node from its disk. */
 export function kill(cluster: Cluster, id: number): Fault {
   return {
     kind: "kill",
@@ -44,7 +41,7 @@ export function kill(cluster: Cluster, id: number): Fault {
   };
 }
 
-/** SIGSTOP and SIGCONT. */
+/** Pauses a node with SIGSTOP. Healing sends SIGCONT. */
 export function pause(cluster: Cluster, id: number): Fault {
   return {
     kind: "pause",
@@ -66,7 +63,7 @@ interface Way {
   readonly to: number;
 }
 
-/** Cuts the ways between nodes; clients reach every node all the while. */
+/** Blocks traffic between nodes. Clients can still reach every node. */
 function network(
   cluster: Cluster,
   fault: Pick<Fault, "kind" | "description" | "struck">,
@@ -104,7 +101,7 @@ export function partition(cluster: Cluster, minority: readonly number[]): Fault 
   );
 }
 
-/** One node is not heard by the others any more, or does not hear them. */
+/** Blocks either the outgoing or the incoming peer traffic of one node. */
 export function oneWay(
   cluster: Cluster,
   { id, deaf, cut }: { readonly id: number; readonly deaf: boolean; readonly cut: Cut },
@@ -116,7 +113,7 @@ export function oneWay(
   return network(cluster, { kind: "one-way", description, struck: [id] }, { ways, cut });
 }
 
-/** Stops each node in order, one after another, and starts it again. */
+/** Gracefully restarts the nodes, one at a time. */
 export function rollingRestart(cluster: Cluster): Fault {
   return {
     kind: "rolling-restart",
@@ -126,7 +123,7 @@ export function rollingRestart(cluster: Cluster): Fault {
       for (const node of cluster.nodes) {
         await node.stop();
         await node.start();
-        // Who replaces nodes in turn waits until each has caught up.
+        // Give the node time to catch up, as an operator would.
         await sleep(1_000);
       }
     },
@@ -134,7 +131,7 @@ export function rollingRestart(cluster: Cluster): Fault {
   };
 }
 
-/** Moves wall clocks, forward and back, by minutes and hours; all nodes differently. */
+/** Shifts each node's wall clock forward or back by a different amount. */
 export function clockJump(cluster: Cluster, seconds: readonly number[]): Fault {
   const shifts = cluster.nodes.map((node, index) => ({ node, shift: seconds[index] ?? 0 }));
   return {
@@ -158,20 +155,20 @@ export function clockJump(cluster: Cluster, seconds: readonly number[]): Fault {
 }
 
 /**
- * A log fills space ahead of its use, two segments and the one in use: only when so much has been
- * written do commits fail, and not checkpoints alone.
+ * The log preallocates two segments in addition to the current one. Until this much has been written, a full
+ * disk fails only checkpoints, not commits.
  */
 const RESERVED_BYTES = 3 * LOG_SEGMENT_BYTES;
-/** Many values of some length use it up. */
+/** Large writes that use up the preallocated space. */
 const BALLAST = Object.fromEntries(
   Array.from({ length: 400 }, (_, index) => [`{b}${index}`, "x".repeat(1_500)]),
 );
 const BALLAST_BYTES = 400 * 1_500;
-/** The disk takes some 50 MB from the clients first, which is slow where other tests use it, too. */
+/** Clients must first write about 50 MB, which is slow while other tests use the disk. */
 const FILLING_MS_MAX = 60_000;
 const FULL = /no space left/gi;
 
-/** Leaves a node no space for another byte, and writes until it cannot go on. */
+/** Fills a node's disk, and sends writes until the node runs out of space. */
 export function diskFull(cluster: Cluster, id: number): Fault {
   const node = cluster.node(id);
   const notices = (): number => node.output.match(FULL)?.length ?? 0;
@@ -186,7 +183,7 @@ export function diskFull(cluster: Cluster, id: number): Fault {
       const writer = new Application({ hosts: others.map(({ host }) => host) });
       try {
         for (let written = 0; written < RESERVED_BYTES || notices() === before;) {
-          // Also what the node has given back.
+          // Also fill any space that the node has freed.
           await node.fillDisk();
           const outcome = await writer.use((redis) => redis.mset(BALLAST));
           if (outcome.kind === "done") written += BALLAST_BYTES;

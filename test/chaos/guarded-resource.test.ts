@@ -1,4 +1,4 @@
-/** The guarded resource notices what it is there to notice, and nothing else. */
+/** Tests that the guarded resource detects violations and reports no false positives. */
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { GuardedResource, type Visit } from "./guarded-resource.ts";

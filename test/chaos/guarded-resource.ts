@@ -1,10 +1,9 @@
 /**
- * What locks are for: a resource that takes a write only with a fencing token not lower than the
- * last it has seen, and that also notices when two clients are inside at a time at which each may
- * be sure, by its own clock, that it holds the lock.
+ * A resource protected by locks. It rejects a write whose fencing token is lower than the highest it has
+ * seen. It also detects two clients that are in the critical section while both are sure to hold the lock.
  *
- * A client is sure from its grant until a lease after it had *asked* for the lock, for no lease may
- * end early. All clients live in this process, so one steady clock judges them.
+ * Because no lease may end early, a client is sure from its grant until one lease after it *requested* the
+ * lock. All clients run in this process, so they share one monotonic clock.
  */
 
 /** Tokens are decimal strings on the wire; beyond 2^53 only bigints compare them. */
@@ -12,27 +11,27 @@ export type Token = bigint;
 
 export interface Visit {
   readonly key: string;
-  /** Who, for the message. */
+  /** Identifies the client in violation messages. */
   readonly owner: string;
   readonly token: Token;
-  /** Until when the client is sure to hold the lock, on the steady clock; an extension moves it. */
+  /** The monotonic time until which the client is sure to hold the lock. An extension updates it. */
   sureUntilMs: number;
 }
 
 interface Door {
   highest: Token;
-  /** Owner of each token that was ever shown. */
+  /** The owner of every token seen so far. */
   readonly owners: Map<Token, string>;
-  /** Who is inside or has not said that it left. */
+  /** The clients that have entered the critical section and not reported leaving it. */
   readonly visits: Set<Visit>;
 }
 
 export class GuardedResource {
   readonly #nowMs: () => number;
   readonly #doors = new Map<string, Door>();
-  /** Sentences; empty while all is well. */
+  /** One message per detected violation. */
   readonly violations: string[] = [];
-  /** Writes taken, and writes that came with a token of the past and were kept out. */
+  /** `writes` counts accepted writes, and `fenced` counts writes rejected for a stale token. */
   writes = 0;
   fenced = 0;
   visits = 0;
@@ -42,15 +41,15 @@ export class GuardedResource {
   }
 
   /**
-   * A client begins its critical section. Null when it may not be sure of the lock any more: it has
-   * to leave the resource alone.
+   * Enters the critical section. Returns null if the lease may have expired, in which case the client must
+   * not use the resource.
    */
   enter(visit: Visit): Visit | null {
     const now = this.#nowMs();
     if (now >= visit.sureUntilMs) return null;
     const door = this.#door(visit.key);
     for (const other of door.visits) {
-      // Who died inside, or overstays, is sure no more.
+      // Forget a client that died in the critical section or stayed beyond its lease.
       if (other.sureUntilMs <= now) door.visits.delete(other);
       else this.#violation(visit, `is inside with ${describe(other, now)}`);
     }
@@ -65,7 +64,7 @@ export class GuardedResource {
     return visit;
   }
 
-  /** One write, also of a client that overstays: then the token alone decides. */
+  /** Attempts a write. If the client's lease may have expired, only its token is checked. */
   write(visit: Visit): boolean {
     const door = this.#door(visit.key);
     const sure = this.#nowMs() < visit.sureUntilMs;
@@ -79,7 +78,7 @@ export class GuardedResource {
     return true;
   }
 
-  /** The client is done, before it releases the lock. */
+  /** Leaves the critical section. Call this before releasing the lock. */
   leave(visit: Visit): void {
     this.#door(visit.key).visits.delete(visit);
   }

@@ -1,18 +1,18 @@
 /**
- * What the clients did and saw, in the words of the simulator's history, so that the same checkers
- * judge both: every call with the times of its sending and its answer, and what came of it.
+ * Records every client call with its send time, reply time and outcome. It uses the simulator's history
+ * format, so that the same checkers apply.
  */
 import type { GroupId, NodeId } from "../../src/base/ids.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Step } from "../sim/checkers/checker.ts";
 import type { Action, Call } from "../sim/history.ts";
 
-/** What is known to have come of something that a client asked. */
+/** What a client knows about the result of its request. */
 export type Outcome<Value = unknown> =
   | { readonly kind: "done"; readonly value: Value }
   /** An error whose code promises that the operation has had no effect and never will. */
   | { readonly kind: "refused"; readonly code: string }
-  /** It may have happened, may still happen, or never. */
+  /** The operation may have taken effect, may take effect later, or may never take effect. */
   | { readonly kind: "unknown"; readonly why: string };
 
 export interface Asked {
@@ -24,15 +24,15 @@ export interface Asked {
 
 export class History {
   readonly calls: Call[] = [];
-  /** Sendings and answers in the order of time, for checkers that watch. */
+  /** Requests and replies in chronological order, for the step-by-step checkers. */
   readonly steps: Extract<Step, { kind: "invoked" | "returned" }>[] = [];
-  /** Names of the clients; a client's number is its place. */
+  /** Client names, indexed by client number. */
   readonly clients: string[] = [];
   readonly #numbers = new Map<string, number>();
   /** Why a call was refused or has no known outcome. */
   readonly #reasons = new Map<Call, string>();
 
-  /** Makes one call and keeps what came of it. Times are of this process's steady clock. */
+  /** Makes one call and records its outcome. Times come from this process's monotonic clock. */
   async record<Value extends Reply>(
     { client, node, group, action }: Asked,
     run: () => Promise<Outcome<Value>>,
@@ -78,7 +78,7 @@ export class History {
     return { ...counts, reasons };
   }
 
-  /** One line for each call, for people. */
+  /** Formats the history as readable text, one line per call. */
   print(): string {
     return this.calls
       .map((call) => {
@@ -105,6 +105,6 @@ export interface Counts {
   readonly answered: number;
   readonly refused: number;
   readonly unknown: number;
-  /** By code of refusal, or by why the outcome is unknown. */
+  /** Counts by error code, or by the reason that the outcome is unknown. */
   readonly reasons: ReadonlyMap<string, number>;
 }

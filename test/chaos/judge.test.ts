@@ -1,4 +1,4 @@
-/** The judge of what clients saw finds what is planted, and lets pass what is in order. */
+/** Tests that the history check detects planted violations and accepts valid histories. */
 import * as assert from "uvu/assert";
 import { OK, type Reply } from "../../src/base/reply.ts";
 import type { Step } from "../sim/checkers/checker.ts";
@@ -7,7 +7,7 @@ import { suite } from "../support/suite.ts";
 import { GuardedResource } from "./guarded-resource.ts";
 import { judge, type Verdict } from "./judge.ts";
 
-/** Who, what, when sent, when answered and with what; no answer at all is an unknown outcome. */
+/** Client, action, send time, reply time and reply. A call without a reply has an unknown outcome. */
 type Line = readonly [
   client: number,
   action: Action,

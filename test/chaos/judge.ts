@@ -1,7 +1,4 @@
-/**
- * What the clients saw is judged: by the guarded resource, and by those checkers of the simulator
- * that need nothing but the clients' history.
- */
+/** Checks a chaos run with the guarded resource and with the simulator checkers that need only the client history. */
 import { Exclusion } from "../sim/checkers/exclusion.ts";
 import { Linearizable } from "../sim/checkers/linearizable.ts";
 import type { Step } from "../sim/checkers/checker.ts";
@@ -9,10 +6,10 @@ import type { Call } from "../sim/history.ts";
 import type { GuardedResource } from "./guarded-resource.ts";
 import type { History } from "./history.ts";
 
-/** What the cluster assumes of clocks; those of one machine differ by nothing. */
+/** The clock drift that the cluster assumes. Clocks on one machine do not actually drift apart. */
 const DRIFT_PPM = 1_000;
 
-/** Keys whose history leaves too much open to be judged in time; more of them would blind us. */
+/** The share of keys whose histories may be too ambiguous to check in time. More could hide a bug. */
 const UNDECIDED_SHARE_MAX = 0.1;
 
 export interface Verdict {
@@ -21,7 +18,7 @@ export interface Verdict {
   readonly undecided: number;
 }
 
-/** Fails when a promise was broken. */
+/** Throws if a guarantee was violated. */
 export function judge(
   history: Pick<History, "calls" | "steps">,
   resource: GuardedResource,
@@ -44,8 +41,8 @@ export function judge(
 }
 
 /**
- * A grant whose answer came when its lease may have ended: the client does not hold the lock, and
- * somebody else may.
+ * True for a grant whose reply arrived after its lease may have expired. The client does not hold the lock,
+ * and another client may.
  */
 function cameTooLate(step: Step): boolean {
   if (step.kind !== "returned" || step.call.outcome !== "answered") return false;
@@ -65,9 +62,9 @@ function observations(calls: readonly Call[]): ReadonlySet<string> {
 }
 
 /**
- * Whether a write without a known outcome may have to explain an answer. A plain write that nobody
- * has read explains nothing: its key knows no other commands than writing and reading. All others
- * stay open to the end.
+ * Whether a write with an unknown outcome may be needed to explain a reply. A plain write whose value was
+ * never read is not needed, because its key is only ever written and read. All other such writes stay pending
+ * until the end.
  */
 function mayCount({ action }: Call, observed: ReadonlySet<string>): boolean {
   if (action.kind !== "put") return true;

@@ -1,4 +1,4 @@
-/** The laboratory itself: what is cut is cut, in that direction alone, and clocks go as told. */
+/** Tests the lab itself: a cut blocks traffic in one direction only, and clock shifts take effect. */
 import { appendFileSync, mkdirSync, statfsSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { address, fakeClock, Lab, type Cut } from "./lab.ts";
 
-/** Says what it hears, and something every 20 ms: the length of what it has heard so far. */
+/** A server that sends, every 20 ms, the number of bytes that it has received so far. */
 const ECHO = `
 require("net").createServer((socket) => {
   let heard = 0;
@@ -19,7 +19,7 @@ require("net").createServer((socket) => {
   socket.on("close", () => clearInterval(timer));
 }).listen(7000, () => console.log("listening"));`;
 
-/** Longer than what is no word. */
+/** Long enough that its packet cannot be mistaken for a bare acknowledgement. */
 const WORD = "x".repeat(100);
 const HEARD = "100;";
 

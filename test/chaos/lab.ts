@@ -1,11 +1,11 @@
 /**
- * The laboratory: a small data centre of network namespaces, in which nodes have addresses of their
- * own, cables can be cut in one direction, disks are of any size, and wall clocks can be moved.
+ * The lab: a small data centre built from network namespaces. Each node has its own address, a disk of any
+ * size and an adjustable wall clock, and links can be cut in one direction.
  *
- * The whole test process lives in a network and a mount namespace of its own ({@link runInLab}), with
- * a bridge to which every node's namespace is plugged. So nothing here touches the machine's network
- * or mounts, two labs never meet, and when the last process of a lab has ended, however it ended,
- * the kernel has taken everything down. A plain user gets the rights from a user namespace.
+ * The test process runs in its own network and mount namespaces ({@link runInLab}), with a bridge that
+ * connects the namespaces of the nodes. A lab therefore never affects the host's network, the host's mounts
+ * or another lab. The kernel removes everything when the lab's last process exits for any reason. An
+ * unprivileged user gets the required permissions from a user namespace.
  */
 import { execFile, spawn } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
@@ -16,7 +16,7 @@ import { findProgram, type Program } from "../support/programs.ts";
 
 const run = promisify(execFile);
 
-/** Set for the process that lives in the lab. */
+/** The environment variable that marks a process inside the lab. */
 const INSIDE = "PAXLOCK_TEST_LAB";
 
 /** Programs that the lab is built with. */
@@ -60,12 +60,12 @@ export type Cut =
   /** Nothing arrives. */
   | "all"
   /**
-   * Bare acknowledgements arrive and nothing else: the other direction of each connection goes on
-   * working, so that one node hears another that does not hear it.
+   * Only bare TCP acknowledgements arrive. The opposite direction of each connection keeps working, so
+   * messages flow one way.
    */
   | "messages";
 
-/** Bytes of a packet without content: an acknowledgement has 52, the first of a connection 60. */
+/** The largest packet without a payload: an ACK has 52 bytes and a SYN has 60. */
 const BARE_PACKET_BYTES_MAX = 60;
 
 export class Lab {
@@ -73,14 +73,14 @@ export class Lab {
   readonly #plugged = new Set<number>();
 
   private constructor() {
-    // Made by `create`.
+    // Use `create` instead.
   }
 
   /** Builds the bridge. */
   static async create(): Promise<Lab> {
     if (!inLab()) throw new Error("a lab is built by runInLab");
     const lab = new Lab();
-    // Over the machine's own, in this mount namespace alone: names of namespaces and locks go there.
+    // Namespace names and lock files go to /run, so hide the host's /run in this mount namespace.
     await call("mount", "-t", "tmpfs", "-o", "mode=755", "lab", "/run");
     lab.#mounts.push("/run");
     mkdirSync("/run/netns");
@@ -91,7 +91,7 @@ export class Lab {
     return lab;
   }
 
-  /** Plugs in a namespace for node `id`, from 1; its address is {@link address}. */
+  /** Creates and connects the namespace of node `id` (1 or higher), at {@link address}. */
   async plug(id: number): Promise<void> {
     const space = namespace(id);
     await call("ip", "netns", "add", space);
@@ -104,16 +104,16 @@ export class Lab {
     this.#plugged.add(id);
   }
 
-  /** Unplugs a namespace, if it is plugged in; what still runs in it is cut off. */
+  /** Removes a node's namespace, if it exists. Processes still running in it lose their network. */
   async unplug(id: number): Promise<void> {
     if (!this.#plugged.has(id)) return;
-    // With the namespace alone the kernel would take the cable away some time later.
+    // If only the namespace were deleted, the kernel would remove the link asynchronously.
     await call("ip", "link", "delete", `cable${id}`);
     await call("ip", "netns", "delete", namespace(id));
     this.#plugged.delete(id);
   }
 
-  /** The same command inside the namespace of a node, to die with this process. */
+  /** Wraps a command so that it runs in a node's namespace and dies with this process. */
   inside(id: number, { command, args, env, cwd }: SpawnOptions): SpawnOptions {
     const wrapped = [`--net=/run/netns/${namespace(id)}`, path("setpriv"), "--pdeathsig", "KILL"];
     // The loader's variables are for the node, not for the programs that start it.
@@ -128,12 +128,12 @@ export class Lab {
     };
   }
 
-  /** Cuts the way from one node to another; the way back is another cut. */
+  /** Blocks traffic from one node to another. The opposite direction needs a separate cut. */
   async cut(from: number, to: number, cut: Cut): Promise<void> {
     await inNamespace(to, "iptables", "-w", "-A", "INPUT", ...rule(from, cut));
   }
 
-  /** Takes back one {@link cut}. Returns how many packets it has dropped. */
+  /** Undoes one {@link cut}. Returns the number of packets that it dropped. */
   async mend(from: number, to: number, cut: Cut): Promise<number> {
     const listed = await inNamespace(to, "iptables", "-w", "-nvxL", "INPUT");
     await inNamespace(to, "iptables", "-w", "-D", "INPUT", ...rule(from, cut));
@@ -154,7 +154,7 @@ export class Lab {
     await call("umount", "--lazy", directory);
   }
 
-  /** Takes everything down, for a next lab in the same process. */
+  /** Tears the lab down, so that this process can create another. */
   async destroy(): Promise<void> {
     for (const id of [...this.#plugged]) await this.unplug(id);
     for (const directory of this.#mounts.splice(0).reverse()) {
@@ -179,8 +179,8 @@ function rule(from: number, cut: Cut): string[] {
 }
 
 /**
- * The library that moves a program's wall clock, and nothing else of it: file times and the steady
- * clock stay real. The shift stands in a file, as in `+3600` seconds, read once a second.
+ * Returns the environment in which libfaketime shifts a program's wall clock. File times and the monotonic
+ * clock stay real. `shiftFile` holds the shift in seconds, such as `+3600`, and is read once a second.
  */
 export function fakeClock(shiftFile: string): Record<string, string> {
   return {
@@ -192,7 +192,7 @@ export function fakeClock(shiftFile: string): Record<string, string> {
   };
 }
 
-/** Debian keeps it in a folder of the machine's architecture. */
+/** Debian installs the library in an architecture-specific directory. */
 function fakeClockLibrary(): string {
   const root = join(dirname(dirname(path("faketime"))), "lib");
   for (const folder of readdirSync(root).sort()) {

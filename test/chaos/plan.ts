@@ -1,6 +1,6 @@
 /**
- * Which faults, when: drawn from the seed, so that a run can be had again, with every kind in each
- * round. A minority is struck at a time, and who is struck mostly leads.
+ * Schedules faults from the seed, so that a run can be repeated. Each round includes every kind of fault.
+ * Faults hit only a minority at a time, usually including a leader.
  */
 import type { Prng } from "../../src/base/prng.ts";
 import type { Cluster } from "./cluster.ts";
@@ -20,7 +20,7 @@ import {
 /** Steps of wall clocks, in seconds: a minute, an hour, a day and more, forward and back. */
 const CLOCK_STEPS = [60, -60, 3_600, -3_600, 90_000, -90_000];
 
-/** Longer than a leader's lease, an election and the finding of a silent link together. */
+/** Longer than a leader lease, an election and the detection of a silent link combined. */
 const HOLD_MS = 3_500;
 /** How long a killed node stays away. */
 const AWAY_MS = 1_500;
@@ -53,13 +53,13 @@ export async function sufferRound(trial: Trial, random: Prng): Promise<void> {
   for (const step of shuffled(steps, random)) await step();
 }
 
-/** Mostly a leader of a whole cluster, for others are hardly missed. */
+/** Waits for a healthy cluster and usually picks a leader, because losing a follower has little effect. */
 async function victim(cluster: Cluster, random: Prng): Promise<number> {
   const leader = random.pick(await cluster.settled());
   return random.chance(1, 5) ? random.pick(cluster.ids) : leader;
 }
 
-/** Faults that strike two nodes of five at once, each of another kind. */
+/** Injects two different kinds of fault into two of five nodes simultaneously. */
 export async function sufferPairs(trial: Trial, random: Prng, count: number): Promise<void> {
   const { cluster } = trial;
   const kinds: ((id: number) => Fault)[] = [
@@ -94,14 +94,13 @@ function shuffled<Item>(items: readonly Item[], random: Prng): Item[] {
 }
 
 /**
- * What a cluster owes its clients: the longest time, in ms, for which a group may take no write when
- * a minority is struck.
+ * The longest time, in ms, that a group may accept no write when a fault hits a minority.
  *
- * - `kill`: the rest of the lease if there is one, an election, and what a busy machine adds.
- * - `pause`, `partition`, `one-way`: the same, and it takes longer to notice: no link breaks.
- * - `disk-full`: the same again, for a leader that cannot write first has to give up.
- * - `rolling-restart`: leaderships are handed over, within 200 ms; the rest is for a busy machine.
- * - `clock`: not at all, likewise.
+ * - `kill`: the rest of the leader lease if there is one, an election, and a margin for a busy machine.
+ * - `pause`, `partition`, `one-way`: as for `kill`, but detection takes longer because no link breaks.
+ * - `disk-full`: likewise, because a leader that cannot write must first step down.
+ * - `rolling-restart`: 200 ms for the leadership transfer, and a margin for a busy machine.
+ * - `clock`: only the margin for a busy machine.
  */
 export const GAP_MS_MAX: Readonly<Record<FaultKind, number>> = {
   kill: 2_000,

@@ -1,4 +1,4 @@
-/** The meter sees a group that stands still, whatever the others do. */
+/** Tests that the meter detects a stalled group, even while other groups make progress. */
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { ProgressMeter } from "./progress-meter.ts";

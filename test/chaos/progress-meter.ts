@@ -1,7 +1,6 @@
 /**
- * How long nothing went through: per group the longest time between two acknowledged writes, in
- * whatever windows a test opens. A cluster whose other groups go on is no comfort to those that wait
- * for this one, so each group counts by itself.
+ * Measures the longest time between two acknowledged writes, within windows that a test opens. Each group is
+ * measured separately, because progress in other groups does not help the clients of a stalled group.
  */
 
 /** Times of one window, in ms. */
@@ -12,7 +11,7 @@ export interface Gaps {
 }
 
 interface Window {
-  /** Per group: the last write, or the opening. */
+  /** Per group, the time of the last write, or the time when the window opened. */
   readonly last: number[];
   readonly longest: number[];
 }
@@ -37,13 +36,13 @@ export class ProgressMeter {
     for (const window of this.#windows) note(window, group, now);
   }
 
-  /** Opens a window; the returned function closes it, or only looks into it. */
+  /** Opens a window. The returned function reports the gaps, and optionally closes the window. */
   open(): (how: "close" | "look") => Gaps {
     const filled = (): number[] => new Array<number>(this.#groups).fill(0);
     const window: Window = { last: filled().fill(this.#nowMs()), longest: filled() };
     this.#windows.add(window);
     return (how) => {
-      // What still waits has waited until now at least.
+      // Include the gap that is still in progress.
       const until = this.#nowMs();
       const byGroup = window.longest.map((gap, group) =>
         Math.max(gap, until - (window.last[group] ?? until)),
@@ -53,7 +52,7 @@ export class ProgressMeter {
     };
   }
 
-  /** Resolves when every group has taken a write from now on; false when `limitMs` pass first. */
+  /** Resolves to true once every group has acknowledged a new write, or to false after `limitMs`. */
   async all(limitMs: number): Promise<boolean> {
     const before = [...this.acknowledged];
     const moved = (): boolean =>

@@ -1,6 +1,6 @@
 /**
- * The load: applications that take locks for work on a guarded resource, some that keep locks for
- * long, and some that only ask and write without pause, so that no moment of standstill is missed.
+ * The workload of the chaos test. Some applications take locks to work on a guarded resource, some hold locks
+ * for a long time, and some read and write continuously so that every stall is detected.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis as Redis5 } from "ioredis5";
@@ -27,25 +27,25 @@ export interface World {
 }
 
 export interface LoadOptions {
-  /** Applications with ioredis alone that contend for locks. */
+  /** The number of applications that contend for locks with plain ioredis. */
   readonly lockers: number;
   /** Applications with redlock, half of them with version 4 and ioredis 5. */
   readonly redlockers: number;
-  /** Applications that keep locks of their own for long. */
+  /** The number of applications that hold uncontended locks for a long time. */
   readonly keepers: number;
   /** Whether each group is written through each node without pause. */
   readonly probers: boolean;
 }
 
-/** A lease that nobody lives to see the end of. */
+/** A lease that outlasts the trial. */
 const LONG_LEASE_MS = 3_600_000;
 /** Locks that are contended for in each group at one time. */
 const LOCKS_PER_GROUP = 2;
-/** Contended locks change their names so often, so that no key's history grows too long to judge. */
+/** Contended locks get new names at this interval, so that each key's history stays short enough to check. */
 const EPOCH_MS = 4_000;
 const KEYS_PER_KEEPER = 3;
 
-/** A few attempts, so that an application that waits also notices when its node is of no use. */
+/** Few retries, so that a waiting application notices when its node has failed. */
 const REDLOCK_SETTINGS = { retryCount: 3, retryDelay: 15, retryJitter: 15 };
 
 type Kind = "ioredis" | "redlock4" | "redlock5";
@@ -59,7 +59,7 @@ export class Load {
   #stopping = false;
   /** Locks taken, by client library. */
   readonly grants: Record<Kind, number> = { ioredis: 0, redlock4: 0, redlock5: 0 };
-  /** Holders that left without a word. */
+  /** The number of holders that abandoned a lock without releasing it. */
   deaths = 0;
   extensions = 0;
 
@@ -82,7 +82,7 @@ export class Load {
     );
   }
 
-  /** Ends the load, each application after the operation it is at. */
+  /** Stops the workload. Each application finishes its current operation. */
   async stop(): Promise<void> {
     this.#stopping = true;
     await Promise.all(this.#workers);
@@ -98,7 +98,7 @@ export class Load {
     return this.#applications.reduce((sum, { moves }) => sum + moves, 0);
   }
 
-  /** Reads, through every node, every key that is written for longer than the run; their number. */
+  /** Reads every key that should outlast the run, through every node. Returns the number of keys. */
   async readAll(): Promise<number> {
     const keys = new Set(this.#world.history.calls.flatMap(({ action }) => keysOf(action)));
     const lasting = [...keys].filter((key) => !key.includes(":lock:"));
@@ -138,7 +138,7 @@ export class Load {
     }
   }
 
-  /** Learns the token and goes to the resource; null when the lease may have ended meanwhile. */
+  /** Fetches the token and enters the critical section. Returns null if the lease may have expired. */
   async #arrive(
     application: Application,
     { client, key, value, leaseMs }: Asked,
@@ -160,7 +160,7 @@ export class Load {
   /** The critical section. Returns whether its client died in it. */
   async #work(application: Application, visit: Visit, random: Prng): Promise<boolean> {
     const { resource } = this.#world;
-    // One in ten never looks at the clock again, as if it had been stopped for a while.
+    // One client in ten stops checking its lease, as if it had been paused.
     const careless = random.chance(1, 10);
     const dies = random.chance(1, 12);
     for (let left = 1 + random.below(6); left > 0; left -= 1) {
@@ -181,9 +181,9 @@ export class Load {
   }
 
   /**
-   * Asks for a new lease, which replaces the old one, even if that would have lasted longer. False
-   * when nobody knows whether it was given: then it may still come, at any time, and cut short what
-   * a later extension gives, so there must be none.
+   * Requests a new lease, which replaces the old one even if that was longer. Returns false if the outcome is
+   * unknown. The caller must then not extend again, because this request could still apply and shorten the
+   * later lease.
    */
   async #extend(application: Application, visit: Visit, leaseMs: number): Promise<boolean> {
     const askedMs = performance.now();
@@ -191,7 +191,7 @@ export class Load {
     const client = owner.slice(0, owner.lastIndexOf("."));
     const action: Action = { kind: "extend", key, owner, ttlMs: leaseMs };
     const newUntilMs = askedMs + leaseMs;
-    // From the asking on, the shorter of the two is all that is sure.
+    // Once the request is sent, only the shorter of the two leases is certain.
     visit.sureUntilMs = Math.min(visit.sureUntilMs, newUntilMs);
     const outcome = await this.#do(application, client, action, async (redis) =>
       Number(await redis.eval(EXTEND, 1, key, owner, leaseMs)),
@@ -230,7 +230,7 @@ export class Load {
         await this.#writeABit(visit, random);
         this.#world.resource.leave(visit);
       }
-      // It is its own business to fail when the lease has ended or its node has gone.
+      // The unlock may legitimately fail if the lease has expired or the node is down.
       await lock.unlock().catch(() => undefined);
     }
   }
@@ -428,7 +428,7 @@ export class Load {
     return `${this.tag(group)}:lock:${random.below(LOCKS_PER_GROUP)}:${this.#epoch(EPOCH_MS)}`;
   }
 
-  /** Redlock's locks have names of their own: what it does in between is not in the history. */
+  /** Redlock uses separate keys, because the library's commands are not recorded in the history. */
   #redlockName(random: Prng): string {
     const group = random.below(this.#world.groups);
     return `${this.tag(group)}:redlock:${random.below(LOCKS_PER_GROUP)}`;
@@ -446,7 +446,7 @@ interface Asked {
   readonly leaseMs: number;
 }
 
-/** Null when the lock is another's; rejects when the node has failed. */
+/** Resolves to null if another client holds the lock. Rejects if the node has failed. */
 async function heldByAnother<Lock>(
   lock: PromiseLike<Lock>,
   trouble: () => boolean,
