@@ -2,7 +2,7 @@
 import type { ArgumentSpec } from "../../src/commands/metadata.ts";
 import type { CommandSpec } from "../../src/commands/spec.ts";
 
-/** Name and arguments; of a command with subcommands, their names. */
+/** Returns the command's name, followed by its arguments or the names of its subcommands. */
 export function commandSyntax(spec: CommandSpec): string {
   const name = spec.name.replace("|", " ").toUpperCase();
   if (spec.subcommands !== undefined) {
@@ -21,7 +21,7 @@ function argument(spec: ArgumentSpec): string {
   return `[${spec.multiple === true ? repeated : bare(spec)}]`;
 }
 
-/** In brackets where it would otherwise run into its neighbours. */
+/** Puts a choice in angle brackets if it would otherwise be ambiguous next to other arguments. */
 function alone(spec: ArgumentSpec): string {
   return spec.type === "oneof" && spec.token === undefined && spec.optional !== true
     ? `<${bare(spec)}>`

@@ -1,6 +1,6 @@
 /**
- * Our documents say what the code declares, both ways, and point only at what is there. What fails
- * here in a generated part is mended by `npm run docs`.
+ * Checks that the documentation matches the code's declarations in both directions, and that its links and
+ * paths exist. `npm run docs` fixes a failure in a generated section.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
@@ -35,7 +35,7 @@ const readText = (path: string): string => readFileSync(join(root, path), "utf8"
 const LOCKS = "docs/locks.md";
 const pages = readPages();
 const readme = pages.get(README) ?? "";
-/** All documents in one, for what is looked for in any of them. */
+/** All pages concatenated, for text that may appear in any of them. */
 const everything = [...pages.values()].join("\n");
 
 interface Manifest {
@@ -46,7 +46,7 @@ interface Manifest {
 }
 const manifest = JSON.parse(readText("package.json")) as Manifest;
 
-/** Lines of one text that the other does not have, each with its sign. */
+/** Returns the lines that only one of the texts has, each prefixed with its diff sign. */
 function changes(before: string, after: string): string[] {
   const [old, fresh] = [before.split("\n"), after.split("\n")];
   return [
@@ -55,7 +55,7 @@ function changes(before: string, after: string): string[] {
   ];
 }
 
-/** What is wrong with the generated parts of documents. */
+/** Returns the problems in the generated sections of the pages. */
 function sectionOffences(before: Pages): string[] {
   const written = withSections(before);
   const changed = [...before].flatMap(([path, text]) => {
@@ -72,7 +72,7 @@ function withPage(path: string, text: string): Pages {
   return new Map([...pages, [path, text]]);
 }
 
-/** Links and paths of a document of ours that lead nowhere. */
+/** Returns the broken links and paths in a page. */
 function deadReferences(path: string, text: string): string[] {
   const { anchors, links, codeSpans } = readMarkdown(text);
   const there = (target: string): boolean => existsSync(join(root, target));
@@ -102,7 +102,7 @@ function linkedFiles(path: string): string[] {
     .map(({ target }) => posix.join(posix.dirname(path), target.split("#")[0] ?? ""));
 }
 
-/** Codes with which `src` makes errors, by the text that follows. */
+/** Returns the codes that start the texts passed to `errorReply` in a source file. */
 function errorCodesIn(source: string): string[] {
   return [...source.matchAll(/errorReply\(\s*["'`]([A-Z]+) /g)].map(([, code = ""]) => code);
 }
@@ -120,7 +120,7 @@ suite("tidy/docs: generated parts", (test) => {
 
   test("[planted] a row too few, a row too many and a changed word are found", () => {
     for (const name of SECTIONS.keys()) {
-      // Without a table.
+      // These sections contain no table.
       if (name === "layers-drawing" || name === "libraries") continue;
       const mark = `<!-- generated: ${name} -->`;
       const [path, page] = [...pages].find(([, text]) => text.includes(mark)) ?? ["", ""];

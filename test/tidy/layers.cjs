@@ -1,16 +1,16 @@
 /**
- * The folders of `src` and who may import whom, as data. The dependency rules, the lint blocks of
- * the pure folders and the drawing of the layers all come from this table.
+ * The directories of `src` and their allowed imports. The dependency rules, the lint settings of the pure
+ * directories and the layer diagram all come from this table.
  *
- * When you add a folder: give it the rank above the highest folder it imports, say in `only` which
- * folders below it it may know where that is not all of them, and name in `packages` the npm packages
- * it may use, each of which is a dependency with a reason. Tests check that every folder on disk has a row.
+ * When you add a directory, rank it just above the highest directory that it imports. If it may import only
+ * some of the lower directories, list them in `only`. List its npm packages in `packages`; each must be a
+ * dependency with a documented reason. Tests check that every directory has a row.
  */
 
 /**
  * @typedef {object} Layer
  * @property {string} folder Name below `src`.
- * @property {number} rank Imports point to a lower rank only; folders of one rank are strangers.
+ * @property {number} rank A directory may import only directories of a strictly lower rank.
  * @property {boolean} pure No Node, clock, randomness, timer or promise: runs in the simulator.
  * @property {boolean} [ports] Not pure in style, but reaches the outside through ports only.
  * @property {readonly string[]} [only] Folders below that it may import. All of them by default.
@@ -95,13 +95,13 @@ const layers = [
   { folder: "packaging", rank: 11, pure: false, only: [], holds: "builds the client-only package" },
 ];
 
-/** Nobody imports these, whatever their rank. */
+/** No directory may import these, regardless of rank. */
 const ends = ["cli"];
 
 /** These folders must work whether or not the node has a replica of a group. */
 const replicaFree = ["group", "router", "cluster", "server", "http"];
 
-/** Folders `layer` may import, itself excepted. */
+/** Returns the other directories that `layer` may import. */
 function allowed(layer) {
   const { rank, only } = layer;
   return layers.filter(
@@ -225,7 +225,7 @@ function cruiserRules(statefulMachineFiles) {
   ];
 }
 
-/** Options for `cruise()`; `type` imports count, since a type from above is knowledge of above. */
+/** Options for `cruise()`. Type imports count, because they also couple a layer to a higher one. */
 function cruiserOptions(statefulMachineFiles) {
   return {
     ruleSet: { forbidden: cruiserRules(statefulMachineFiles) },

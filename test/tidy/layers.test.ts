@@ -1,6 +1,6 @@
 /**
- * The layers hold: the tree is free of forbidden imports, and the checker is not blind. For the
- * latter each rule is shown a small project with one planted offence beside an innocent import.
+ * Checks that the source tree has no forbidden imports. To prove that each rule works, it is also run on a
+ * small project with one planted violation and one allowed import.
  */
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -46,7 +46,7 @@ async function violations(
   return summary.violations.map(({ rule, from, to }) => `${rule.name}: ${from} -> ${to}`);
 }
 
-/** A project of its own with these files; npm packages are those of this one. */
+/** Returns the violations in a temporary project with these files and this checkout's npm packages. */
 async function offences(files: Readonly<Record<string, string>>): Promise<string[]> {
   return withTemporaryDirectory(async (directory) => {
     for (const [path, text] of Object.entries(files)) {

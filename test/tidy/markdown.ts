@@ -1,13 +1,13 @@
 /**
- * As much of Markdown as the tests of our documents need: headings with their anchors, links, code,
- * and fenced blocks with the remarks that stand in front of them.
+ * A minimal Markdown parser for the documentation tests. It reads headings and their anchors, links, code
+ * spans, and fenced blocks with their remarks.
  *
- * A remark is an HTML comment directly above a block, which no reader sees:
+ * A remark is an HTML comment directly above a block, which is not rendered:
  *
  *     <!-- not run: why -->           the block is not run
  *     <!-- varies: remaining-ms -->   integers below these words in a transcript are not compared
  *     <!-- file: paxlock.conf -->     the block is the content of a file
- *     <!-- run in: the checkout -->   the block is run there and not in an empty folder
+ *     <!-- run in: the checkout -->   the block is run there and not in an empty directory
  */
 
 export const REMARKS = ["not run", "varies", "file", "run in"] as const;
@@ -17,9 +17,9 @@ export type Remark = (typeof REMARKS)[number];
 export interface Block {
   /** The first word after the fence; empty without one. */
   readonly language: string;
-  /** Without the fences, each line with its end. */
+  /** The content without the fences. Each line includes its newline. */
   readonly text: string;
-  /** Of the opening fence, from 1. */
+  /** The 1-based line number of the opening fence. */
   readonly line: number;
   readonly remarks: ReadonlyMap<Remark, string>;
 }
@@ -34,7 +34,7 @@ export interface CodeSpan {
   readonly line: number;
 }
 
-/** A Markdown text, read once. */
+/** A parsed Markdown document. */
 export interface Document {
   readonly anchors: ReadonlySet<string>;
   readonly links: readonly Link[];
@@ -47,7 +47,6 @@ interface Line {
   readonly number: number;
 }
 
-/** Reads a Markdown text. */
 export function readMarkdown(text: string): Document {
   const { prose, blocks } = split(text);
   const headings = prose.flatMap((line) => /^#{1,6}\s+(.*)$/.exec(line.text)?.[1] ?? []);
@@ -80,7 +79,7 @@ function split(text: string): { readonly prose: Line[]; readonly blocks: Block[]
       const { language, line: opened, lines } = open;
       blocks.push({ language, line: opened, text: lines.join(""), remarks: remarksAbove(prose) });
       open = null;
-      // What stood above this block stands above no other.
+      // This placeholder keeps the block's remarks from also applying to the next block.
       prose.push({ text: "block", number: opened });
     } else if (fence !== null) {
       open = { fence: fence[1] ?? "", language: fence[2] ?? "", line: index + 1, lines: [] };
@@ -91,7 +90,7 @@ function split(text: string): { readonly prose: Line[]; readonly blocks: Block[]
   return { prose, blocks };
 }
 
-/** The remarks at the end of what came so far, with nothing but empty lines between. */
+/** Returns the remarks at the end of `prose`. Only blank lines may separate them. */
 function remarksAbove(prose: readonly Line[]): Map<Remark, string> {
   const remarks = new Map<Remark, string>();
   for (let index = prose.length - 1; index >= 0; index -= 1) {
@@ -105,7 +104,7 @@ function remarksAbove(prose: readonly Line[]): Map<Remark, string> {
   return remarks;
 }
 
-/** Anchors as GitHub makes them of headings, numbered where they repeat. */
+/** Returns GitHub's anchors for the headings, with numbers added to duplicates. */
 function anchorsOf(headings: readonly string[]): string[] {
   const seen = new Map<string, number>();
   return headings.map((heading) => {

@@ -9,7 +9,7 @@ export type Pages = ReadonlyMap<string, string>;
 export const README = "README.md";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
-/** What is installed, built or left by a run. */
+/** Directories with installed, built or temporary files. */
 const NOT_OURS = new Set(["node_modules", "dist", ".git", ".tmp", "paxlock-data"]);
 
 /** All documents as they are on disk, the README first. */

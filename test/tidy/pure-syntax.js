@@ -1,4 +1,4 @@
-/** Lint rules for the pure folders about what no name gives away. */
+/** Lint rules for the pure directories that ban syntax which name-based rules cannot detect. */
 
 const PROMISES = "pure folders are promise-free: append an effect and take the answer as an input";
 

@@ -1,6 +1,6 @@
 /**
- * The two fences around the pure folders are not blind: lint is shown planted offences in a file of each
- * folder, and the compiler a planted file under the project that leaves Node's types out.
+ * Tests the two checks that keep the pure directories pure. The linter must report planted violations in each
+ * directory, and the compiler must reject a planted file in the project without Node's types.
  */
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
@@ -15,12 +15,12 @@ import { pureFolders } from "./layers.cjs";
 const root = fileURLToPath(new URL("../../", import.meta.url));
 
 interface Diagnostic {
-  /** As `eslint(no-console)`. */
+  /** For example, `eslint(no-console)`. */
   readonly code?: string;
   readonly filename: string;
 }
 
-/** The rules that each piece of code breaks when it stands in a file of a folder, by folder. */
+/** Lints each snippet as a file in each directory. Returns the violated rules by directory. */
 async function broken(
   folders: readonly string[],
   code: readonly string[],
@@ -61,7 +61,7 @@ function lint(checkout: string): readonly Diagnostic[] {
   }
 }
 
-/** Fails where a line does not break its rule. */
+/** Asserts that each snippet violates its rule. */
 async function expectBroken(
   folders: readonly string[],
   offences: readonly (readonly [rule: string, code: string])[],
@@ -78,7 +78,7 @@ async function expectBroken(
   }
 }
 
-/** Offence by the rule that must report it. */
+/** Pairs of a lint rule and code that the rule must report. */
 const impure: readonly (readonly [string, string])[] = [
   ["eslint(no-restricted-globals)", "export const now = (): number => Date.now();"],
   ["eslint(no-restricted-globals)", "export const since = (): number => performance.now();"],
@@ -160,7 +160,7 @@ suite(
   { timeoutMs: 60_000 },
 );
 
-/** What the compiler says to `code` as a file of src/base under the fence's own options. */
+/** Returns the compiler errors for `code` as a file in src/base, under `tsconfig.pure.json`. */
 function fenceErrors(code: string): string[] {
   const config = join(root, "src/tsconfig.pure.json");
   const { config: json } = ts.readConfigFile(config, (path) => ts.sys.readFile(path)) as {

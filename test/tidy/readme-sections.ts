@@ -1,10 +1,9 @@
 /**
- * The parts of our documents that are made of something else: of what code declares (commands,
- * differences, errors, options, layers, dependencies, limits). `npm run docs` writes them,
- * `docs.test.ts` compares them.
+ * Generates documentation sections from the code's declarations: commands, differences, errors, options,
+ * layers, dependencies and limits. `npm run docs` writes them, and `docs.test.ts` checks them.
  *
- * A part stands between `<!-- generated: name -->` and `<!-- /generated: name -->`, in one document. To
- * add one: a row in {@link SECTIONS} and the two marks.
+ * Each section appears in one page, between `<!-- generated: name -->` and `<!-- /generated: name -->`. To
+ * add one, add a row to {@link SECTIONS} and the two markers to a page.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -43,7 +42,7 @@ export const SECTIONS: ReadonlyMap<string, () => string> = new Map([
   ["library-results", () => libraryTable(readResults())],
 ]);
 
-/** The documents with all generated parts as they have to be; marks that do not fit are problems. */
+/** Returns the pages with all sections regenerated, and any problems with their markers. */
 export function withSections(before: Pages): {
   readonly pages: Pages;
   readonly problems: string[];
@@ -83,7 +82,7 @@ function section(name: string, body: string): string {
 
 // --- tables ---------------------------------------------------------------------------------------
 
-/** A table with cells as they are, in which only what would end a cell is escaped. */
+/** Formats a Markdown table. Only characters that would end a cell are escaped. */
 export function markdownTable(
   head: readonly string[],
   rows: readonly (readonly string[])[],

@@ -1,9 +1,9 @@
 /**
- * Rules about the text of our files that no compiler or linter holds, as data: each says where it
- * applies, what is an offence, and what to write instead. `source.test.ts` runs them over the tree,
- * and over the planted offences that each rule carries, so that no rule can go blind.
+ * Source text rules that no compiler or linter enforces. Each rule defines its files, its violations and the
+ * advice to print. `source.test.ts` runs each rule on the tree, and on the rule's own examples to prove that
+ * it still detects them.
  *
- * When you add a rule: give it at least one `offends` and one `passes` example.
+ * A new rule needs at least one `offends` and one `passes` example.
  */
 import { ERROR_CODES } from "../../src/commands/error-codes.ts";
 
@@ -41,7 +41,7 @@ function lines({ text }: SourceFile, pattern: RegExp, advice: string): string[] 
 interface Word {
   readonly pattern: RegExp;
   readonly instead: string;
-  /** A line that offends. */
+  /** A line that violates the rule. */
   readonly example: string;
 }
 
@@ -104,15 +104,15 @@ export const bannedWords: readonly Word[] = [
   },
 ];
 
-/** Left-overs of work in progress. */
+/** Markers of unfinished work. */
 const leftOvers = new RegExp(`\\b(?:FIX${"ME"}|TO${"DO"}|XX${"X"}|HA${"CK"})\\b`);
 
 const documented = "/** Something. */\n";
 
-/** Layers below those that answer commands, with an error text or two that name their input. */
+/** Files below the command layer that define a few error texts about their own input. */
 const withOwnErrors = ["src/config/settings.ts", "src/resp/decoder.ts"];
 
-/** The first part of an error's text, its code with a word behind it; a bare code is for comparisons. */
+/** Matches a string with an error code and a message. A bare code is not matched, because comparisons use it. */
 const errorText = new RegExp(
   `(["\`])((?:${ERROR_CODES.map(({ code }) => code).join("|")}) [^"\`$\\s][^"\`]*)\\1`,
   "g",
@@ -136,7 +136,7 @@ function isErrorRegistry(path: string): boolean {
   return path.endsWith("/error-replies.ts") || path === "src/admin/errors.ts";
 }
 
-/** The error texts that stand in several places of `src`. */
+/** Returns the error texts that are defined more than once in `src`. */
 export function repeatedErrorTexts(files: readonly SourceFile[]): string[] {
   const seen = new Set<string>();
   return files
@@ -286,7 +286,7 @@ export const sourceRules: readonly SourceRule[] = [
     offends: [{ path: "test/a.test.ts", text: documented }],
     passes: [
       { path: "test/a.e2e.ts", text: 'suite("a", (test) => {});\n' },
-      // One suite for several subjects, from a module that they share.
+      // A shared module may declare the same suite for several subjects.
       { path: "test/a.e2e.ts", text: 'clientSuite("a", Client);\n' },
     ],
   },
@@ -294,7 +294,7 @@ export const sourceRules: readonly SourceRule[] = [
     name: "no left-overs of work in progress",
     applies: anywhere,
     check: (file) =>
-      // Arguments and patterns of the protocol may hold such letters inside quotes.
+      // Ignore string literals, because protocol arguments and patterns may contain these words.
       lines(
         { ...file, text: file.text.replace(/"[^"\n]*"/g, '""') },
         leftOvers,

@@ -1,4 +1,4 @@
-/** The rules of `source-rules.ts` hold for every file of ours, and none of them is blind. */
+/** Checks all project files against `source-rules.ts`, and that each rule detects its own examples. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -16,7 +16,7 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 
 const skipped = ["node_modules", "dist", ".git", ".tmp", "paxlock-data", "package-lock.json"];
 
-/** Every file of ours. Not asked from git, which refuses a checkout that belongs to another user. */
+/** Lists all project files. It avoids git, which rejects a checkout owned by another user. */
 function files(folder = ""): SourceFile[] {
   return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = folder === "" ? entry.name : `${folder}/${entry.name}`;

@@ -1,4 +1,4 @@
-/** `npm run docs`: writes the generated parts of all documents anew, and says what does not fit. */
+/** `npm run docs`: regenerates the generated sections of all pages, and reports problems. */
 import { writeFileSync } from "node:fs";
 import { readPages } from "./pages.ts";
 import { withSections } from "./readme-sections.ts";
