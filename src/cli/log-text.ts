@@ -30,8 +30,7 @@ export interface GroupHead {
 
 /** The metadata of a checkpoint. */
 export interface CheckpointLine {
-  /** The last log index that the checkpoint includes. */
-  /** The name is part of the released JSON output. */
+  /** The last log index that the checkpoint includes. The name is part of the released JSON output. */
   readonly slot: LogIndex;
   /** The group time of the last included entry. */
   readonly nowMs: number;
@@ -46,7 +45,7 @@ export interface CheckpointLine {
 export interface RecordLine {
   readonly kind: "record";
   readonly group: GroupId;
-  /** The name is part of the released JSON output. */
+  /** The log index. The name is part of the released JSON output. */
   readonly slot: LogIndex;
   readonly ballot: string;
   readonly bytes: number;

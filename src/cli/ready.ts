@@ -9,20 +9,20 @@ export interface Ready {
   readonly groups: number;
   /** True when clients need a password. */
   readonly password: boolean;
-  /** The port is for TLS alone. */
+  /** True if the port accepts only TLS. */
   readonly tls: boolean;
 }
 
-/** Addresses that redis-cli reaches without being told. */
+/** The bind addresses that redis-cli can reach without `-h`. */
 const DEFAULT_HOSTS: readonly string[] = ["127.0.0.1", "0.0.0.0", "localhost", "*", "::"];
 
-/** A redis-cli line that takes a lock on the node. */
+/** Returns an example redis-cli command that acquires a lock on the node. */
 export function tryLine({ address, port, password, tls }: Ready): string {
   const host = DEFAULT_HOSTS.includes(address) ? "" : ` -h ${address}`;
   return `redis-cli${tls ? " --tls" : ""}${host} -p ${port}${password ? " --askpass" : ""} SET my-lock me NX PX 30000`;
 }
 
-/** The text that greets a person on a terminal. */
+/** Returns the startup banner for a terminal. */
 export function readyText(ready: Ready): string {
   return [
     "",

@@ -1,8 +1,8 @@
 /** Lets long-running CLI commands stop on a signal without waiting for their pending work. */
 
 /**
- * Aborted by Ctrl-C or SIGTERM, and when whoever reads the output has gone, as `head` does: that shows
- * with the next that is printed.
+ * Returns a signal that is aborted by Ctrl-C, by SIGTERM, or when the reader of the output, such as `head`, has exited.
+ * A closed output is detected at the next write.
  */
 export function stopSignal(): AbortSignal {
   const stop = new AbortController();
@@ -14,7 +14,7 @@ export function stopSignal(): AbortSignal {
   return stop.signal;
 }
 
-/** The result of `work`, or null as soon as `signal` is aborted; no listener stays behind. */
+/** Returns the result of `work`, or null as soon as `signal` is aborted. Always removes its listener. */
 export async function unlessStopped<T>(work: Promise<T>, signal: AbortSignal): Promise<T | null> {
   let stop = (): void => undefined;
   const stopped = new Promise<null>((resolve) => {

@@ -21,7 +21,7 @@ interface Contact {
 
 export class MemberContact {
   readonly #cluster: ClusterClient;
-  /** By their text form. The user's endpoints come first. */
+  /** Keyed by `host:port`. The user's endpoints come first. */
   readonly #endpoints = new Map<string, Endpoint>();
   #current: NodeClient | null = null;
   /** The cluster of the first member that replied. */

@@ -16,7 +16,7 @@ interface MemberRow {
   readonly address: string;
   readonly state: "up" | "down" | "rejected";
   readonly reason: string;
-  /** With placement, a node that is not meant to vote in group 0 is a `learner` for good. */
+  /** With placement, a node that is not meant to vote in group 0 is a permanent `learner`. */
   readonly role: "voter" | "learner" | "joining" | "leaving";
   readonly version: string | null;
   readonly zone: string;

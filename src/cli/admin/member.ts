@@ -60,7 +60,7 @@ export async function member(argv: readonly string[]): Promise<void> {
 
 type Change = Exclude<MemberOrder, { kind: "list" }>;
 
-/** Returns what is still missing, or null. */
+/** Describes the remaining work, or returns null if the change is complete. */
 type Remaining = (membership: Membership) => string | null;
 
 class MemberChange {
@@ -168,7 +168,7 @@ class MemberChange {
     const isConfirmed = await mayProceed(question);
     // An answer that comes after the timeout must not start the removal.
     this.#ended.signal.throwIfAborted();
-    // The operator's time to answer is no outage.
+    // The time that the operator takes to answer must not count as an outage.
     this.#outageLimit.reset();
     return isConfirmed;
   }

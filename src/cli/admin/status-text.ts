@@ -11,7 +11,7 @@ import type { AbandonProgress, GroupSlots, Layout } from "./layout.ts";
 import { count, moveText } from "./move-text.ts";
 import { otherClusterLines, sideText, stageText } from "./split-text.ts";
 
-/** Tables for a person; changes under way and problems stand at the end, one line each. */
+/** Formats the status as tables, followed by one line for each pending change and each problem. */
 export function statusText(view: ClusterView, layout: Layout | null = null): string {
   const hosts = view.groups[0]?.hosts;
   const nodes = view.nodes.map((node) => nodeRow(node, view.asked, hosts));
@@ -45,7 +45,7 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
   ].join("\n");
 }
 
-/** One JSON object in one line, with the fields of {@link ClusterView}, and `layout` where it is known. */
+/** Formats a {@link ClusterView} as one line of JSON, with a `layout` field if the layout is known. */
 export function statusJson(view: ClusterView, layout: Layout | null = null): string {
   return `${JSON.stringify(layout === null ? view : { ...view, layout })}\n`;
 }
@@ -81,7 +81,7 @@ function named(noun: string, names: readonly (string | number)[]): string {
   return `${noun}${names.length === 1 ? "" : "s"} ${names.join(", ")}`;
 }
 
-/** Of ranges and of tenants, a row names so many. */
+/** The maximum number of slot ranges, and of tenants, that a row lists. */
 const NAMED_MAX = 3;
 
 /** `8,192 (0-8191); tenant orders 16,384`. */
@@ -91,7 +91,7 @@ function slotCells(group: GroupSlots | undefined): string[] {
   const runs = owned.map(([first, last]) => (first === last ? `${first}` : `${first}-${last}`));
   const where = runs.length > NAMED_MAX ? `${count(runs.length)} ranges` : runs.join(", ");
   const own = slots === 0 ? "0" : `${count(slots)} (${where})`;
-  // Tenants that were not moved by themselves have the slots of everybody.
+  // A tenant that was never moved separately has the same slots as the default databases, and is not listed.
   const apart = Object.entries(tenantSlots).filter(([, size]) => size !== slots);
   if (apart.length === 0) return [state, own];
   const shares = apart.map(([name, size]) => `tenant ${name} ${count(size)}`);
@@ -118,7 +118,7 @@ function layoutChanges({ groups, moves, balance, split }: Layout): string[] {
   ];
 }
 
-/** The slots of an abandoned group are unavailable until they have been recovered and their hold has ended. */
+/** The slots of an abandoned group are unavailable until they have been recovered and their freeze has ended. */
 export function abandonProblems(layout: Layout | null): string[] {
   const describe = ({ group, state, holdMs, detail }: AbandonProgress): string => {
     const start = `the hash slots of abandoned group ${group}`;

@@ -135,7 +135,7 @@ async function askToStop(client: NodeClient): Promise<string | null> {
   const reply = await client.call("PAXOS.STATUS", "BEFORE-STOP");
   if (!isErrorReply(reply)) return null;
   const { kind } = classify(reply);
-  // Releases before 0.6.0 take the word for a node id.
+  // Releases before 0.6.0 try to parse BEFORE-STOP as a node id.
   if (kind === "not-a-node-id") {
     const obstacle = stopObstacle(await settledView(() => askView(client)));
     if (obstacle === null) {

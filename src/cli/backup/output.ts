@@ -40,7 +40,7 @@ const UNSUPPORTED: ReadonlySet<unknown> = new Set([
   "EACCES",
 ]);
 
-/** An fsync after each such amount keeps a backup on a node's disk from delaying that node's own fsyncs. */
+/** The file is fsynced after this many bytes, so that a backup on a node's disk does not delay the node's own fsyncs. */
 const SYNC_BYTES = 4 * 1024 * 1024;
 
 function codeOf(thrown: unknown): unknown {

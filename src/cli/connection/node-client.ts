@@ -25,13 +25,13 @@ export interface NodeAddress {
   readonly port: number;
   /** Tried in order if the node cannot be reached. */
   readonly fallbacks?: readonly Endpoint[];
-  /** Left out: the default user. */
+  /** Omit it for the default user. */
   readonly user?: string | undefined;
   /** True if `user` is first tried as the password of the default user, for `redis://password@host`. */
   readonly userMayBePassword?: boolean;
-  /** Empty: none is sent, unless there is a user. */
+  /** An empty password is sent only if `user` is set. */
   readonly password: string;
-  /** Left out: without TLS. */
+  /** Omit it for a plaintext connection. */
   readonly tls?: ConnectionOptions | undefined;
 }
 
@@ -82,7 +82,7 @@ interface Waiting {
 
 /** A connection to one node. The caller must close it. */
 export class NodeClient {
-  /** The node that it is connected to. */
+  /** The address of the connected node. */
   readonly endpoint: Endpoint;
   readonly #socket: Socket;
   readonly #timeoutMs: number;
@@ -179,7 +179,7 @@ export class NodeClient {
     return client;
   }
 
-  /** Sends one request. An error reply is a value; no reply in time is {@link NodeUnreachable}. */
+  /** Sends one request. Returns an error reply as a value, and rejects with {@link NodeUnreachable} after a timeout. */
   async call(...args: readonly string[]): Promise<ClientReply> {
     if (this.#failure !== null) throw new NodeUnreachable(this.#failure.message);
     const parts = args.map((text) => `$${text.length}\r\n${text}\r\n`);

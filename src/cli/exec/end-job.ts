@@ -30,5 +30,5 @@ if (job !== null && (isTold || jobRuns(job))) {
   }
   signalJob(job, "SIGKILL");
 }
-// With what the shell has left waiting: the number of the job may soon be that of another.
+// Kill the guard's process group, including the shell's pending kill timers, because the job's pid may be reused.
 process.kill(-process.pid, "SIGKILL");

@@ -15,12 +15,12 @@ import { extname, join } from "node:path";
 import { machineMs, ownSession, type Job } from "./job-processes.ts";
 
 /**
- * The first line comes before the job starts, the second one has its pid, one more tells when it gets SIGKILL;
- * the end of the pipe is the end of `paxlock`.
+ * The guard's shell script. It reads one line before the job starts, and a second line with the job's pid. Any further
+ * line schedules a SIGKILL. End of input means that `paxlock` has exited.
  *
- * A job with a session of its own gets its signals from the shell, for Node takes seconds to
- * start on a busy machine. Only `end-job.ts` can tell a job from others of a shared session, and counts the
- * time that the machine was suspended, since the kill of `paxlock`: `sleep` does not.
+ * The shell itself signals a job that has its own session, because Node takes seconds to start on a busy machine. Only
+ * `end-job.ts` can identify a job's processes in a shared session. Unlike `sleep`, it also counts the time for which
+ * the machine has been suspended since `paxlock` was killed.
  */
 const WAIT = `
 read -r session mark || exit
@@ -36,11 +36,11 @@ exec "$@" "$kill_at" "$told" "$pid" "$session" "$mark" "$uptime"`;
 export class JobGuard {
   readonly #shell: ChildProcess;
 
-  /** Begins before there is a job, so that none runs without a guard. */
+  /** Create the guard before the job starts, so that the job never runs unguarded. */
   constructor(stopMs: number, mark: string) {
     const script = join(import.meta.dirname, `end-job${extname(import.meta.url)}`);
     const endJob = [process.execPath, ...process.execArgv, script, String(stopMs)];
-    // In a session of its own, so that nothing ends it together with us.
+    // The guard has its own session, so that signals to the process group or session of `paxlock` do not kill it.
     this.#shell = spawn("/bin/sh", ["-c", WAIT, String(stopMs / 1000), ...endJob], {
       detached: true,
       stdio: ["pipe", "ignore", "inherit"],
@@ -54,19 +54,19 @@ export class JobGuard {
     this.#shell.stdin?.write(`${pid} ${session}\n`);
   }
 
-  /** The lease ends, and the job gets SIGKILL in `ms`, also if we are killed meanwhile. */
+  /** Schedules a SIGKILL for the job in `ms`, because its lease is ending. This works even if `paxlock` is killed. */
   killIn(ms: number): void {
     this.#shell.stdin?.write(`${ms / 1000} ${machineMs() + ms}\n`);
   }
 
-  /** The job has ended, and what it left behind may stay. */
+  /** Stops the guard after the job has exited. The job's background processes keep running. */
   dismiss(): void {
     const { pid } = this.#shell;
     if (pid === undefined || this.#shell.exitCode !== null) return;
     try {
       process.kill(-pid, "SIGKILL");
     } catch {
-      // It has ended by itself.
+      // The guard has already exited.
     }
   }
 }

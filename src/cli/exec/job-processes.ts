@@ -9,21 +9,21 @@ import { readdirSync, readFileSync } from "node:fs";
 import { uptime } from "node:os";
 
 export interface Job {
-  /** Its first process. */
+  /** The job's first process. */
   readonly pid: number;
-  /** Its session: one of its own, led by `pid`, or that of `paxlock` where they share a terminal. */
+  /** The job's own session, led by `pid`, or the session of `paxlock` if they share a terminal. */
   readonly session: number;
-  /** `NAME=value` in its environment, which tells its processes from others of a shared session. */
+  /** An environment entry, `NAME=value`, that identifies the job's processes in a shared session. */
   readonly mark: string;
 }
 
-/** A clock that all processes of a machine share, that nobody sets and that counts a suspend, in ms. */
+/** Reads a monotonic clock, in ms, that all processes share and that includes the time of a system suspend. */
 export function machineMs(): number {
-  // Elsewhere the monotonic clock runs on while the machine is suspended.
+  // On other systems, the monotonic clock keeps running while the machine is suspended.
   return process.platform === "linux" ? uptime() * 1000 : Number(process.hrtime.bigint()) / 1e6;
 }
 
-/** The job with this mark, by its oldest process; null when there is none, or no /proc. */
+/** Finds a job by the oldest process that has its mark. Returns null if there is none, or without /proc. */
 export function findJob(mark: string, sessionOfPaxlock: number): Job | null {
   const [oldest] = (process.platform === "linux" ? readdirSync("/proc") : [])
     .filter((name) => isMarked(Number(name), mark))
@@ -36,8 +36,9 @@ export function findJob(mark: string, sessionOfPaxlock: number): Job | null {
 }
 
 /**
- * Sends a signal to the job. With a session of its own that goes to the group of its first process, unless `isGroupTold`,
- * and to the leaders of others, for `timeout` passes it on; SIGKILL, which nobody can pass on, to each process.
+ * Sends a signal to the job. If the job has its own session, the signal goes to its first process group, unless
+ * `isGroupTold` is set. In other groups only the leader receives it, because `timeout` forwards signals. SIGKILL cannot
+ * be forwarded, so it goes to every process.
  */
 export function signalJob(job: Job, signal: NodeJS.Signals, isGroupTold = false): void {
   const all = members(job);
@@ -53,32 +54,31 @@ export function signalJob(job: Job, signal: NodeJS.Signals, isGroupTold = false)
     try {
       process.kill(target, signal);
     } catch {
-      // It has just ended, or runs as another user.
+      // The process has just exited, or belongs to another user.
     }
   }
 }
 
 /**
- * True while a process of the job still runs.
+ * True while any process of the job is running.
  *
- * `kill` also finds those that have ended and that their parent has not asked for. In a container
- * without an init nobody ever asks for the orphans of a command, so on Linux they are told apart.
- * Elsewhere they count as running: whoever waits for the end of a job needs a bound.
+ * `kill` also finds zombie processes. A container without an init process never reaps orphans, so zombies are ignored
+ * on Linux. On other systems they count as running, so a caller that waits for the job needs a timeout.
  */
 export function jobRuns(job: Job): boolean {
   const all = members(job);
   if (all.length > 0 || !isAlone(job)) return all.some(({ isOver }) => !isOver);
-  // Where /proc shows nobody, there may still be some.
+  // Processes may exist even if /proc lists none.
   try {
     process.kill(-job.pid, 0);
     return true;
   } catch (thrown) {
-    // Otherwise it may not be signalled, for it runs as another user.
+    // Any error other than ESRCH means that a process exists, but belongs to another user.
     return (thrown as NodeJS.ErrnoException).code !== "ESRCH";
   }
 }
 
-/** How much of the job stands still because a signal has stopped it. */
+/** Reports whether all, some or none of the job's processes are suspended by a signal. */
 export function stoppedPart(job: Job): "all" | "some" | "none" {
   const left = members(job).filter(({ isOver }) => !isOver);
   const stopped = left.filter(({ isStopped }) => isStopped).length;
@@ -86,7 +86,7 @@ export function stoppedPart(job: Job): "all" | "some" | "none" {
   return stopped > 0 ? "some" : "none";
 }
 
-/** The session of this process; 0 where /proc does not tell. */
+/** Returns the session id of this process, or 0 without /proc. */
 export function ownSession(): number {
   return Number(statOf("self")[FIELD.session] ?? 0);
 }
@@ -104,7 +104,7 @@ interface Member {
 
 interface Candidate extends Member {
   readonly parent: number;
-  /** Its number may be another's later, but not with the same start. */
+  /** The pid and the start time, which identify a process even if its pid is reused. */
   readonly identity: string;
 }
 
@@ -114,7 +114,7 @@ function members(job: Job): Member[] {
     if (!/^[0-9]+$/.test(name)) return [];
     const fields = statOf(name);
     if (Number(fields[FIELD.session]) !== job.session) return [];
-    // The first thread of a process may end before the others, which work on.
+    // The main thread of a process may exit while its other threads keep running.
     const isOver = /^[ZX]$/.test(fields[FIELD.state] ?? "") && fields[FIELD.threads] === "1";
     const isStopped = fields[FIELD.state] === "T";
     const [parent, group] = [Number(fields[FIELD.parent]), Number(fields[FIELD.group])];
@@ -128,8 +128,8 @@ function members(job: Job): Member[] {
 const found = new WeakMap<Job, Set<string>>();
 
 /**
- * The processes of a shared session that belong to the job: by its mark, or by their parents, for `env -i` takes
- * the mark away. A parent may end before its child, so who was found once still belongs to it.
+ * Selects the job's processes in a shared session, by their mark or by their ancestors, because `env -i` removes the
+ * mark. A parent may exit before its child, so a process that was found once stays part of the job.
  */
 function ownMembers(job: Job, all: readonly Candidate[]): Member[] {
   const before = found.get(job);
@@ -147,11 +147,11 @@ function ownMembers(job: Job, all: readonly Candidate[]): Member[] {
   return [...own.values()];
 }
 
-/** All that can be known of a shared session without /proc. */
+/** Without /proc, only the job's first process can be found in a shared session. */
 function firstProcess({ pid }: Job): Member[] {
   try {
     process.kill(pid, 0);
-    // Ctrl-Z has stopped it together with us, as far as anybody can know.
+    // The state is unknown, so assume that Ctrl-Z has suspended the process together with `paxlock`.
     return [{ pid, group: pid, isOver: false, isStopped: true }];
   } catch {
     return [];
@@ -162,21 +162,21 @@ function isMarked(pid: number, mark: string): boolean {
   try {
     return readFileSync(`/proc/${pid}/environ`, "latin1").split("\0").includes(mark);
   } catch {
-    // It has just gone, or runs as another user.
+    // The process has just exited, or belongs to another user.
     return false;
   }
 }
 
-/** Places in /proc/<pid>/stat, see proc(5), counted from behind the name. */
+/** Field positions in /proc/<pid>/stat, counted from the field after the command name. See proc(5). */
 const FIELD = { state: 0, parent: 1, group: 2, session: 3, threads: 17, start: 19 } as const;
 
 function statOf(pid: string): string[] {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, "latin1");
-    // The name is in brackets and may have some of its own.
+    // The command name is in parentheses, and may itself contain parentheses.
     return text.slice(text.lastIndexOf(")") + 2).split(" ");
   } catch {
-    // It has just gone.
+    // The process has just exited.
     return [];
   }
 }

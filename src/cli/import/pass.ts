@@ -15,7 +15,7 @@ export interface Tally {
   readonly selection: Selection;
   /** The keys that were copied, or that would be. */
   readonly copied: KeyName[];
-  /** Those of `copied` that never expire. */
+  /** The number of copied keys that never expire. */
   withoutTtl: number;
   /** The keys that an earlier import copied. */
   earlier: number;

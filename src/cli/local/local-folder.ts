@@ -14,25 +14,25 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 
-/** Settings that are fixed when the folder is made: the nodes know each other by these. */
+/** The settings that are fixed when the directory is created, because the nodes use them to find each other. */
 export interface LocalCluster {
   readonly nodes: number;
-  /** Client port of node 1; the others' follow. */
+  /** The client port of node 1. The other nodes use the following ports. */
   readonly port: number;
   /** The default of `--replicas` for this cluster, if it is not 0. */
   readonly replicas?: number;
 }
 
 const FILE = "local.json";
-/** Files that mark a folder as the data folder of a single node. */
+/** Matches the files that identify the data directory of a single node. */
 const NODE_FILE = /^(data\.mdb|owner\.json|log-\d+\.plx)$/;
 
-/** A folder that cannot be used, in words for a person; nothing in it was touched. */
+/** The directory cannot be used, and was left unchanged. The message is for the user. */
 export class LocalFolderError extends Error {
   override readonly name = "LocalFolderError";
 }
 
-/** The cluster that a folder holds, or null for none. Throws {@link LocalFolderError}. */
+/** Returns the settings of the cluster in a directory, or null if there is none. Throws {@link LocalFolderError}. */
 export function readLocalCluster(directory: string): LocalCluster | null {
   const path = join(directory, FILE);
   let text: string;
@@ -50,7 +50,7 @@ export function readLocalCluster(directory: string): LocalCluster | null {
     if ([cluster.nodes, cluster.port, cluster.replicas ?? 0].every(Number.isInteger))
       return cluster;
   } catch {
-    // Told below.
+    // The invalid file is reported below.
   }
   throw new LocalFolderError(
     `${path} is damaged; it should look like {"nodes":3,"port":6379}, with this cluster's ` +
@@ -58,7 +58,7 @@ export function readLocalCluster(directory: string): LocalCluster | null {
   );
 }
 
-/** Refuses a folder with the data of a lone node, which must not be mixed up with a cluster's. */
+/** Throws if the directory has the data of a single node, which must not be mixed with the data of a cluster. */
 export function refuseLoneNode(directory: string): void {
   let names: string[];
   try {
@@ -73,7 +73,7 @@ export function refuseLoneNode(directory: string): void {
   );
 }
 
-/** Refuses a folder of a cluster for a lone node. */
+/** Throws if the directory belongs to a cluster, so that a single node cannot use it. */
 export function refuseCluster(directory: string): void {
   const found = readLocalCluster(directory);
   if (found === null) return;
@@ -83,7 +83,7 @@ export function refuseCluster(directory: string): void {
   );
 }
 
-/** Makes the folder of a new cluster, or checks that an old one is the same. */
+/** Creates the directory of a new cluster, or checks that an existing directory has the same settings. */
 export function openLocalFolder(directory: string, cluster: LocalCluster): void {
   refuseLoneNode(directory);
   const found = readLocalCluster(directory);
@@ -114,7 +114,7 @@ export function nodePaths(
   return { data: join(directory, `node-${id}`), log: join(directory, `node-${id}.log`) };
 }
 
-/** Puts the log of the run before aside, so that two runs at most are kept. */
+/** Renames the log of the previous run, so that the logs of at most two runs are kept. */
 export function rotateLog(path: string): void {
   if (existsSync(path)) renameSync(path, `${path}.old`);
 }

@@ -15,7 +15,7 @@ import { rotateLog } from "./local-folder.ts";
 import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
 import { askStatus } from "../connection/node-status.ts";
 
-/** How long one question to a node may take. */
+/** The timeout of one status request. */
 const ASK_TIMEOUT_MS = 2_000;
 const COMPLAINT_BYTES_MAX = 4_096;
 
@@ -29,7 +29,7 @@ export interface LocalNodeOptions {
   readonly command: readonly [string, ...string[]];
 }
 
-/** `starting` until it has answered once; `silent` when it runs and does not answer. */
+/** A node is `starting` until its first reply, and `silent` if it is running but has stopped replying. */
 export type LocalNodeState = "starting" | "up" | "silent" | "ended";
 
 export class LocalNode {
@@ -55,17 +55,17 @@ export class LocalNode {
     return this.#state === "ended" ? null : (this.#child?.pid ?? null);
   }
 
-  /** How it ended: `exit code 1`, `SIGKILL`; empty while it runs. */
+  /** How the process exited, such as `exit code 1` or `SIGKILL`. Empty while it is running. */
   get ending(): string {
     return this.#ending;
   }
 
-  /** Its exit code; null while it runs and after a signal. */
+  /** Null while the process is running, and if a signal killed it. */
   get exitCode(): number | null {
     return this.#exitCode;
   }
 
-  /** The last line it wrote to standard error, without the name of the program; empty for none. */
+  /** The node's last line on standard error, without the program name. Empty if there is none. */
   get complaint(): string {
     const line = this.#complaint.trimEnd().split("\n").at(-1) ?? "";
     return line.replace(/^paxlock: /, "");
@@ -103,12 +103,12 @@ export class LocalNode {
     });
   }
 
-  /** Asks the node how it is. Never rejects. */
+  /** Refreshes the node's status. Never rejects. */
   async ask(): Promise<void> {
     if (this.#state === "ended") return;
     const child = this.#child;
     const status = await this.#askStatus();
-    // It may have ended, and begun again, while it was asked.
+    // The node may have exited and restarted during the request.
     if (this.#child !== child || this.pid === null) return;
     this.#status = status;
     if (status !== null) this.#state = "up";

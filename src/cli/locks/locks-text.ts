@@ -8,7 +8,7 @@ import type {
 } from "../../client/replies.ts";
 import { table } from "../output/columns.ts";
 
-/** A lock with the first of those who wait for it. */
+/** A lock with its first waiters. */
 export interface ShownLock extends LockInfo {
   readonly key: string;
   /** Set in a list, which can cover several databases. */
@@ -16,7 +16,7 @@ export interface ShownLock extends LockInfo {
   readonly queue: readonly LockWaiter[];
 }
 
-/** Longer texts of users are cut in tables. */
+/** Tables truncate user-supplied text to this length. */
 const CELL_LENGTH_MAX = 48;
 
 /** One row for each holder and waiter, under the key of their lock. */
@@ -45,17 +45,17 @@ export function locksText(
   return [...table(head, rows), "", more ? moreText(limit) : count, ""].join("\n");
 }
 
-/** Said where not all locks are shown. */
+/** Returns the notice for a truncated list of locks. */
 export function moreText(limit: number): string {
   return `The first ${limit} locks; there are more: raise --limit, or use --match.`;
 }
 
-/** One JSON object in one line. Tokens are texts, since programs lose integers above 2^53. */
+/** Formats a lock as one line of JSON. Tokens are strings, because many parsers round integers above 2^53. */
 export function lockJson(lock: ShownLock | null): string {
   return `${JSON.stringify(lock, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value))}\n`;
 }
 
-/** A text that differs when something has happened to the locks, and not with time alone. */
+/** Returns a string that changes when the locks change, but not when only time passes. */
 export function locksSignature(locks: readonly ShownLock[]): string {
   return JSON.stringify(
     locks.map(({ db, key, mode, holders, waiters, queue, revoke }) => [
@@ -104,7 +104,7 @@ export function infoText(key: string, lock: ShownLock | null, where = ""): strin
   return `${lines.join("\n")}\n`;
 }
 
-/** `2 h 5 min`, `3.4 s`, `20 ms`: as exact as a person reads it. */
+/** Formats a rounded duration, such as `2 h 5 min`, `3.4 s` or `20 ms`. */
 export function time(ms: number): string {
   if (ms < 1_000) return `${ms} ms`;
   if (ms < 60_000) return `${(ms / 1_000).toFixed(1)} s`;
@@ -115,7 +115,10 @@ export function time(ms: number): string {
   return `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
 
-/** Text of users as one cell: no control characters, which a terminal would obey, and not too long. */
+/**
+ * Formats user-supplied text for a table cell: truncated, and without control characters that a terminal would
+ * interpret.
+ */
 export function shown(text: string): string {
   const clean = [...text].map((character) => (/\p{C}/u.test(character) ? "?" : character));
   if (clean.length > CELL_LENGTH_MAX) return `${clean.slice(0, CELL_LENGTH_MAX - 1).join("")}…`;
@@ -187,7 +190,7 @@ function waiterCells(waiter: LockWaiter): string[] {
   ];
 }
 
-/** Those that are set. */
+/** Formats the lock options that are set. */
 function optionTexts({ limit, policy, maxTtlMs, delayMs, maxWaiters }: LockOptions): string[] {
   return [
     ...(limit === 0 ? [] : [`limit ${limit}`]),

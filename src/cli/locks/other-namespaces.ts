@@ -27,7 +27,7 @@ export async function searchOthers(
     } catch (thrown) {
       if (!(thrown instanceof PaxlockError)) throw thrown;
       const code = thrown instanceof RefusedError ? thrown.serverCode : null;
-      // The key is no lock there, or a split has given the namespace to another cluster.
+      // The key is not a lock in this namespace, or a split has given the namespace to another cluster.
       if (thrown instanceof WrongModeError || code === "WRONGCLUSTER") return undefined;
       isUnavailable = code === null;
       const cause = code === "NOPERM" ? "this user lacks the permission" : messageOf(thrown);

@@ -1,6 +1,6 @@
 /** Formats tables and lists of numbers for the output of commands. */
 
-/** Ascending numbers with runs drawn together: `0-2, 5`. */
+/** Formats ascending numbers, with consecutive numbers as ranges: `0-2, 5`. */
 export function ranges(numbers: readonly number[]): string {
   const runs: { first: number; last: number }[] = [];
   for (const number of numbers) {
@@ -13,7 +13,7 @@ export function ranges(numbers: readonly number[]): string {
     .join(", ");
 }
 
-/** Columns two spaces apart, as wide as their widest cell. */
+/** Formats a table. Columns are two spaces apart, and as wide as their widest cell. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string[] {
   const widths = head.map((cell, column) =>
     Math.max(cell.length, ...rows.map((row) => (row[column] ?? "").length)),

@@ -1,4 +1,4 @@
-/** Shows what a command is about to do for good, and asks for confirmation on a terminal. */
+/** Shows the plan of an irreversible command, and asks for confirmation on a terminal. */
 import { complain, EXIT } from "./complain.ts";
 import { confirm } from "./confirm.ts";
 

@@ -12,21 +12,21 @@ const ESCAPE = "\u001b[";
 
 export class Screen {
   readonly #output: Output;
-  /** Lines of the terminal between the start of what was drawn and the cursor. */
+  /** The number of terminal lines between the start of the displayed text and the cursor. */
   #lines = 0;
 
   constructor(output: Output) {
     this.#output = output;
   }
 
-  /** True when it draws over itself. */
+  /** True if each update overwrites the previous one. */
   get inPlace(): boolean {
     return this.#output.isTTY === true;
   }
 
   /**
-   * Shows `text`, which ends with a line end, in place of the one before. On a terminal it is cut where
-   * that ends: what has moved out of its top cannot be drawn over.
+   * Replaces the displayed text. `text` must end with a newline. It is truncated to the height of a terminal, because
+   * lines that have scrolled out of view cannot be overwritten.
    */
   show(text: string): void {
     if (!this.inPlace) {
@@ -41,13 +41,13 @@ export class Screen {
     this.#lines = rows(shown, columns);
   }
 
-  /** The terminal itself has moved on by so many lines, as it does when a person presses Enter. */
+  /** Records that the terminal has moved the cursor down by `lines`, for example because the user pressed Enter. */
   scrolled(lines: number): void {
     this.#lines += lines;
   }
 }
 
-/** As many lines of a text as there is room for, the last of which says how many are left out. */
+/** Truncates a text to the available lines. The last line then says how many lines were omitted. */
 function cut(text: string, room: { readonly columns: number; readonly lines: number }): string {
   if (rows(text, room.columns) <= room.lines) return text;
   const lines = text.split("\n").slice(0, -1);
@@ -63,9 +63,9 @@ function cut(text: string, room: { readonly columns: number; readonly lines: num
   ].join("\n");
 }
 
-/** How many lines of the terminal a text takes; long lines are broken by it, after 80 if it does not say. */
+/** Returns the number of terminal lines that a text occupies after wrapping. An unknown width counts as 80. */
 function rows(text: string, width: number): number {
-  // Some report a width of 0, such as those of `script` and of containers.
+  // Some terminals report a width of 0, such as those of `script` and of containers.
   const columns = width > 0 ? width : 80;
   const lines = text.split("\n").slice(0, -1);
   return lines.reduce((sum, line) => sum + Math.max(1, Math.ceil(line.length / columns)), 0);

@@ -2,14 +2,14 @@
 import { closeSync, constants, openSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
 
-/** True when a standard stream leads to a terminal; Node leaves `isTTY` undefined elsewhere. */
+/** True if a standard stream is a terminal. Node leaves `isTTY` undefined for other streams. */
 export function hasTerminalStream(): boolean {
   return process.stdin.isTTY || process.stdout.isTTY || process.stderr.isTTY || false;
 }
 
 /**
- * Calls `hear` at SIGHUP, which comes once or twice when the terminal is closed; with `nohup` never.
- * After that no standard stream leads to the terminal, but a person may have seen to that, too.
+ * Calls `hear` on SIGHUP, which arrives once or twice when the terminal closes. Under `nohup`, the signal is ignored.
+ * Redirected streams alone do not prove that `nohup` was used, because the user may have redirected them.
  */
 export function onHangup(hear: () => void): void {
   const outlivesTerminal = !hasTerminalStream() && hasTerminal() && hasTraceOfNohup();
@@ -21,7 +21,7 @@ export function onHangup(hear: () => void): void {
   });
 }
 
-/** Node aborts when it cannot set back a terminal at its exit. So one that is gone ends it by its signal. */
+/** Exits by SIGHUP if the terminal has closed, because Node aborts if it cannot reset the terminal at exit. */
 function endWithTerminal(): void {
   if (hasTerminal()) return;
   process.removeAllListeners("SIGHUP");
@@ -29,12 +29,12 @@ function endWithTerminal(): void {
 }
 
 /**
- * Node forgets at its start that SIGHUP was to be ignored, and `nohup` is no process any more. Traces of it
- * are left:
+ * Detects `nohup`. Node resets an ignored SIGHUP at startup, and the `nohup` process no longer exists, so this checks
+ * for indirect signs:
  *
- * - its name in `_`, where bash, zsh and ksh put the program that they start;
- * - a standard input that can only be written, in place of the terminal, by the one of GNU;
- * - a script that it runs and that runs us: the shell ignores SIGHUP still.
+ * - `_` names `nohup`. Bash, zsh and ksh set that variable to the program that they start.
+ * - Standard input is write-only, which is how GNU `nohup` replaces a terminal.
+ * - `nohup` has started a script that runs this process, and the script's shell still ignores SIGHUP.
  */
 function hasTraceOfNohup(): boolean {
   if (basename(process.env["_"] ?? "") === "nohup") return true;
@@ -43,7 +43,7 @@ function hasTraceOfNohup(): boolean {
   return (Number(access) & 3) === constants.O_WRONLY || parseInt(ignored ?? "0", 16) % 2 === 1;
 }
 
-/** Empty where there is no /proc. */
+/** Returns an empty string on systems without /proc. */
 function readProc(name: string): string {
   try {
     return readFileSync(`/proc/${name}`, "latin1");
