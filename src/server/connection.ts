@@ -35,71 +35,71 @@ import type { Counters } from "./statistics.ts";
 import type { TrackedCommand } from "./tracker.ts";
 import { Lane } from "../router/lane.ts";
 
-/** Commands of one connection in flight before its input waits. A deeper pipeline gains nothing. */
+/** A connection's input is paused at this many commands in flight. A deeper pipeline gains nothing. */
 const PIPELINE_MAX = 10_000;
 
-/** Unread requests behind a command that waits, after which a connection's input waits as well. */
+/** A connection stops reading its socket once this many bytes are buffered behind a blocked command. */
 const BLOCKED_INPUT_BYTES_MAX = 1024 * 1024;
 
-/** Unsent reply bytes after which a connection's commands wait until the client has read. */
+/** At this many unsent reply bytes, a connection's commands are paused until the client reads. */
 const OUTPUT_PAUSE_BYTES = 1024 * 1024;
 
-/** A waiting piece of input takes this much memory beside its bytes. */
+/** The memory overhead of one buffered input chunk. */
 const CHUNK_OVERHEAD_BYTES = 256;
 
-/** How long a connection that ended waits for its client to close as well. */
+/** How long a closing connection waits for the client to close its side. */
 const LINGER_MS = 1_000;
 
-/** How long a connection that ended waits for a client that takes none of its last replies. */
+/** How long a closing connection waits for a client that has stopped reading its last replies. */
 const LINGER_UNSENT_MS = 5_000;
 
 const NO_ARGUMENTS: readonly string[] = [];
 
 /** Redis's client-output-buffer-limit for a class of clients; zero is no limit. */
 export interface OutputLimits {
-  /** Unsent bytes after which a client is disconnected at once. */
+  /** A client with more unsent bytes than this is disconnected immediately. */
   readonly outputBytesMax: number;
-  /** Unsent bytes that a client may owe for `outputSoftSeconds` at most. */
+  /** A client is disconnected if its unsent bytes exceed this limit for longer than `outputSoftSeconds`. */
   readonly outputSoftBytesMax: number;
   readonly outputSoftSeconds: number;
 }
 
-/** The wait of a blocked connection. */
+/** The request on which a connection is blocked. */
 export interface Blocker {
-  /** Ends the wait as if its time were over (null), or with an error. */
+  /** Ends the wait with an error or, if `error` is null, as if it had timed out. */
   interrupt(error: ErrorReply | null): void;
-  /** Ends the wait of a user that has lost the permission, where that takes more than {@link interrupt}. */
+  /** Ends the wait because the user has lost its permission. Implement it if {@link interrupt} is not sufficient. */
   deny?(error: ErrorReply): void;
-  /** The client is gone. */
+  /** Called when the client has disconnected. */
   gone(): void;
 }
 
-/** The server, as its connections use it. */
+/** The part of the server that a connection uses. */
 export interface ConnectionHost {
   readonly counters: Counters;
   readonly slowLog: SlowLog;
   readonly intake: Intake;
-  /** How long a client waits for an answer, at least, before it goes on at another node. */
+  /** The minimum time that a client is assumed to wait for a reply before it switches to another node. */
   readonly patienceMs: number;
   /** Monotonic milliseconds. */
   nowMs(): number;
   wallSeconds(): number;
-  /** Those of subscribers, or of normal clients. */
+  /** Returns the output limits for subscribers or for normal clients. */
   outputLimits(subscribed: boolean): OutputLimits;
-  /** True when clients must give a password now. */
+  /** True if clients currently need a password. */
   needsPassword(): boolean;
   /** Adapts the addresses in an error to a client that uses TLS. */
   tlsError?(error: ErrorReply): ErrorReply;
   dispatch(args: readonly string[], connection: Connection): void;
-  /** So many more bytes of input, or less, wait for clients to read their replies. */
+  /** Adjusts the total input that is buffered until clients read their replies. `bytes` may be negative. */
   inputHeld(bytes: number): void;
-  /** A client is disconnected since it does not read: for the log. */
+  /** Logs that a client is being disconnected because it does not read its replies. */
   overLimit(connection: Connection, bytes: number): void;
-  /** Input has come, and nothing of it is begun yet. */
+  /** Called when input has arrived, before any of its commands runs. */
   inputCame(connection: Connection, bytes: number): void;
   /** The client has closed its side. */
   inputEnded(connection: Connection): void;
-  /** The connection has bytes to write once the present work is done. */
+  /** Requests a flush of the connection's output at the end of the current turn. */
   wantsFlush(connection: Connection): void;
   closed(connection: Connection): void;
 }
@@ -119,41 +119,41 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
   #closed = false;
   /** Commands that were read wait until {@link #resume}. */
   #paused = false;
-  /** Its tenant is ahead of its pace, see `TenantPacer`. */
+  /** True while `TenantPacer` throttles the connection's tenant. */
   #isThrottled = false;
-  /** Pieces of input that came meanwhile, and their bytes as the host counts them. */
+  /** The input chunks that arrived while the connection was paused, and the bytes reported to the host for them. */
   #heldChunks = 0;
   #heldBytes = 0;
-  /** Bytes of what was sent since MULTI, and of what is watched. */
+  /** The size of the commands queued since MULTI, and of the watched keys. */
   #queuedBytes = 0;
   #running = false;
   #flushWanted = false;
-  /** Bytes of the command in work. */
+  /** The size of the current command. */
   #commandBytes = 0;
-  /** The client has closed its side: nothing comes after what was read. */
+  /** True once the client has closed its side, so no more input will arrive. */
   #inputEnded = false;
-  /** Commands wait until it is known whether the client has gone, see `StaleInput`. */
+  /** True while commands wait for `StaleInput` to determine whether the client has disconnected. */
   #isReadFirst = false;
   #hasLeft = false;
-  /** When it closed its side, or was disconnected, monotonic milliseconds. */
+  /** The monotonic time at which the client closed its side or was disconnected. */
   #endedAtMs: number | null = null;
-  /** Since when an ended connection waits for its client to close, monotonic milliseconds. */
+  /** The monotonic time at which the closing connection began to wait for the client to close. */
   #lingersSinceMs: number | null = null;
-  /** Since when the client owes more than the soft limit, monotonic milliseconds. */
+  /** The monotonic time at which the unsent output exceeded the soft limit. */
   #overSoftSinceMs: number | null = null;
-  /** When the chunk that is being worked on arrived. */
+  /** The arrival time of the current input chunk. */
   #chunkAtMs = 0;
-  /** The command that waits, and holds up those behind it. */
+  /** The blocked command, which delays all later commands. */
   #blocked: PendingReply | null = null;
   #blocker: Blocker | null = null;
   /** True if further input interrupts the blocked command, see {@link blockUntilInput}. */
   #yieldsToInput = false;
-  /** The command that runs when all before it are answered, and holds up those behind it. */
+  /** A command that runs once all earlier commands are answered. It delays all later commands. */
   #postponed: (() => void) | null = null;
   #isHeldBack = false;
-  /** The command in work, where the client tracks keys. */
+  /** The current command, if the client uses CLIENT TRACKING. */
   tracked: TrackedCommand | null = null;
-  /** Called once, when nothing can be told to the client any more. */
+  /** Called once, when the client can no longer receive replies. */
   onGone: (() => void) | null = null;
   /** While a command is blocked: called when the permissions of the session have changed. */
   onAccessChanged: (() => void) | null = null;
@@ -179,7 +179,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
       this.#received(chunk);
     });
     socket.on("drain", () => {
-      // A client that takes its replies is not idle.
+      // A client that is reading its replies is not idle.
       this.session.lastCommandAtMs = this.#host.nowMs();
       this.#writeReady();
       this.#resume();
@@ -188,7 +188,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     socket.on("end", () => {
       this.#inputEnded = true;
       this.#endedAtMs = this.#host.nowMs();
-      // As in Redis: nobody waits any more, and what was sent behind the wait is not executed.
+      // As in Redis, the blocked command is cancelled, and the commands after it are not executed.
       if (this.#blocked !== null) {
         this.destroy();
         return;
@@ -200,10 +200,10 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
       if (waitedMs !== null && waitedMs > this.#host.patienceMs) this.end();
       this.#host.inputEnded(this);
       if (waitedMs !== null) this.takeTurn();
-      // Commands that were read and could not run yet come first.
+      // Buffered commands must run before the connection closes.
       if (!this.#paused && this.#postponed === null) this.end();
     });
-    // A reset by the client is an ordinary end; "close" follows.
+    // A connection reset by the client is a normal disconnect. The "close" event follows.
     socket.on("error", () => {
       // The client may have sent an unlock without waiting for the reply.
       const waitedMs = this.#host.intake.leave(this);
@@ -230,7 +230,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     return this.#decoder.bufferedBytes + this.#socket.writableLength;
   }
 
-  /** Bytes of input that wait for the client to read, or for its EXEC. */
+  /** The input bytes that are buffered until the client reads its replies or sends EXEC. */
   get heldBytes(): number {
     return this.#heldBytes + this.#queuedBytes;
   }
@@ -243,7 +243,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     return this.#ending;
   }
 
-  /** The client closed its side while the process stood still: it may have gone on at another node. */
+  /** True if the client closed its side while this process was paused. It may have continued on another node. */
   get hasLeft(): boolean {
     return this.#hasLeft;
   }
@@ -252,7 +252,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     return this.#isReadFirst;
   }
 
-  /** Begins no command until {@link goOn}: first all is read that has come. */
+  /** Delays all commands until {@link goOn}, so that all pending input is read first. */
   readFirst(): void {
     this.#isReadFirst = true;
   }
@@ -281,12 +281,12 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     this.#resume();
   }
 
-  /** When the command in work was read, monotonic milliseconds. */
+  /** The monotonic time at which the current command was read. */
   get commandAtMs(): number {
     return this.#chunkAtMs;
   }
 
-  /** Answers the command in work at once. */
+  /** Replies to the current command immediately. */
   reply(reply: Reply, args: readonly string[]): void {
     const sent = sendable(reply);
     this.#logIfSlow(args, this.#chunkAtMs);
@@ -301,7 +301,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     this.#queue.holds(pending, replyBytes(sent, REPLY_BYTES_MAX));
   }
 
-  /** Answers SUBSCRIBE and its like at once, also where replies are turned off. */
+  /** Confirms SUBSCRIBE and similar commands immediately, even after CLIENT REPLY OFF. */
   confirm(replies: readonly PushReply[], args: readonly string[]): void {
     this.#takeSilence();
     this.#logIfSlow(args, this.#chunkAtMs);
@@ -312,9 +312,8 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
   }
 
   /**
-   * Sends a message between the replies. It stays behind the confirmation of its subscription and
-   * behind earlier messages; and in RESP2, or for a monitor, where a client tells it from a reply by its
-   * place alone, behind every command in work.
+   * Sends a push message, after the confirmation of its subscription and after earlier messages. RESP2 clients and
+   * monitors distinguish messages from replies only by position, so for them it also follows all pending replies.
    */
   push(message: Message): void {
     if (this.#closed || this.#ending) return;
@@ -328,7 +327,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     }
     this.#writer.copy(message.bytes(protocol));
     this.#wantFlush();
-    // Many messages of one turn must not gather unseen.
+    // Flush early, so that a burst of messages in one turn cannot bypass the output limits.
     if (this.#writer.length >= OUTPUT_PAUSE_BYTES) this.flush();
   }
 
@@ -336,14 +335,14 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     return this.session.isMonitor || isSubscriber(this.session);
   }
 
-  /** The reply to the command in work may take so many bytes, for which its request counts as well. */
+  /** Reserves memory for a large reply, by adding `bytes` to the size of the current command. */
   expect(bytes: number): void {
     this.#commandBytes += bytes;
   }
 
   /**
-   * Keeps the place of the command in work until its reply is known. `fresh` is a reply that takes
-   * memory of its own, where others share that of the keys.
+   * Reserves the position of the current command's reply. `fresh` marks a reply that is newly allocated, instead of
+   * sharing memory with stored values.
    */
   defer(
     args: readonly string[],
@@ -354,8 +353,8 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
   }
 
   /**
-   * Keeps the place of a command that waits for others. What the client sends behind it is executed
-   * when it has been answered. The time it waits makes it no slow command.
+   * Reserves the reply position of a blocking command. Later commands run only after it has been answered. The waiting
+   * time does not count for SLOWLOG.
    */
   block(finish: ((reply: Reply) => Reply) | undefined): PendingReply {
     const pending = this.#push(NO_ARGUMENTS, finish, false);
@@ -383,8 +382,8 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
   }
 
   /**
-   * Runs a command when all before it have been answered, and reads no other until then: what it does is
-   * seen by others, who must not see it first.
+   * Runs a command once all earlier commands are answered, and reads no further command until then. Other clients must
+   * not see its effect before the effects of the earlier commands.
    */
   inTurn(command: () => void): void {
     if (this.#queue.length === 0) command();
@@ -402,12 +401,12 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     this.#runPostponedIfDue();
   }
 
-  /** Says by what the wait of {@link block} can be ended; nothing when it is over. */
+  /** Registers the request that {@link block} waits for. Does nothing if the wait has already ended. */
   blockedBy(blocker: Blocker): void {
     if (this.#blocked !== null) this.#blocker = blocker;
   }
 
-  /** Ends the wait, see {@link Blocker}; false when the connection does not wait. */
+  /** Ends the wait, see {@link Blocker}. Returns false if the connection is not blocked. */
   interrupt(error: ErrorReply | null): boolean {
     if (this.#blocker === null) return false;
     this.#blocker.interrupt(error);
@@ -439,7 +438,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     else this.#resume();
   }
 
-  /** Writes what has gathered; called once per turn. */
+  /** Writes the buffered output to the socket. Called once per turn. */
   flush(): void {
     this.#flushWanted = false;
     if (this.#closed) return;
@@ -449,7 +448,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
       this.#host.counters.outputBytes += bytes.length;
       this.#socket.write(bytes);
       if (this.closeIfOverLimit()) return;
-      // Bytes that the kernel took make room for waiting replies; these leave with the next turn.
+      // The write may have made room for queued replies. They are sent in the next turn.
       this.#writeReady();
       this.#resume();
     }
@@ -458,18 +457,18 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
       this.#socket.end();
       this.#gone();
     }
-    // Input is still read and dropped, so that the client's end is seen. But while the client has replies to read,
-    // its input must not pass for a sign of life.
+    // Keep reading and discarding input, to detect when the client closes. While replies are unsent, stop reading, so
+    // that input does not reset the timeout of a client that reads nothing.
     if (this.#socket.writableLength === 0) this.#socket.resume();
     else this.#socket.pause();
   }
 
-  /** Disconnects a client that owes more than the output limits allow; whether it did. */
+  /** Disconnects the client if its unsent output exceeds the limits. Returns true if it was disconnected. */
   closeIfOverLimit(): boolean {
     const subscribed = this.isSubscribed;
     const { outputBytesMax, outputSoftBytesMax, outputSoftSeconds } =
       this.#host.outputLimits(subscribed);
-    // Messages may have to wait in the queue, and nobody else bounds those.
+    // Count a subscriber's queued messages too, because no other limit covers them.
     const queued = subscribed ? this.#queue.replyBytes : 0;
     const unsent = this.#unsentBytes() + queued + this.#heldBytes;
     if (outputSoftBytesMax === 0 || unsent <= outputSoftBytesMax) this.#overSoftSinceMs = null;
@@ -482,15 +481,15 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     return overHard || overSoft;
   }
 
-  /** Disconnects a client that does not read. */
+  /** Disconnects a client that is not reading its replies. */
   cutOff(): void {
     this.#host.overLimit(this, this.#unsentBytes() + this.#heldBytes);
     this.destroy();
   }
 
-  /** Cuts off a client that does not close an ended connection; whether it did. Asked once a second. */
+  /** Destroys a closing connection whose client has not closed in time, and then returns true. Called once per second. */
   closeIfOverdue(): boolean {
-    // Commands in work are the server's own delay, and of unsent replies the socket takes care.
+    // Pending commands are not the client's fault, and the socket timeout covers unsent replies.
     if (!this.#ending || this.#queue.length > 0 || this.#unsentBytes() > 0) return false;
     const now = this.#host.nowMs();
     this.#lingersSinceMs ??= now;
@@ -499,7 +498,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     return true;
   }
 
-  /** True when the client is the one who is waited for: nothing of it is in work. */
+  /** True if the connection has no command in progress, and is waiting for its client. */
   get isIdle(): boolean {
     if (this.#host.intake.isWaiting(this)) return false;
     return this.#queue.length === 0 || this.#unsentBytes() > 0;
@@ -513,13 +512,13 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     this.#wantFlush();
   }
 
-  /** SHUTDOWN: reads nothing more and stays open, so that its close tells that all is on disk. */
+  /** For SHUTDOWN: stops reading but stays open, because closing tells the client that all data is on disk. */
   hold(): void {
     this.#held = true;
     this.#socket.pause();
   }
 
-  /** CLIENT KILL, timeout: closes at once, with the finished replies that the kernel takes. */
+  /** For CLIENT KILL and timeouts: closes immediately, after writing the finished replies that fit in the socket buffer. */
   kill(): void {
     this.flush();
     this.#ending = true;
@@ -528,21 +527,21 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     else this.#socket.destroy();
   }
 
-  /** Closes at once. */
+  /** Closes the connection immediately. */
   destroy(): void {
     this.#forget();
     this.#socket.destroy();
   }
 
-  /** From now on a client that takes nothing of its replies for a while is cut off. */
+  /** Starts a timeout that disconnects the client if it stops reading its replies. */
   #cutOffIfStuck(): void {
-    // The socket looks at how far even a single large write has got.
+    // The socket timeout also detects progress within a single large write.
     this.#socket.setTimeout(LINGER_UNSENT_MS, () => {
       if (this.#unsentBytes() > 0) this.destroy();
     });
   }
 
-  /** Nothing more is written, and nothing is held for it. */
+  /** Stops all output, and releases the connection's buffered state. */
   #forget(): void {
     this.#closed = true;
     this.#endedAtMs ??= this.#host.nowMs();
@@ -571,7 +570,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     this.session.blocked = false;
   }
 
-  /** Goes on with what was read behind a command that waited. */
+  /** Schedules the commands that were buffered behind a blocked command. */
   #runLater(): void {
     if (this.#ending || this.#held) return;
     this.#chunkAtMs = this.#host.nowMs();
@@ -583,7 +582,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     this.#host.counters.inputBytes += chunk.length;
     if (this.#ending) return;
     this.#chunkAtMs = this.#host.nowMs();
-    // A request that takes long to arrive is no idle time.
+    // A client that is still sending a long request is not idle.
     this.session.lastCommandAtMs = this.#chunkAtMs;
     this.#host.inputCame(this, chunk.length);
     this.#decoder.feed(chunk);
@@ -600,7 +599,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
   }
 
   #run(): void {
-    // A dispatched command may resolve at once and lead back here: the loop below goes on anyway.
+    // A command that resolves synchronously can re-enter this method. The loop below then continues the work.
     if (this.#running) return;
     this.#running = true;
     const decoder = this.#decoder;
@@ -609,7 +608,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     while (!this.#ending && !this.#held && !this.#mustPause()) {
       if (!isExempt && this.#mustWaitForTurn()) break;
       isExempt = false;
-      // AUTH, RESET and CONFIG SET, also of others, change what the next command may be.
+      // AUTH, RESET and CONFIG SET, even by another client, can change the limits for the next command.
       decoder.authenticated = this.isLoggedIn;
       const buffered = decoder.bufferedBytes;
       const args = decoder.next();
@@ -649,7 +648,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     // A client that has sent more than that does not wait for one reply, so its commands are not held back.
     if (this.#isReadFirst && this.#decoder.bufferedBytes < BLOCKED_INPUT_BYTES_MAX) return true;
     if (this.#blocked !== null || this.#postponed !== null) {
-      // The socket is read on, so that the client's end is seen, as far as there is room.
+      // Keep reading the socket while the buffer has room, to detect a disconnect.
       if (this.#decoder.bufferedBytes >= BLOCKED_INPUT_BYTES_MAX) this.#pause();
       return true;
     }
@@ -660,7 +659,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
       queue.requestBytes + queue.replyBytes < CONNECTION_INPUT_BYTES_MAX &&
       this.#hasRoom(this.#socket.writableLength)
     ) {
-      // Replies made in this very loop count as well, before they are handed to the socket.
+      // Also count the replies of the current loop, which have not been passed to the socket yet.
       if (this.#writer.length < OUTPUT_PAUSE_BYTES) return false;
       this.flush();
       if (this.#hasRoom(this.#socket.writableLength)) return this.#closed;
@@ -670,16 +669,16 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
   }
 
   /**
-   * A client may owe as much as it has sent beyond that: a command that waits takes memory, too, often more
-   * than its reply.
+   * True if more output may be buffered. Above the usual limit, the output may grow to the size of the buffered input,
+   * because a waiting command often uses more memory than its reply.
    */
   #hasRoom(unsent: number): boolean {
     return unsent < OUTPUT_PAUSE_BYTES || unsent < this.#decoder.bufferedBytes;
   }
 
   /**
-   * Lets commands wait. Where the client has replies to read, the socket is read on: it may read none before
-   * it has written all that it has to say.
+   * Pauses command execution. If the client has replies to read, its input is still buffered, because it may not read
+   * until it has written its whole pipeline.
    */
   #pause(): void {
     if (this.#closed) return;
@@ -723,7 +722,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     this.#run();
   }
 
-  /** Writes the replies whose turn has come, as many as the client's output has room for. */
+  /** Writes the finished replies at the head of the queue, while the output buffer has room. */
   #writeReady(): void {
     while (this.#queue.isHeadDone && this.#hasRoom(this.#unsentBytes())) {
       const head = this.#queue.takeDone();
@@ -738,7 +737,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     const command = this.#postponed;
     if (command === null || this.#queue.length > 0 || this.#isHeldBack) return;
     this.#postponed = null;
-    // As with all that wait for others, the time of that makes it no slow command.
+    // As for blocking commands, the waiting time does not count for SLOWLOG.
     this.#chunkAtMs = this.#host.nowMs();
     command();
     this.takeTurn();
@@ -823,7 +822,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
   }
 }
 
-/** The reply, or the error in place of one that is too long to be made. */
+/** Returns the reply, or an error if the reply is too large to encode. */
 function sendable(reply: Reply): Reply {
   if (typeof reply !== "object" || reply === null || !isAggregate(reply)) return reply;
   return replyBytes(reply, REPLY_BYTES_MAX) > REPLY_BYTES_MAX ? errors.REPLY_TOO_LONG : reply;

@@ -8,10 +8,10 @@ import type { AddressInfo, Server as NetServer } from "node:net";
 const BACKLOG = 10_000;
 
 /**
- * Listens and gives the address taken; rejects with the system's error when it cannot.
+ * Starts listening and returns the bound address. Rejects with the system's error on failure.
  *
- * `failed` gets each error that comes after that, as `ENOBUFS` when accepting: it costs one client
- * its connection, and without a listener it would cost the process.
+ * `failed` receives later errors, such as `ENOBUFS` on accept. Such an error affects only one connection, but would
+ * crash the process if it had no handler.
  */
 export function listenOn(
   listener: NetServer,
@@ -20,7 +20,7 @@ export function listenOn(
 ): Promise<AddressInfo> {
   return new Promise((resolve, reject) => {
     listener.once("error", reject);
-    // Two nodes on one port would each hold half of the clients: never share a port.
+    // Never share a port, because two nodes would each receive half of the clients.
     listener.listen({ port, host, backlog: BACKLOG, exclusive: true }, () => {
       listener.off("error", reject);
       listener.on("error", failed);

@@ -8,7 +8,7 @@ import { parseReply, type ClientReply } from "../resp/reply-parser.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import type { LocalUser, Server } from "./server.ts";
 
-/** The server's end of a connection that never leaves the process: what `Connection` uses of a socket. */
+/** The server's side of an in-process connection. It implements the socket methods that `Connection` uses. */
 class LocalSocket extends Duplex {
   readonly #received: (bytes: string) => void;
 
@@ -26,7 +26,7 @@ class LocalSocket extends Duplex {
     done();
   }
 
-  /** The server has said all that it had to say; nobody is left to close the other half. */
+  /** Closes both directions when the server ends its output, because no remote peer will close the other side. */
   override _final(done: () => void): void {
     done();
     this.destroy();
@@ -51,7 +51,7 @@ export class LocalClient {
   #input = "";
   readonly #waiting: Waiting[] = [];
 
-  /** `user` is whom it speaks for, as others see it; `trace` is told how far its commands come. */
+  /** Commands run on behalf of `user`, and `trace` records their progress. */
   constructor(server: Server, user: LocalUser, trace: RequestTrace | null = null) {
     this.#socket = new LocalSocket((bytes) => {
       this.#receive(bytes);
@@ -74,7 +74,7 @@ export class LocalClient {
     });
   }
 
-  /** Ends what waits, and takes back what was granted and not told. */
+  /** Cancels waiting requests, and undoes grants whose replies were not delivered. */
   close(): void {
     this.#socket.destroy();
   }

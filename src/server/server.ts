@@ -211,7 +211,7 @@ export class Server {
     users: UserWatch | null = null,
   ): void {
     this.#users = users;
-    // No connection is open yet, so earlier changes concern nobody.
+    // No connection is open yet, so earlier changes to users can be discarded.
     users?.takeChanged();
     this.#nodeId = nodeId;
     this.#dispatch = dispatch;

@@ -7,7 +7,7 @@
 import { withoutPasswords } from "../commands/redis/monitor.ts";
 import type { SlowEntry } from "../commands/statistics.ts";
 
-/** As Redis: at most 32 arguments of at most 128 characters each are kept. */
+/** As in Redis, an entry keeps at most 32 arguments of at most 128 characters each. */
 const ARGUMENTS_MAX = 32;
 const ARGUMENT_CHARACTERS_MAX = 128;
 
@@ -18,9 +18,9 @@ export class SlowLog {
   #nextId = 0;
   /** Threshold in microseconds; negative is off, 0 logs everything. */
   thresholdMicroseconds: number;
-  /** Told of every command that is answered without a wait for others, with its name as sent. */
+  /** Called for every answered command that did not block, with the command name as the client sent it. */
   onAnswered: ((name: string, seconds: number) => void) | null = null;
-  /** Told of every command that is recorded. */
+  /** Called for every command that is recorded. */
   onSlow: ((command: Omit<SlowEntry, "id">) => void) | null = null;
   #lengthMax: number;
 
@@ -29,7 +29,7 @@ export class SlowLog {
     this.#lengthMax = lengthMax;
   }
 
-  /** True when anybody wants to know how long commands take. */
+  /** True if the slow log or a listener needs command durations. */
   get isOn(): boolean {
     return this.thresholdMicroseconds >= 0 || this.onAnswered !== null;
   }
@@ -52,7 +52,7 @@ export class SlowLog {
     if (this.onSlow !== null) this.onSlow(entry);
   }
 
-  /** Keeps at most so many entries from now on, the newest. */
+  /** Sets the maximum number of entries, and keeps the newest ones. */
   setLengthMax(lengthMax: number): void {
     if (lengthMax === this.#lengthMax) return;
     this.#ring = lengthMax === 0 ? [] : this.#oldestFirst().slice(-lengthMax);
@@ -95,7 +95,7 @@ function shorten(args: readonly string[]): readonly string[] {
   return shortened;
 }
 
-/** A slice would be a pointer into the whole argument and keep all its megabytes. */
+/** Copies the start of an argument, because a slice would keep the whole argument in memory. */
 function copyOfStart(arg: string): string {
   return Buffer.from(arg.slice(0, ARGUMENT_CHARACTERS_MAX), "latin1").toString("latin1");
 }

@@ -9,12 +9,12 @@
 import type { Millis } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 
-/** After so many turns the end of a client is read that was there before the first. */
+/** The number of event loop iterations after which an earlier disconnect has certainly been read. */
 const TURNS = 3;
 
 /** A connection whose commands can wait. */
 export interface HeldConnection {
-  /** Begins no command until {@link goOn}, and reads on. */
+  /** Delays all commands until {@link goOn}, but keeps reading input. */
   readFirst(): void;
   goOn(): void;
 }
@@ -24,20 +24,20 @@ export class StaleInput<T extends HeldConnection> {
   readonly #scheduler: Scheduler;
   readonly #patienceMs: Millis;
   readonly #connections: () => Iterable<T>;
-  /** When this process is known to have run. */
+  /** The last time at which this process is known to have been running. */
   #ranMs: Millis;
-  /** Turns of the event loop, as far as somebody was held. */
+  /** Counts the event loop iterations during which connections were held. */
   #turn = 0;
-  /** Connections whose commands wait, and since which turn. */
+  /** The held connections, each with the iteration in which its wait began. */
   readonly #held = new Map<T, number>();
-  /** When the last client was accepted: those behind it may have called long before. */
+  /** The iteration of the last accept. Clients that are still in the listen queue may have connected long ago. */
   #acceptedTurn = 0;
   #isLooking = false;
 
   constructor(
     ports: { readonly clock: Clock; readonly scheduler: Scheduler },
     options: {
-      /** After such a pause clients may have gone on elsewhere; {@link look} is called more often. */
+      /** After a pause of this length, clients may have moved to another node. Call {@link look} at shorter intervals. */
       readonly patienceMs: Millis;
       readonly connections: () => Iterable<T>;
     },
@@ -49,7 +49,7 @@ export class StaleInput<T extends HeldConnection> {
     this.#ranMs = ports.clock.boottimeMs();
   }
 
-  /** Notices a stall: called before input is worked on, and with each tick. */
+  /** Detects a pause of the process. Call it before processing input, and on every tick. */
   look(): void {
     const nowMs = this.#clock.boottimeMs();
     const ranMs = this.#ranMs;
@@ -57,9 +57,9 @@ export class StaleInput<T extends HeldConnection> {
     if (nowMs - ranMs > this.#patienceMs) this.hold();
   }
 
-  /** All that lies in the sockets may be old. */
+  /** Delays the commands of all connections, because their pending input may be stale. */
   hold(): void {
-    // Connections that are held already are not held for longer: a node whose every turn is slow serves them, too.
+    // An existing delay is not extended, so a node whose iterations are all slow still serves its clients.
     for (const connection of this.#connections()) this.#holdOne(connection);
     this.#acceptedTurn = this.#turn;
     if (this.#isLooking) return;
@@ -67,7 +67,7 @@ export class StaleInput<T extends HeldConnection> {
     this.#lookNextTurn();
   }
 
-  /** A client was accepted, and nothing of it is read yet. */
+  /** Call this for a new connection, before reading its input. */
   accepted(connection: T): void {
     this.look();
     if (!this.#isLooking) return;
@@ -75,7 +75,7 @@ export class StaleInput<T extends HeldConnection> {
     this.#holdOne(connection);
   }
 
-  /** Nothing more comes from a client. */
+  /** Call this when a connection's input has ended. */
   ended(connection: T): void {
     if (this.#held.delete(connection)) connection.goOn();
   }

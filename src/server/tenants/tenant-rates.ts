@@ -13,45 +13,43 @@ import type { Millis } from "../../base/ids.ts";
 import { TENANT_DEBT_MS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../base/ports.ts";
 
-/** How often nodes tell one another while requests come. */
+/** How often nodes exchange reports while requests arrive. */
 const EXCHANGE_MS: Millis = 100;
 
-/** How often a node computes its share anew. */
+/** How often a node recomputes its share. */
 const SHARED_MS: Millis = 10;
 
-/** Demand is an average over about so long. */
+/** The approximate period over which demand is averaged. */
 const AVERAGED_MS: Millis = 250;
 
-/** For how long a node may save up what it did not use: a short burst, which ten seconds do not notice. */
+/** How much unused rate a node may save up, as time. It allows a short burst that barely affects a ten-second average. */
 const SAVED_MS: Millis = 250;
 
-/**
- * A node has this much saved up when a tenant begins there: the other nodes do not know of the tenant's requests yet.
- */
+/** The initial savings of a tenant on a node. They cover the time until the other nodes learn of its requests. */
 const SAVED_FIRST_MS: Millis = 50;
 
 /**
- * A node that was asked for little takes so many requests at once in any case, as far as they are no more than a second's:
- * a client connects, takes a lock and frees it.
+ * The minimum burst on a node with little demand, capped at one second's limit. It lets a client connect, acquire a
+ * lock and release it.
  */
 const BURST = 10;
 
-/** A node forgets what it has taken when it was asked for nothing for so long. */
+/** A node discards a tenant's counters after this long without requests. */
 const KEPT_MS: Millis = 10_000;
 
-/** The most that is made up for, in time at the limit, where nodes have taken less than the limit together. */
+/** The maximum credit if the nodes together have admitted less than the limit, as time at the limit. */
 const CREDIT_MS: Millis = 300;
 
-/** The same where less than the limit was asked for: what nobody has missed is a burst. */
+/** The maximum credit while demand is below the limit. It is lower, because unrequested capacity only allows a burst. */
 const UNASKED_CREDIT_MS: Millis = 100;
 
-/** The most that is made up for, in time at the limit beside a burst of each node, where they have taken too much. */
+/** The maximum debt if the nodes have admitted too much, as time at the limit. One burst per node is added to it. */
 const DEBT_MS: Millis = 500;
 
-/** The part of the limit that is kept for nodes of which nobody asks anything, so that who begins there need not wait. */
+/** The fraction of the limit that is reserved for idle nodes, so that a first request there need not wait. */
 const IDLE_PART = 0.01;
 
-/** Less is no demand. */
+/** A lower demand counts as zero. */
 const DEMAND_MIN = 0.05;
 
 /** Another node's last report, as {@link TenantRates.report} makes it, and its age. */
@@ -62,34 +60,34 @@ export interface DemandReport {
 
 /** The other nodes, with which this one exchanges reports. */
 export interface RatePeers {
-  /** One of each other node, with an empty text where it has said nothing. */
+  /** Returns one report for each other node. The text is empty if the node has not reported. */
   reports(): readonly DemandReport[];
-  /** Has them told of this node now. */
+  /** Sends this node's report to the other nodes immediately. */
   tell(): void;
 }
 
 interface Bucket {
-  /** Requests that may come now. */
+  /** The number of requests that can be admitted now. */
   tokens: number;
   filledMs: Millis;
-  /** Requests in a second, those that were refused among them. */
+  /** Requests per second, including rejected requests. */
   demand: number;
   countedMs: Millis;
-  /** Requests in a second that this node may take. */
+  /** The requests per second that this node may admit. */
   share: number;
   sharedMs: Millis;
-  /** Requests that this node has taken. */
+  /** The number of requests that this node has admitted. */
   taken: number;
-  /** Requests that all nodes might have taken and have not; below 0 where they have taken too many. */
+  /** The unused allowance of all nodes, in requests. Negative if they have admitted too many. */
   balance: number;
-  /** Requests that each node had taken when the balance was drawn, this one first; undefined where it was not heard of. */
+  /** Each node's admitted requests when the balance was last computed, this node first. Undefined without a report. */
   counted: readonly (number | undefined)[];
 }
 
 /** The requests for a tenant at one node. */
 interface Usage {
   readonly demand: number;
-  /** Undefined where nothing is heard of it. */
+  /** The number of admitted requests, or undefined if the node has not reported on the tenant. */
   readonly taken: number | undefined;
 }
 
@@ -98,7 +96,7 @@ const UNHEARD: Usage = { demand: 0, taken: undefined };
 export class TenantRates {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #peers: RatePeers;
-  /** By the databases of tenants. */
+  /** Keyed by the tenant's database. */
   readonly #buckets = new Map<number, Bucket>();
   #toldMs = -Infinity;
 
@@ -107,7 +105,7 @@ export class TenantRates {
     this.#peers = peers;
   }
 
-  /** Counts a request of a tenant; answers in how many milliseconds it may come, 0 for now. */
+  /** Counts a tenant's request. Returns 0 if it is admitted, and otherwise the milliseconds until a retry. */
   request(db: number, limit: number): Millis {
     const nowMs = this.#clock.monotonicMs();
     const burst = Math.min(BURST, limit);
@@ -120,7 +118,7 @@ export class TenantRates {
     if (limit === Infinity) return 0;
     if (nowMs - bucket.sharedMs >= SHARED_MS) this.#share(bucket, limit, db);
     const saved = bucket.tokens + (bucket.share * (nowMs - bucket.filledMs)) / 1000;
-    // After a burst there is no other until it is made up for.
+    // Another burst is allowed only after the debt of the previous one has been repaid.
     const savedMax = Math.max(
       1,
       burst + Math.min(0, bucket.balance),
@@ -130,7 +128,7 @@ export class TenantRates {
     bucket.filledMs = nowMs;
     if (bucket.tokens < 1) {
       if (bucket.taken !== bucket.counted[0]) this.#share(bucket, limit, db);
-      // A share with something to make up for is soon smaller.
+      // Credit raises the share only temporarily, so compute the delay from the share without it.
       const lasting = (bucket.share * limit) / (limit + Math.max(0, bucket.balance));
       return Math.ceil(((1 - bucket.tokens) * 1000) / lasting);
     }
@@ -149,14 +147,14 @@ export class TenantRates {
     bucket.taken += requests;
   }
 
-  /** How many requests a tenant sends in a second, to all nodes. */
+  /** Returns a tenant's requests per second, summed over all nodes. */
   demand(db: number): number {
     const bucket = this.#buckets.get(db);
     if (bucket !== undefined) count(bucket, this.#clock.monotonicMs(), 0);
     return this.#usageElsewhere(db).reduce((sum, one) => sum + one.demand, bucket?.demand ?? 0);
   }
 
-  /** The demand at this node and the requests it has taken, by database, for the other nodes: `34=120.5:4711 36=3.1:8`. */
+  /** Encodes this node's demand and admitted requests by database, for the other nodes: `34=120.5:4711 36=3.1:8`. */
   report(): string {
     const nowMs = this.#clock.monotonicMs();
     const demands: string[] = [];
@@ -177,7 +175,7 @@ export class TenantRates {
     return bucket;
   }
 
-  /** Draws the balance of all nodes, and computes the share of this one from it. */
+  /** Updates the balance of all nodes, and computes this node's share from it. */
   #share(bucket: Bucket, limit: number, db: number): void {
     const others = this.#usageElsewhere(db);
     const nowMs = bucket.countedMs;
@@ -188,7 +186,7 @@ export class TenantRates {
     const counts = [bucket.taken, ...others.map(({ taken }, index) => taken ?? counted[index + 1])];
     for (const [index, count] of counts.entries()) {
       const before = counted[index];
-      // A node that was asked for nothing for long counts from 0 again.
+      // A node restarts its count at 0 after a long idle period.
       if (count !== undefined && before !== undefined) balance -= Math.max(0, count - before);
     }
     bucket.counted = counts;
@@ -198,7 +196,7 @@ export class TenantRates {
     const bounded = Math.min(balance, (limit * creditMs) / 1000);
     const debt = (limit * DEBT_MS) / 1000 + BURST * counts.length;
     bucket.balance = Math.max(bounded, -debt);
-    // At this rate it is made up for within a second; a larger debt takes longer, since requests go on.
+    // This rate settles the balance within a second. A large debt takes longer, because half the limit stays available.
     const rate = Math.max(limit + bucket.balance, limit / 2);
     bucket.share = shareOf(rate, bucket.demand, demands);
   }
@@ -209,32 +207,32 @@ export class TenantRates {
       const found = text.split(" ").find((one) => one.startsWith(name));
       if (found === undefined) return UNHEARD;
       const [demand, taken] = found.slice(name.length).split(":").map(Number);
-      // A node that reports nothing more is taken to get no more requests: its demand fades.
+      // A node that has stopped reporting is assumed to receive no more requests, so its demand decays.
       const silentMs = Math.max(0, ageMs - 2.5 * EXCHANGE_MS);
       return { demand: (demand ?? 0) * Math.exp((-2 * silentMs) / EXCHANGE_MS), taken };
     });
   }
 }
 
-/** Adds requests to the demand, of which the older ones count less and less. */
+/** Adds requests to the demand, which is an exponentially decaying average. */
 function count(bucket: Bucket, nowMs: Millis, requests: number): void {
   const fading = Math.exp((bucket.countedMs - nowMs) / AVERAGED_MS);
   bucket.demand = bucket.demand * fading + (requests * 1000) / AVERAGED_MS;
   bucket.countedMs = nowMs;
 }
 
-/** The part of a limit that a node may take, by its own demand and that of the others. */
+/** Returns a node's share of a limit, given its own demand and that of the other nodes. */
 export function shareOf(limit: number, own: number, others: readonly number[]): number {
   const nodes = others.length + 1;
   const least = (limit * IDLE_PART) / nodes;
-  // Nobody gets more than the limit, however much more is asked.
+  // Cap each demand at the limit, because no node can get more.
   const bounded = (demand: number): number => Math.min(Math.max(demand, least), limit);
   const wanted = bounded(own);
   const demands = [wanted, ...others.map(bounded)].sort((a, b) => a - b);
   let left = limit;
   for (const [index, demand] of demands.entries()) {
     const part = left / (nodes - index);
-    // This one and all that are asked for more get as much.
+    // The node with this demand and all nodes with a higher demand get equal shares.
     if (demand > part) return Math.min(wanted, part);
     left -= demand;
   }
