@@ -7,7 +7,7 @@ import { SuspendAwareClock } from "../base/suspend-aware-clock.ts";
 export const systemClock: Clock = new SuspendAwareClock({
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
-  // Elsewhere the monotonic clock runs on while the machine is suspended.
+  // On other systems, the monotonic clock keeps running while the machine is suspended.
   uptimeMs: () => (process.platform === "linux" ? uptime() * 1000 : performance.now()),
 });
 
@@ -21,7 +21,7 @@ export const systemScheduler: Scheduler = {
   },
   after: (delayMs, task) => {
     const startedAtMs = performance.now();
-    // A longer delay would be taken for 1 ms: it is waited for in parts.
+    // Node treats a delay above the maximum as 1 ms, so a long delay is split into several timers.
     const next = (leftMs: number): NodeJS.Timeout =>
       setTimeout(
         () => {

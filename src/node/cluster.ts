@@ -136,8 +136,7 @@ export function foundingMembers(
   );
 }
 
-/** Parses one element of `1=host:port,2=host:port`, the format of {@link formatPeers}. */
-/** Parses one item of `FolderMeta.initialMembers`. */
+/** Parses one item of `FolderMeta.initialMembers`, which has the format `1=host:port,2=host:port`. */
 export function foundingMember(text: string): Member {
   const equals = text.indexOf("=");
   const id = Number(text.slice(0, equals));

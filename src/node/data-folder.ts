@@ -9,7 +9,7 @@ import { openStorage, StorageOpenError } from "../storage/folder-storage.ts";
 import type { StartErrorCode } from "./start-error.ts";
 import { folderError, StartError } from "./start-error.ts";
 
-/** The folder's storage, what it holds from before, and whose it is. */
+/** An open data directory: its storage, its stored state and the identity of its node. */
 export type DataFolder = OpenedStorage;
 
 const START_CODES: Readonly<Record<StorageOpenCode, StartErrorCode>> = {
@@ -25,10 +25,10 @@ const START_CODES: Readonly<Record<StorageOpenCode, StartErrorCode>> = {
 };
 
 /**
- * Opens the folder, creating it for a new cluster when it is missing or empty. Options that were given
- * explicitly must fit an existing folder; defaults give way to the folder's own values.
+ * Opens the data directory, and initialises it for a new cluster if it is missing or empty. Explicit options must match
+ * an existing directory, whose stored values override the defaults.
  *
- * Rejects with a {@link StartError}; nothing is touched then.
+ * Rejects with a {@link StartError}, and then leaves the directory unchanged.
  */
 export async function openDataFolder(
   configuration: Configuration,
@@ -58,7 +58,7 @@ export async function openDataFolder(
   }
 }
 
-/** The start error for a refusal of the storage; other errors come back as they are. */
+/** Converts a storage error into a {@link StartError}. Returns other errors unchanged. */
 export function storageError(thrown: unknown): unknown {
   if (!(thrown instanceof StorageOpenError)) return thrown;
   return new StartError(START_CODES[thrown.code], thrown.message, { cause: thrown });

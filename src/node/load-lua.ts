@@ -61,7 +61,7 @@ interface Runtime {
 
 type LuaExports = Runtime & LuaApi;
 
-/** Methods of Buffer that its types leave out; they spare the look-up of the encoding by name. */
+/** Buffer methods that the type definitions omit. They avoid looking up the encoding by name. */
 type Latin1Buffer = Buffer & {
   latin1Slice(start: number, end: number): string;
   latin1Write(text: string, start: number): number;
@@ -74,10 +74,10 @@ interface Glue {
   readonly [name: `f${number}`]: Callable;
 }
 
-/** Bytes around the end of the heap that an image holds. */
+/** The number of bytes around the end of the heap that a memory image includes. */
 const TAIL_BYTES = 256;
 
-/** Thrown through the script by `unwind`; never leaves this file. */
+/** `unwind` throws this to abort a running script. It is always caught in this file. */
 const UNWINDING = new Error("the script was ended");
 
 /** Compiles Lua; rejects when the package's file cannot be read. */
@@ -118,7 +118,7 @@ class WebAssemblyLua implements LuaInstance {
   readonly #dataEnd: number;
   readonly #heapStart: number;
   readonly #stackTop: number;
-  /** Around the end of the heap's free space. */
+  /** The start of the `TAIL_BYTES` around the end of the heap's free space. */
   readonly #tailStart: number;
 
   constructor(module: CompiledModule, makeLibrary: (instance: LuaInstance) => LuaLibrary) {
@@ -136,13 +136,13 @@ class WebAssemblyLua implements LuaInstance {
     this.#heapStart = lua.emscripten_stack_get_base();
     this.#stackTop = lua.stackSave();
     assert(this.#dataStart < this.#dataEnd, "the C data lies below the C stack");
-    // The C stack grows down from the heap and never comes near its end: Lua nests 200 calls.
+    // The C stack grows down from the heap and never reaches this address, because Lua limits nesting to 200 calls.
     this.scratchAddress = this.#dataEnd;
     const stackBytes = this.#heapStart - this.#dataEnd;
     assert(stackBytes >= 2 * this.scratchBytes, "the C stack leaves room");
 
-    // The allocator takes the whole heap now and from then on cuts pieces off its front, so that
-    // what it keeps lies at the front, and in a few bytes at the end of the one piece.
+    // Make the allocator claim the whole heap as one free block. It then allocates from the front of that block, so all
+    // its state is at the front of the heap, except for a few bytes at the end of the block.
     const most = lua.memory.buffer.byteLength - this.#heapStart - 64 * 1024;
     const whole = lua.malloc(most);
     assert(whole !== 0, "the heap can be had in one piece");
@@ -186,8 +186,8 @@ class WebAssemblyLua implements LuaInstance {
   }
 
   capture(): LuaImage {
-    // A block too large for the gaps is cut off the free space behind everything in use. A free
-    // piece begins with its size, in front of the block, and its links, where the block is.
+    // Find the end of the used heap: a block that fits in no gap is allocated after all blocks in use. A free block
+    // stores its size just before its address, and its list pointers at its address.
     let behind = 0;
     for (let wanted = 64 * 1024; ;) {
       behind = this.#lua.malloc(wanted);
@@ -205,7 +205,7 @@ class WebAssemblyLua implements LuaInstance {
   }
 
   #copy(start: number, end: number): Uint8Array {
-    // Not Buffer's own slice, which makes a view.
+    // `Buffer.slice` would return a view instead of a copy.
     return Uint8Array.prototype.slice.call(this.#bytes, start, end);
   }
 
@@ -284,8 +284,8 @@ function instantiateLua(module: CompiledModule, memoryFull: () => void): LuaExpo
 const I32 = 0x7f;
 
 /**
- * Puts our functions behind WebAssembly types, as the function table demands, and adds the
- * allocator: it counts what is asked for, calls `exhausted` past the bound, and else is `realloc`.
+ * Wraps the JavaScript callbacks in typed WebAssembly functions, as the function table requires. Also adds the
+ * allocator, which wraps `realloc`, counts the requested bytes and calls `exhausted` above the limit.
  */
 function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
   const count = library.functions.length;

@@ -20,28 +20,28 @@ export type { Logger };
 /** Bytes of log that may wait for a slow reader before lines are dropped. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Where finished lines go; each ends in a line end. */
+/** The destination of formatted log lines. Each line ends with a newline. */
 export interface LogSink {
-  /** False when the lines were dropped because too many wait. */
+  /** Returns false if the lines were dropped because the buffer is full. */
   write(lines: string): boolean;
-  /** Resolves when everything is written, can no longer be written, or `limitMs` are over. */
+  /** Resolves when all lines are written, the output has failed, or `limitMs` has passed. */
   drained(limitMs: number): Promise<void>;
 }
 
 export interface LogOptions {
   readonly level: LogLevel;
   readonly format: LogFormat;
-  /** True when a person looks at the output; decides what `auto` is, and about colours. */
+  /** True if the output is a terminal. This determines the `auto` format and the use of colours. */
   readonly terminal: boolean;
   readonly sink: Pick<LogSink, "write">;
 }
 
-/** True when the log is for people. */
+/** True if the log is human-readable text instead of JSON. */
 export function isPretty({ format, terminal }: Pick<LogOptions, "format" | "terminal">): boolean {
   return format === "pretty" || (format === "auto" && terminal);
 }
 
-/** The formatter is loaded where somebody reads along: it takes 40 ms of a start. */
+/** Loads the formatter on demand, because it adds 40 ms to startup. */
 function prettyLines(colorize: boolean): (line: string) => string {
   const load = createRequire(import.meta.url);
   const { prettyFactory } = load("pino-pretty") as typeof PinoPretty;
@@ -49,7 +49,7 @@ function prettyLines(colorize: boolean): (line: string) => string {
   return prettyFactory({ colorize, ignore: "pid,hostname", translateTime, singleLine: true });
 }
 
-/** Makes the logger. Levels are written as words and times in ISO 8601, for people and programs. */
+/** Creates the logger. It writes levels as words, and times in ISO 8601. */
 export function createLog(options: LogOptions): Logger {
   const { level, terminal, sink } = options;
   const format = isPretty(options) ? prettyLines(terminal) : (line: string) => line;
@@ -69,12 +69,12 @@ export function createLog(options: LogOptions): Logger {
 }
 
 /**
- * A sink on a stream, for the node on standard output. There, files and terminals take lines at
- * once; what a pipe does not take waits in memory, without blocking.
+ * Creates a sink that writes to a stream, usually standard output. Files and terminals are written synchronously. Lines
+ * that do not fit in a pipe are buffered in memory, without blocking.
  */
 export function streamSink(stream: Writable): LogSink {
   let broken = false;
-  // Without a listener, an error of the log would end the process and with it every lock's service.
+  // Without a listener, a logging error would crash the node.
   stream.on("error", () => {
     broken = true;
   });
@@ -85,7 +85,7 @@ export function streamSink(stream: Writable): LogSink {
       try {
         stream.write(lines);
       } catch {
-        // Files are written at once, and a full disk says so here.
+        // Files are written synchronously, so a full disk throws here.
         broken = true;
       }
       return true;
@@ -99,7 +99,7 @@ export function streamSink(stream: Writable): LogSink {
   };
 }
 
-/** Tells of a long wait for a lock, or a long hold. */
+/** Logs a long lock wait or a long hold. */
 export function logLock(log: Logger, line: LockLogLine): void {
   const { event, db, milliseconds, end, address } = line;
   const [key, owner, client] = [line.key, line.owner, line.client].map(
@@ -124,7 +124,7 @@ export function logLock(log: Logger, line: LockLogLine): void {
   }
 }
 
-/** A line in pino's form that says how many are missing. */
+/** Returns a log line, in pino's format, that reports the number of dropped lines. */
 function dropNotice(lines: number): string {
   const time = new Date().toISOString();
   const msg = "log lines were dropped because the log output was not read fast enough";

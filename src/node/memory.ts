@@ -3,7 +3,7 @@ import { totalmem } from "node:os";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import type { MemoryLimits } from "../machine/state-bytes.ts";
 
-/** Node knows the limits of control groups of both versions; without one it answers nothing, 0 or 2^64. */
+/** Node reads the limits of cgroups v1 and v2. Without a limit, it returns undefined, 0 or 2^64. */
 export function memoryLimits(): MemoryLimits {
   const container = process.constrainedMemory();
   const machineBytes = totalmem();

@@ -21,17 +21,17 @@ import { featureLevelOf } from "../wire/entry-codec.ts";
 import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
 import { StartError } from "./start-error.ts";
 
-/** Parts of a machine that the disk does not hold. */
+/** The inputs of a state machine that are not stored on disk. */
 export interface MachineParts {
   /** See {@link MachineOptions.featureLevel}. */
   readonly featureLevel?: number;
-  /** How many groups the cluster was founded with. */
+  /** The number of groups that the cluster was bootstrapped with. */
   readonly groups: number;
   readonly scripts: ScriptEngine;
   readonly commands: MachineCommands;
 }
 
-/** The state of a group before its first entry, or for a snapshot to be put into. */
+/** Creates an empty state machine, for a new group or for loading a snapshot. */
 export function newMachine(parts: MachineParts, id: GroupId): Machine {
   const { featureLevel = FEATURE_LEVEL, groups, scripts, commands } = parts;
   return new Machine({
@@ -44,13 +44,13 @@ export function newMachine(parts: MachineParts, id: GroupId): Machine {
   });
 }
 
-/** A group, and what its log may do before anybody is served. */
+/** A recovered group, with the facts about its log that the node needs before it serves clients. */
 export interface Recovered extends RecoveredGroup {
-  /** Entries that are not applied yet may change who may do what. */
+  /** True if log entries that are not applied yet may change users or their permissions. */
   readonly changesUsers: boolean;
 }
 
-/** Every command that changes users or tenants matches this. A key that matches, too, costs a moment at a start. */
+/** Matches every command that changes users or tenants. A false match, such as a key name, only delays startup briefly. */
 const CHANGES_USERS = /(?:set|del)user|tenant/i;
 
 export interface RecoveryOptions {
@@ -60,16 +60,16 @@ export interface RecoveryOptions {
   readonly machine: MachineParts;
   /** The members to use if there is no checkpoint: the bootstrap members, or none for a joining node. */
   readonly initialMembers: readonly Member[];
-  /** Where election timeouts are drawn from; each group gets a stream of its own. */
+  /** The source of random election timeouts. Each group gets its own stream. */
   readonly random: Prng;
-  /** Times of the group where they are not the defaults. */
+  /** Overrides the group's default Paxos options, such as its timeouts. */
   readonly paxos?: Omit<Partial<GroupOptions>, "self" | "members" | "random">;
 }
 
 /** The options that are the same for all groups. */
 export type GroupParts = Omit<RecoveryOptions, "id" | "recovery" | "initialMembers">;
 
-/** All groups: those that the cluster was founded with, and those that the stored map of group 0 has founded since. */
+/** Recovers the cluster's initial groups, and the groups that the stored cluster map has added since. */
 export function recoverGroups(
   options: Omit<RecoveryOptions, "id">,
 ): readonly (Recovered | AbsentGroup)[] {
@@ -130,7 +130,7 @@ export function recoverGroup(options: RecoveryOptions): Recovered {
     const meta = decodeGroupMeta(checkpoint.meta);
     assert(meta !== null, "the storage has verified the checkpoint's bytes");
     checkLevel(meta.machine.level, machine);
-    // A checkpoint of a version that knew no members is of a node on its own.
+    // A checkpoint without members was written by an early version that supported only a single node.
     if (meta.members.length > 0) members = meta.members;
     machine.checkpoints.restoreMeta(meta.machine);
     recovery.rows(id, (row, bytes) => {
@@ -143,7 +143,7 @@ export function recoverGroup(options: RecoveryOptions): Recovered {
     const fault = machine.checkpoints.finishRestore(appliedIndex);
     if (fault !== null) throw recovery.damage(`the state of group ${id}`, fault);
   }
-  // A log entry that was accepted again under a higher ballot comes again, later.
+  // An entry that was accepted again under a higher ballot appears again later in the log, and replaces the first.
   const accepted = new Map<LogIndex, AcceptedRecord>();
   recovery.log(id, (record) => {
     if (record.index <= appliedIndex) return;
@@ -164,7 +164,7 @@ export function recoverGroup(options: RecoveryOptions): Recovered {
   return { id, paxos, machine, changesUsers };
 }
 
-/** A release that is too old for the folder must not begin: it would apply entries in another way. */
+/** Throws if the data directory needs a higher feature level, because this release would apply its entries differently. */
 function checkLevel(level: number, { featureLevel }: Machine): void {
   if (level <= featureLevel) return;
   const message = levelRefusal("the data directory", level, featureLevel);
@@ -172,8 +172,8 @@ function checkLevel(level: number, { featureLevel }: Machine): void {
 }
 
 /**
- * A member that is alone accepts one log entry after the other, so a log entry that is not there was lost. With
- * others, a log entry that this node missed was accepted by a majority of them.
+ * A sole member accepts log entries in order, so a gap in its log means that data was lost. In a larger group, a gap is
+ * normal: a majority of the other members has accepted the missing entry.
  */
 function checkGapless(
   { id, recovery }: RecoveryOptions,

@@ -5,7 +5,7 @@
  */
 import { formatEndpoint } from "../base/address.ts";
 
-/** `bad-option` is for values that only the start can find wrong. `verdict` is described in `verdict-file.ts`. */
+/** `bad-option` is for invalid values that can only be detected at startup. `verdict-file.ts` describes `verdict`. */
 export type StartErrorCode =
   | "bad-option"
   | "port-taken"
@@ -48,15 +48,15 @@ export class StartError extends Error {
 }
 
 /**
- * The start error for an error of `server.listen`; the address is taken from the error where it names one of several.
- * Errors that are no condition of the machine (a wrong argument) come back as they are, to be thrown as bugs.
+ * Converts an error of `server.listen` into a {@link StartError}, using the address in the error if it has one. Errors
+ * that the environment did not cause, such as an invalid argument, are bugs and are returned unchanged.
  */
 export function listenError(
   thrown: unknown,
   asked: {
     readonly address: string;
     readonly port: number;
-    /** Which options the advice names. */
+    /** The option that the error message tells the operator to change. */
     readonly portOption?: string;
     readonly addressOption?: string;
   },
@@ -101,8 +101,8 @@ export function listenError(
 }
 
 /**
- * The start error for an error of the file system in the data folder. Errors that are no condition of the machine
- * come back as they are.
+ * Converts a file system error in the data directory into a {@link StartError}. Errors that the environment did not
+ * cause are returned unchanged.
  */
 export function folderError(thrown: unknown, directory: string): unknown {
   const options = { cause: thrown };
@@ -141,14 +141,14 @@ export function folderError(thrown: unknown, directory: string): unknown {
   }
 }
 
-/** The address that Node's error is about; for host names it is called `hostname`. */
+/** Returns the address in a Node error. For a host name, the property is `hostname`. */
 function failedAddress(thrown: unknown): string | undefined {
   if (typeof thrown !== "object" || thrown === null) return undefined;
   if ("address" in thrown && typeof thrown.address === "string") return thrown.address;
   return "hostname" in thrown && typeof thrown.hostname === "string" ? thrown.hostname : undefined;
 }
 
-/** The folder was opened, but the first commit to it failed. */
+/** Returns the error for a data directory that was opened, but whose first write failed. */
 export function folderRefusesWrites(directory: string, reason: Error): StartError {
   return new StartError(
     "folder-unwritable",

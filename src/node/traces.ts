@@ -29,19 +29,19 @@ import type { RequestStep } from "../group/request-trace.ts";
 /** How long a node that stops waits for the collector. */
 const STOP_MS = 2_000;
 
-/** A collector that is away fails every few seconds. */
+/** Limits the warnings, because exports to an unreachable collector fail every few seconds. */
 const WARNING_INTERVAL_MS = 60_000;
 
-/** Spans of slow commands: under load every command may be slow. */
+/** Limits the spans for slow commands, because under load every command may be slow. */
 const SLOW_SPANS_PER_SECOND = 100;
 
 export interface TracesOptions {
-  /** Of the collector; `/v1/traces` is added. */
+  /** The collector's base URL. `/v1/traces` is appended. */
   readonly endpoint: string;
   readonly node: number;
   readonly cluster: string;
   readonly version: string;
-  /** For the log. */
+  /** Logs a warning. */
   readonly warn: (text: string) => void;
 }
 
@@ -53,7 +53,7 @@ export class Traces implements HttpTraces {
   #warnedAtMs = -Infinity;
   #slowSecond = 0;
   #slowSpans = 0;
-  /** Slow commands without a span since the last one that has one. */
+  /** The number of slow commands that were skipped since the last span. */
   #leftOut = 0;
 
   constructor({ endpoint, node, cluster, version, warn }: TracesOptions) {
@@ -80,7 +80,7 @@ export class Traces implements HttpTraces {
     this.#tracer = this.#provider.getTracer("paxlock", version);
   }
 
-  /** Only for a client that sends `traceparent`, and wants the trace to be kept. */
+  /** Starts a trace. Returns null unless the client has sent a `traceparent` with the sampled flag. */
   begin(request: HttpRequestInfo): HttpTrace | null {
     if (request.headers["traceparent"] === undefined) return null;
     const parent = this.#propagator.extract(ROOT_CONTEXT, request.headers, defaultTextMapGetter);
@@ -89,7 +89,7 @@ export class Traces implements HttpTraces {
     return new RequestSpans(this.#tracer, parent, request);
   }
 
-  /** A span for a command that SLOWLOG keeps. Its arguments stay there. */
+  /** Exports a span for a command that SLOWLOG has recorded. The command's arguments are not exported. */
   slow({ args, microseconds, address, clientName }: Omit<SlowEntry, "id">): void {
     const endMs = Date.now();
     const second = Math.floor(endMs / 1000);
@@ -116,7 +116,7 @@ export class Traces implements HttpTraces {
     this.#tracer.startSpan(name, options, ROOT_CONTEXT).end(endMs);
   }
 
-  /** Sends what is left, as far as the collector takes it soon. */
+  /** Exports the remaining spans, but waits only briefly for the collector. */
   async close(): Promise<void> {
     const over = new Promise<void>((resolve) => {
       setTimeout(resolve, STOP_MS).unref();
@@ -132,7 +132,7 @@ export class Traces implements HttpTraces {
   }
 }
 
-/** The span of a request, and one below it for each step. */
+/** The span of a request, with a child span for each step. */
 class RequestSpans implements HttpTrace {
   readonly #tracer: Tracer;
   readonly #span: Span;

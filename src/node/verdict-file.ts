@@ -46,7 +46,7 @@ export function storeVerdict(
   return new StartError("verdict", message);
 }
 
-/** A link, so that deleting the verdict is enough to undo a false one. */
+/** Uses a link to the verdict file, so that deleting that file is enough to undo a false verdict. */
 function protectFromOlderReleases(directory: string): void {
   const path = join(directory, "emptied.txt");
   rmSync(path, { force: true });
