@@ -1,11 +1,11 @@
 /** Finds the closest match for a misspelled name, for "did you mean" suggestions. */
 
-/** The distance between a name and its beginning: worse than one slip, better than two. */
+/** The distance between a name and a prefix of it: worse than one typo, but better than two. */
 const BEGINNING = 1.5;
 
 /**
- * The name among `names` that looks most like `name`, or null when none is near: either `name` is
- * the beginning of it, or the slips between the two are at most a third of its letters (or two).
+ * Returns the most similar of `names`, or null if none is close. A candidate is close if `name` is a prefix of it, or
+ * if the edit distance is at most two or a third of the length.
  */
 export function closest(name: string, names: Iterable<string>): string | null {
   const wanted = name.toLowerCase();
@@ -25,8 +25,8 @@ export function closest(name: string, names: Iterable<string>): string | null {
 }
 
 /**
- * Slips of the finger from one word to the other: letters added, left out or replaced, and
- * neighbours swapped (the optimal string alignment distance).
+ * Returns the optimal string alignment distance: the number of insertions, deletions, substitutions and swaps of
+ * adjacent letters that turn one word into the other.
  */
 function slipsBetween(from: string, to: string): number {
   let twoAbove: number[] = [];

@@ -10,9 +10,9 @@
  * `\n \r \t \b \a \xHH` and a backslash before any other byte. Single-quoted strings support only `\'`.
  */
 
-/** One line that sets something. Values are byte strings. */
+/** One directive of the file. Values are byte strings. */
 export interface FileLine {
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly number: number;
   readonly name: string;
   readonly values: readonly string[];
@@ -25,8 +25,8 @@ export type ParsedFile =
 const BYTE_ORDER_MARK = "\xEF\xBB\xBF";
 
 /**
- * The bytes of a file as they would be in UTF-8 without a byte-order mark, one character per byte. Editors
- * on Windows save UTF-16, in which text of the Latin alphabet has a zero in every second byte.
+ * Converts a file to UTF-8 without a byte-order mark, with one character per byte. Windows editors may save UTF-16, in
+ * which every second byte of Latin text is zero.
  */
 export function utf8Bytes(file: Uint8Array): string {
   const bytes = Buffer.from(file);
@@ -41,7 +41,7 @@ export function utf8Bytes(file: Uint8Array): string {
 
 function utf16Of(bytes: Buffer): "utf-16le" | "utf-16be" | null {
   const [first, second] = bytes;
-  // Also where something else was put behind it: then the line that is not understood is that one.
+  // Trust the byte-order mark even if text in another encoding was appended. The error then names the appended line.
   if (first === 0xff && second === 0xfe) return "utf-16le";
   if (first === 0xfe && second === 0xff) return "utf-16be";
   if (bytes.length < 2 || bytes.length % 2 !== 0) return null;
@@ -56,7 +56,7 @@ function utf16Of(bytes: Buffer): "utf-16le" | "utf-16be" | null {
   return even > bytes.length / 4 && odd === 0 ? "utf-16be" : null;
 }
 
-/** Parses the file's text, one character per byte; see {@link utf8Bytes}. Any line end counts. */
+/** Parses the file's text, which has one character per byte (see {@link utf8Bytes}). Accepts all line endings. */
 export function parseConfigFile(bytes: string): ParsedFile {
   const lines: FileLine[] = [];
   for (const [index, raw] of bytes.split(/\r\n|\n|\r/).entries()) {
@@ -86,7 +86,7 @@ const ESCAPES: ReadonlyMap<string, string> = new Map([
   ["a", "\x07"],
 ]);
 
-/** One word with quotes: in double quotes, in single quotes, or bare. */
+/** Matches one word: double-quoted, single-quoted or unquoted. */
 const WORD =
   /[ \t\r\f\v\0]*(?:"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)'|([^ \t\r\f\v\0"']+))(?=[ \t\r\f\v\0]|$)/y;
 

@@ -173,7 +173,7 @@ export interface Configuration extends RuntimeValues {
 /** Ticks in a heartbeat interval. */
 const HEARTBEAT_TICKS = 2;
 
-/** Values by name, already parsed and within bounds. */
+/** The parsed and validated values, by option name. */
 export interface ParsedOptions {
   readonly values: ReadonlyMap<OptionName, OptionValue>;
   readonly given: ReadonlySet<OptionName>;
@@ -185,7 +185,7 @@ export interface ParsedOptions {
   readonly warnings: readonly string[];
 }
 
-/** Puts parsed values into their fields. */
+/** Maps the parsed options to the fields of a {@link Configuration}. */
 export function buildConfiguration(parsed: ParsedOptions): Configuration {
   const { values, given, password, workingDirectory, ignoredLines } = parsed;
   const configFile = text(values, "config");

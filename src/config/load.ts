@@ -30,7 +30,7 @@ export interface LoadInput {
   /** The arguments after the command, as in `--port 7000`. */
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Where relative paths start. */
+  /** The base directory for relative paths. */
   readonly workingDirectory: string;
   /** Reads a whole file; throws as `fs.readFileSync` does. */
   readonly readFile: (path: string) => Uint8Array;
@@ -38,7 +38,7 @@ export interface LoadInput {
 
 export type Loaded =
   | { readonly ok: true; readonly configuration: Configuration }
-  /** One line without a line end; it never holds the value of a secret. */
+  /** The message is one line without a newline, and never contains a secret. */
   | { readonly ok: false; readonly message: string };
 
 /** Loads the configuration. The same input gives the same result. */
@@ -47,12 +47,12 @@ export function loadConfiguration(input: LoadInput): Loaded {
   return loader.load();
 }
 
-/** One value as it was found. */
+/** An unparsed option value and its source. */
 interface Setting {
   readonly option: Option & { readonly name: OptionName };
   /** Byte string. */
   readonly text: string;
-  /** Where it stands, for messages: `--port`, `PAXLOCK_PORT`, `port in line 3 of paxlock.conf`. */
+  /** The source, for error messages: `--port`, `PAXLOCK_PORT` or `port in line 3 of paxlock.conf`. */
   readonly place: string;
 }
 
@@ -129,7 +129,7 @@ class Loader {
       const option = token.rawName.startsWith("--") ? findOption(token.name) : undefined;
       if (option === undefined) return unknown("option", token.rawName, flagNames());
       const { value } = token;
-      // "--dir --port 7000" is a forgotten folder, not a folder named "--port".
+      // "--dir --port 7000" is a missing value, not a directory named "--port".
       if (value === undefined || (!token.inlineValue && value.startsWith("--"))) {
         return new Problem(
           `${token.rawName} needs a value: ${token.rawName} <${option.placeholder}>`,
@@ -265,7 +265,7 @@ function listWarnings({ option, text, place }: Setting): string[] {
   return patternWarnings(fromBytes(text) ?? text).map((warning) => `${place}: ${warning}`);
 }
 
-/** Bounds that concern two options. */
+/** Checks the constraints between pairs of options. */
 function checkRelations(values: ReadonlyMap<OptionName, OptionValue>): Problem | null {
   for (const prefix of ["", "pubsub-"] as const) {
     const hard = Number(values.get(`${prefix}output-buffer-limit`));
@@ -290,7 +290,7 @@ function checkRelations(values: ReadonlyMap<OptionName, OptionValue>): Problem |
   return null;
 }
 
-/** Traces need a collector, and something that is traced. */
+/** Checks that tracing has both a collector and a source of spans. */
 function checkTraces(values: ReadonlyMap<OptionName, OptionValue>): Problem | null {
   const isNamed = values.get("otlp-endpoint") !== "";
   const isSlowTraced = values.get("trace-slow-commands") === true;
@@ -310,7 +310,7 @@ function checkTraces(values: ReadonlyMap<OptionName, OptionValue>): Problem | nu
   return null;
 }
 
-/** Options of a cluster depend on one another. */
+/** Checks that the cluster options are consistent with each other. */
 function checkCluster(
   values: ReadonlyMap<OptionName, OptionValue>,
   settings: Settings,
@@ -494,9 +494,9 @@ function fileNames(): string[] {
 }
 
 /**
- * True when Kubernetes made this variable for a service that is called paxlock or paxlock-something, or
- * Docker for a linked container: PAXLOCK_SERVICE_HOST, PAXLOCK_PORT=tcp://… and their like are in every
- * pod, and a node that took them for its options could not start there.
+ * True for a variable that Kubernetes creates for a service named `paxlock` or `paxlock-…`, or that Docker creates for
+ * a linked container. Variables such as PAXLOCK_SERVICE_HOST and PAXLOCK_PORT=tcp://… exist in every pod, and a node
+ * that read them as options could not start.
  */
 function isServiceLink(name: string, value: string): boolean {
   return (
@@ -508,8 +508,8 @@ function isServiceLink(name: string, value: string): boolean {
 }
 
 /**
- * True for what else `docker run --link other:paxlock` makes: PAXLOCK_NAME=/this/paxlock, and
- * PAXLOCK_ENV_… for each variable of the other container.
+ * True for the other variables that `docker run --link other:paxlock` creates: PAXLOCK_NAME=/this/paxlock, and
+ * PAXLOCK_ENV_… for each variable of the linked container.
  */
 function isContainerLink(name: string, env: LoadInput["env"]): boolean {
   const [, link = ""] = /^(.+?)_(ENV_.+|NAME)$/.exec(name) ?? [];

@@ -72,7 +72,7 @@ export function ambiguityOf(text: string): string {
   return /^\d.*[a-z] ?\d+$/i.test(text) ? ", because its last number has no unit" : "";
 }
 
-/** The shortest exact way to write a time that was counted in `unit`. */
+/** Formats a duration, given in `unit`, in its shortest exact form. */
 export function showDuration(amount: number, unit: DurationUnit): string {
   if (amount <= 0) return String(amount);
   const totalUs = amount * TIME_UNITS[UNIT_SUFFIX[unit]].us;
@@ -110,7 +110,7 @@ export function parseTypedSize(text: string): number | null {
   return amount === undefined ? parseSize(text) : Math.round(scaled(amount, factor));
 }
 
-/** The shortest exact way to write a size. */
+/** Formats a size in its shortest exact form. */
 export function showSize(bytes: number): string {
   for (const suffix of ["gb", "mb", "kb"]) {
     const factor = SIZE_UNITS.get(suffix) ?? 1;

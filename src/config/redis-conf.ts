@@ -8,7 +8,7 @@
 import { createHash } from "node:crypto";
 import type { FileLine } from "./config-file.ts";
 
-/** Lines that may not be passed over, with the value by which they ask for nothing. */
+/** The directives that are unsafe to ignore, each with the value that disables it, or null if there is none. */
 const NEEDED: ReadonlyMap<string, string | null> = new Map([
   ["aclfile", ""],
   ["cluster-enabled", "no"],
@@ -22,7 +22,7 @@ const NEEDED: ReadonlyMap<string, string | null> = new Map([
   ["user", null],
 ]);
 
-/** The others, by what their names begin with, and those that stand alone. */
+/** The name prefixes of the directives that are safe to ignore. `ALONE` lists the remaining names. */
 const FAMILIES =
   /^(acl(-|log)|active-?(defrag|rehash|expire)|ao[f_]|append|auto-aof-|bgsave|bio[-_]|cluster-|commandlog-|enable-|hash-|io-threads|latency-|lazyfree-|lfu-|list-|max-new-|maxmemory|min-(replicas|slaves)-|oom-score-|proc-title-|propagation-|rdb|repl(ica)?-|server[-_]cpulist|set-|shutdown-|slave-|stream-|syslog-|tracking-|unixsocketperm|zset-)/;
 const ALONE: ReadonlySet<string> = new Set(
@@ -40,8 +40,8 @@ const ALONE: ReadonlySet<string> = new Set(
 );
 
 /**
- * True for the line that CONFIG REWRITE, and so Sentinel, adds to every file: it has no user but the one that
- * is there anyway, who may do everything with the password of `requirepass`, or without one.
+ * True for the `user` line that CONFIG REWRITE, and therefore Sentinel, adds to every file. It only describes the
+ * default user, with all permissions and either the password of `requirepass` or no password.
  */
 function isUsualUser(values: readonly string[], password: string): boolean {
   const hash = createHash("sha256").update(password, "latin1").digest("hex");
@@ -51,8 +51,8 @@ function isUsualUser(values: readonly string[], password: string): boolean {
 }
 
 /**
- * The kind of a line that names no option of Paxlock: one of Redis that is needed, one of Redis that is not, or
- * unknown. `password` is that of the same file.
+ * Classifies a line that is not a Paxlock option: a Redis directive that is unsafe to ignore, one that is safe to
+ * ignore, or an unknown name. `password` is the `requirepass` of the same file.
  */
 export function judgeRedisLine(
   { name, values }: FileLine,

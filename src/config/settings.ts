@@ -19,28 +19,28 @@ export class Settings {
     this.#values = Object.freeze({ ...configuration });
   }
 
-  /** The values in force. Frozen: read it anew each time, a change replaces it. */
+  /** The current values. Do not cache the object: it is frozen, and each change replaces it. */
   get values(): RuntimeValues {
     return this.#values;
   }
 
-  /** Calls `listener` after each change, for those who hold a copy (the log's level, a decoder). */
+  /**
+   * Calls `listener` after each change, for components that keep a copy of a value, such as the logger and the
+   * decoders.
+   */
   onChange(listener: SettingsListener): void {
     this.#listeners.push(listener);
   }
 
-  /**
-   * All parameters for CONFIG GET, by Redis's names; values are byte strings. `running` is what only a
-   * running node knows.
-   */
+  /** Returns all parameters for CONFIG GET, as byte strings under their Redis names. */
   parameters(running: RunningValues): ReadonlyMap<string, string> {
     const source = { configuration: this.configuration, values: this.#values, ...running };
     return new Map(REDIS_PARAMETERS.map(({ name, print }) => [name, print(source)]));
   }
 
   /**
-   * CONFIG SET of one or several parameters: all of them or, if one is refused, none. Returns null
-   * when done, else the whole error text, `ERR …`, in Redis's words.
+   * Applies CONFIG SET atomically: if one parameter is rejected, none changes. Returns null on success, and otherwise
+   * Redis's error text, including `ERR`.
    */
   set(pairs: readonly (readonly [name: string, value: string])[]): string | null {
     const seen = new Set<string>();

@@ -144,7 +144,7 @@ export function describeUnit(option: Option): string | null {
   return option.kind === "size" ? "bytes" : null;
 }
 
-/** The default as a person would write it; null when it is empty. */
+/** Formats the default as a user would type it. Returns null if the default is empty. */
 export function describeDefault(option: Option): string | null {
   switch (option.kind) {
     case "integer":
@@ -181,12 +181,12 @@ export function wholeNumber(text: string): number | null {
   return Number(text);
 }
 
-/** Text as the bytes of its UTF-8. */
+/** Encodes text as a UTF-8 byte string. */
 export function toBytes(text: string): string {
   return Buffer.from(text, "utf8").toString("latin1");
 }
 
-/** Bytes as text; null when they are not UTF-8. */
+/** Decodes a byte string. Returns null if it is not valid UTF-8. */
 export function fromBytes(bytes: string): string | null {
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(Buffer.from(bytes, "latin1"));

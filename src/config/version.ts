@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 /** The version, such as `0.1.0`. */
 export const VERSION: string = readVersion();
 
-/** Works from `src/config` and from `dist/config`: both lie two folders below `package.json`. */
+/** Works in the sources and in the build, because both are two directories below `package.json`. */
 function readVersion(): string {
   const manifest: unknown = JSON.parse(
     readFileSync(new URL("../../package.json", import.meta.url), "utf8"),
