@@ -138,7 +138,7 @@ export class OpenSnapshots {
     const barrier = (request.barrier ??= this.#barrier(request, hosted));
     if (barrier === null) return undefined;
     const { ownership, slots } = hosted.summary;
-    // The checkpoint lies between the barrier and now. If no slots moved in that time, it has today's slots.
+    // The checkpoint lies between the barrier and now. If no slots moved in that time, it has the current slots.
     if (ownership.version !== barrier.ownershipVersion) return null;
     const view = hosted.openSnapshot(barrier.index);
     if (view === null) return undefined;

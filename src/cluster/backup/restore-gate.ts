@@ -1,6 +1,6 @@
 /**
  * Records `--bootstrap restore` in the groups. Without the record, a node that lacks the option, or is restarted without
- * it, would grant the locks of the lost cluster with low tokens and no hold.
+ * it, would grant the locks of the lost cluster with low tokens and no freeze.
  */
 import type { GroupId } from "../../base/ids.ts";
 import { isError } from "../../base/reply.ts";

@@ -14,14 +14,17 @@ import type { SlotLink } from "../../group/load-report.ts";
 import { LOAD_SAMPLES } from "../../group/load-report.ts";
 import { sum } from "./cluster-state.ts";
 
-/** A slot is hot from this fraction of its group's weight, and a tenant from the second. */
+/**
+ * A slot is hot if it has at least this fraction of its group's weight. The next constant is the threshold for a
+ * tenant.
+ */
 const HOT_SLOT = 0.02;
 const HOT_TENANT = 0.25;
 
 /** An error of this fraction of the amount is accepted if the slots then divide in the same ratio as the weight. */
 const ACCEPTED_ERROR = 0.1;
 
-/** A deviation of more standard errors than this is not put down to sampling. */
+/** A deviation of more standard errors than this is not attributed to sampling. */
 const STANDARD_ERRORS = 3;
 
 export interface Source {
@@ -72,7 +75,7 @@ export function pickSlots(source: Source, amount: number): Picked {
   const error = ACCEPTED_ERROR * amount;
   const taken = new Set<Lump>();
   let takenWeight = 0;
-  // The lumps first contribute their proportion, and then whatever the other slots cannot.
+  // Pick lumps in two passes: first their proportional share, and then the amount that the other slots cannot supply.
   for (const goal of [fraction * movableWeight, amount - restWeight]) {
     for (const lump of movable) {
       const fits = takenWeight + lump.weight <= amount + error;
@@ -177,7 +180,7 @@ function upperPart(source: Source, slots: KeySlots, fraction: number): KeySlots 
   return slots.intersection(KeySlots.ofHashSlots(first, HASH_SLOTS - 1));
 }
 
-/** Returns the hash slot from which on the weights add up to a fraction of their sum. */
+/** Returns the hash slot at which to cut, so that the slots from there upward have `fraction` of the total weight. */
 function cutAt(weights: readonly number[], fraction: number): number {
   let missing = fraction * sum(weights);
   let first = HASH_SLOTS;

@@ -97,7 +97,7 @@ class SlotPlanner {
   readonly #nodes: readonly NodeId[];
   readonly #inUse: KeySlots;
   readonly #cooling: KeySlots;
-  /** A load move may fill a node up to here. Above it, the node is relieved of stored data. */
+  /** A move that balances requests may fill a node up to this size. Above it, data is moved off the node. */
   readonly #bytesHigh: number;
   readonly #isMemoryShort: boolean;
   readonly #basis: Basis;
@@ -161,7 +161,7 @@ class SlotPlanner {
       (id) => this.#weightAt(id) < UNDERUSED * this.#targetAt(id),
     );
     if (overloaded.length + underused.length === 0) return null;
-    // A short burst is no reason to move. An expansion is, so it does not wait.
+    // A short burst of requests does not justify a move. Added nodes do, so an expansion starts without waiting.
     const isExpanding = underused.some((node) => this.#slotsAt(node) === 0);
     const windowMs = WINDOW_INTERVALS * this.#state.timings.balanceMs;
     if (this.#basis === "requests" && measuredMs < windowMs && !isExpanding) {

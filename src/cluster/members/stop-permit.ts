@@ -61,7 +61,7 @@ export class StopPermit {
     const requests = peers.map((id) => this.#ask(["paxos.status", String(id)]));
     const replies = yield* all(requests, { scheduler, ms: REPLY_TIMEOUT_MS });
     const statuses = replies.map((reply) => readStatus(reply));
-    // A silent node may be working, so its silence must not pass for a majority that is lost anyway.
+    // A node that does not reply may still be working, so it must not count as proof that the majority is already lost.
     const silent = peers.find((_, index) => statuses[index] === null);
     if (silent !== undefined) return `node ${silent} is connected but does not reply`;
     const others = statuses.filter((status) => status !== null);

@@ -1,5 +1,5 @@
 /**
- * Tracks the outages of nodes and groups. Tells an outage of a group from a problem of this node, for
+ * Tracks the outages of nodes and groups. Distinguishes an outage of a group from a problem of this node, for
  * readiness checks with placement.
  *
  * A node that cannot serve a group should get no clients, but only if another node can do better. If a group has failed
