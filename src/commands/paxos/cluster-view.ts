@@ -19,7 +19,7 @@ import { isBehind, lostGroupProblems, toleranceOf, type Tolerance } from "./tole
 
 export interface ViewNode extends Outage {
   readonly node: NodeId;
-  /** Where its peers reach it; empty for a node alone. */
+  /** The peer address. Empty for a standalone node. */
   readonly address: string;
   readonly state: "up" | "down";
   /** For a node that is down: true if it was reached but the handshake failed. Absent if no node reports a cause. */
@@ -27,11 +27,11 @@ export interface ViewNode extends Outage {
   /** Why the node is down or rejected. */
   readonly reason?: string;
   readonly voter: boolean;
-  /** Null where it did not answer. */
+  /** Null if the node did not reply. */
   readonly version: string | null;
-  /** The highest feature level that it supports; null if no node reports it. */
+  /** The highest feature level that the node supports, or null if no node reports it. */
   readonly featureLevel: number | null;
-  /** Why its disk takes no writes; empty while it does, null where it did not answer. */
+  /** The reason why the node's disk rejects writes. Empty if the disk works, and null if the node did not reply. */
   readonly diskFailure: string | null;
   readonly leads: readonly GroupId[];
   /** Absent while placement is off. */
@@ -57,15 +57,15 @@ export interface ViewMember {
 
 export interface ViewGroup {
   readonly group: GroupId;
-  /** 0: none is known. */
+  /** 0 if no leader is known. */
   readonly leader: NodeId;
   readonly ballot: string;
   /** This and `appliedSlot` are log indexes. Their names are part of the released JSON output. */
   readonly chosenSlot: number;
   readonly appliedSlot: number;
-  /** Time left of the leader's lease; null where the leader did not answer. */
+  /** The remaining time of the leader's lease, or null if the leader did not reply. */
   readonly leaseMs: number | null;
-  /** True when writes are refused, because too few disks take them. */
+  /** True if writes are rejected because too few members have a working disk. */
   readonly refusesWrites: boolean;
   readonly members: readonly ViewMember[];
   /** The nodes that should vote in the group. Absent while placement is off. */
@@ -98,7 +98,7 @@ export interface ClusterView {
   readonly lastBackupMs?: number;
   /** True when nodes differ in version or feature level. That is normal during a rolling upgrade. */
   readonly mixed: boolean;
-  /** Changes of members that are not through in every group, one sentence each. */
+  /** One sentence for each membership change that has not finished in every group. */
   readonly changes: readonly string[];
   /** One sentence for each risky setting. The cluster serves normally, so these are not problems. */
   readonly warnings: readonly string[];
@@ -107,8 +107,8 @@ export interface ClusterView {
 }
 
 /**
- * Puts together what nodes said. `statuses` begins with the node that was asked first, whose word
- * decides who is a member; a member that is not among them did not answer.
+ * Combines the status reports of the nodes. The report of the node that was asked first determines the members. A
+ * member without a report did not reply.
  */
 export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): ClusterView {
   const statuses = [asked, ...others.filter(({ node }) => node !== asked.node)];
@@ -299,7 +299,7 @@ function viewGroup(group: GroupId, statuses: readonly NodeStatus[]): ViewGroup {
   );
   const { status } = newest;
   const known = leads(newest) ? newest.node : status.leader;
-  // A node that others take for the leader, but that denies it, is no leader.
+  // A node does not count as the leader if its own report says otherwise, even if other nodes name it.
   const denied = said.some((each) => each.node === known && !leads(each));
   return {
     group,
@@ -329,7 +329,7 @@ function leads({ status }: Said): boolean {
   return status.role === "leader";
 }
 
-/** Ballots in order: by round, then by node. */
+/** Returns a sort key that orders ballots by round, and then by node. */
 function rank({ status }: Said): number {
   const [round = "0", node = "0"] = status.ballot === "-" ? [] : status.ballot.split(".");
   return Number(round) * 256 + Number(node);
@@ -380,8 +380,8 @@ function groupProblems(groups: readonly ViewGroup[], nodes: readonly ViewNode[])
 }
 
 /**
- * A voter that lacks a part of the log is up but no help yet: if another node stopped now, its groups would have to
- * wait for it.
+ * Reports the voters that are up but lack part of the log. If another node stopped now, their groups would have to wait
+ * for them to catch up.
  */
 function behindProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]): string[] {
   return nodes
@@ -399,7 +399,7 @@ function behindProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]
     });
 }
 
-/** Group 0 is ahead: the others follow it, one step at a time. */
+/** Describes the unfinished membership changes. Group 0 changes first, and the other groups follow step by step. */
 function memberChanges(nodes: NodeStatus["nodes"], groups: readonly ViewGroup[]): string[] {
   const ids = new Set(nodes.map(({ node }) => node));
   for (const { members } of groups) for (const { node } of members) ids.add(node);

@@ -11,7 +11,7 @@ import { parseBounded, readOptions } from "../lock/lock-arguments.ts";
 import { token } from "../spec.ts";
 import { adminCommand, hasArguments } from "./definition.ts";
 
-/** A freeze cannot be shortened, so a longer one is taken for a mistake in the unit. */
+/** A freeze cannot be shortened, so a value above this limit is rejected as a probable mistake in the unit. */
 export const FREEZE_MS_MAX = 30 * 24 * 3_600_000;
 
 export interface AbandonRequest {

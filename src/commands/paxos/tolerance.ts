@@ -25,7 +25,7 @@ interface GroupHealth {
 const BEHIND_ENTRIES = 256;
 
 export interface Tolerance {
-  /** Every group keeps its majority if any this many further nodes fail. */
+  /** Every group keeps its majority if this many more nodes fail, whichever nodes they are. */
   readonly failures: number;
   /** The group with the fewest working voters to spare. The lowest id wins a tie. */
   readonly weakestGroup: GroupId;
@@ -62,7 +62,10 @@ export function toleranceOf(
   };
 }
 
-/** Names the next step for each lost group. Without group 0 no other group can be abandoned, so it comes alone. */
+/**
+ * Names the next step for each lost group. If group 0 is lost, only it is reported, because no other group can then be
+ * abandoned.
+ */
 export function lostGroupProblems(
   nodes: readonly NodeHealth[],
   groups: readonly GroupHealth[],
