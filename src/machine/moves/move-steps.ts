@@ -141,7 +141,7 @@ function isStale({ facts: { fence }, slots }: Ownership, view: View | undefined)
   return slots.intersection(new KeySlots(view.partners)).size > 0;
 }
 
-/** [A2] */
+/** True if `group` has been abandoned, so that no slots may move to it [A2]. */
 function isAbandoned({ facts }: Ownership, group: GroupId): boolean {
   return facts.abandoned?.groups.includes(group) ?? false;
 }
@@ -153,7 +153,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
   if (outgoing !== null || nowMs < pausedUntilMs || to === ownership.group) return null;
   if (isStale(ownership, step.view)) return null;
   if (keyspace.restoreState.isIncomplete) return null;
-  // [X2]
+  // A seal keeps slots on their side of a split [X2].
   if (ownership.facts.seal?.closed.includes(to) === true) return null;
   if (isAbandoned(ownership, to)) return null;
   const bytesBefore = keyspace.stateBytes;
