@@ -120,7 +120,7 @@ async function backUp(
 }
 
 async function restore(cluster: PaxlockCluster, file: string, held: number): Promise<number> {
-  // Locks that would expire during the hold are not loaded, so the hold must be shorter than their leases.
+  // Locks that would expire during the freeze are not loaded, so the freeze must be shorter than their leases.
   const seconds = await timed(
     ["restore", file, "--hold", "1s", "--force-hold"],
     cluster.clientPort(1),

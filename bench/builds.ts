@@ -1,6 +1,6 @@
 /**
- * Three nodes of this build beside those of other commits, and beside themselves as a tenant's. All clusters
- * stay up, and take turns at each load; each round begins with another one, and at another node.
+ * Compares a three-node cluster of this build with clusters of other commits, and with this build used by a tenant. All
+ * clusters stay up and take turns at each load. Each round starts with a different cluster and node.
  */
 import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -36,13 +36,13 @@ interface Contestant {
 
 interface Running extends Contestant {
   readonly cluster: Cluster;
-  /** Begins with the leader's. */
+  /** The leader's port comes first. */
   readonly ports: readonly number[];
 }
 
 interface Turn {
   readonly perSecond: number;
-  /** Processor time of all nodes for each, µs. */
+  /** The CPU time of all nodes per operation, in µs. */
   readonly micros: number;
 }
 
@@ -111,7 +111,7 @@ async function start(
   const cluster = await paxlockService(flags, randomUUID(), root).start(folder);
   if (login !== undefined) {
     const admin = await RespClient.connect({ port: cluster.ports[0] ?? NaN });
-    // Limits that are checked, and never reached.
+    // These limits are checked on each request, but never reached.
     await admin.call("TENANT", "SET", "bench", "RATE", "10000000", "LOCKS", "10000000");
     const rules = ["on", `>${login.password}`, "~*", "&*", "+@all", "tenant=bench"];
     await admin.call("ACL", "SETUSER", login.username, ...rules);
@@ -150,7 +150,7 @@ function workloads(short: boolean): NamedLoad[] {
   return [
     ["pairs, SET NX PX, 100 workers", pairs("redis-script", 100)],
     ...(short ? [] : further),
-    // Last, for they leave their locks behind.
+    // These loads run last, because they do not release their locks.
     ["SET NX PX, 50 clients × pipeline 16", taking(short ? 1_600 : 100_000, 16)],
     ...(short ? [] : [["SET NX PX, 50 clients", taking(20_000, 1)] as NamedLoad]),
   ];
@@ -174,7 +174,7 @@ function byClient(client: ClientKind, step: Step): Workload {
 }
 
 function taking(requests: number, pipeline: number): Workload {
-  // Locks that expired would do so in the turns of the others.
+  // The locks must not expire, because that would use CPU time during the other clusters' turns.
   const load = { clients: 50, pipeline, requests, command: acquireOwn(HELD_MS) };
   return (running) => byRedisBenchmark(running, { ...load, port: running.ports[0] ?? NaN });
 }
@@ -200,7 +200,7 @@ async function byRedisBenchmark(
   return { perSecond: requestsPerSecond, micros: ((used() - before) * 1e6) / load.requests };
 }
 
-/** The rate of this build, then a ratio for each other contestant, beside that one's processor time. */
+/** Returns this build's throughput, and a ratio for each other cluster. Each row includes the cluster's CPU time. */
 function rowsOf(load: string, all: readonly Contestant[], turns: readonly Turn[][]): LoadRow[] {
   const ours = (turns[0] ?? []).map(({ perSecond }) => perSecond);
   return all.map((each, index) => {

@@ -1,7 +1,7 @@
 /**
- * The cost of figures: pairs of lock and release on a node whose `/metrics` are read each second, beside one
- * without an HTTP port. Both are under the same load at the same time, for many short turns, so that what else
- * the machine does weighs on both alike.
+ * Measures the cost of metrics. It compares lock/unlock pairs on a node whose `/metrics` is scraped every second with a
+ * node that has no HTTP port. Both run the same load at the same time, in many short turns, so that background load
+ * affects them equally.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { freePort } from "../test/support/ports.ts";
@@ -12,7 +12,7 @@ import { reached, type LoadRow } from "./report.ts";
 import { ratios, summarize } from "./statistics.ts";
 
 export interface FiguresRun {
-  /** Empty folder for the data of both. */
+  /** An empty directory for the data of both nodes. */
   readonly directory: string;
   readonly rounds: number;
   readonly short: boolean;
@@ -28,7 +28,7 @@ const REQUESTS_SHORT = 20;
 
 interface Turn {
   readonly pairsPerSecond: number;
-  /** Processor time of the node for a pair, µs. */
+  /** The node's CPU time per pair, in µs. */
   readonly micros: number;
 }
 
@@ -90,14 +90,14 @@ export async function measureFigures(run: FiguresRun): Promise<LoadRow[]> {
   ];
 }
 
-/** Processor time of a request on a node that does nothing else. */
+/** Measures the CPU time of an HTTP request on an otherwise idle node. */
 async function measureRequest(server: LockServer, url: string, count: number): Promise<number> {
   const before = processorSeconds(server.pid) ?? NaN;
   for (let request = 0; request < count; request += 1) await (await fetch(url)).text();
   return (((processorSeconds(server.pid) ?? NaN) - before) * 1000) / count;
 }
 
-/** One turn of a node, whose figures are read at `url` meanwhile. */
+/** Runs one turn of load on a node, while scraping its metrics at `url`. */
 async function measure(
   server: LockServer,
   times: Pick<PairsOrder, "warmUpMs" | "measureMs">,

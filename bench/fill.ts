@@ -1,22 +1,22 @@
-/** Takes many locks fast, so that a measurement starts with a known number of them held. */
+/** Acquires many locks quickly, so that a measurement starts with a known number of held locks. */
 import { connect } from "node:net";
 import { encodeCommand } from "../test/support/resp-client.ts";
 
-/** Owner of the locks that `redis-benchmark` takes and frees. */
+/** The owner of the locks that `redis-benchmark` acquires and releases. */
 export const OWNER = "tok";
 
 const COMMANDS_PER_WRITE = 1_000;
-/** Commands sent and not yet answered. */
+/** The maximum number of commands in flight. */
 const WINDOW = 8 * COMMANDS_PER_WRITE;
 /** Both replies, `+OK` and a null bulk string, have this many bytes. */
 const REPLY_BYTES = 5;
 
-/** The key that `redis-benchmark` makes of `lock:__rand_int__` for this number. */
+/** Returns the key to which `redis-benchmark` expands `lock:__rand_int__` for this number. */
 export function lockKey(index: number): string {
   return `lock:${index.toString().padStart(12, "0")}`;
 }
 
-/** An owner as `redlock` draws it, 32 hexadecimal digits, but always the same for this number. */
+/** Returns a deterministic owner in the format of `redlock`: 32 hexadecimal digits. */
 export function uniqueOwner(index: number): string {
   return index.toString(16).padStart(32, "0");
 }

@@ -1,6 +1,6 @@
 /**
- * The servers under measurement, behind one interface: a process of its own on a free loopback port
- * with its data below the folder of the run. To add a system, write its {@link LockSystem}.
+ * One interface for the measured servers. Each runs as a separate process on a free loopback port, with its data in the
+ * run's directory. To add a system, define its {@link LockSystem}.
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, statSync } from "node:fs";
@@ -18,21 +18,21 @@ import { processorSeconds } from "./machine.ts";
 
 const START_LIMIT_MS = 60_000;
 const STOP_LIMIT_MS = 60_000;
-/** For FLUSHALL and the like with a million keys. */
+/** Long enough for commands such as FLUSHALL on a million keys. */
 const CONTROL_TIMEOUT_MS = 120_000;
 
-/** Quiet is at most this share of one processor, for so many turns in a row. */
+/** A server is idle once it has used at most this share of one CPU in several consecutive checks. */
 const QUIET_SHARE = 0.1;
 const QUIET_TURNS = 2;
 const QUIET_TURN_MS = 200;
 const QUIET_WITHIN_MS = 120_000;
-/** How Redis says that a child process rewrites the append-only file. */
+/** The INFO field that shows that Redis is rewriting its append-only file. */
 const REWRITING = "aof_rewrite_in_progress:1";
 
 /** How one kind of server is started. */
 export interface LockSystem {
   readonly id: "paxlock" | "redis";
-  /** Name, version and what matters of its settings. */
+  /** The name, the version and the relevant settings. */
   readonly title: string;
   readonly command: (address: {
     readonly port: number;
@@ -65,8 +65,8 @@ export function paxlockSystem(
 }
 
 /**
- * A Redis that promises what Paxlock promises: every acknowledged write is on disk. Snapshots
- * (`save`) are off, since it would pay for them and the append-only file makes them needless.
+ * A Redis with the same durability as Paxlock: every acknowledged write is on disk. Snapshots (`save`) are off, because
+ * they cost time and the append-only file makes them unnecessary.
  */
 export function redisSystem(): LockSystem {
   const command = findProgram("redis-server");
@@ -86,7 +86,7 @@ export function redisSystem(): LockSystem {
   };
 }
 
-/** Compiles Paxlock if a source file is newer than what was compiled. */
+/** Builds Paxlock if a source file is newer than the build. */
 export function buildPaxlock(): void {
   // Under the test runner, other files start nodes from the build meanwhile.
   if (process.env["PAXLOCK_TEST_BUILT"]) return;
@@ -116,7 +116,7 @@ export class LockServer {
     this.#process = new ManagedProcess(system.command({ port, directory }));
   }
 
-  /** Starts a server with an empty data folder below `parent` and waits until it answers. */
+  /** Starts a server with an empty data directory inside `parent`, and waits until it replies. */
   static async start(system: LockSystem, parent: string): Promise<LockServer> {
     const directory = await mkdtemp(join(parent, `${system.id}-`));
     for (let attempt = 1; ; attempt += 1) {
@@ -126,7 +126,7 @@ export class LockServer {
         return server;
       } catch (thrown) {
         await server.stop("SIGKILL");
-        // Someone may have taken the port between looking and listening.
+        // Another process may have taken the port since it was found to be free.
         if (attempt === 3 || !/in use|taken/.test(server.#process.describe())) throw thrown;
       }
     }
@@ -136,7 +136,7 @@ export class LockServer {
     return this.#process.pid;
   }
 
-  /** One command on a connection of its own; a reply that is an error is thrown. */
+  /** Sends one command on a new connection. Throws on an error reply. */
   async call(...args: readonly (string | number)[]): Promise<unknown> {
     const client = await RespClient.connect({ port: this.port, timeoutMs: CONTROL_TIMEOUT_MS });
     try {
@@ -153,12 +153,12 @@ export class LockServer {
     return Number(await this.call("DBSIZE"));
   }
 
-  /** Frees every lock. */
+  /** Deletes all locks. */
   async clear(): Promise<void> {
     await this.call("FLUSHALL");
   }
 
-  /** Sends `command` again and again until it is answered without an error; gives the answer. */
+  /** Repeats `command` until it succeeds, and returns the reply. */
   async untilAnswers(command: readonly string[], limitMs: number): Promise<unknown> {
     const answer = await this.#process.until(async () => {
       try {
@@ -171,8 +171,8 @@ export class LockServer {
   }
 
   /**
-   * Waits until the server does nothing by itself: no checkpoint, no rewriting of its log, no
-   * freeing of memory. What it owes from before must not weigh on what is measured next.
+   * Waits until the server has finished its background work, such as checkpoints, log rewrites and freeing memory, so
+   * that this work does not affect the next measurement.
    */
   async untilQuiet(): Promise<void> {
     const endMs = performance.now() + QUIET_WITHIN_MS;
@@ -187,18 +187,18 @@ export class LockServer {
     }
   }
 
-  /** Starts an ended server again on its folder and port; does not wait until it answers. */
+  /** Restarts a stopped server with the same directory and port. Does not wait until it is ready. */
   restart(): void {
     if (this.#process.exit === null) throw new Error("the server still runs");
     this.#process = new ManagedProcess(this.system.command(this));
   }
 
-  /** Ends the process and waits for its end. */
+  /** Signals the process and waits until it exits. */
   async stop(signal: "SIGTERM" | "SIGKILL"): Promise<void> {
     if (this.#process.exit === null) await this.#process.end(signal, STOP_LIMIT_MS);
   }
 
-  /** Whether it still runs; a server that died under load must not be measured further. */
+  /** Throws if the server has exited, because measurements of a crashed server are meaningless. */
   assertRunning(): void {
     if (this.#process.exit !== null) throw new Error(`died\n${this.#process.describe()}`);
   }

@@ -1,4 +1,4 @@
-/** What the figures were measured on. */
+/** Describes the machine on which the benchmarks run. */
 import { closeSync, fdatasyncSync, openSync, readFileSync, writeSync } from "node:fs";
 import { availableParallelism, cpus, loadavg, release, totalmem, type } from "node:os";
 import { join } from "node:path";
@@ -9,9 +9,9 @@ export interface Machine {
   readonly cores: number;
   readonly memoryGigabytes: number;
   readonly system: string;
-  /** Runnable processes, mean of the last minute, before the run: others at work spoil figures. */
+  /** The one-minute load average before the run. Other busy processes distort the results. */
   readonly loadBefore: number;
-  /** One small append and fdatasync in the folder of the run, in ms. */
+  /** The time of one small append and fdatasync in the run's directory, in ms. */
   readonly diskSyncMs: { readonly median: number; readonly p99: number };
 }
 
@@ -65,7 +65,7 @@ export function processMemory(pid: number): ProcessMemory {
 /** Clock ticks per second of `/proc`, the same on every Linux that Node runs on. */
 const TICKS_PER_SECOND = 100;
 
-/** Processor time a process has used with all its threads, in seconds; null where unknown. */
+/** CPU time a process has used with all its threads, in seconds; null if unknown. */
 export function processorSeconds(pid: number): number | null {
   let line: string;
   try {
@@ -73,15 +73,13 @@ export function processorSeconds(pid: number): number | null {
   } catch {
     return null;
   }
-  // pid (command) state …; user and system time are fields 14 and 15, the command may hold spaces.
+  // The format is `pid (command) state …`, and the command may contain spaces. User and system time are fields 14 and
+  // 15.
   const fields = line.slice(line.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
 }
 
-/**
- * How long the main thread of a process was ready to run and had to wait for a processor, in ms since
- * its start; what others on the machine took from it.
- */
+/** Returns the total time, in ms, for which a process's main thread has been runnable but waiting for a CPU. */
 export function waitedMs(pid: number): number {
   const [, waitedNanos] = readFileSync(`/proc/${pid}/task/${pid}/schedstat`, "utf8").split(" ");
   return Number(waitedNanos) / 1e6;

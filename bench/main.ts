@@ -1,10 +1,9 @@
 /**
- * `npm run bench`: runs the benchmarks asked for and prints their tables.
+ * `npm run bench`: runs the selected benchmarks and prints their tables.
  *
- * Standard output gets what is to be read or quoted, standard error what is going on. Targets that
- * are not reached are shown and are no failure; the exit code is 1 when something could not be
- * measured, and 2 for a wrong command line. However it ends, by an error or by a signal, no server
- * and no data stay behind: child processes are killed and the folder is removed on exit.
+ * Results go to standard output, and progress to standard error. A missed target is shown, but is not a failure. The
+ * exit code is 1 if a measurement fails, and 2 for an invalid command line. Child processes are killed and the data
+ * directory is removed on exit, even after an error or a signal.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -47,10 +46,10 @@ import { measureTenants } from "./tenants/tenants.ts";
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
 const SIGNALS = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 } as const;
-/** A disk that syncs faster than this is none. */
+/** A faster fsync means that the directory is not on a real disk. */
 const DISK_SYNC_MS_MIN = 0.01;
 
-/** Everything of one run, as `--json` writes it. */
+/** All results of one run, as `--json` writes them. */
 interface Report {
   readonly date: string;
   readonly command: string;
@@ -238,7 +237,7 @@ async function runSection(
       if (options.svg !== null) {
         writeFileSync(options.svg, chartSvg(peersChart(report.peers, chartNote(report))));
       }
-      // What could be measured has been shown; what could not must not pass for a success.
+      // The successful measurements have been printed, but any failed measurement must fail the run.
       if (report.peers.failures.length > 0) process.exitCode = EXIT_FAILED;
       break;
     }
@@ -320,14 +319,14 @@ function howPeered(rounds: number): string {
   ].join("\n");
 }
 
-/** What the figures of a drawing were measured on, in one line. */
+/** Describes the date, the machine and the rounds of a chart, in one line. */
 function chartNote({ date, machine, rounds, short }: Report): string {
   const day = date.slice(0, 10);
   const where = `${machine.processor}, ${machine.cores} cores for clients and servers`;
   return `${day}, ${where}, medians of ${rounds}${short ? "; a short run says nothing" : ""}`;
 }
 
-/** The message with what caused it; a stack only where there is no sentence. */
+/** Formats an error with its causes. */
 function explain(thrown: unknown): string {
   if (!(thrown instanceof Error)) return typeof thrown === "string" ? thrown : inspect(thrown);
   return thrown.cause === undefined

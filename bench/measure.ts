@@ -2,22 +2,22 @@
 import Benchmark from "benchmark";
 import { table } from "./report.ts";
 
-/** Something to run over and over. */
+/** A piece of code that is run repeatedly. */
 export interface Case {
   readonly name: string;
-  /** How many operations one run is; the figures are per operation. */
+  /** The number of operations in one run. Results are per operation. */
   readonly operations: number;
   readonly run: () => void;
 }
 
-/** Runs the cases one after the other on this thread and gives a table of them. */
+/** Runs the cases sequentially on this thread, and returns a table of the results. */
 export function measureCases(cases: readonly Case[]): string {
   const rows: string[][] = [];
   const suite = new Benchmark.Suite();
   for (const { name, run } of cases) suite.add(name, run, { minSamples: 20, maxTime: 1 });
   suite.on("cycle", ({ target }: Benchmark.Event) => {
     const { name, operations } = cases[rows.length] ?? { name: "", operations: NaN };
-    // What throws is left without a figure by the library, in silence.
+    // The library silently omits the result of a case that throws.
     const failure = (target as { readonly error?: unknown }).error;
     if (failure !== undefined) throw new Error(`${name} failed`, { cause: failure });
     const perSecond = (target.hz ?? NaN) * operations;

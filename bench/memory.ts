@@ -1,13 +1,13 @@
 /**
- * What a held lock costs in memory, and how long a node with a million of them takes to come back.
+ * Measures the memory of a held lock, and the restart time of a node with a million locks.
  *
- * Keys have 17 bytes and owners 32, as `redlock` draws them, each lock its own.
+ * Keys have 17 bytes. Each lock has its own owner of 32 bytes, as with `redlock`.
  *
- * Memory is resident memory, with a million locks held less that of the same node empty but warm, so
- * that compiled code and buffers do not count as locks. The part that is mapped from files is page
- * cache of the database, which the system takes back when it needs it; it is counted and shown.
+ * The result is the resident memory with a million locks, minus that of the same node when empty but warmed up, so that
+ * compiled code and buffers are not counted. File-mapped memory is page cache, which the system can reclaim. It is
+ * included, and also shown separately.
  *
- * A restart is the time from the start of the process to the right answer for a lock held before.
+ * The restart time runs from the start of the process to the first correct reply about a held lock.
  */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +19,7 @@ import { reached, type FigureRow, type Target, type Unit } from "./report.ts";
 
 export interface MemoryRun {
   readonly system: LockSystem;
-  /** Empty folder for its data. */
+  /** An empty directory for the node's data. */
   readonly directory: string;
   readonly short: boolean;
   readonly progress: (line: string) => void;
@@ -31,7 +31,7 @@ const WARM_UP_LOCKS = 20_000;
 const LEASE_MS = 3_600_000;
 const RESTART_LIMIT_MS = 300_000;
 const MEGABYTE = 1024 * 1024;
-/** Memory is settled when it has changed by less than this share for so long. */
+/** Memory has settled once it changes by less than this fraction during the settling time. */
 const SETTLED_SHARE = 0.01;
 const SETTLED_MS = 3_000;
 const SETTLED_WITHIN_MS = 30_000;
@@ -88,7 +88,7 @@ export async function measureMemory(run: MemoryRun): Promise<FigureRow[]> {
   }
 }
 
-/** Ends the node, starts it again, and checks that it knows its locks. */
+/** Stops and restarts the node, and checks that it has kept its locks. */
 async function restartSeconds(
   server: LockServer,
   { signal, count }: { signal: "SIGKILL" | "SIGTERM"; count: number },
@@ -120,7 +120,7 @@ async function settledMemory({ pid }: LockServer, short: boolean): Promise<Proce
   return processMemory(pid);
 }
 
-/** What the files below a folder occupy on disk, holes left out. */
+/** Returns the disk space of the files in a directory tree, excluding the holes of sparse files. */
 function diskBytes(directory: string): number {
   const blockBytes = 512;
   return readdirSync(directory, { recursive: true, encoding: "utf8" })

@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import { ManagedProcess } from "../test/support/managed-process.ts";
 
 export interface MicroResult {
-  /** File name without its ending. */
+  /** The file name without its extension. */
   readonly name: string;
   readonly output: string;
 }
@@ -20,13 +20,13 @@ export function microNames(): string[] {
     .sort();
 }
 
-/** Runs one; with `short` its cases are only tried, so its figures say nothing. */
+/** Runs one microbenchmark. With `short`, its cases run only briefly, so the results are meaningless. */
 export async function runMicro(name: string, short: boolean): Promise<MicroResult> {
   const child = new ManagedProcess({
     command: process.execPath,
     args: [
       ...["--import", import.meta.resolve("tsx")],
-      // What weighs objects needs the collector, and takes its time.
+      // Memory measurements need `--expose-gc` and are slow, so a short run skips them.
       ...(short ? ["--import", new URL("try-only.ts", import.meta.url).href] : ["--expose-gc"]),
       fileURLToPath(new URL(`${name}.ts`, folder)),
     ],

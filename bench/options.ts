@@ -24,10 +24,10 @@ export type Section = (typeof SECTIONS)[number] | (typeof NAMED_SECTIONS)[number
 
 export interface BenchOptions {
   readonly sections: readonly Section[];
-  /** A smoke run of seconds, whose figures are not judged. */
+  /** A smoke run of a few seconds, whose results are not compared with the targets. */
   readonly short: boolean;
   readonly rounds: number;
-  /** Where to write all figures, or null. */
+  /** Where to write all results, or null. */
   readonly json: string | null;
   /** Where to draw the comparison with peers, or null. */
   readonly svg: string | null;
@@ -39,11 +39,11 @@ export interface BenchOptions {
   readonly beside: readonly string[];
   /** The commit that the `cost` suite compares with, if one was named. */
   readonly commit?: string;
-  /** Folder on the disk to measure, in which the run makes a folder of its own; null for `.tmp`. */
+  /** The parent of the run's temporary directory, which selects the disk to measure. Null for `.tmp`. */
   readonly directory: string | null;
 }
 
-/** Medians of fewer mean nothing. */
+/** The median of fewer rounds is meaningless. */
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 

@@ -1,6 +1,6 @@
 /**
- * Where the time of the Paxlock process goes: V8's sampling profiler (`node --cpu-prof`) while
- * `redis-benchmark` takes and frees locks. The profiles stay on disk for a closer look in a browser's tools.
+ * Profiles a Paxlock node with V8's sampling profiler (`node --cpu-prof`) while `redis-benchmark` acquires and releases
+ * locks. The profiles are kept, so that they can be opened in a browser's developer tools.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { mkdir, mkdtemp } from "node:fs/promises";
@@ -27,14 +27,14 @@ const SHORT_PART = 100;
 const KEYSPACE = 1_000_000;
 
 export interface ProfileRun {
-  /** Empty folder for the data of the node. */
+  /** An empty directory for the data of the node. */
   readonly directory: string;
-  /** Folder in which the profiles stay. */
+  /** The directory in which the profiles are kept. */
   readonly keep: string;
   readonly short: boolean;
 }
 
-/** One function, or one of V8's own states such as `(idle)`, with the time spent in itself. */
+/** The self time of one function, or of a V8 state such as `(idle)`. */
 export interface SelfTime {
   readonly name: string;
   readonly place: string;
@@ -55,7 +55,7 @@ export interface CpuProfile {
   readonly timeDeltas: readonly number[];
 }
 
-/** Profiles the node under each load; gives a text for each. */
+/** Profiles the node under each load, and returns a report for each. */
 export async function profile({ directory, keep, short }: ProfileRun): Promise<string[]> {
   const texts: string[] = [];
   for (const [index, { name, pipeline, requests, command }] of SHAPES.entries()) {
@@ -96,7 +96,7 @@ export async function profile({ directory, keep, short }: ProfileRun): Promise<s
   return texts;
 }
 
-/** Functions by the time spent in them and not in what they call, most first. */
+/** Returns the functions by descending self time, which excludes their callees. */
 export function selfTimes({ nodes, samples, timeDeltas }: CpuProfile): SelfTime[] {
   const functions = new Map<string, { name: string; place: string; milliseconds: number }>();
   const byNode = new Map<number, { milliseconds: number }>();
@@ -116,7 +116,7 @@ export function selfTimes({ nodes, samples, timeDeltas }: CpuProfile): SelfTime[
   return [...functions.values()].sort((one, other) => other.milliseconds - one.milliseconds);
 }
 
-/** Shares are of the time the thread was busy. */
+/** The shares are relative to the thread's busy time. */
 function profileTable(times: readonly SelfTime[]): string {
   const busy = times.filter(({ name }) => name !== "(idle)");
   const total = busy.reduce((sum, { milliseconds }) => sum + milliseconds, 0);

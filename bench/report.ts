@@ -1,13 +1,13 @@
 /**
- * What a benchmark run says: a head with machine, versions and command line, and tables in Markdown,
- * so that they can be quoted as they are. The same goes into the JSON file in full precision.
+ * Formats a benchmark report: a header with the machine, versions and command line, and Markdown tables that can be
+ * quoted unchanged. The JSON file has the same results in full precision.
  */
 import type { Summary } from "./statistics.ts";
 
-/** How figures of one kind are written. */
+/** The unit of a result, which determines its format. */
 export type Unit = "per second" | "µs" | "ms" | "s" | "bytes" | "MB" | "%" | "times";
 
-/** A bound that a ratio or a value should keep. */
+/** A limit that a ratio or a value should meet. */
 export interface Target {
   readonly relation: "at least" | "at most";
   readonly bound: number;
@@ -19,16 +19,16 @@ export interface ComparisonRow {
   readonly unit: Unit;
   readonly paxlock: Summary;
   readonly redis: Summary;
-  /** Ours divided by theirs, round by round. */
+  /** Paxlock's result divided by Redis's, round by round. */
   readonly ratio: Summary;
   readonly target: Target | null;
-  /** Null without a target, and in a short run, whose figures say nothing. */
+  /** Null without a target, and in a short run, whose results are meaningless. */
   readonly reached: boolean | null;
-  /** Share of the requests that got or freed a lock, 0 to 1; null where it was not counted. */
+  /** Share of the requests that got or freed a lock, 0 to 1; null if it was not counted. */
   readonly granted: { readonly paxlock: number | null; readonly redis: number | null };
-  /** Processor time of the server process for one request or pair, in µs. */
+  /** CPU time of the server process for one request or pair, in µs. */
   readonly serverMicros: { readonly paxlock: number | null; readonly redis: number | null };
-  /** The same of the client process, where it was measured. */
+  /** The CPU time of the client process per request or pair, if it was measured. */
   readonly clientMicros: { readonly paxlock: number | null; readonly redis: number | null };
 }
 
@@ -42,7 +42,7 @@ export interface FigureRow {
   readonly reached: boolean | null;
 }
 
-/** Something measured on Paxlock alone in several rounds, with what it cost the processors. */
+/** A result of Paxlock alone over several rounds, with its CPU cost. */
 export interface LoadRow {
   readonly name: string;
   readonly unit: Unit;
@@ -50,19 +50,19 @@ export interface LoadRow {
   readonly target: Target | null;
   /** As in {@link ComparisonRow}; judged by the median. */
   readonly reached: boolean | null;
-  /** Processor time of all server processes for one of what is measured, in µs, median; or null. */
+  /** The median CPU time of all server processes per operation, in µs, or null. */
   readonly serverMicros: number | null;
-  /** The same of the client process. */
+  /** The median CPU time of the client process per operation, in µs, or null. */
   readonly clientMicros: number | null;
 }
 
-/** Whether a value keeps its target; null without one, and for figures that are not to be judged. */
+/** True if a value meets its target. Null without a target, or if the run does not check targets. */
 export function reached(value: number, target: Target | null, judged: boolean): boolean | null {
   if (target === null || !judged) return null;
   return target.relation === "at least" ? value >= target.bound : value <= target.bound;
 }
 
-/** A table in Markdown with columns as wide as they need; the first is text, the others figures. */
+/** Formats an aligned Markdown table. The first column is text, and the others are numbers. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = head.map((title, column) =>
     Math.max(title.length, ...rows.map((row) => row[column]?.length ?? 0)),
@@ -108,7 +108,7 @@ export function comparisonTable(rows: readonly ComparisonRow[]): string {
   );
 }
 
-/** The table of figures of Paxlock alone. */
+/** The table of results of Paxlock alone. */
 export function figureTable(rows: readonly FigureRow[]): string {
   return table(
     ["measurement", "Paxlock", "target", "reached"],
@@ -139,7 +139,7 @@ export function loadTable(rows: readonly LoadRow[]): string {
   );
 }
 
-/** A value with its unit, except for rates, whose name says it. */
+/** Formats a value with its unit. Rates have no unit, because the row's name includes it. */
 export function show(value: number, unit: Unit): string {
   switch (unit) {
     case "per second":
@@ -183,7 +183,7 @@ function showReached(value: boolean | null): string {
   return value ? "yes" : "NO";
 }
 
-/** Ours and theirs in one cell; empty where neither was measured. */
+/** Formats the values of Paxlock and Redis in one cell. Empty if neither was measured. */
 function sides(
   { paxlock, redis }: { readonly paxlock: number | null; readonly redis: number | null },
   showOne: (value: number) => string,

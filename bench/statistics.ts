@@ -1,4 +1,4 @@
-/** Medians with their spread: single runs on a shared machine say little. */
+/** Computes medians and their spread, because single runs on a shared machine are unreliable. */
 
 /** Several measurements of one thing. */
 export interface Summary {
@@ -31,14 +31,17 @@ export function summarize(values: readonly number[]): Summary {
 }
 
 /**
- * One value divided by the other, round by round. The two of a round were measured one after the
- * other, so that what else the machine did weighs on both; medians over all rounds would mix times.
+ * Divides the values by the references, round by round. The two values of a round were measured back to back, so
+ * background load affects both. A ratio of overall medians would mix different times.
  */
 export function ratios(values: readonly number[], references: readonly number[]): Summary {
   return summarize(values.map((value, round) => value / (references[round] ?? NaN)));
 }
 
-/** Round by round where both have as many rounds, else of the medians; null where one is missing. */
+/**
+ * Returns the ratios per round if both have the same number of rounds, and otherwise the ratio of the medians. Null if
+ * either is missing.
+ */
 export function ratioOf(ours: Summary | null, theirs: Summary | null): Summary | null {
   if (ours === null || theirs === null) return null;
   if (ours.values.length === theirs.values.length) return ratios(ours.values, theirs.values);

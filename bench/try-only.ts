@@ -1,6 +1,6 @@
 /**
- * Loaded before a microbenchmark by `--short`: every case is run for a moment only, whatever sampling
- * the file asks for. It shows that the cases work, and no more.
+ * `--short` loads this before a microbenchmark. Every case then runs only briefly, regardless of its sampling options,
+ * which only shows that the cases work.
  */
 import Benchmark from "benchmark";
 
@@ -12,7 +12,7 @@ Benchmark.prototype.run = function runOnce(
   this: Benchmark & { readonly options: object },
   options,
 ): Benchmark {
-  // The run begins by setting every property to what the options say.
+  // Change the options, because a run starts by resetting all properties from them.
   Object.assign(this.options, tryOnly);
   Object.assign(this, tryOnly);
   return run.call(this, options);

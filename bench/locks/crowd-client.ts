@@ -1,10 +1,10 @@
 /**
- * A process full of clients that wait in line: each takes its lock with LOCK.ACQUIRE and WAIT, keeps
- * it, releases it, and stands in line again, over a connection of its own.
+ * A process with many clients that queue for locks. Each client has its own connection. It repeatedly acquires its lock
+ * with LOCK.ACQUIRE and WAIT, holds it and releases it.
  *
- * Started by `crowd.ts` with one argument, a {@link CrowdOrder} as JSON; prints {@link BEGIN} and
- * {@link END} around the time that is measured, then {@link CrowdFigures} as JSON. All clients of a
- * lock are in this one process, so one clock sees a release and the grant that follows.
+ * `crowd.ts` passes a {@link CrowdOrder} as a JSON argument. The process prints {@link BEGIN} and {@link END} around
+ * the measured period, and then {@link CrowdFigures} as JSON. All clients of a lock are in this process, so a release
+ * and the next grant are timed with the same clock.
  */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -16,7 +16,7 @@ import { BEGIN, END, type CrowdFigures, type CrowdOrder, type HandOffTimes } fro
 
 const LEASE_MS = 60_000;
 const WAIT_MS = 120_000;
-/** Connections opened at once: a crowd that comes at a moment would overflow the listen queue. */
+/** The maximum number of concurrent connection attempts. More would overflow the listen queue. */
 const CONNECTED_AT_ONCE = 100;
 const EXTRA_MS = 20;
 
@@ -27,7 +27,7 @@ class Lock {
   readonly key: string;
   #token = 0n;
   #holder: Client | null = null;
-  /** Who released it last, and when; null before the first release. */
+  /** The port and time of the last release. Null before the first release. */
   #released: { readonly port: number; readonly atMs: number } | null = null;
 
   constructor(key: string) {
@@ -133,7 +133,7 @@ while (clients.length < order.clients) {
   await Promise.all(some.map(async (client) => client.connected()));
   clients.push(...some);
 }
-// At random times, so that the clients of a lock stand in its queue whatever their node.
+// Clients start at random times, so that the queue order is independent of their nodes.
 for (const client of clients) {
   setTimeout(
     () => {
@@ -149,7 +149,7 @@ const beganMs = performance.now();
 measuring = true;
 process.stdout.write(BEGIN);
 await sleep(order.measureMs);
-// A short run on a busy machine may not have met both ways yet; the parent bounds the wait.
+// On a busy machine, a short run may not have seen both kinds of hand-off yet. The parent limits this wait.
 while (sameNodeMs.length === 0 || otherNodeMs.length === 0) await sleep(EXTRA_MS);
 measuring = false;
 const seconds = (performance.now() - beganMs) / 1000;

@@ -1,21 +1,21 @@
-/** Clients that wait in line for few locks, in a client process of its own. */
+/** Runs a separate process in which many clients queue for a few locks. */
 import { fileURLToPath } from "node:url";
 import { compile } from "../../test/support/bundle.ts";
 import { ManagedProcess } from "../../test/support/managed-process.ts";
 import { processorSeconds } from "../machine.ts";
 
-/** What a client process is asked to do. */
+/** The parameters of a client process. */
 export interface CrowdOrder {
-  /** Begins the keys of its locks: those of an earlier crowd may be held until their leases end. */
+  /** The key prefix. It must be new, because the locks of an earlier run may be held until their leases expire. */
   readonly name: string;
-  /** Of the nodes; the clients of each lock are spread over all of them. */
+  /** The client ports of the nodes. The clients of each lock are spread over all nodes. */
   readonly ports: readonly number[];
   readonly clients: number;
-  /** Locks, with as many clients each. */
+  /** The number of locks. Each has the same number of clients. */
   readonly locks: number;
   /** How long a client keeps a lock, in ms; 0: it releases at once. */
   readonly holdMs: number;
-  /** A client that has released asks again after a random time up to this, in ms. */
+  /** After a release, a client waits for a random time up to this limit before its next request. */
   readonly restMsMax: number;
   readonly warmUpMs: number;
   readonly measureMs: number;
@@ -32,24 +32,24 @@ export interface HandOffTimes {
 export interface CrowdFigures {
   readonly handOffs: number;
   readonly seconds: number;
-  /** How long the locks were really kept, mean, in ms: timers are late. */
+  /** The mean of the actual hold times, which exceed `holdMs` because timers fire late. */
   readonly heldMs: number;
   /** The next holder is a client of the same node. */
   readonly sameNode: HandOffTimes;
   readonly otherNode: HandOffTimes;
-  /** How often the client with the fewest and the one with the most grants was served. */
+  /** The lowest and the highest number of grants that any client received. */
   readonly fewestTurns: number;
   readonly mostTurns: number;
-  /** Processor time of the client process for one hand-off, in µs. */
+  /** CPU time of the client process for one hand-off, in µs. */
   readonly clientMicros: number;
 }
 
 export interface CrowdResult extends CrowdFigures {
-  /** Processor time of all nodes for one hand-off, in µs. */
+  /** CPU time of all nodes for one hand-off, in µs. */
   readonly serverMicros: number;
 }
 
-/** What the client process says when the time measured begins and when it is over. */
+/** The lines that the client process prints at the start and the end of the measured period. */
 export const BEGIN = "begin\n";
 export const END = "end\n";
 
@@ -57,8 +57,8 @@ const LIMIT_MS = 120_000;
 const program = fileURLToPath(new URL("crowd-client.ts", import.meta.url));
 
 /**
- * Runs one client process to its end. Rejects when two clients hold a lock together, a token does not
- * rise, or a request is answered by an error. `pids` are the server processes.
+ * Runs one client process to completion. Rejects if two clients hold a lock at once, a token does not increase, or a
+ * request fails. `pids` are the server processes.
  */
 export async function runCrowd(order: CrowdOrder, pids: readonly number[]): Promise<CrowdResult> {
   const child = new ManagedProcess({

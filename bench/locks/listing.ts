@@ -1,6 +1,6 @@
 /**
- * Whether LOCK.LIST over many locks holds up others: a client goes through all of them while another,
- * in a process of its own, sends a PING every millisecond.
+ * Measures whether LOCK.LIST over many locks delays other clients. One client lists all locks while a separate process
+ * sends a PING every millisecond.
  */
 import { fileURLToPath } from "node:url";
 import { ManagedProcess } from "../../test/support/managed-process.ts";
@@ -8,19 +8,19 @@ import { fillLocks, uniqueOwner } from "../fill.ts";
 import { LockServer, type LockSystem } from "../lock-server.ts";
 import { Pipeline } from "./pipeline.ts";
 
-/** What the pinging process prints at its end, as JSON. */
+/** The results that the pinging process prints as JSON when it exits. */
 export interface PingFigures {
   readonly pings: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly longestMs: number;
-  /** Without the time that the client or the main thread of the server waited for a processor. */
+  /** The longest latency, excluding the time that the client or the server's main thread waited for a CPU. */
   readonly longestOwnMs: number;
 }
 
 export interface ListingFigures {
   readonly locks: number;
-  /** Nobody lists anything. */
+  /** The baseline, without LOCK.LIST. */
   readonly alone: PingFigures;
   /** One entry for each COUNT. */
   readonly beside: readonly {
@@ -32,7 +32,7 @@ export interface ListingFigures {
 
 export interface ListingRun {
   readonly system: LockSystem;
-  /** Empty folder for its data. */
+  /** An empty directory for the node's data. */
   readonly directory: string;
   readonly locks: number;
   readonly counts: readonly number[];
@@ -72,7 +72,7 @@ export async function measureListing(run: ListingRun): Promise<ListingFigures> {
   }
 }
 
-/** Goes through all locks, which must all be there; gives the seconds it took. */
+/** Lists all locks, checks that none is missing, and returns the duration in seconds. */
 async function listAll(
   client: Pipeline,
   { locks, count }: { locks: number; count: number },
@@ -86,12 +86,12 @@ async function listAll(
     found += some.length;
     cursor = String(next);
   } while (cursor !== "0");
-  // One that is listed twice is allowed, one that is missed is not; here nothing changes meanwhile.
+  // LOCK.LIST may return a lock twice, but must not miss one. No lock changes during this scan.
   if (found < locks) throw new Error(`LOCK.LIST found ${found} of ${locks} locks`);
   return (performance.now() - startedMs) / 1000;
 }
 
-/** What a client that sends pings sees while `body` runs. */
+/** Measures the PING latency while `body` runs. */
 async function pinging(server: LockServer, body: () => Promise<void>): Promise<PingFigures> {
   const child = new ManagedProcess({
     command: process.execPath,

@@ -1,6 +1,6 @@
 /**
- * What waiting costs: hand-offs between many clients through three nodes, one lock with a long queue,
- * and LOCK.LIST over many locks beside a client that must not notice.
+ * Measures the cost of waiting: hand-offs between many clients on three nodes, one lock with a long queue, and the
+ * effect of a large LOCK.LIST on other clients.
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -18,9 +18,9 @@ import { measureQueue } from "./queue.ts";
 
 export interface LocksRun {
   readonly system: LockSystem;
-  /** Empty folder for its data. */
+  /** An empty directory for the nodes' data. */
   readonly directory: string;
-  /** Of the hand-offs. */
+  /** The number of rounds of the hand-off benchmark. */
   readonly rounds: number;
   readonly short: boolean;
   readonly progress: (line: string) => void;
@@ -33,20 +33,20 @@ const HOLD_MS = 50;
 const WARM_UP_MS = 2_000;
 const MEASURE_MS = 8_000;
 const SHORT_MS = 500;
-/** 15 locks that are kept 50 ms each change hands 300 times a second if nothing else took time. */
+/** Without any overhead, 15 locks that are held for 50 ms each would change hands 300 times per second. */
 const HELD_PER_SECOND_MIN = 290;
-/** The same share of what the machine allows, when it takes its time for wake-ups and syncs itself. */
+/** The same target relative to the bare sketch, which includes this machine's wake-up and fsync times. */
 const HELD_SHARE_MIN = HELD_PER_SECOND_MIN / 300;
 const QUEUE_TURNS = 20;
 const MACHINE_LIMIT_MS = 300_000;
-/** log2 of 100,000 is 1.7 times that of 1,000, and a longer queue is not in the processor's cache. */
+/** log2(100,000) is 1.7 times log2(1,000), and the longer queue does not fit in the CPU cache. */
 const GROWTH_MAX = 2;
 const WAITER_BYTES_MAX = 500;
 const LISTED = 1_000_000;
 const LISTED_SHORT = 10_000;
 const PAUSE_MS_MAX = 20;
 
-/** Runs all of it. Rejects when something could not be measured, or the locks were not kept. */
+/** Runs all lock benchmarks. Rejects if a measurement fails or a lock guarantee is violated. */
 export async function measureLocks(run: LocksRun): Promise<LoadRow[]> {
   return [
     ...(await handOffRows(run)),
@@ -56,7 +56,7 @@ export async function measureLocks(run: LocksRun): Promise<LoadRow[]> {
   ];
 }
 
-/** A row of one value or of one for each round. */
+/** Builds a row from a single value, or from one value per round. */
 function row(
   name: string,
   unit: Unit,
@@ -87,7 +87,7 @@ function row(
 async function handOffRows({ directory, rounds, short, progress }: LocksRun): Promise<LoadRow[]> {
   const scratch = join(directory, "cluster");
   mkdirSync(scratch);
-  // The servers must be those that users run.
+  // The nodes run from the build, as in production.
   process.env["PAXLOCK_TEST_BUILT"] = "1";
   const cluster = await PaxlockCluster.prepare({ args: ["--log-level", "info"] }, scratch);
   try {
@@ -148,7 +148,7 @@ async function handOffRows({ directory, rounds, short, progress }: LocksRun): Pr
       );
     const sharedHolders = `${thousands(clients)} clients, ${LOCKS} locks`;
     const atOnce = await inRounds("hold 0 ms", {});
-    // What the machine itself takes for a hand-off, in the same minutes.
+    // The sketch runs in the same rounds, to show this machine's minimum hand-off time.
     const held: CrowdResult[] = [];
     const sketched: CrowdResult[] = [];
     const sketch = await startHandOffSketch(directory);
@@ -229,7 +229,7 @@ async function queueRows({ system, directory, short, progress }: LocksRun): Prom
   ];
 }
 
-/** The machine alone, in a process of its own that can collect garbage when it wants. */
+/** Measures the state machine alone, in a separate process that can force garbage collections. */
 async function machineRows({ short, progress }: LocksRun): Promise<LoadRow[]> {
   progress("the machine alone");
   const child = new ManagedProcess({

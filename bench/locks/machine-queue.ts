@@ -1,9 +1,9 @@
 /**
- * One lock with many waiters in the machine alone: how long an entry's operations take that join its
- * queue, leave it from the middle, and grant from its front, and what a waiter weighs on the heap.
+ * Measures one lock with many waiters in the state machine alone: the time to enqueue, to cancel from the middle and to
+ * grant from the front, and the heap size of a waiter.
  *
- * The queue is back at its length after each turn. Operations are made before they are timed, 50 to
- * an entry, as a busy leader batches them.
+ * Each turn restores the queue's length. Operations are built before timing starts, with 50 per log entry, as a busy
+ * leader batches them.
  */
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
@@ -21,10 +21,10 @@ export interface MachineQueueFigures {
   readonly grantMicros: number;
 }
 
-/** What `bench/micro/queue.ts` finds. */
+/** The results of `bench/micro/queue.ts`. */
 export interface MachineFigures {
   readonly queues: readonly MachineQueueFigures[];
-  /** Heap for each waiter; null where it was not weighed. */
+  /** Heap bytes per waiter, or null if they were not measured. */
   readonly waiterBytes: number | null;
 }
 
@@ -33,12 +33,12 @@ const TURN = 20 * ENTRY_OPERATIONS;
 const LEASE_MS = 3_600_000;
 const KEY = "queue";
 
-/** Strings as they come out of buffers, alone and flat; not slices that keep a buffer alive. */
+/** Returns a flat string, like one decoded from a buffer, and not a slice that retains other memory. */
 function flat(text: string): string {
   return Buffer.from(text, "latin1").toString("latin1");
 }
 
-/** A request of a client of its own, as the server makes it. */
+/** Builds the request of a distinct client, as the server would. */
 function request(number: number): LockAcquireOperation {
   return {
     kind: "lock-acquire",
@@ -71,7 +71,7 @@ export class MachineQueue {
     scripts: { compile: () => null, run: () => ({ kind: "done", reply: null }) },
     commands: { execute: () => null, parse: () => ({ kind: "reply", reply: null }) },
   });
-  /** Numbers of the requests that wait, the next one first. */
+  /** The numbers of the waiting requests, in queue order. */
   #waiting: number[] = [];
   #holder = 0;
   #made = 1;
@@ -81,7 +81,7 @@ export class MachineQueue {
     while (this.#waiting.length < waiters) {
       this.#enqueue(Math.min(TURN, waiters - this.#waiting.length));
     }
-    // A checkpoint lets go of what is kept only until it is written.
+    // Taking a checkpoint frees the state that is kept only for the next checkpoint.
     this.#machine.checkpoints.take(Number.MAX_SAFE_INTEGER);
     if (this.#machine.inspect.waiterCount !== waiters) throw new Error("not all of them wait");
   }
@@ -90,12 +90,12 @@ export class MachineQueue {
     return this.#machine.inspect.waiterCount;
   }
 
-  /** Lets go of what only this measurement keeps; the queue cannot be measured any more. */
+  /** Frees the benchmark's own bookkeeping. The queue cannot be timed afterwards. */
   forgetNumbers(): void {
     this.#waiting = [];
   }
 
-  /** Turns until the time is over, one at least. */
+  /** Runs turns for `forMs`, and at least one turn. */
   measure(forMs: number): MachineQueueFigures {
     const times = { enqueue: [] as number[], cancel: [] as number[], grant: [] as number[] };
     const waiters = this.#machine.inspect.waiterCount;
@@ -124,7 +124,7 @@ export class MachineQueue {
     return this.#apply(numbers.map(request));
   }
 
-  /** The clients of waiters anywhere in the queue are gone. */
+  /** Cancels waiters throughout the queue, as if their clients had disconnected. */
   #cancel(count: number): number {
     const picked = new Set<number>();
     while (picked.size < count) picked.add(Math.floor(Math.random() * this.#waiting.length));
@@ -147,7 +147,7 @@ export class MachineQueue {
     );
   }
 
-  /** µs for each operation; every one must do what it says. */
+  /** Applies the operations, checks that each succeeded, and returns the time per operation in µs. */
   #apply(operations: readonly Operation[]): number {
     let took = 0;
     for (let from = 0; from < operations.length; from += ENTRY_OPERATIONS) {
@@ -171,11 +171,11 @@ export class MachineQueue {
   }
 }
 
-/** Bytes of the heap for each waiter; needs Node's `--expose-gc`, null without it. */
+/** Returns the heap bytes per waiter, or null without Node's `--expose-gc`. */
 export function weighWaiters(waiters: number): number | null {
   const collect = globalThis.gc;
   if (collect === undefined) return null;
-  // Compiled code, shapes and tables are not the waiters'.
+  // Warm up first, so that compiled code, object shapes and tables are not counted as waiter memory.
   new MachineQueue(1_000).measure(0);
   collect();
   const before = process.memoryUsage().heapUsed;

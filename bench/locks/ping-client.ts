@@ -1,6 +1,6 @@
 /**
- * Sends a PING, waits for its answer and a millisecond, and begins anew, until SIGTERM; then prints
- * {@link PingFigures} as JSON. Started by `listing.ts` with the port and the process of the server; says `pinging` when it is warm.
+ * Sends PINGs, with a pause of one millisecond after each reply, until SIGTERM. Then prints {@link PingFigures} as
+ * JSON. `listing.ts` passes the server's port and pid. The process prints `pinging` once it has warmed up.
  */
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,16 +1,16 @@
-/** Many commands over one connection, some always on their way, each answer looked at. */
+/** Pipelines many commands over one connection, and checks every reply. */
 import { connect } from "node:net";
 import RedisParser from "redis-parser";
 import { encodeCommand } from "../../test/support/resp-client.ts";
 
 type Command = readonly (string | number)[];
 
-/** Commands sent and not yet answered. */
+/** The maximum number of commands in flight. */
 const WINDOW = 512;
 
 /**
- * A connection that keeps up to {@link WINDOW} commands on their way. Answers are those of
- * `redis-parser`: text, numbers, null and lists of them.
+ * A connection with up to {@link WINDOW} commands in flight. `redis-parser` decodes the replies into strings, numbers,
+ * null and arrays.
  */
 export class Pipeline {
   readonly #socket;
@@ -52,7 +52,7 @@ export class Pipeline {
     return pipeline;
   }
 
-  /** Sends all commands in order and gives their answers; an error answer is thrown. */
+  /** Sends all commands in order and returns their replies. Throws on an error reply. */
   async run(commands: readonly Command[]): Promise<unknown[]> {
     if (commands.length === 0) return [];
     this.#commands = commands;

@@ -1,10 +1,9 @@
 /**
- * One lock with many waiters, over the wire: what it takes to join its queue, to leave it from the
- * middle, and to be granted from its front, and what a waiter weighs in the memory of a node.
+ * Measures one lock with many waiters over the network: the time to enqueue, to cancel from the middle and to grant
+ * from the front, and a node's memory per waiter.
  *
- * The waiters are tickets, so that one connection can make them all; a waiter with a client that
- * waits has its connection besides. Each step is done in small batches on a queue that is back at its
- * length after each turn.
+ * The waiters are tickets, so that one connection can create them all. A blocked client would also need memory for its
+ * connection. Each step runs in small batches, and each turn restores the queue's length.
  */
 import { uniqueOwner } from "../fill.ts";
 import { LockServer, type LockSystem } from "../lock-server.ts";
@@ -12,20 +11,20 @@ import { processMemory, processorSeconds } from "../machine.ts";
 import { summarize, type Summary } from "../statistics.ts";
 import { Pipeline } from "./pipeline.ts";
 
-/** What was found with one number of waiters. */
+/** The results for one queue length. */
 export interface QueueFigures {
   readonly waiters: number;
-  /** Time between the first command sent and the last answer, for one, in µs. */
+  /** The time from a batch's first command to its last reply, per command, in µs. */
   readonly enqueueMicros: Summary;
   readonly cancelMicros: Summary;
   readonly grantMicros: Summary;
-  /** Processor time of the node for one of all these, in µs. */
+  /** The node's mean CPU time per command, in µs. */
   readonly serverMicros: number;
 }
 
 export interface QueueRun {
   readonly system: LockSystem;
-  /** Empty folder for its data. */
+  /** An empty directory for the node's data. */
   readonly directory: string;
   readonly lengths: readonly number[];
   readonly turns: number;
@@ -42,7 +41,7 @@ interface Waiter {
   readonly ticket: string;
 }
 
-/** Measures with each length in turn, on one node; `residentBytes` is for each waiter of the longest. */
+/** Measures each queue length on one node. `residentBytes` is the memory per waiter of the longest queue. */
 export async function measureQueue({
   system,
   directory,
@@ -94,7 +93,7 @@ export async function measureQueue({
   }
 }
 
-/** The lock's queue as its only client knows it, the next one first. */
+/** The client's copy of the lock's queue, in queue order. */
 class LongQueue {
   readonly #client: Pipeline;
   readonly #waiters: Waiter[] = [];
@@ -105,14 +104,14 @@ class LongQueue {
     this.#client = client;
   }
 
-  /** Takes the lock and puts so many behind it. */
+  /** Acquires the lock and queues `count` waiters. */
   async fill(count: number): Promise<void> {
     const [grant] = await this.#client.run([["LOCK.ACQUIRE", KEY, this.#holder, LEASE_MS]]);
     if (!Array.isArray(grant)) throw new Error(`${KEY} is not free: ${String(grant)}`);
     await this.#enqueue(count);
   }
 
-  /** Batches of the three kinds, after which as many wait as before; µs for one of each batch. */
+  /** Runs batches of enqueues, cancels and grants that leave the length unchanged. Returns each batch's µs per command. */
   async turn(): Promise<{ enqueue: [number, number]; cancel: number; grant: number }> {
     const first = await this.#enqueue(BATCH);
     const cancel = await this.#cancel(BATCH);
@@ -121,7 +120,7 @@ class LongQueue {
     return { enqueue: [first, second], cancel, grant };
   }
 
-  /** Nobody waits, nobody holds. */
+  /** Removes all waiters and frees the lock. */
   async clear(): Promise<void> {
     await this.#cancel(this.#waiters.length);
     await this.#grant(1);
@@ -156,7 +155,7 @@ class LongQueue {
     return micros;
   }
 
-  /** Each release grants the lock to the next one, who releases it. */
+  /** Each release grants the lock to the next waiter, which releases it in turn. */
   async #grant(count: number): Promise<number> {
     const commands = Array.from({ length: count }, () => {
       const command = ["LOCK.RELEASE", KEY, this.#holder];

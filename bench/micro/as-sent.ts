@@ -1,8 +1,8 @@
 /**
- * What a replica pays for `SET … XX PX` when the log carries it parsed, as it does, and when it carries
- * the command as it was sent: design note 16 in `src/README.md`.
+ * Compares a replica's cost of `SET … XX PX` as a parsed operation, which the log uses, and as a verbatim command. See
+ * design note 16 in `src/README.md`.
  *
- * `node --import tsx bench/micro/as-sent.ts`. Fifty in an entry, on 20,000 held locks.
+ * `node --import tsx bench/micro/as-sent.ts`. Each entry has 50 commands, on 20,000 held locks.
  */
 import { errorReply } from "../../src/base/reply.ts";
 import { setSpec } from "../../src/commands/data/set.ts";

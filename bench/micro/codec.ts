@@ -1,8 +1,8 @@
 /**
- * How fast entries, log records and state rows become bytes and are read back, on one core.
+ * Measures the encoding and decoding of entries, log records and state rows on one core.
  *
- * `node --import tsx bench/micro/codec.ts`. A lock command with a key of 20 bytes and a UUID as its
- * owner, alone in its entry and 50 in one, as an idle and a busy leader batch them.
+ * `node --import tsx bench/micro/codec.ts`. The lock command has a 20-byte key and a UUID as its owner. An entry has
+ * one command, as on an idle leader, or 50, as on a busy one.
  */
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
@@ -88,7 +88,7 @@ function turnCases(): Case[] {
   });
   const writer = new ByteWriter();
   writeTurn(writer, 123_456, records);
-  // The storage writes turns into one buffer that it uses again, as the case below does.
+  // The storage reuses one buffer for all turns, and so does the case below.
   const bytes = writer.take();
   if (typeof decodeTurn(bytes) === "string") throw new Error("the turn was not read");
   return [

@@ -1,5 +1,5 @@
 /**
- * The time added to each command and to each event of a lock once somebody asks for `/metrics`.
+ * The time added to each command and to each lock event once `/metrics` has been requested.
  *
  * `node --import tsx bench/micro/figures.ts`
  */
@@ -16,7 +16,7 @@ let command: CommandListener = () => undefined;
 const table = new Subscriptions();
 
 const metrics = new Metrics({
-  // Only figures that are read at a request come from it, and the time.
+  // This stub supplies only the clock and the values that are read during a scrape.
   server: {
     monotonicMs: () => performance.now(),
     nodes: () => 1,
@@ -32,7 +32,7 @@ const metrics = new Metrics({
   },
   events: table,
 });
-// The listeners come with the first request, whatever becomes of that.
+// The first scrape installs the listeners, even if it fails.
 await metrics.text().catch(() => undefined);
 
 const events = Array.from({ length: BATCH }, (_, index) =>
@@ -60,5 +60,5 @@ console.log(
   ]),
 );
 metrics.close();
-// prom-client watches the event loop as long as there is one.
+// prom-client never stops monitoring the event loop, so exit explicitly.
 process.exit();

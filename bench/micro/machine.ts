@@ -1,9 +1,9 @@
 /**
- * How fast entries are applied on one core, and what a held lock weighs.
+ * Measures how fast entries are applied on one core, and the memory of a held lock.
  *
- * `node --expose-gc --import tsx bench/micro/machine.ts`. Entries carry 50 operations, as a busy
- * leader batches them; they are made beforehand, so that only the machine is measured. 100,000 locks
- * are held and as many keys are free. Without `--expose-gc` the weight is left out.
+ * `node --expose-gc --import tsx bench/micro/machine.ts`. Each entry has 50 operations, as on a busy leader. Entries
+ * are built in advance, so only the state machine is measured. 100,000 locks are held, and as many keys are free.
+ * Memory is measured only with `--expose-gc`.
  */
 import Benchmark from "benchmark";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
@@ -24,7 +24,7 @@ function entriesOf(first: number, make: (number: number) => Operation): Entries 
   );
 }
 
-/** A string as it comes out of a buffer. */
+/** Returns a flat string, like one decoded from a buffer. */
 function flat(text: string): string {
   return Buffer.from(text, "latin1").toString("latin1");
 }
@@ -62,7 +62,7 @@ function apply(machine: Machine, operations: readonly Operation[] | undefined): 
   machine.apply(entry, machine.appliedIndex + 1);
 }
 
-/** What one call of each case does, and how many operations that is. */
+/** Returns each case's function, and the number of operations in one call. */
 function casesOn(machine: Machine): Readonly<Record<string, [number, (call: number) => void]>> {
   const held = entriesOf(0, (number) => lock(number, "nx"));
   const renewals = entriesOf(0, (number) => lock(number, "xx"));

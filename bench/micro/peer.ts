@@ -1,6 +1,5 @@
 /**
- * How fast the messages between nodes become bytes and are read back, and an entry of forwarded
- * operations is applied, on one core.
+ * Measures encoding and decoding peer messages, and applying an entry of forwarded operations, on one core.
  *
  * `node --import tsx bench/micro/peer.ts`. Each body holds eight messages of one kind, one for each of
  * eight groups, as a busy node sends them in one turn.

@@ -1,9 +1,9 @@
 /**
- * How a lock with 1,000, 10,000 and 100,000 waiters behaves on one core: joining its queue, leaving it
- * from the middle, granting from its front; and what a waiter weighs.
+ * Measures a lock with 1,000, 10,000 and 100,000 waiters on one core: enqueueing, cancelling from the middle, granting
+ * from the front, and the memory per waiter.
  *
- * `node --expose-gc --import tsx bench/micro/queue.ts`. Without `--expose-gc` every case is only tried
- * and nothing is weighed. With `--json` it prints {@link MachineFigures} as JSON, for `bench -- locks`.
+ * `node --expose-gc --import tsx bench/micro/queue.ts`. Without `--expose-gc`, each case runs only briefly and memory
+ * is not measured. With `--json`, it prints {@link MachineFigures} as JSON, for `bench -- locks`.
  */
 import { MachineQueue, weighWaiters, type MachineFigures } from "../locks/machine-queue.ts";
 import { table } from "../report.ts";

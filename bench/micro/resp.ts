@@ -1,9 +1,9 @@
 /**
  * How fast requests are decoded and replies encoded on one core.
  *
- * `node --import tsx bench/micro/resp.ts`. The decoder runs beside `redis-parser` on the same bytes,
+ * `node --import tsx bench/micro/resp.ts`. The decoder is compared with `redis-parser` on the same bytes,
  * so that the ratio holds on any machine: a lock command alone, in pipelines of 16 and of 500, and
- * in a stream cut into 64 KB chunks as a socket gives them.
+ * in a stream cut into 64 KB chunks as a socket delivers them.
  */
 import Benchmark from "benchmark";
 import RedisParser from "redis-parser";
@@ -40,7 +40,7 @@ function chunksOf(args: readonly string[], count: number): Buffer[] {
   return chunks;
 }
 
-/** Runs the cases and gives how often a second each ran, by name. */
+/** Runs the cases and returns their runs per second, by name. */
 function measure(cases: Readonly<Record<string, () => void>>): Map<string, number> {
   const runs = new Map<string, number>();
   const suite = new Benchmark.Suite();

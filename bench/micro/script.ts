@@ -1,6 +1,6 @@
 /**
- * How fast the scripts of lock clients run on one core: recognised and native, and by the Lua
- * machine, which runs whatever is not recognised.
+ * Measures the scripts of lock clients on one core: as recognised native implementations, and in the Lua interpreter,
+ * which runs all other scripts.
  *
  * `node --import tsx bench/micro/script.ts`. The host is a map, so that only the engine is measured.
  */
@@ -13,7 +13,7 @@ import { measureCases, type Case } from "../measure.ts";
 
 const COMPARE_AND_DELETE =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
-/** In no client's words, so that it is not recognised. */
+/** No client library uses this script, so it is not recognised and runs in the interpreter. */
 const COUNTED_DELETE = `
   local freed = 0
   for index, key in ipairs(KEYS) do

@@ -1,8 +1,8 @@
 /**
- * The cost of a checkpoint to the thread of the state, by changed row, with a million locks held: processor time
- * with flushes and merges, and bytes written. Then the time and memory of a start that reads them.
+ * Measures the cost of checkpoints to the state thread, per changed row, with a million held locks: the CPU time,
+ * including fsyncs and merges, and the bytes written. Then measures the time and memory to load them at startup.
  *
- * `node --expose-gc --import tsx bench/micro/state.ts`. Without `--expose-gc` every case is only tried.
+ * `node --expose-gc --import tsx bench/micro/state.ts`. Without `--expose-gc`, each case runs only briefly.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -18,7 +18,7 @@ import { table } from "../report.ts";
 
 const judged = globalThis.gc !== undefined;
 const HELD = judged ? 1_000_000 : 20_000;
-/** Enough for a merge, and what leads to the next one. */
+/** Enough changed rows for one merge and the writes that lead up to the next. */
 const CHANGED = 2 * HELD;
 const PLACE = { group: 0, side: 0 } as const;
 
@@ -36,7 +36,7 @@ function bytesWritten(): number {
   return Number(/^write_bytes: (\d+)/m.exec(readFileSync("/proc/self/io", "utf8"))?.[1]);
 }
 
-// Not in memory, as `/tmp` may be.
+// Avoid `/tmp`, which may be an in-memory file system.
 const directory = mkdtempSync(join(process.cwd(), ".state-"));
 const path = join(directory, "state.plx");
 try {
@@ -44,7 +44,7 @@ try {
   let merge: Iterator<void, void, void> | null = null;
   const writer = new ByteWriter();
 
-  /** Writes rows as the thread does, a checkpoint at a time; what that took by row. */
+  /** Writes rows as the state thread does, one checkpoint at a time. Returns the cost per row. */
   const write = (count: number, row: () => number): string[] => {
     const before = bytesWritten();
     let micros = 0;

@@ -1,4 +1,4 @@
-/** One packet of held locks out of a machine and into another, without log or network: what each replica stands still for. */
+/** Moves packets of held locks between two state machines, without log or network, to measure each replica's pause. */
 import { KeySlots } from "../../src/base/key-slots.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
@@ -50,7 +50,7 @@ export function measureMachineMove(held: number, packets: number): MachineMoveFi
     );
     source.checkpoints.take(Number.MAX_SAFE_INTEGER);
   }
-  // A node does this in portions, as soon as it has a second group.
+  // A real node builds the slot index incrementally, as soon as it has a second group.
   for (const machine of [source, target]) machine.inspect.indexSlots(Infinity);
   const figures: MachineMoveFigures = { rows: [], leaveMs: [], enterMs: [] };
   const leave = moveOperation({

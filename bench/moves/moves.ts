@@ -1,6 +1,6 @@
 /**
- * Clients of three nodes, while half of all hash slots move to another group and back: their waits during
- * the moves, beside those of the same load before each move.
+ * Measures client latency on three nodes while half of all hash slots move to another group and back, compared with the
+ * same load before each move.
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -15,14 +15,14 @@ import { measureMachineMove } from "./machine-move.ts";
 import { Workers, type WorkerLoad } from "./workers.ts";
 
 export interface MovesRun {
-  /** Empty folder for the data of the nodes. */
+  /** An empty directory for the data of the nodes. */
   readonly directory: string;
   readonly rounds: number;
   readonly short: boolean;
   readonly progress: (line: string) => void;
 }
 
-/** A move there and one back. Waits are in ms. */
+/** One move and the move back. Latencies are in ms. */
 interface Round {
   readonly calm: number[];
   readonly moving: number[];

@@ -1,4 +1,4 @@
-/** Workers that take and free a lock of their own, and note how long each request takes. */
+/** Workers that each acquire and release their own lock, and record the latency of every request. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -7,9 +7,9 @@ import { encodeCommand } from "../../test/support/resp-client.ts";
 
 export interface WorkerLoad {
   readonly workers: number;
-  /** Over all nodes; workers share them evenly. */
+  /** The total for all nodes. The workers are spread evenly over the connections. */
   readonly connections: number;
-  /** A worker that has freed its lock takes it again after a random time up to this, in ms. */
+  /** After a release, a worker waits for a random time up to this limit before its next request. */
   readonly restMsMax: number;
 }
 
@@ -49,11 +49,11 @@ class Connection {
 }
 
 export class Workers {
-  /** Requests that were answered with anything but the grant or the release, or with a token that did not rise. */
+  /** The number of requests that failed, or whose token did not increase. */
   failed = 0;
   readonly #connections: readonly Connection[];
   readonly #running: Promise<unknown>;
-  /** Gets the waits of the requests that are under way at any moment while it is there. */
+  /** While set, collects the latency of every request that is in flight. */
   #waitsMs: number[] | null = null;
   #isStopping = false;
 
@@ -62,7 +62,7 @@ export class Workers {
     this.#running = Promise.all(
       Array.from({ length: workers }, async (_, index) => this.#work(index, restMsMax)),
     );
-    // It is awaited when the workers stop.
+    // The promise is awaited when the workers stop.
     this.#running.catch(() => undefined);
   }
 
@@ -80,7 +80,7 @@ export class Workers {
     return new Workers(connections, load);
   }
 
-  /** Adds to `waitsMs` the wait of each request that is under way while `body` runs, as it is answered. */
+  /** Adds to `waitsMs` the latency of each request that is in flight while `body` runs, once its reply arrives. */
   async during<T>(waitsMs: number[], body: () => Promise<T>): Promise<T> {
     this.#waitsMs = waitsMs;
     try {

@@ -1,6 +1,6 @@
 /**
- * Bars as SVG, readable on light and on dark ground: colours change with the reader's scheme, each bar
- * has its label and its figure beside it, and nothing is told by colour alone.
+ * Draws SVG bar charts for light and dark backgrounds. The colours follow the reader's colour scheme. Each bar has a
+ * label and a value, so no information depends on colour alone.
  */
 import type { PeersReport } from "./results.ts";
 import { show } from "../report.ts";
@@ -8,9 +8,9 @@ import { show } from "../report.ts";
 export interface Bar {
   readonly label: string;
   readonly value: number;
-  /** The figure as it is to be read. */
+  /** The formatted value. */
   readonly text: string;
-  /** Ours stand out; what promises less is drawn hollow. */
+  /** Paxlock's bars are highlighted. Systems with weaker guarantees have hollow bars. */
   readonly style: "ours" | "peer" | "weaker";
 }
 
@@ -53,7 +53,7 @@ const STYLE = `
   }
 `;
 
-/** The whole picture, with no ground of its own. Throws for a value that has no length. */
+/** Renders the chart with a transparent background. Throws if a value cannot be drawn as a bar. */
 export function chartSvg({ title, panels, notes }: Chart): string {
   const parts: string[] = [];
   let top = TITLE_HEIGHT;
@@ -85,7 +85,7 @@ function panelParts({ title, bars }: Panel, top: number): string[] {
       throw new Error(`${label}: no length for ${value}`);
     const barTop = top + PANEL_TITLE_HEIGHT + index * BAR_STEP;
     const baseline = barTop + BAR_HEIGHT - 5;
-    // A bar that is there is seen, however short.
+    // Even the shortest bar must be visible.
     const length = Math.max(1, most === 0 ? 0 : (value / most) * BAR_WIDTH);
     const left = MARGIN + LABEL_WIDTH;
     parts.push(
@@ -119,7 +119,7 @@ function text({
   return `<text ${attributes.join(" ")}>${escapeText(content)}</text>`;
 }
 
-/** Text that means itself within an element and within an attribute. */
+/** Escapes text for use in an XML element or attribute. */
 export function escapeText(content: string): string {
   return content
     .replaceAll("&", "&amp;")
@@ -128,7 +128,7 @@ export function escapeText(content: string): string {
     .replaceAll('"', "&quot;");
 }
 
-/** The figures of a run that tell most: throughput with many users, and the gap of a failover. */
+/** Charts the main results of a run: the throughput with many workers, and the failover time. */
 export function peersChart(report: PeersReport, machine: string): Chart {
   const rates = report.workloads.filter(({ kind, rows }) => kind === "pairs" && rows.length > 0);
   const wanted = rates.filter(({ id }) => id === "pairs-100" || id === "pairs-500");

@@ -1,9 +1,9 @@
 /**
- * A process full of users of one lock service.
+ * The load generator process for one lock service.
  *
- * Started by `run-client.ts` with a word and an order as JSON: `steps` with a {@link ClientOrder}
- * prints a {@link StepResult} a line, `outage` with an {@link OutageOrder} prints {@link READY}, waits
- * for the signal {@link KILLED}, and prints an {@link OutageResult}.
+ * `run-client.ts` passes a mode and its parameters as JSON. `steps` takes a {@link ClientOrder} and prints one {@link
+ * StepResult} per line. `outage` takes an {@link OutageOrder}, prints {@link READY}, waits for the signal {@link
+ * KILLED}, and prints an {@link OutageResult}.
  */
 import { once } from "node:events";
 import { fail } from "./clients/contract.ts";
@@ -41,7 +41,7 @@ async function outage(order: OutageOrder): Promise<void> {
   leave();
 }
 
-/** Libraries keep timers and channels; what was to be said has been said. */
+/** Exits explicitly after the results are written, because client libraries keep timers and channels open. */
 function leave(): void {
   process.stdout.write("", () => process.exit(0));
 }

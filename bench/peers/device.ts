@@ -1,9 +1,9 @@
 /**
- * The block device below a folder, and how much it has written.
+ * Finds the block device of a directory, and reads how many bytes it has written.
  *
- * It cannot tell processes apart, as `write_bytes` of `/proc/PID/io` would. But that counts what became
- * dirty in the page cache, by whole folios: where those are large, a commit of 2 KB to a file that was
- * filled by calls of 128 KB counts 128 KB, though the disk is given a block and its journal.
+ * Unlike `write_bytes` in `/proc/PID/io`, this cannot distinguish processes. However, `write_bytes` counts dirtied page
+ * cache in whole folios. A 2 KB commit to a file that was filled by 128 KB writes can count as 128 KB, although the
+ * disk receives only one block and its journal entry.
  */
 import {
   closeSync,
@@ -17,15 +17,16 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 
-/** Of `stat`, whatever sectors the device itself has. */
+/** The unit of the `stat` file, regardless of the device's real sector size. */
 const SECTOR_BYTES = 512;
 /** Index of "sectors written" in `stat`. */
 const SECTORS_WRITTEN = 6;
 const PROBE_BYTES = 64 * 1024;
 
 /**
- * The file in `/sys` with the counts of the disk or partition that holds `directory`; null where there
- * is none, as for a folder in memory or of a container, and where its counts stand still. `devices` has a folder for each device.
+ * Returns the statistics file in `/sys` of the disk or partition that holds `directory`. Returns null if there is none,
+ * as for an in-memory or container file system, or if its counters do not change. `devices` has one subdirectory per
+ * device.
  */
 export function findDevice(directory: string, devices = "/sys/dev/block"): string | null {
   const mounts = readFileSync("/proc/self/mountinfo", "utf8");
@@ -35,19 +36,19 @@ export function findDevice(directory: string, devices = "/sys/dev/block"): strin
   return files.find((file) => counts(file, directory)) ?? null;
 }
 
-/** Bytes that a device has written since it is there; `file` is from {@link findDevice}. */
+/** Returns the total bytes that a device has written. `file` comes from {@link findDevice}. */
 export function deviceBytes(file: string): number {
   return writtenBytes(readFileSync(file, "utf8"));
 }
 
-/** The bytes written, of the text of a device's `stat`. */
+/** Parses the bytes written from the text of a device's `stat` file. */
 export function writtenBytes(text: string): number {
   const sectors = text.trim().split(/\s+/)[SECTORS_WRITTEN] ?? "";
   if (!/^\d+$/.test(sectors)) throw new Error(`no sectors written in: ${text}`);
   return Number(sectors) * SECTOR_BYTES;
 }
 
-/** "major:minor" of a `dev` or `rdev`, as glibc puts them together: 12 bits and 20. */
+/** Formats a `dev` or `rdev` as "major:minor", using glibc's encoding of 12 and 20 bits. */
 export function deviceName(number: number): string {
   const major = (number >>> 8) & 0xfff;
   const minor = (number & 0xff) | ((number >>> 12) & 0xfff00);
@@ -55,18 +56,19 @@ export function deviceName(number: number): string {
 }
 
 /**
- * What is mounted where `path` lies, as `/proc/self/mountinfo` has it: the node of a device where file
- * systems such as btrfs have a number of their own, or a word such as "tmpfs". Null for no mount.
+ * Returns the source of the mount that contains `path`, from `/proc/self/mountinfo`, or null. The source is a word such
+ * as "tmpfs", or a device node. File systems such as btrfs need this lookup, because they report their own device
+ * numbers.
  */
 export function mountSource(mounts: string, path: string): string | null {
   let longest = "";
   let source: string | null = null;
   for (const line of mounts.split("\n")) {
-    // Fields up to a lone "-" differ in number; after it stand the type, the source and options.
+    // The number of fields before the "-" varies. The type, the source and the options follow it.
     const [mount = "", system = ""] = line.split(" - ");
     const point = unescaped(mount.split(" ")[4] ?? "");
     const holds = point !== "" && `${path}/`.startsWith(point.endsWith("/") ? point : `${point}/`);
-    // Of two at one place the later one hides the other.
+    // If two mounts have the same mount point, the later one hides the earlier one.
     if (!holds || point.length < longest.length) continue;
     longest = point;
     source = unescaped(system.split(" ")[1] ?? "");
@@ -74,21 +76,24 @@ export function mountSource(mounts: string, path: string): string | null {
   return source;
 }
 
-/** Blanks and the like stand there as a backslash and three octal digits. */
+/** Decodes a mountinfo field, in which characters such as spaces are a backslash and three octal digits. */
 function unescaped(field: string): string {
   return field.replace(/\\([0-7]{3})/g, (_, octal: string) =>
     String.fromCharCode(Number(`0o${octal}`)),
   );
 }
 
-/** The number of a device from its node, none where `source` is no such node. */
+/** Returns the device number of a device node, or an empty list if `source` is not one. */
 function deviceNode(source: string): number[] {
   if (!source.startsWith("/")) return [];
   const node = statSync(source, { throwIfNoEntry: false });
   return node?.isBlockDevice() === true ? [node.rdev] : [];
 }
 
-/** Whether the count rises by a write to the folder: statistics can be off, a device another one. */
+/**
+ * True if a write to the directory increases the counter. Statistics may be disabled, or the device may be the wrong
+ * one.
+ */
 function counts(file: string, directory: string): boolean {
   if (statSync(file, { throwIfNoEntry: false }) === undefined) return false;
   const probe = join(directory, "device-probe");

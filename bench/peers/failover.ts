@@ -1,9 +1,8 @@
 /**
- * How long locks cannot be had when the leader is killed (`kill -9`).
+ * Measures how long locks are unavailable after the leader is killed with `kill -9`.
  *
- * Workers take and free locks of their own all the time, over connections to the servers that stay.
- * The gap is the longest time in which one of them got no lock, so it holds for any lock that one may
- * need, not for the luckiest. Systems take turns, trial by trial.
+ * Workers continuously acquire and release their own locks through the surviving servers. The gap is the longest time
+ * in which any one worker got no lock, so it is the worst case over all locks. The systems take turns in each trial.
  */
 import { quantile, summarize } from "../statistics.ts";
 import type { ClientKind } from "./clients/contract.ts";
@@ -32,7 +31,7 @@ const ATTEMPTS_MAX = 4;
 
 export const FAILOVER_TITLE = "kill -9 of the leader";
 
-/** Kills a leader of each contender as often as there are trials; all servers run again at the end. */
+/** Kills each contender's leader once per trial. All servers are running again at the end. */
 export async function measureFailover(run: FailoverRun): Promise<FailoverRow[]> {
   const trials = new Map<FailoverContender, { gapsMs: number[][]; failed: number }>(
     run.contenders.map((contender) => [contender, { gapsMs: [], failed: 0 }]),
@@ -48,7 +47,7 @@ export async function measureFailover(run: FailoverRun): Promise<FailoverRow[]> 
         const worst = Math.max(...gapsMs).toFixed(0);
         run.progress(`${FAILOVER_TITLE}, trial ${trial}: ${contender.system} ${worst} ms`);
       } catch (thrown) {
-        // A cluster that has not come back would fail in the next trial for another reason.
+        // Skip a cluster that has not recovered, because its next trial would fail with a misleading error.
         broken.add(contender);
         run.failed({
           system: contender.system,

@@ -1,6 +1,6 @@
 /**
- * What a pair costs Paxlock with many locks held beside it, and with many groups. Clusters that differ
- * in one thing take turns; the cost is the processor time of all nodes for a pair.
+ * Measures how the cost of a lock/unlock pair grows with the number of held locks and of groups. Clusters that differ
+ * in one parameter take turns. The cost is the CPU time of all nodes per pair.
  */
 import { randomUUID } from "node:crypto";
 import { fillLocks, uniqueOwner } from "../fill.ts";
@@ -22,13 +22,13 @@ export interface GrowthRun {
   readonly progress: (line: string) => void;
 }
 
-/** One thing that grows. */
+/** The results for one parameter, at a low and a high value. */
 export interface Growth {
   readonly name: string;
-  /** Processor seconds of all nodes for a thousand pairs. */
+  /** CPU seconds of all nodes for a thousand pairs. */
   readonly few: Summary;
   readonly many: Summary;
-  /** Cost with many divided by cost with few, round by round. */
+  /** The cost at the high value divided by the cost at the low value, per round. */
   readonly factor: Summary;
 }
 
@@ -96,7 +96,7 @@ async function compare(run: GrowthRun, axis: Axis): Promise<Growth> {
   return { name: `${from ?? ""} to ${to ?? ""} ${axis.what}`, few, many, factor };
 }
 
-/** Processor seconds of all nodes for a thousand pairs. */
+/** CPU seconds of all nodes for a thousand pairs. */
 async function costOf(
   service: RunningService,
   { workers, duration }: PeersScale["growth"],

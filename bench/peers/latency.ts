@@ -1,7 +1,7 @@
 /** Quantiles of latencies, kept in a histogram so that a long run takes no more memory than a short. */
 import { build, type Histogram } from "hdr-histogram-js";
 
-/** Of one kind of step, in ms. */
+/** The latency quantiles of one kind of request, in ms. */
 export interface Latency {
   readonly count: number;
   readonly p50Ms: number;
@@ -12,7 +12,7 @@ export interface Latency {
 
 const MICROS_MAX = 600_000_000;
 
-/** Records times to the microsecond with three digits. */
+/** Records durations in microseconds, with three significant digits. */
 export class LatencyRecorder {
   readonly #histogram: Histogram = build({
     bitBucketSize: 32,

@@ -1,9 +1,9 @@
-/** What a client process is asked to do, and what it answers: one line of JSON for each step. */
+/** The parameters and results of a client process. It prints one line of JSON per step. */
 import type { ClientKind, Login } from "./clients/contract.ts";
 import type { Latency } from "./latency.ts";
 import type { Settling } from "./warm-up.ts";
 
-/** How long a step runs before and while it is measured. */
+/** The warm-up time and the measured time of a step. */
 export interface Duration {
   readonly warmUpMs: number;
   /** Extends the warm-up until the throughput is steady. */
@@ -11,13 +11,13 @@ export interface Duration {
   readonly measureMs: number;
 }
 
-/** Workers that take and free locks of their own, over one connection to each server. */
+/** Workers that acquire and release their own locks, over one connection per server. */
 export interface PairsStep extends Duration {
   readonly kind: "pairs";
   readonly workers: number;
 }
 
-/** Workers that share few locks, over a connection each. */
+/** Workers that compete for a few locks, each on its own connection. */
 export interface ContendedStep extends Duration {
   readonly kind: "contended";
   readonly workers: number;
@@ -41,56 +41,56 @@ export interface ClientOrder {
   readonly login?: Login | undefined;
   /** The ports for each connection; connections take them in turn. */
   readonly targets: readonly (readonly number[])[];
-  /** Which target the first connection takes, so that a single worker is not always beside a leader. */
+  /** The target of the first connection. It varies, so that a single worker is not always connected to the leader. */
   readonly firstTarget: number;
-  /** Whose use of the machine is read. */
+  /** The server processes whose CPU time and memory are measured. */
   readonly serverPids: readonly number[];
-  /** Counts of the device that holds their data, from `findDevice`; null where not known. */
+  /** The statistics file of the servers' disk, from `findDevice`. Null if it is unknown. */
   readonly device: string | null;
-  /** Begins all keys: those of another order may be held until their leases end. */
+  /** The key prefix. It must be new, because the locks of an earlier run may be held until their leases expire. */
   readonly name: string;
   readonly steps: readonly Step[];
 }
 
-/** What was measured in one step. */
+/** The results of one step. */
 export interface StepResult {
-  /** Locks that were taken and freed in the time measured. */
+  /** The lock/unlock pairs in the measured period. */
   readonly pairs: number;
   readonly seconds: number;
-  /** From asking for a lock until it is granted; for {@link HeldStep}, from when it was due. */
+  /** The time from the request to the grant. For a {@link HeldStep}, it starts at the request's scheduled time. */
   readonly acquire: Latency;
-  /** From asking for the release until it is confirmed. */
+  /** The time from the release request to its reply. */
   readonly release: Latency;
-  /** Processor time while it was measured, in seconds. */
+  /** The CPU time in the measured period, in seconds. */
   readonly clientSeconds: number;
   readonly serverSeconds: number;
-  /** Written by that whole device while it was measured; null where not known. */
+  /** The bytes that the whole device wrote in the measured period, or null if unknown. */
   readonly deviceBytes: number | null;
   /** Memory of the servers at the end. */
   readonly serverResidentBytes: number;
-  /** How often the worker with the fewest and the one with the most grants was served. */
+  /** The lowest and the highest number of grants that any worker received. */
   readonly fewestTurns: number;
   readonly mostTurns: number;
   /** Locks held at the end of the time measured. */
   readonly heldAtEnd: number;
-  /** Locks that were due and not asked for, since the connection was not done with an earlier one. */
+  /** The scheduled requests that were skipped because their connection was still busy with an earlier one. */
   readonly missed: number;
   /** True if the throughput was still rising when {@link Duration.settling} reached its limit. */
   readonly wasRising: boolean;
 }
 
-/** What a client process is asked to do while the parent kills a server. */
+/** The parameters of a client process that runs while the parent kills a server. */
 export interface OutageOrder {
   readonly client: ClientKind;
   readonly targets: readonly (readonly number[])[];
   readonly name: string;
-  /** Each with a connection and keys of its own. */
+  /** Each worker has its own connection and keys. */
   readonly workers: number;
   /** How long the load runs before the kill. Default 0. */
   readonly warmUpMs?: number;
 }
 
-/** What it answers at the end. */
+/** The results that the client process prints when it exits. */
 export interface OutageResult {
   /** For each worker, the longest time between two grants in a row, in ms. */
   readonly gapsMs: readonly number[];
@@ -98,7 +98,7 @@ export interface OutageResult {
   readonly failed: number;
 }
 
-/** Said when every worker of an outage has had its first grants. */
+/** Printed once every worker of an outage run has received its first grants. */
 export const READY = "ready\n";
-/** Told to the client process once a server was killed. */
+/** Sent to the client process after a server has been killed. */
 export const KILLED: NodeJS.Signals = "SIGUSR2";

@@ -1,18 +1,18 @@
-/** Takes and frees locks all the time while the parent kills a server, within a client process. */
+/** Runs in a client process, and continuously acquires and releases locks while the parent kills a server. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LockClient, LockConnection } from "./clients/contract.ts";
 import type { OutageOrder, OutageResult } from "./order.ts";
 
-/** A step that takes longer has failed: the request may be lost with the server that had it. */
+/** A slower attempt counts as failed, because its request may have been lost with the killed server. */
 const ATTEMPT_LIMIT_MS = 300;
 const PAUSE_MS = 10;
-/** Grants of a worker that show that it is served. */
+/** The number of grants after which a worker counts as being served. */
 const GRANTS_MIN = 5;
-/** Keys of each worker: a lost request may hold its lock until the lease ends, so it gets the next. */
+/** The keys per worker. A lost request may hold its lock until the lease expires, so the worker moves to its next key. */
 const KEYS_EACH = 100;
 const READY_WITHIN_MS = 30_000;
 const SERVED_WITHIN_MS = 30_000;
-/** After the kill at least so long is watched. */
+/** The minimum time for which the workers keep running after the kill. */
 const WATCHED_MS = 1_000;
 
 interface Worker {
@@ -28,7 +28,7 @@ export function outageKeys({ name, workers }: OutageOrder): string[] {
 }
 
 function keysOf(name: string, worker: number): string[] {
-  // One hash tag for all keys of a worker: its group must not change in the middle.
+  // All keys of a worker share a hash tag, so that the worker stays in one group throughout the run.
   return Array.from({ length: KEYS_EACH }, (_, index) => `${name}-{${worker}}-${index}`);
 }
 
@@ -99,10 +99,10 @@ async function work({ client, order, index, state }: Shift, worker: Worker): Pro
       if (afterKill) worker.grantsAfterKill += 1;
       await inTime(release());
     } catch {
-      // Which failures there are depends on the library; that there was one shows in the gap.
+      // The errors differ between libraries, so they are only counted. The gap shows their effect.
       state.failed += 1;
       key += 1;
-      // An answer that is late would hold up those behind it, so the connection is given up.
+      // A late reply would delay the following ones, so the connection is closed.
       void connection?.close().catch(() => undefined);
       connection = null;
     }
@@ -118,7 +118,7 @@ async function connectInTime(
   try {
     return await inTime(connecting);
   } catch (thrown) {
-    // One that comes about after all is nobody's.
+    // Close a connection that is established after the timeout, because no worker will use it.
     connecting.then((late) => late.close()).catch(() => undefined);
     throw thrown;
   }

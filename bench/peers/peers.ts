@@ -1,9 +1,9 @@
 /**
- * Paxlock beside the lock services that one would pick instead, in one run on one machine.
+ * Compares Paxlock with other lock services, in one run on one machine.
  *
- * All services stay up for the whole run; one at a time is under load. A round goes through all
- * workloads, and within one the systems take turns, each round beginning with another system. For a
- * system and kind of workload one client process is started, which runs the steps one after the other.
+ * All services stay up for the whole run, and one at a time is under load. Each round runs all workloads. The systems
+ * take turns at each workload, and each round starts with a different system. One client process runs all steps for one
+ * system and kind of workload.
  */
 import { missingPrograms } from "../../test/support/programs.ts";
 import { findDevice } from "./device.ts";
@@ -26,7 +26,7 @@ import { targetRows } from "./targets.ts";
 import type { Settling } from "./warm-up.ts";
 
 export interface PeersRun {
-  /** Empty folder for the data of all. */
+  /** An empty directory for the data of all services. */
   readonly directory: string;
   readonly rounds: number;
   readonly short: boolean;
@@ -34,7 +34,7 @@ export interface PeersRun {
   readonly progress: (line: string) => void;
 }
 
-/** What the services do not bring; Debian's redis-server has it installed. */
+/** The programs that are needed in addition to the services. Debian's redis-server package installs them. */
 const LOAD_PROGRAMS = ["redis-benchmark"] as const;
 
 /** Clusters whose leader is killed, each with the client that takes locks meanwhile. */
@@ -47,7 +47,7 @@ const KILLED: readonly Omit<FailoverContender, "cluster">[] = [
 /** The services whose servers get faster during their first seconds under load. */
 const JIT_SERVICES: readonly ServiceId[] = ["paxlock", "zookeeper"];
 
-/** Steps that one client process runs, and who takes part. */
+/** The steps that one client process runs, and the systems that take part. */
 interface Batch {
   readonly part: Part;
   readonly kind: Workload["kind"];
@@ -75,7 +75,7 @@ function servicesFor(parts: readonly Part[], scale: PeersScale): ServiceId[] {
   return [...new Set(SYSTEMS.map(({ service }) => service))].filter((id) => needed.has(id));
 }
 
-/** Measures the selected parts; what fails is in the report, and the rest goes on. */
+/** Measures the selected parts. A failure is recorded in the report, and the other parts still run. */
 export async function measurePeers(run: PeersRun): Promise<PeersReport> {
   const beganMs = performance.now();
   const { short, directory, rounds, parts } = run;
@@ -113,7 +113,7 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
   try {
     const idleShare = await untilQuiet(services.all);
     progress(`all services idle: ${(idleShare * 100).toFixed(0)} % of a processor`);
-    // A device counts for all: what it wrote is one service's only where no other is under load.
+    // All services share the device, so its writes can be attributed only if one service at a time is under load.
     const device = scale.clientsAtOnce === 1 ? findDevice(directory) : null;
     const bench = new Bench({ services, scale, parts, device, progress, failed });
     await bench.warmUp();
@@ -175,7 +175,7 @@ async function loadsOf(
 ): Promise<LoadComparison[]> {
   const paxlock = services.get("paxlock");
   if (paxlock === null) throw new Error("Paxlock does not run");
-  // It has been named among what is missing.
+  // The report already lists the missing programs.
   if (missingPrograms(LOAD_PROGRAMS).length > 0) return [];
   const redis = services.get("redis-fsync");
   const sketch = await startSketch(directory);
@@ -294,7 +294,7 @@ class Bench {
     }
   }
 
-  /** Results of the steps, none when the client failed. */
+  /** Returns the results of the steps, or none if the client failed. */
   async #run(
     system: System,
     { steps, round, name }: { steps: readonly Step[]; round: number; name: string },

@@ -1,4 +1,4 @@
-/** What a comparison of peers found: medians over rounds, targets, and what could not be measured. */
+/** The results of a comparison: medians over the rounds, targets and failed measurements. */
 import { reached, type Target, type Unit } from "../report.ts";
 import { ratioOf, summarize, type Summary } from "../statistics.ts";
 import type { Growth } from "./growth.ts";
@@ -13,25 +13,25 @@ export interface PeerRow {
   readonly title: string;
   readonly durable: boolean;
   readonly replicated: boolean;
-  /** Locks taken and freed in a second. */
+  /** Lock/unlock pairs per second. */
   readonly pairsPerSecond: Summary;
-  /** Of taking a lock. */
+  /** The latency of acquiring a lock. */
   readonly p50Ms: Summary;
   readonly p99Ms: Summary;
   readonly p999Ms: Summary;
-  /** Processor seconds for a thousand pairs: of all server processes, and of the client process. */
+  /** CPU seconds for a thousand pairs: of all server processes, and of the client process. */
   readonly serverSeconds: Summary;
   readonly clientSeconds: Summary;
-  /** Written for one pair by the whole device that holds the data; null where not known. */
+  /** The bytes per pair that the whole data device wrote, or null if unknown. */
   readonly deviceBytesPerPair: Summary | null;
-  /** Of all servers at the end of a round. */
+  /** The memory of all servers at the end of a round. */
   readonly serverMegabytes: Summary;
-  /** Grants of the worker with the fewest and the one with the most, in all rounds. */
+  /** The lowest and the highest number of grants that any worker received, over all rounds. */
   readonly fewestTurns: number;
   readonly mostTurns: number;
   /** Locks held at the end of a round. */
   readonly held: Summary;
-  /** Locks that were due and could not even be asked for, as a share of those due, 0 to 1. */
+  /** The fraction of scheduled requests that could not be sent, from 0 to 1. */
   readonly missedShare: Summary;
 }
 
@@ -42,20 +42,20 @@ export interface Workload {
   readonly rows: readonly PeerRow[];
 }
 
-/** Something that could not be measured, with what the client or the server said. */
+/** A failed measurement, with the error of the client or the server. */
 export interface Failure {
   readonly system: string;
   readonly workload: string;
   readonly message: string;
 }
 
-/** How long locks could not be had after a leader was killed. */
+/** How long locks were unavailable after a leader was killed. */
 export interface FailoverRow {
   readonly system: string;
   readonly title: string;
   /** For each trial the longest time any worker had no grant. */
   readonly worstMs: Summary;
-  /** Over the workers of all trials. */
+  /** Computed over all workers of all trials. */
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly failedAttempts: number;
@@ -65,7 +65,7 @@ export interface FailoverRow {
 export interface TargetRow {
   readonly name: string;
   readonly unit: Unit;
-  /** Null where one side of it was not measured. */
+  /** Null if one side of the comparison was not measured. */
   readonly value: Summary | null;
   readonly target: Target;
   /** Null in a short run and where nothing was measured. */
@@ -73,13 +73,13 @@ export interface TargetRow {
 }
 
 export interface PeersReport {
-  /** What took part, with versions and settings. */
+  /** The services that took part, with their versions and settings. */
   readonly services: readonly string[];
-  /** What did not, with the package that brings it. */
+  /** The services that are not installed, with the packages that provide them. */
   readonly missing: readonly string[];
-  /** Share of one processor that all services together take while nobody uses them. */
+  /** The share of one CPU that all services together use while idle. */
   readonly idleShare: number;
-  /** The file with the counts of the device that holds all data; null where not known. */
+  /** The statistics file of the data device, or null if it is unknown. */
   readonly device: string | null;
   readonly workloads: readonly Workload[];
   /** Paxlock without a warm-up. */
@@ -95,7 +95,7 @@ export interface PeersReport {
 
 const MEGABYTE = 1024 * 1024;
 
-/** The row of at least one round. */
+/** Summarises one or more rounds as a row. */
 export function peerRow(
   { id, title, durable, replicated }: System,
   results: readonly StepResult[],
@@ -121,7 +121,7 @@ export function peerRow(
   };
 }
 
-/** Known only where it is known for each round: a median of some of them would pass for one of all. */
+/** Returns null unless every round has a value, because the median of only some rounds would be misleading. */
 function deviceBytesPerPair(results: readonly StepResult[]): Summary | null {
   const values = results.flatMap(({ deviceBytes, pairs }) =>
     deviceBytes === null ? [] : [deviceBytes / pairs],
@@ -129,7 +129,7 @@ function deviceBytesPerPair(results: readonly StepResult[]): Summary | null {
   return values.length < results.length ? null : summarize(values);
 }
 
-/** Looks up what was measured. */
+/** Looks up results by workload and system. */
 export class Findings {
   readonly #workloads: readonly Workload[];
 
@@ -142,13 +142,13 @@ export class Findings {
     return found?.rows.find((row) => row.system === system) ?? null;
   }
 
-  /** One figure of one system, or null where it was not measured. */
+  /** Returns one result of one system, or null if it was not measured. */
   figure(workload: string, system: string, value: (row: PeerRow) => Summary): Summary | null {
     const row = this.row(workload, system);
     return row === null ? null : value(row);
   }
 
-  /** One system's figure divided by another's, round by round. */
+  /** Divides one system's result by another's, round by round. */
   ratio(
     workload: string,
     [ours, theirs]: readonly [string, string],
@@ -158,7 +158,7 @@ export class Findings {
   }
 }
 
-/** Judged by the median. */
+/** The median decides whether the target is reached. */
 export function targetRow(
   name: string,
   {

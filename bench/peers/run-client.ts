@@ -13,12 +13,12 @@ import {
 } from "./order.ts";
 
 const program = fileURLToPath(new URL("client.ts", import.meta.url));
-/** For the start of the process, its connections, and those that still wait at the end of a step. */
+/** Extra time for the process to start and connect, and for requests that are still waiting at the end of a step. */
 const LIMIT_BEYOND_STEPS_MS = 90_000;
 const OUTAGE_LIMIT_MS = 90_000;
 const READY_LIMIT_MS = 60_000;
 
-/** Runs the steps of an order in one process, to its end; gives a result for each step. */
+/** Runs all steps in one client process, and returns a result for each step. */
 export async function runSteps(order: ClientOrder): Promise<StepResult[]> {
   const child = await start("steps", order);
   const { code } = await child.waitForExit(limitMs(order.steps));
@@ -28,7 +28,7 @@ export async function runSteps(order: ClientOrder): Promise<StepResult[]> {
   return results;
 }
 
-/** Runs workers, calls `kill` once all are served, and gives how long each went without a grant. */
+/** Runs the workers, and calls `kill` once all are being served. Returns each worker's longest time without a grant. */
 export async function runOutage(
   order: OutageOrder,
   kill: () => Promise<void>,
@@ -52,7 +52,7 @@ async function start(
   return new ManagedProcess({ command: process.execPath, args });
 }
 
-/** What it said first is why it ended, and all that there is room for beside the figures. */
+/** Puts the client's first error line first, because it names the cause and only one line fits in the report. */
 function clientFailed(child: ManagedProcess): Error {
   const said = child.stderr.split("\n").find((line) => line.trim() !== "");
   return new Error(`${said ?? "the client said nothing"}\n${child.describe()}`);

@@ -1,4 +1,4 @@
-/** How much, and how long, a comparison of peers measures. */
+/** The sizes and durations of a comparison. */
 import type { ContendedStep, Duration, HeldStep, PairsStep } from "./order.ts";
 import type { Settling } from "./warm-up.ts";
 
@@ -12,7 +12,7 @@ export interface PeersScale {
   readonly settling: Readonly<Record<"pairs" | "contended" | "brief", Settling>>;
   /** Each runs on a Paxlock cluster that has just started. */
   readonly fresh: { readonly pairs: PairsStep; readonly contended: ContendedStep };
-  /** Client processes that run at once; more than one is for runs that are not judged. */
+  /** The number of concurrent client processes. Use more than one only in runs that do not check targets. */
   readonly clientsAtOnce: number;
   readonly failover: {
     readonly trials: number;
@@ -26,8 +26,8 @@ export interface PeersScale {
     readonly groups: readonly [few: number, many: number];
   };
   /**
-   * For `redis-benchmark`. All loads together ask for fewer than a hundredth of the keys: a lock that is
-   * held already is refused, which is less work and would pass for speed.
+   * The parameters of `redis-benchmark`. All loads together request less than 1% of the keys, because rejecting a held
+   * lock is cheaper than a grant and would inflate the throughput.
    */
   readonly load: { readonly requests: number; readonly keyspace: number };
 }

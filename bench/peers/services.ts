@@ -1,16 +1,16 @@
-/** Starts the services that take part, and tells which cannot. */
+/** Starts the services of a comparison, and reports those that cannot run. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { processorSeconds } from "../machine.ts";
 import type { RunningService, Service, ServiceId } from "./servers/contract.ts";
 
-/** How Debian's packages are installed on a new machine, without servers on the usual ports. */
+/** The command that installs Debian's packages without starting their servers on the default ports. */
 const INSTALL = "apt-get update && RUNLEVEL=1 apt-get install -y";
-/** Quiet is at most this share of one processor for each service. */
+/** The services are idle if they use at most this share of one CPU per service. */
 const QUIET_SHARE = 0.05;
 const QUIET_TURN_MS = 500;
 const QUIET_WITHIN_MS = 20_000;
 
-/** A sentence for each service whose packages are missing; the last has the command for all. */
+/** Returns a sentence for each service with missing packages. The last sentence has the command that installs them all. */
 export function missingSentences(services: readonly Service[]): string[] {
   const lacking = services.filter(({ missing }) => missing().length > 0);
   if (lacking.length === 0) return [];
@@ -25,7 +25,7 @@ export function missingSentences(services: readonly Service[]): string[] {
   ];
 }
 
-/** What takes part, for the head of the report; also of a service that cannot say its version. */
+/** Describes a service for the report's header, even if its version cannot be determined. */
 export function serviceTitle(service: Service): string {
   try {
     return service.title();
@@ -35,8 +35,8 @@ export function serviceTitle(service: Service): string {
 }
 
 /**
- * Waits until nobody works off what a start left to do, or for some seconds; gives the share of a
- * processor that is still used. A process that has ended uses none: whoever asks it next tells of it.
+ * Waits up to a few seconds for the services to finish their startup work, and returns the share of a CPU that they
+ * still use. An exited process counts as idle; the next request to it reports the failure.
  */
 export async function untilQuiet(services: readonly RunningService[]): Promise<number> {
   const pids = services.flatMap((service) => service.pids());
@@ -54,7 +54,7 @@ export async function untilQuiet(services: readonly RunningService[]): Promise<n
 
 export interface StartOptions {
   readonly directory: string;
-  /** Whether to start all at once, which is faster and gives each less of the machine. */
+  /** True to start all services concurrently, which is faster but gives each less CPU time. */
   readonly atOnce: boolean;
   readonly failed: (id: ServiceId, thrown: unknown) => void;
 }
@@ -62,7 +62,7 @@ export interface StartOptions {
 export class Services {
   readonly #running = new Map<ServiceId, RunningService>();
 
-  /** Starts all that are given; one that does not start is told, and the others go on. */
+  /** Starts the given services. A service that fails to start is reported, and the others continue. */
   static async start(
     services: readonly Service[],
     { directory, atOnce, failed }: StartOptions,

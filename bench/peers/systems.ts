@@ -1,4 +1,4 @@
-/** What is compared: each a service and a way to take locks of it. */
+/** The compared systems. Each combines a service with a way to acquire its locks. */
 import type { ClientKind } from "./clients/contract.ts";
 import type { ClusterService, Service, ServiceId } from "./servers/contract.ts";
 import { etcdService } from "./servers/etcd.ts";
@@ -8,17 +8,17 @@ import { zookeeperService } from "./servers/zookeeper.ts";
 
 export interface System {
   readonly id: string;
-  /** As in tables and charts, without versions. */
+  /** The name in tables and charts, without versions. */
   readonly title: string;
   readonly service: ServiceId;
   readonly client: ClientKind;
   /** Whether one connection goes to all servers, or to one of them. */
   readonly connects: "all" | "one";
-  /** Whether what is acknowledged is on the disks of a majority, or of the only server. */
+  /** True if acknowledged writes are on the disks of a majority, or of the only server. */
   readonly durable: boolean;
-  /** Whether it goes on without pause or loss of locks when one machine is lost. */
+  /** True if the system keeps serving, and keeps its locks, when one machine is lost. */
   readonly replicated: boolean;
-  /** Whether it takes part where workers share few locks. */
+  /** True if the system takes part in the contention workloads. */
   readonly contends: boolean;
   /**
    * Whether it takes part where thousands of connections hold locks. The Node.js clients of etcd and ZooKeeper cannot
@@ -141,7 +141,7 @@ export const SYSTEMS: readonly System[] = [
   },
 ];
 
-/** The services that survive the loss of a server, to be killed. */
+/** The services that survive the loss of a server, which the failover benchmark uses. */
 export const CLUSTERS: ReadonlyMap<ServiceId, () => ClusterService> = new Map([
   ["paxlock", () => paxlockService()],
   ["etcd", etcdService],

@@ -4,7 +4,7 @@ import type { Summary } from "../statistics.ts";
 import { millionSection } from "./million.ts";
 import type { FailoverRow, PeerRow, PeersReport, TargetRow, Workload } from "./results.ts";
 
-/** Everything that is to be read or quoted. */
+/** Formats the whole report. */
 export function peersText(report: PeersReport): string {
   const sections: string[] = [
     `${list(["services:", ...report.services])}`,
@@ -62,7 +62,7 @@ function workloadSection({ title, kind, rows }: Workload): string {
   return `${head}\n\n${rows.length === 0 ? "nothing was measured" : workloadTable(kind, rows)}`;
 }
 
-/** One row a system; what only some kinds of workload have stands last. */
+/** Formats one row per system. The columns that are specific to the kind of workload come last. */
 export function workloadTable(kind: Workload["kind"], rows: readonly PeerRow[]): string {
   const extra = EXTRA[kind];
   return table(
@@ -108,7 +108,7 @@ const EXTRA: Readonly<
   ],
 };
 
-/** What an acknowledged lock does not survive. */
+/** Describes the failures that an acknowledged lock does not survive. */
 function promises({ durable, replicated }: PeerRow): string {
   if (durable && replicated) return "";
   if (durable) return " ¹";

@@ -1,4 +1,4 @@
-/** What Paxlock should reach beside its peers, like with like: the same client where there is one. */
+/** Paxlock's targets relative to other services. Each comparison uses the same client where possible. */
 import type { Target } from "../report.ts";
 import { ratioOf, summarize, type Summary } from "../statistics.ts";
 import type { Growth } from "./growth.ts";
@@ -12,7 +12,7 @@ export interface TargetInput {
   readonly growth: { readonly locks: Growth | null; readonly groups: Growth | null };
   readonly loads: readonly LoadComparison[];
   readonly million?: Million | null;
-  /** False for a short run, whose figures are not judged. */
+  /** False for a short run, whose results are not compared with the targets. */
   readonly judged: boolean;
 }
 
@@ -27,7 +27,7 @@ const RATE_WORKLOADS = [
   { workload: "pairs-500", redisBound: 0.8 },
 ] as const;
 
-/** All targets in the order of the table, those without a figure too. */
+/** Returns all targets in table order, including those that were not measured. */
 export function targetRows(input: TargetInput): TargetRow[] {
   const { workloads, judged } = input;
   const found = new Findings(workloads);

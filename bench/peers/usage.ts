@@ -1,17 +1,17 @@
-/** What processes have used of the machine, as Linux tells it in `/proc` and `/sys`. */
+/** Reads the resource usage of processes from Linux's `/proc` and `/sys`. */
 import { processMemory, processorSeconds } from "../machine.ts";
 import { deviceBytes } from "./device.ts";
 
 export interface Usage {
-  /** Processor time of all threads of all processes, in seconds. */
+  /** CPU time of all threads of all processes, in seconds. */
   readonly processorSeconds: number;
-  /** Written by the whole device that holds their data, for whomever; null where not known. */
+  /** The bytes that the data device has written for any process, or null if unknown. */
   readonly deviceBytes: number | null;
 }
 
 /**
- * The sum over some processes, and what `device` has written (a file from `findDevice`, or null);
- * rejects by a throw when one of them has ended.
+ * Returns the total usage of the processes, and the bytes that `device` (a file from `findDevice`, or null) has
+ * written. Throws if one of the processes has exited.
  */
 export function usageOf(pids: readonly number[], device: string | null): Usage {
   let seconds = 0;
@@ -26,7 +26,7 @@ export function usageOf(pids: readonly number[], device: string | null): Usage {
   };
 }
 
-/** What was used between two looks. */
+/** Returns the difference between two readings. */
 export function usedSince(before: Usage, after: Usage): Usage {
   const known = before.deviceBytes !== null && after.deviceBytes !== null;
   return {
@@ -35,7 +35,7 @@ export function usedSince(before: Usage, after: Usage): Usage {
   };
 }
 
-/** Memory of all processes together, in bytes; pages that several of them share count for each. */
+/** Returns the total resident memory of the processes, in bytes. Shared pages count once per process. */
 export function residentBytes(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + processMemory(pid).resident, 0);
 }

@@ -6,16 +6,16 @@ import type { ClientOrder, ContendedStep, HeldStep, PairsStep, Step, StepResult 
 import { residentBytes, usageOf, usedSince, type Usage } from "./usage.ts";
 import { untilSteady } from "./warm-up.ts";
 
-/** Connections opened at once: a crowd that comes at a moment would overflow the listen queue. */
+/** The maximum number of concurrent connection attempts. More would overflow the listen queue. */
 const CONNECTED_AT_ONCE = 100;
-/** A single worker goes round so many keys, that it may meet each group of a service. */
+/** A single worker cycles through this many keys, so that it reaches every group of a service. */
 const KEYS_MIN = 64;
-/** Without any pair for so long, a step has failed. */
+/** A step fails if no pair completes within this time. */
 const FIRST_PAIR_LIMIT_MS = 20_000;
-/** Those that still wait for a lock when the time is over are served within this. */
+/** Workers that are still waiting for a lock at the end of a step must be served within this time. */
 const DRAIN_LIMIT_MS = 30_000;
 
-/** What a step counts while it is measured. */
+/** The counters of a step's measured period. */
 class Tally {
   readonly acquire = new LatencyRecorder();
   readonly release = new LatencyRecorder();
@@ -46,7 +46,7 @@ class Tally {
   }
 }
 
-/** Runs all steps of an order one after the other and hands over each result. */
+/** Runs the steps sequentially, and reports each result. */
 export async function runOrder(
   client: LockClient,
   order: ClientOrder,
@@ -69,7 +69,7 @@ async function close(connections: readonly LockConnection[]): Promise<void> {
   await Promise.all(connections.map((connection) => connection.close()));
 }
 
-/** Opens the connections that a step needs beyond those there are of its kind. */
+/** Opens the additional connections that a step needs, and reuses existing connections of the same kind. */
 async function connect({
   client,
   order: { targets, firstTarget, login },
@@ -129,7 +129,7 @@ function keysEach({ workers }: PairsStep): number {
   return Math.max(1, Math.floor(KEYS_MIN / workers));
 }
 
-/** A lock is free again before its turn comes anew. */
+/** Returns enough keys per connection that each lock is released before its key is used again. */
 function heldKeysEach({ everyMs, holdMs }: HeldStep): number {
   return Math.floor(holdMs / everyMs) + 1;
 }
@@ -140,7 +140,7 @@ interface Stage {
   readonly servers: Servers;
 }
 
-/** Whose use of the machine is read. */
+/** The servers whose resource usage is measured. */
 type Servers = Pick<ClientOrder, "serverPids" | "device">;
 
 async function runStep(step: Step, stage: Stage): Promise<StepResult> {
@@ -159,7 +159,7 @@ async function runStep(step: Step, stage: Stage): Promise<StepResult> {
   }
 }
 
-/** Gives the key for a worker's next pair. */
+/** Returns the key for a worker's next pair. */
 type KeyAt = (worker: number, turn: number) => string;
 
 function pairKey(step: PairsStep, keys: readonly string[]): KeyAt {
@@ -171,7 +171,7 @@ function contendedKey({ locks }: ContendedStep, keys: readonly string[]): KeyAt 
   return (worker) => keys[worker % locks] ?? "";
 }
 
-/** Workers in closed loops: each asks again when it has freed its lock. */
+/** Runs closed-loop workers: each sends its next request after it has released its lock. */
 async function runWorkers({
   step,
   stage: { connections, servers },
@@ -195,7 +195,7 @@ async function runWorkers({
       const askedMs = performance.now();
       const release = await connection.acquire(key, isOver);
       if (release === null) return;
-      // All takers of a lock are in this process: what it sees twice is held twice.
+      // All workers of a lock are in this process, so this check detects a double grant.
       if (holders.has(key)) throw new Error(`two workers hold ${key}`);
       holders.add(key);
       tally.acquired(performance.now() - askedMs, worker);
@@ -214,7 +214,7 @@ async function runWorkers({
       measured(step, { tally, servers, signal }),
     );
   } finally {
-    // Also when one of them has failed: the others would go on for ever.
+    // Stop the workers after a failure too, or the others would run forever.
     over = true;
   }
   if (!("seconds" in figures)) throw new Error("the workers ended before the time was over");
@@ -225,7 +225,7 @@ async function runWorkers({
   return figures;
 }
 
-/** What `measuring` gives, or what has ended before: then it is stopped by the signal. */
+/** Returns the result of `measuring`. If the load ends first, the measurement is aborted through its signal. */
 async function unlessEnded<T>(
   ending: Promise<T>,
   measuring: (signal: AbortSignal) => Promise<StepResult>,
@@ -266,8 +266,8 @@ async function measured(
   const beganMs = performance.now();
   tally.measuring = true;
   await pause(measureMs);
-  // Where so little is done that there is no pair in the time, the first one after it counts. A lock that
-  // was taken before the time has a release in it, and no grant.
+  // If no pair completes in the measured period, the period extends to the next pair. A lock that was acquired before
+  // the period adds a release, but no grant.
   const isEmpty = (): boolean => tally.pairs === 0 || tally.acquire.count === 0;
   for (const endMs = beganMs + FIRST_PAIR_LIMIT_MS; isEmpty(); await pause(1)) {
     if (performance.now() > endMs) break;
@@ -300,7 +300,7 @@ interface Held {
   readonly untilMs: number;
 }
 
-/** How often due steps are looked for; what is due waits so long at most. */
+/** The polling interval for scheduled requests, and thus their maximum delay. */
 const TICK_MS = 1;
 
 /**
@@ -312,7 +312,7 @@ async function runHeld(step: HeldStep, { connections, keys, servers }: Stage): P
   const count = step.connections;
   const keysPerWorker = heldKeysEach(step);
   const tally = new Tally(count);
-  /** By connection: whether it waits for a grant. By key: whether it is held or being freed. */
+  /** Tracks whether each connection is waiting for a grant, and whether each key is held or being released. */
   const asking = new Array<boolean>(count).fill(false);
   const taken = new Array<boolean>(keys.length).fill(false);
   /** In the order of the grants, so the first is due first. */
@@ -322,7 +322,7 @@ async function runHeld(step: HeldStep, { connections, keys, servers }: Stage): P
   const failed = new Promise<never>((_, reject) => {
     failing = reject;
   });
-  // What fails after the first failure, or after the end, is nobody's to wait for.
+  // Ignore failures after the first one or after the end of the step, because nothing awaits them.
   failed.catch(() => undefined);
   const succeeded = (): void => {
     pending -= 1;

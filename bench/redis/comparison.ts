@@ -1,9 +1,8 @@
 /**
- * Paxlock beside a Redis that is as durable, in one run on one machine.
+ * Compares Paxlock with an equally durable Redis, in one run on one machine.
  *
- * Both servers stay up for the whole comparison. Every measurement is first done once on each to
- * warm up and to choose its number of requests; then come the rounds, in each of which the systems
- * take turns at every measurement, first one first, then the other.
+ * Both servers stay up throughout. Each measurement first runs once on each server, to warm it up and to choose the
+ * number of requests. In each round, the systems then take turns at every measurement, and alternate in going first.
  */
 import { LockServer, type LockSystem } from "../lock-server.ts";
 import { reached, type ComparisonRow, type Target } from "../report.ts";
@@ -20,21 +19,21 @@ import {
 export interface Comparison {
   readonly paxlock: LockSystem;
   readonly redis: LockSystem;
-  /** Empty folder for the data of both. */
+  /** An empty directory for the data of both servers. */
   readonly directory: string;
   readonly rounds: number;
   readonly short: boolean;
-  /** Told what is going on. */
+  /** Receives progress messages. */
   readonly progress: (line: string) => void;
 }
 
-/** One sample a round. */
+/** One sample per round. */
 interface Samples {
   readonly paxlock: Sample[];
   readonly redis: Sample[];
 }
 
-/** Measures everything and gives the rows of the table. */
+/** Runs all measurements and returns the rows of the table. */
 export async function compare(comparison: Comparison): Promise<ComparisonRow[]> {
   const { directory, rounds, short, progress } = comparison;
   const scale = short ? SHORT_SCALE : FULL_SCALE;
@@ -71,10 +70,10 @@ export async function compare(comparison: Comparison): Promise<ComparisonRow[]> 
   }
 }
 
-/** A part of the locks is enough to warm up on. */
+/** The warm-up needs only a fraction of the locks. */
 const WARM_UP_PART = 10;
 
-/** Runs both once; gives how many requests the reference does in the time of a measurement. */
+/** Runs both systems once. Returns the number of requests that Redis completes in the time of one measurement. */
 async function chooseRequests(
   measurement: Measurement,
   { redis, paxlock, scale }: { redis: LockServer; paxlock: LockServer; scale: Scale },
@@ -89,7 +88,7 @@ async function chooseRequests(
   return requests;
 }
 
-/** Says in a failure what was being measured on whom. */
+/** Runs a measurement, and adds its name and the system's name to any error. */
 async function run(
   { name }: Measurement,
   body: () => Promise<Sample>,

@@ -1,17 +1,16 @@
 /**
- * What is measured on each system, and how its state is made the same before.
+ * The measurements, and the setup that gives both systems the same state.
  *
- * - Acquire: `SET lock:<random of a million> tok NX PX 30000` on an empty system. A key drawn for the
- *   second time is held and answers nil, which Redis does without a write; so the requests are few
- *   beside the keys, and the share that was granted is counted (by DBSIZE) and printed.
- * - Free: the compare-and-delete script of the Redis documentation on a million held locks. A key
- *   drawn for the second time is free already; counted likewise.
- * - Pairs: the `redlock` library acquires and releases, nobody waiting for anybody, on an empty
- *   system.
+ * - Acquire: `SET lock:<random of a million> tok NX PX 30000` on an empty system. A repeated key is already held and
+ *   returns nil, which costs Redis no write. There are therefore far fewer requests than keys, and the granted share is
+ *   counted with DBSIZE and printed.
+ * - Free: the compare-and-delete script of the Redis documentation, on a million held locks. A repeated key is already
+ *   free, and is counted in the same way.
+ * - Pairs: the `redlock` library acquires and releases uncontended locks on an empty system.
  *
- * The commands, and how many of them, are the same for both systems. Each measurement begins when the
- * server has become quiet. Its processor time is read when it is quiet again, so that work put off
- * (a checkpoint, freed memory) counts, as far as it is done by the server's own process.
+ * Both systems receive the same commands, in the same number. Each measurement starts when the server is idle. CPU time
+ * is read when it is idle again, to include deferred work of the server process, such as checkpoints and freeing
+ * memory.
  */
 import { fillLocks, OWNER } from "../fill.ts";
 import type { LockServer } from "../lock-server.ts";
@@ -21,14 +20,14 @@ import { runLoad } from "./redis-benchmark.ts";
 
 /** How long, and on how many locks, a run measures. */
 export interface Scale {
-  /** Random keys of `redis-benchmark`, and locks held before they are freed. */
+  /** The number of random keys for `redis-benchmark`, and of locks held before the release measurement. */
   readonly keyspace: number;
-  /** Bound on the requests of one measurement; a fifth of the keys keeps nine of ten granted. */
+  /** The request limit of one measurement. With a fifth of the keys, nine in ten requests are granted. */
   readonly requestsMax: number;
   readonly requestsMin: number;
-  /** What one measurement should take on the reference, by which its requests are chosen. */
+  /** The intended duration of one measurement on Redis, which determines the number of requests. */
   readonly loadMs: number;
-  /** Whether to wait until a server is quiet; without, figures carry what was done before. */
+  /** True to wait until a server is idle. Otherwise the results include leftover work from earlier measurements. */
   readonly waitsUntilQuiet: boolean;
   readonly pairsWarmUpMs: number;
   readonly pairsMs: number;
@@ -59,35 +58,35 @@ export interface Sample {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Share of the requests that got or freed a lock; null where it was not counted. */
+  /** Share of the requests that got or freed a lock; null if it was not counted. */
   readonly granted: number | null;
-  /** Processor time of the server for one request or pair, work put off included, in µs. */
+  /** The server's CPU time per request or pair, including deferred work, in µs. */
   readonly serverMicros: number | null;
-  /** Processor time of the client for one pair, in µs; null for `redis-benchmark`. */
+  /** CPU time of the client for one pair, in µs; null for `redis-benchmark`. */
   readonly clientMicros: number | null;
 }
 
 export interface Measurement {
   readonly name: string;
-  /** Least throughput, as a part of that of Redis; null for none. */
+  /** The minimum throughput as a fraction of Redis's, or null without a target. */
   readonly throughputMin: number | null;
-  /** Longest p50 as a multiple of that of Redis; null where the p50 is not shown. */
+  /** Longest p50 as a multiple of that of Redis; null if the p50 is not shown. */
   readonly p50Max: number | null;
-  /** Makes the state, then measures. */
+  /** Prepares the server's state, and then measures. */
   readonly run: (server: LockServer, plan: Plan) => Promise<Sample>;
 }
 
 export interface Plan {
   readonly scale: Scale;
-  /** For `redis-benchmark`; pairs are measured for a time. */
+  /** Applies to `redis-benchmark`. Pairs are measured for a fixed time instead. */
   readonly requests: number;
 }
 
 /** Leases of measured locks: they outlive the measurement, and would expire after it. */
 const LEASE_MS = 30_000;
-/** Beyond this the first locks of a measurement may have expired, so they are not counted. */
+/** After this time, the first locks of a measurement may have expired, so grants are not counted. */
 const COUNTED_WITHIN_MS = 25_000;
-/** Locks that are there to be freed must not expire in the slowest run. */
+/** The locks for the release measurement must not expire, even in the slowest run. */
 export const HELD_MS = 3_600_000;
 
 /** Takes a random lock. */
@@ -103,8 +102,8 @@ export const ACQUIRE: readonly string[] = [
 let ownRuns = 0;
 
 /**
- * {@link ACQUIRE} with keys that no earlier run has had. `redis-benchmark` draws by time and process id: now and then
- * a run repeats the keys of another, is granted nothing, and is twice as fast.
+ * {@link ACQUIRE} with keys that no earlier run has used. `redis-benchmark` seeds its keys from the time and its pid,
+ * so a run occasionally repeats the keys of another. It would then get no grants and appear twice as fast.
  */
 export function acquireOwn(leaseMs = LEASE_MS): readonly string[] {
   ownRuns += 1;
@@ -194,7 +193,7 @@ interface LoadOrder {
   readonly shape: Shape;
   readonly plan: Plan;
   readonly command: readonly string[];
-  /** Counts what was granted, or gives null when that can no longer be known. */
+  /** Returns the granted share of the requests, or null if it can no longer be determined. */
   readonly share: (elapsedMs: number) => Promise<number | null>;
 }
 
@@ -215,7 +214,7 @@ async function load(
     command,
   });
   const granted = await share(performance.now() - startedMs);
-  // A server that refuses everything is very fast.
+  // A server that rejects every request would appear very fast.
   if (granted !== null && granted < 0.5) throw new Error("most requests got or freed no lock");
   if (scale.waitsUntilQuiet) await server.untilQuiet();
   return {

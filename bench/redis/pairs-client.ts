@@ -1,9 +1,8 @@
 /**
- * A process full of `redlock` users: workers that take and free a lock each, over and over.
+ * A process with many `redlock` workers, each of which repeatedly acquires and releases a lock.
  *
- * Started by `pairs.ts` with one argument, a {@link PairsOrder} as JSON; prints a
- * {@link PairsResult} as JSON. Every worker has a key of its own, so nobody ever waits for anybody,
- * and any failure is an error of the server.
+ * `pairs.ts` passes a {@link PairsOrder} as a JSON argument, and the process prints a {@link PairsResult} as JSON. Each
+ * worker has its own key, so there is no contention, and any failure is a server error.
  */
 import { createRequire } from "node:module";
 import { Redis } from "ioredis";
@@ -12,7 +11,7 @@ import type { PairsOrder, PairsResult } from "./pairs.ts";
 
 const LEASE_MS = 30_000;
 
-/** What versions 4 and 5 have in common; neither brings types that resolve in an ES module. */
+/** The API that versions 4 and 5 share. Their own types do not resolve in an ES module. */
 interface Redlock {
   acquire(resources: readonly string[], leaseMs: number): PromiseLike<object>;
   release(lock: object): PromiseLike<unknown>;
@@ -35,7 +34,7 @@ const latenciesMs: number[] = [];
 let pairsInAll = 0;
 const startMs = performance.now() + order.warmUpMs;
 const endMs = startMs + order.measureMs;
-/** When the last pair that counts was done, or the end of the measurement if that is later. */
+/** The end of the measured period, or the completion time of the last counted pair if that is later. */
 let measuredUntilMs = endMs;
 let processorBefore = process.cpuUsage();
 setTimeout(() => {
@@ -56,7 +55,7 @@ console.log(JSON.stringify(result));
 redis.disconnect();
 
 async function work(key: string): Promise<void> {
-  // On a machine so busy that no pair is done in the time, the first one after it still counts.
+  // If the machine is so busy that no pair completes in the measured period, the next pair still counts.
   for (let beginMs = performance.now(); beginMs < endMs || latenciesMs.length === 0;) {
     const lock = await redlock.acquire([key], LEASE_MS);
     await redlock.release(lock);
@@ -79,7 +78,7 @@ function redlockClass(): RedlockClass {
   }
 }
 
-/** The script that a library tries by its hash first is unknown once; all else is a failure. */
+/** Only NOSCRIPT is expected, when a library first calls a script by its hash. Any other error fails the run. */
 function fail(error: Error): void {
   if (error.message.startsWith("NOSCRIPT")) return;
   console.error(error);

@@ -1,36 +1,36 @@
-/** Acquire and release by the `redlock` library, in a client process of its own. */
+/** Runs lock/unlock pairs with the `redlock` library, in a separate client process. */
 import { fileURLToPath } from "node:url";
 import { compile } from "../../test/support/bundle.ts";
 import { ManagedProcess } from "../../test/support/managed-process.ts";
 
-/** What a client process is asked to do. */
+/** The parameters of a client process. */
 export interface PairsOrder {
   /** Major version of `redlock`. */
   readonly version: 4 | 5;
   readonly port: number;
-  /** Users at once, all over one connection. */
+  /** The number of concurrent workers, which share one connection. */
   readonly workers: number;
   readonly warmUpMs: number;
   readonly measureMs: number;
 }
 
 export interface PairsResult {
-  /** Completed within the time measured. */
+  /** The pairs completed in the measured period. */
   readonly pairs: number;
-  /** With those of the warm-up and the end. */
+  /** All pairs, including those before and after the measured period. */
   readonly pairsInAll: number;
   readonly pairsPerSecond: number;
-  /** Of one acquire and release together. */
+  /** The latency of a whole lock/unlock pair. */
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Processor time of the client process for one pair, in µs. */
+  /** CPU time of the client process for one pair, in µs. */
   readonly clientMicros: number;
 }
 
 const LIMIT_MS = 120_000;
 const program = fileURLToPath(new URL("pairs-client.ts", import.meta.url));
 
-/** Runs one client process to its end; rejects when any lock could not be taken or freed. */
+/** Runs one client process to completion. Rejects if any acquire or release fails. */
 export async function runPairs(order: PairsOrder): Promise<PairsResult> {
   const child = new ManagedProcess({
     command: process.execPath,

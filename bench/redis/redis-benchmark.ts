@@ -43,10 +43,10 @@ export async function runLoad(load: Load): Promise<LoadResult> {
 }
 
 /**
- * The last line of `redis-benchmark --csv`. The first field is the command with quotation marks as
- * they are, so the figures are counted from the end of the line.
+ * Parses the last line of `redis-benchmark --csv`. The first field is the command with unescaped quotes, so fields are
+ * counted from the end of the line.
  *
- * Throws for error replies, which the program prints and otherwise counts as any reply.
+ * Throws if the output shows error replies, which `redis-benchmark` counts like successful ones.
  */
 export function parseCsv(output: string): LoadResult {
   const error = /Error from server.*|^ERR.*/m.exec(output);

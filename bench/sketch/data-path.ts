@@ -1,13 +1,12 @@
 /**
- * A bare sketch of the data path: what three processes of Node do at best when they batch, sync and
- * answer, without a protocol that would survive anything.
+ * A bare sketch of the data path. It shows the best throughput of three Node processes that batch, fsync and reply,
+ * without any fault tolerance.
  *
- * The leader reads requests, puts all that have come meanwhile into one batch, appends it to its log,
- * syncs, and sends it to two followers that do the same. Once it and one follower have synced, it
- * applies the batch to a map, answers, and takes the next. No ballots, no checksums, no leases, no
- * recovery; every request is taken for a SET with NX.
+ * The leader puts all pending requests into one batch, appends it to its log, fsyncs it, and sends it to two followers
+ * that do the same. Once the leader and one follower have fsynced, the leader applies the batch to a map, replies, and
+ * starts the next batch. There are no ballots, checksums, leases or recovery. Every request is treated as SET NX.
  *
- * Arguments: the port to listen on, the file of the log, and for the leader the ports of the followers.
+ * Arguments: the listening port, the log file and, for the leader, the ports of the followers.
  */
 import { fdatasync, openSync, write } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
@@ -16,7 +15,7 @@ import RedisParser from "redis-parser";
 const [port = "", file = "", ...followers] = process.argv.slice(2);
 const log = openSync(file, "a");
 
-/** Of a batch on the wire: its length in four bytes. The answer is one byte for each batch. */
+/** A batch on the wire starts with its length in four bytes. A follower acknowledges each batch with one byte. */
 const HEAD_BYTES = 4;
 const SYNCED = Buffer.of(1);
 const GRANTED = "+OK\r\n";
@@ -32,7 +31,7 @@ function append(batch: Buffer, done: () => void): void {
   });
 }
 
-/** Appends and answers each batch in order; the leader sends the next when it has answers enough. */
+/** Appends and acknowledges each batch in order. The leader sends the next batch once it has a majority. */
 function follow(leader: Socket): void {
   let received = Buffer.alloc(0);
   leader.setNoDelay(true).on("data", (bytes) => {
@@ -67,7 +66,7 @@ class Leader {
   #batch: readonly Request[] = [];
   #synced = false;
   #sent = 0;
-  /** Batches that the follower which is ahead has synced. */
+  /** The number of batches that the faster follower has fsynced. */
   #followed = 0;
 
   constructor(ports: readonly string[]) {
@@ -94,7 +93,7 @@ class Leader {
     });
     client.setNoDelay(true).on("data", (bytes) => {
       parser.execute(bytes);
-      // Behind all sockets that can be read now: their requests are in the same batch.
+      // Wait until all readable sockets have been read, so that their requests join the same batch.
       if (this.#batch.length === 0) setImmediate(() => this.#begin());
     });
     client.on("error", () => client.destroy());

@@ -1,23 +1,22 @@
 /**
- * A bare sketch of a hand-off: the way that it takes through three processes of Node at best, without a
- * protocol that would survive anything.
+ * A bare sketch of a hand-off: its shortest path through three Node processes, without any fault tolerance.
  *
  *     client ─▶ its node ─▶ leader ─┬▶ its log ─────────────────┬─▶ the queue of the lock
- *                                   └▶ followers ─▶ their logs ─┘     ├─▶ answer to who releases
- *                                                                     └─▶ node of the next ─▶ client
+ *                                   └▶ followers ─▶ their logs ─┘     ├─▶ reply to the releaser
+ *                                                                     └─▶ next holder's node ─▶ client
  *
  * Every request is LOCK.ACQUIRE with WAIT, or LOCK.RELEASE by the holder. Nothing is checked: no ballots,
  * leases, sessions or time, and a follower keeps no state.
  *
  * Arguments: the port for clients, the file of the log, and the port on which the leader awaits the
- * others; behind it the word `leads` for the leader itself.
+ * others. The leader also gets the word `leads`.
  */
 import { constants, openSync, write, writeSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import RedisParser from "redis-parser";
 
 interface Request {
-  /** The node of the client, as the leader counts its links; 0 for the leader itself. */
+  /** The client's node, as the number of the leader's link to it. 0 for the leader itself. */
   readonly node: number;
   readonly client: number;
   readonly key: string;
@@ -32,12 +31,12 @@ type Message =
 
 const [port = "", file = "", peerPort = "", role = ""] = process.argv.slice(2);
 
-/** Written once, so that a commit syncs bytes and no size of a file. */
+/** The log is preallocated, so that a commit does not have to fsync a new file size. */
 const LOG_BYTES = 4 * 1024 * 1024;
 const MAJORITY = 2;
 const RELEASED = ":1\r\n";
 
-/** One write at a time, durable when it returns; what comes meanwhile goes with the next. */
+/** Performs one durable write at a time. Entries that arrive meanwhile join the next write. */
 class Log {
   readonly #file: number;
   #position = 0;
@@ -85,9 +84,9 @@ function listen(from: Socket, onMessage: (message: Message) => void): void {
 }
 
 class Leader {
-  /** From 1 on. */
+  /** The link at index 0 belongs to node 1. */
   readonly #links: Socket[] = [];
-  /** By log index: who has it on disk. */
+  /** The uncommitted requests by log index, with their fsync progress. */
   readonly #open = new Map<number, { readonly request: Request; synced: number }>();
   readonly #queues = new Map<string, Request[]>();
   #index = 0;
@@ -121,7 +120,7 @@ class Leader {
     this.#apply(found.request);
   }
 
-  /** The first of a queue holds the lock. */
+  /** The first request in a queue holds the lock. */
   #apply(request: Request): void {
     const queue = this.#queues.get(request.key) ?? [];
     this.#queues.set(request.key, queue);

@@ -1,4 +1,4 @@
-/** Starts the sketches: processes of Node that do the least that a way through a cluster takes. */
+/** Starts the sketches: Node processes that do only the minimum work of a replicated request. */
 import { mkdirSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -11,12 +11,12 @@ import { end } from "../peers/servers/redis.ts";
 
 const FOLLOWERS = 2;
 
-/** Starts a process that listens on `port`; its further arguments may depend on that. */
+/** Starts a process that listens on `port`. Its other arguments may depend on that port. */
 type Begin = (program: string, rest: readonly (number | string)[]) => Promise<number>;
 
 /**
- * The data path of a SET: a leader, and two followers that only sync. Its only port is the leader's. It
- * answers SET with NX, and nothing else right.
+ * Starts the data path sketch: a leader, and two followers that only fsync. Only the leader has a client port, and it
+ * supports only SET NX.
  */
 export function startSketch(directory: string): Promise<RunningService> {
   return started(join(directory, "sketch"), async (begin) => {
@@ -27,8 +27,8 @@ export function startSketch(directory: string): Promise<RunningService> {
 }
 
 /**
- * A hand-off through three nodes; the first port is the leader's. It answers LOCK.ACQUIRE with WAIT and
- * LOCK.RELEASE by the holder, and nothing else right.
+ * Starts the hand-off sketch with three nodes. The first port is the leader's. It supports only LOCK.ACQUIRE with WAIT,
+ * and LOCK.RELEASE by the holder.
  */
 export function startHandOffSketch(directory: string): Promise<RunningService> {
   return started(join(directory, "hand-off-sketch"), async (begin) => {

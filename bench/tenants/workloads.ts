@@ -7,7 +7,7 @@ export interface Workload {
   readonly connections: number;
   /** Data that the workload needs, written before the tenant gets its RATE. */
   readonly setUp?: () => readonly Command[];
-  /** What a connection sends again and again without waiting for replies; nothing for one that only logs in. */
+  /** The commands that a connection repeats without waiting for replies. Empty if the connection only logs in. */
   readonly pipeline: (connection: number) => readonly Command[];
 }
 

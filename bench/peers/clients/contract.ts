@@ -1,5 +1,5 @@
 /**
- * What a workload knows of a lock service: connections, over which locks are taken and freed.
+ * The interface through which a workload connects to a lock service, and acquires and releases locks.
  *
  * To add a client: a file here with a {@link ConnectClient}, a name in {@link CLIENT_KINDS}, and a
  * case in `index.ts`.
@@ -16,14 +16,14 @@ export const CLIENT_KINDS = [
 ] as const;
 export type ClientKind = (typeof CLIENT_KINDS)[number];
 
-/** Frees a lock that was granted; rejects when it was no longer held. */
+/** Releases a granted lock. Rejects if the lock was no longer held. */
 export type Release = () => Promise<void>;
 
 /** One connection to the service, with the session that its locks need. */
 export interface LockConnection {
   /**
-   * Takes a lock that somebody may hold, waiting as users of this client do. Who asks again and again
-   * may give up once `stopped` says so, and gives null.
+   * Acquires a lock, waiting in this client's usual way. A polling client may give up and return null once `stopped`
+   * returns true.
    */
   acquire(key: string, stopped?: () => boolean): Promise<Release | null>;
   close(): Promise<void>;
@@ -35,47 +35,47 @@ export interface Login {
 }
 
 export interface ConnectOptions {
-  /** For the Redis protocol; without it, the default user. */
+  /** Applies only to the Redis protocol. Omit it for the default user. */
   readonly login?: Login | undefined;
-  /** Where to connect: one port, or one of each server where a client needs them all. */
+  /** One port, or the ports of all servers if the client needs them all. */
   readonly ports: readonly number[];
-  /** Whether others take the same locks; then every taker has a connection of its own. */
+  /** True if workers compete for the same locks. Each worker then has its own connection. */
   readonly contended: boolean;
   /** True if the process opens thousands of connections that all send on a schedule. @default false */
   readonly crowded?: boolean;
-  /** Whether the service is being disturbed on purpose, so that connections are lost. */
+  /** True if the benchmark kills servers, so lost connections are expected. */
   readonly disturbed: boolean;
 }
 
-/** What all connections of one client process share, such as a lease. */
+/** The state that all connections of one client process share, such as a lease. */
 export interface LockClient {
   connect(options: ConnectOptions): Promise<LockConnection>;
-  /** Makes what locks need to be there before they can be taken. */
+  /** Creates any server-side objects that must exist before these locks can be acquired. */
   prepare(keys: readonly string[]): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Makes the client; `ports` are all of the service's. */
+/** Creates the client. `ports` lists all ports of the service. */
 export type OpenClient = (ports: readonly number[]) => Promise<LockClient>;
 
-/** How long a lock lives without its holder, longer than any measurement. */
+/** The lease of each lock. It is longer than any measurement. */
 export const LEASE_MS = 60_000;
 
-/** Who asks again and again waits so long between, the defaults of `redlock`. */
+/** The retry delay of polling clients. These are the defaults of `redlock`. */
 export const RETRY_MS = 200;
 export const RETRY_JITTER_MS = 100;
 
-/** The time until a client that was refused asks again. */
+/** Returns the delay before a client retries a lock that was taken. */
 export function retryDelayMs(): number {
   return RETRY_MS + (Math.random() * 2 - 1) * RETRY_JITTER_MS;
 }
 
-/** For who waits as long as it takes. */
+/** The `stopped` callback of a caller that waits indefinitely. */
 export function never(): boolean {
   return false;
 }
 
-/** Owners differ by process, so that a lock left by an earlier one is never taken for one's own. */
+/** Owner names are unique per process, so a process never mistakes an earlier process's lock for its own. */
 export class OwnerNames {
   readonly #process = Math.floor(Math.random() * 2 ** 48)
     .toString(16)
@@ -88,7 +88,7 @@ export class OwnerNames {
   }
 }
 
-/** Ends the client process: what a library tells by an event has no caller that it could reject. */
+/** Exits the client process, because an error that a library emits as an event has no promise to reject. */
 export function fail(error: unknown): never {
   console.error(error);
   process.exit(1);

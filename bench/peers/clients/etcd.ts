@@ -1,9 +1,9 @@
 /**
- * Locks of etcd. A process has one lease for all its locks, as the session of etcd's own client
- * library: a lease for each lock would cost etcd two more log entries a pair.
+ * Locks on etcd. A process uses one lease for all its locks, like a session of etcd's own client library. A lease per
+ * lock would cost etcd two more log entries per pair.
  *
- * - `etcd-transaction`: a key is put with that lease if it is not there, and removed if it is ours.
- * - `etcd-lock`: the Lock service, which stands in line in the server.
+ * - `etcd-transaction` creates a key with that lease if it does not exist, and deletes it if the owner matches.
+ * - `etcd-lock` uses the Lock service, which queues requests in the server.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -27,7 +27,7 @@ import {
   type Release,
 } from "./contract.ts";
 
-/** Else all clients of the process share one TCP connection for each server. */
+/** Without this option, all clients of the process share one TCP connection per server. */
 const OWN_CONNECTION: ChannelOptions = { "grpc.use_local_subchannel_pool": 1 };
 const CONNECT_WITHIN_MS = 30_000;
 /** Longer than a client process lives. */
@@ -35,7 +35,7 @@ const LEASE_SECONDS = 300;
 
 const owners = new OwnerNames();
 
-/** By lease and transaction, asked again and again while somebody has the lock. */
+/** Acquires locks with a lease and a transaction, and polls while a lock is held. */
 export async function openEtcdTransaction(ports: readonly number[]): Promise<LockClient> {
   return openWithLease(ports, (options, leaseId) =>
     Promise.resolve(new TransactionConnection(options, leaseId)),
@@ -43,8 +43,8 @@ export async function openEtcdTransaction(ports: readonly number[]): Promise<Loc
 }
 
 /**
- * By the Lock service. Two requests for one lock with one lease are one holder to it, so where
- * connections share locks each has a lease of its own.
+ * Acquires locks through the Lock service. That service treats requests with the same lease as one holder, so competing
+ * connections each get their own lease.
  */
 export async function openEtcdLock(ports: readonly number[]): Promise<LockClient> {
   return openWithLease(ports, async (options, shared, grant) => {
@@ -66,7 +66,7 @@ async function openWithLease(
   const etcd = connectEtcd(ports);
   const leases: Lease[] = [];
   const grant = async (): Promise<string> => {
-    // Long enough without being renewed, which would be work for both sides all the time.
+    // The lease outlasts the run, because renewals would add load to both the client and the server.
     const lease = etcd.lease(LEASE_SECONDS, { autoKeepAlive: false });
     leases.push(lease);
     return lease.grant();
@@ -82,7 +82,7 @@ async function openWithLease(
   };
 }
 
-/** A client that repeats nothing by itself: what fails is seen at once. */
+/** Creates a client without automatic retries, so that failures are visible immediately. */
 export function connectEtcd(ports: readonly number[]): Etcd3 {
   return new Etcd3({
     hosts: ports.map((port) => `127.0.0.1:${port}`),
@@ -127,7 +127,7 @@ class TransactionConnection implements LockConnection {
   }
 }
 
-/** The methods that gRPC makes of the description. */
+/** The methods that gRPC generates from the service definition. */
 interface LockService {
   Lock(request: { name: Buffer; lease: string }, done: requestCallback<{ key: Buffer }>): unknown;
   Unlock(request: { key: Buffer }, done: requestCallback<object>): unknown;

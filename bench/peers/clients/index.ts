@@ -3,8 +3,8 @@ import type { ClientKind, LockClient } from "./contract.ts";
 import { openLockCommands, openRedisScript } from "./redis.ts";
 
 /**
- * Opens a client on a service with the given ports. Only the library that is asked for is loaded:
- * loading all of them would weigh on the start and the memory of every client process.
+ * Opens a client for the service at the given ports. Only the required library is loaded, because loading all of them
+ * would increase the startup time and memory of every client process.
  */
 export async function openClient(kind: ClientKind, ports: readonly number[]): Promise<LockClient> {
   switch (kind) {

@@ -22,17 +22,17 @@ import {
 export const RELEASE_SCRIPT =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
 const RELEASE_SHA = createHash("sha1").update(RELEASE_SCRIPT).digest("hex");
-/** For a request that waits in the server; no measurement is as long as that. */
+/** The wait limit for queued requests. It is longer than any measurement. */
 const WAIT: readonly (string | number)[] = ["WAIT", 600_000];
 
 const owners = new OwnerNames();
 
-/** `SET key owner NX PX`, asked again and again while somebody has the lock. */
+/** Acquires locks with `SET key owner NX PX`, and polls while a lock is held. */
 export function openRedisScript(): Promise<LockClient> {
   return Promise.resolve(redisClient((redis) => new ScriptConnection(redis)));
 }
 
-/** `LOCK.ACQUIRE … WAIT`, which stands in line. */
+/** Acquires locks with `LOCK.ACQUIRE … WAIT`, which queues in the server. */
 export function openLockCommands(): Promise<LockClient> {
   return Promise.resolve(redisClient((redis, options) => new CommandConnection(redis, options)));
 }
@@ -58,7 +58,7 @@ function redisClient(
   };
 }
 
-/** A connection that is not made again: a lost one is an error, not a pause. */
+/** Connects without automatic reconnection, so that a lost connection is an error instead of a pause. */
 export async function connectRedis({ ports, disturbed, login }: ConnectOptions): Promise<Redis> {
   const redis = new Redis({
     ...login,
@@ -67,7 +67,7 @@ export async function connectRedis({ ports, disturbed, login }: ConnectOptions):
     enableReadyCheck: false,
     retryStrategy: null,
     maxRetriesPerRequest: 0,
-    // A name or library version to tell would be one more request for each connection.
+    // Sending the library's name and version would add a request to each connection.
     disableClientInfo: true,
     lazyConnect: true,
   });
@@ -78,7 +78,7 @@ export async function connectRedis({ ports, disturbed, login }: ConnectOptions):
   return redis;
 }
 
-/** Ends a connection in order. */
+/** Closes a connection gracefully. */
 export async function closeRedis(redis: Redis): Promise<void> {
   if (redis.status === "end") return;
   const ended = once(redis, "end");
@@ -124,7 +124,7 @@ class CommandConnection implements LockConnection {
 
   constructor(redis: Commands, { contended }: ConnectOptions) {
     this.#redis = redis;
-    // A request that may wait holds up those behind it on its connection, as BLPOP does.
+    // Like BLPOP, a request that may wait blocks the later requests on its connection.
     this.#waiting = contended ? WAIT : [];
   }
 

@@ -1,4 +1,4 @@
-/** Locks by the `redlock` library (version 5), over one server or over several as its users run it. */
+/** Acquires locks with the `redlock` library (version 5), on one server or on several. */
 import { createRequire } from "node:module";
 import type { Redis } from "ioredis";
 import {
@@ -13,7 +13,7 @@ import {
 } from "./contract.ts";
 import { closeRedis, connectRedis } from "./redis.ts";
 
-/** What is used of the library; it brings no types that resolve in an ES module. */
+/** The part of the library that is used. Its own types do not resolve in an ES module. */
 interface Redlock {
   acquire(resources: readonly string[], leaseMs: number): Promise<{ release(): Promise<unknown> }>;
   on(event: "error", listener: (error: Error) => void): void;
@@ -50,13 +50,13 @@ class RedlockConnection implements LockConnection {
 
   constructor(clients: readonly Redis[], disturbed: boolean) {
     this.#clients = clients;
-    // The library's own number of attempts: only when it gives up does it give back the votes of some
-    // servers, and with attempts without end two who have two votes each wait for their leases to end.
+    // Keep the default retry count. The library releases its partial votes only when it gives up, so with unlimited
+    // retries, two clients with two votes each would wait until their leases expire.
     this.#redlock = new library.default(clients, {
       retryDelay: RETRY_MS,
       retryJitter: RETRY_JITTER_MS,
     });
-    // Told for every vote against, which is no failure where others want the lock.
+    // The library emits an error for every rejected vote, which is normal under contention.
     this.#redlock.on("error", (error) => {
       const refused = error instanceof library.ResourceLockedError;
       if (!disturbed && !refused && !this.#closing) fail(error);
@@ -71,7 +71,7 @@ class RedlockConnection implements LockConnection {
           await lock.release();
         };
       } catch (thrown) {
-        // Somebody has the lock; what else goes wrong is told as an event of its own.
+        // An ExecutionError means that the lock is held. The library emits other failures as events.
         if (!(thrown instanceof library.ExecutionError)) throw thrown;
       }
     }
@@ -79,7 +79,7 @@ class RedlockConnection implements LockConnection {
   }
 
   async close(): Promise<void> {
-    // The library waits for a majority of the servers: the answer of the last one may be lost here.
+    // The library waits only for a majority of the servers, so closing may cut off the last server's reply.
     this.#closing = true;
     await Promise.all(this.#clients.map(closeRedis));
   }

@@ -1,6 +1,6 @@
 /**
- * Locks of ZooKeeper by its recipe: an ephemeral sequential node below the lock's node; whose is the
- * first has the lock, and everybody else watches the node before his own.
+ * Implements ZooKeeper's lock recipe. Each client creates an ephemeral sequential node under the lock's node. The
+ * client with the first node holds the lock, and every other client watches the node before its own.
  */
 import { once } from "node:events";
 import zookeeper, { type Client, type Event } from "node-zookeeper-client";
@@ -9,13 +9,13 @@ import type { ConnectOptions, LockClient, LockConnection, Release } from "./cont
 const { CreateMode, Exception } = zookeeper;
 
 const SESSION_MS = 30_000;
-/** Up to so long the library waits before it tries the next server. */
+/** The library's maximum delay before it tries the next server. */
 const SPIN_MS = 100;
 const CONNECT_WITHIN_MS = 30_000;
-/** Of one transaction that makes nodes. */
+/** The number of nodes that one transaction creates. */
 const CREATED_AT_ONCE = 500;
 
-/** Makes the lock's nodes over a connection of its own. */
+/** The client creates the locks' parent nodes on a separate connection. */
 export async function openZookeeper(ports: readonly number[]): Promise<LockClient> {
   const control = await connectZookeeper(ports);
   return {
@@ -102,7 +102,10 @@ class ZookeeperConnection implements LockConnection {
     });
   }
 
-  /** Watches a node; one that is gone already leaves no watch behind, since it is asked for by data. */
+  /**
+   * Waits until a node is deleted. It watches the node's data, which leaves no watch behind if the node is already
+   * gone.
+   */
   #untilGone(path: string): Promise<void> {
     return new Promise((resolve, reject) => {
       const changed = (event: Event): void => {
@@ -127,7 +130,7 @@ class ZookeeperConnection implements LockConnection {
   }
 }
 
-/** The child that is next before `name`, or null when it is the first. Names end in a number. */
+/** Returns the child just before `name`, or null if `name` is the first. Names end in a sequence number. */
 export function predecessor(children: readonly string[], name: string): string | null {
   let before: string | null = null;
   for (const child of children) {

@@ -1,16 +1,16 @@
 /**
- * A running lock service: the server processes of one system on loopback, with their data below the
- * folder of the run. To add a service: a file here with a {@link Service}, and a case in `systems.ts`.
+ * The interface of a lock service: the server processes of one system on loopback, with their data in the run's
+ * directory. To add a service, add a file here with a {@link Service}, and a case in `systems.ts`.
  */
 
 /** How a service is named and started. */
 export interface Service {
   readonly id: ServiceId;
-  /** As people call it. */
+  /** The display name. */
   readonly name: string;
   /** Debian's packages that are needed and not installed. */
   readonly missing: () => readonly string[];
-  /** Name, version and what matters of the settings; asked only when nothing is missing. */
+  /** Returns the name, the version and the relevant settings. Called only if no package is missing. */
   readonly title: () => string;
   /** Starts all servers and waits until they take requests. */
   readonly start: (directory: string) => Promise<RunningService>;
@@ -30,19 +30,19 @@ export type ServiceId = (typeof SERVICE_IDS)[number];
 export interface RunningService {
   /** Client ports of all servers. */
   readonly ports: readonly number[];
-  /** Of the servers that run. */
+  /** Returns the pids of the running servers. */
   readonly pids: () => readonly number[];
-  /** Ends everything by force and waits for it; never rejects for a server that has ended. */
+  /** Kills all servers and waits until they exit. A server that has already exited causes no error. */
   readonly stop: () => Promise<void>;
 }
 
 /** A service of several servers that survives the loss of one. */
 export interface Cluster extends RunningService {
-  /** Index of the server that leads, or leads most; waits until there is one. */
+  /** Returns the index of the leader, or of the server that leads the most groups. Waits until there is one. */
   readonly leader: () => Promise<number>;
   /** `kill -9`, and waits until the process is gone. */
   readonly kill: (index: number) => Promise<void>;
-  /** Starts a killed server again and waits until all servers are well. */
+  /** Restarts a killed server, and waits until all servers are healthy. */
   readonly restart: (index: number) => Promise<void>;
 }
 

@@ -82,7 +82,7 @@ class EtcdCluster implements Cluster {
     await Promise.all(this.#servers.map(end));
   }
 
-  /** All members agree on a leader. */
+  /** Waits until all members agree on a leader. */
   async leader(): Promise<number> {
     for (const endMs = performance.now() + START_LIMIT_MS; ; await sleep(POLL_MS)) {
       const found = await Promise.all(this.ports.map(askStatus));
@@ -124,7 +124,7 @@ class EtcdCluster implements Cluster {
   }
 }
 
-/** What a member says about itself and the leader, or null while it does not answer. */
+/** Returns a member's own id and its leader, or null if it does not reply. */
 async function askStatus(port: number): Promise<{ id: string; leader: string } | null> {
   const etcd = new Etcd3({
     hosts: `127.0.0.1:${port}`,

@@ -1,11 +1,11 @@
-/** Three Paxlock nodes as users run them, every promise on: compiled, durable, default settings. */
+/** Three Paxlock nodes as in production: compiled, durable and with default settings. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { VERSION } from "../../../src/config/version.ts";
 import { PaxlockCluster } from "../../../test/support/paxlock-cluster.ts";
 import type { Cluster, ClusterService } from "./contract.ts";
 
-/** `options` go to every node; `name` tells several such services of a run apart; `root` is another checkout. */
+/** `options` go to every node. `name` distinguishes the Paxlock services of a run, and `root` selects another checkout. */
 export function paxlockService(
   options: readonly string[] = [],
   name = "paxlock",
@@ -22,7 +22,7 @@ export function paxlockService(
 
 async function start(scratch: string, options: readonly string[], root?: URL): Promise<Cluster> {
   mkdirSync(scratch, { recursive: true });
-  // The servers must be those that users run.
+  // The nodes run from the build, as in production.
   process.env["PAXLOCK_TEST_BUILT"] = "1";
   const args = ["--log-level", "info", ...options];
   const cluster = await PaxlockCluster.prepare({ args, root }, scratch);

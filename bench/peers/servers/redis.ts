@@ -1,4 +1,4 @@
-/** One or five `redis-server`s that know nothing of one another. */
+/** One or five independent Redis servers. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -8,9 +8,9 @@ import { findProgram } from "../../../test/support/programs.ts";
 import { RespClient } from "../../../test/support/resp-client.ts";
 import { START_LIMIT_MS, STOP_LIMIT_MS, type RunningService, type Service } from "./contract.ts";
 
-/** What `redis-server` is told about the disk. */
+/** The persistence settings of `redis-server`. */
 const SETTINGS = {
-  /** As Debian installs it, but for snapshots at long intervals: acknowledged is not on disk. */
+  /** Debian's default, apart from its infrequent snapshots. Acknowledged writes are not on disk. */
   none: { flags: ["--appendonly", "no"], title: "without persistence" },
   always: {
     flags: ["--appendonly", "yes", "--appendfsync", "always"],
@@ -75,7 +75,7 @@ async function start({
   return { ports, pids: () => servers.map(({ pid }) => pid), stop };
 }
 
-/** Ends a server by force; its data is not needed any more. */
+/** Kills a server whose data is no longer needed. */
 export async function end(server: ManagedProcess): Promise<void> {
   if (server.exit === null) await server.end("SIGKILL", STOP_LIMIT_MS);
 }

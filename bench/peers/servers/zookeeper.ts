@@ -14,7 +14,7 @@ const SERVERS = 3;
 const JARS = "/usr/share/java";
 const JAR = join(JARS, "zookeeper.jar");
 const MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
-/** Else each server may take a quarter of the machine. */
+/** Without a limit, each server may use a quarter of the machine's memory. */
 const HEAP = "-Xmx1g";
 const ASK_LIMIT_MS = 2_000;
 const POLL_MS = 50;
@@ -86,7 +86,7 @@ class ZookeeperCluster implements Cluster {
     await Promise.all(this.#servers.map(end));
   }
 
-  /** One server leads and the others follow. */
+  /** Waits until one server is the leader and the others are followers. */
   async leader(): Promise<number> {
     for (const endMs = performance.now() + START_LIMIT_MS; ; await sleep(POLL_MS)) {
       const modes = await Promise.all(this.ports.map(askMode));
@@ -124,7 +124,7 @@ class ZookeeperCluster implements Cluster {
       `clientPort=${client}`,
       "clientPortAddress=127.0.0.1",
       ...["tickTime=2000", "initLimit=10", "syncLimit=5"],
-      // Sixty connections from one address are the default; all clients here have the same.
+      // The default limit is 60 connections per address, and all clients here have the same address.
       "maxClientCnxns=0",
       ...["admin.enableServer=false", "4lw.commands.whitelist=srvr"],
       ...servers,
@@ -140,7 +140,7 @@ class ZookeeperCluster implements Cluster {
   }
 }
 
-/** What a server is by its own word, or null while it serves nobody. */
+/** Returns the role that a server reports, or null while it is not serving. */
 async function askMode(port: number): Promise<string | null> {
   try {
     return zookeeperMode(await ask(port, "srvr"));
@@ -154,7 +154,7 @@ export function zookeeperMode(answer: string): string | null {
   return /^Mode: (\S+)$/m.exec(answer)?.[1] ?? null;
 }
 
-/** One of ZooKeeper's words of four letters; the server answers and closes. */
+/** Sends one of ZooKeeper's four-letter commands. The server replies and closes the connection. */
 function ask(port: number, word: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: "127.0.0.1", timeout: ASK_LIMIT_MS });
