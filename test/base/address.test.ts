@@ -12,7 +12,7 @@ import {
 import { suite } from "../support/suite.ts";
 
 suite("base/address", (test) => {
-  test("a host name, an IPv4 address and a bracketed IPv6 address may stand before the port", () => {
+  test("the host may be a name, an IPv4 address or a bracketed IPv6 address", () => {
     const cases: [string, string, number][] = [
       ["localhost:7379", "localhost", 7379],
       ["Node-1.Example:1", "node-1.example", 1],
@@ -25,7 +25,7 @@ suite("base/address", (test) => {
     }
   });
 
-  test("what is wrong is said in words that continue the text", () => {
+  test("an invalid address is rejected with its cause", () => {
     const cases: [string, string][] = [
       ["", "has no port; write host:port"],
       ["host", "has no port; write host:port"],
@@ -50,7 +50,7 @@ suite("base/address", (test) => {
     }
   });
 
-  test("IP addresses are told as Node tells them", () => {
+  test("isIpv4 and isIpv6 agree with Node's isIP", () => {
     const part = fc.oneof(
       fc.constantFrom(
         "",

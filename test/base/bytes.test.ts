@@ -23,7 +23,7 @@ function slowCrc32c(bytes: Uint8Array): number {
 }
 
 suite("base/bytes", (test) => {
-  test("a varint takes a byte for each 7 bits and comes back as it was", () => {
+  test("a varint takes a byte for each 7 bits and round-trips through its encoding", () => {
     for (let bits = 0; bits <= 53; bits++) {
       for (const value of [2 ** bits - 1, Math.min(2 ** bits, Number.MAX_SAFE_INTEGER)]) {
         const bytes = written((writer) => writer.varint(value));
@@ -47,7 +47,7 @@ suite("base/bytes", (test) => {
     }
   });
 
-  test("any finite number comes back as it was, others are bugs", () => {
+  test("any finite number round-trips, and writing NaN or an infinity fails an assertion", () => {
     fc.assert(
       fc.property(
         fc.oneof(fc.double({ noNaN: true, noDefaultInfinity: true }), fc.maxSafeInteger()),
@@ -78,7 +78,7 @@ suite("base/bytes", (test) => {
     }
   });
 
-  test("fixed-size numbers come back as they were, in little-endian order", () => {
+  test("fixed-size numbers round-trip through their encoding, in little-endian order", () => {
     const bytes = written((writer) => {
       writer.u8(255);
       writer.u32(0x01020304);
@@ -98,7 +98,7 @@ suite("base/bytes", (test) => {
     assert.ok(reader.finished());
   });
 
-  test("reading past the end fails once and for all", () => {
+  test("a read past the end leaves the reader permanently failed", () => {
     const reads: ((reader: ByteReader) => unknown)[] = [
       (reader) => reader.u32(),
       (reader) => reader.f64(),
@@ -115,7 +115,7 @@ suite("base/bytes", (test) => {
     }
   });
 
-  test("a scratch buffer that one huge value blew up is given back", () => {
+  test("reset() shrinks a buffer that a huge value has enlarged", () => {
     const writer = new ByteWriter();
     writer.bytes(new Uint8Array(5 * 1024 * 1024));
     writer.reset();

@@ -5,7 +5,7 @@ import { CHUNK_ITEMS_MAX, ChunkedList } from "../../src/base/chunked-list.ts";
 import { suite } from "../support/suite.ts";
 
 suite("base/chunked-list", (test) => {
-  test("it is as an array is, whatever was put in and taken out before", () => {
+  test("the list matches an array after random insertions and removals", () => {
     const step = fc.record({
       place: fc.double({ min: 0, max: 1, noNaN: true }),
       taken: fc.oneof(fc.nat(2), fc.nat(4 * CHUNK_ITEMS_MAX)),
@@ -41,7 +41,7 @@ suite("base/chunked-list", (test) => {
     );
   });
 
-  test("there is nothing outside of it", () => {
+  test("out-of-range indexes select no items", () => {
     const list = new ChunkedList(["a", "b"]);
     assert.is(list.at(-1), undefined);
     assert.is(list.at(2), undefined);

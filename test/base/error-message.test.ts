@@ -7,7 +7,7 @@ import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 
 suite("base/error-message", (test) => {
-  test("an error that stands for several has the messages of all of them", async () => {
+  test("the message of an AggregateError lists all of its errors", async () => {
     const port = await freePort();
     const lookup: LookupFunction = (_name, _options, callback) => {
       const addresses = ["127.0.0.1", "127.0.0.2"].map((address) => ({ address, family: 4 }));

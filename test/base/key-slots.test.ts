@@ -15,7 +15,7 @@ import { suite } from "../support/suite.ts";
 const SOME = Array.from({ length: 24 }, (_, slot) => slot);
 
 suite("base/key-slots", (test) => {
-  test("sets of slots are joined, cut and taken from one another as sets of numbers are", () => {
+  test("union, intersection and difference match those of plain sets", () => {
     const property = fc.property(fc.subarray(SOME), fc.subarray(SOME), (left, right) => {
       const [one, other] = [KeySlots.of(left), KeySlots.of(right)];
       const where = (has: (a: boolean, b: boolean) => boolean) =>

@@ -51,7 +51,7 @@ suite("base/prng", (test) => {
     assert.equal([...seen].sort(), [4, 5, 6]);
   });
 
-  test("a chance of none never comes true, and one of all always does", () => {
+  test("a chance of 0% is never true, and a chance of 100% always is", () => {
     const random = new Prng(3);
     for (let drawn = 0; drawn < 100; drawn += 1) {
       assert.is(random.chance(0, 7), false);
@@ -69,7 +69,7 @@ suite("base/prng", (test) => {
     assert.equal(shuffled.slice().sort(), items);
   });
 
-  test("refuses a bound that is no bound", () => {
+  test("an invalid upper bound and an empty list are rejected", () => {
     for (const bound of [0, -1, 1.5, 2 ** 32 + 1]) {
       assert.throws(() => new Prng(1).below(bound), /bound/);
     }

@@ -5,7 +5,7 @@ import { SequenceMap } from "../../src/base/sequence-map.ts";
 import { suite } from "../support/suite.ts";
 
 suite("base/sequence-map", (test) => {
-  test("does what a Map does, also with sequences that share a place or lie above 2^32", () => {
+  test("SequenceMap matches a Map, also for colliding keys and keys above 2^32", () => {
     const near = fc.nat({ max: 200 });
     const far = fc.nat({ max: 6 }).map((times) => times * 2 ** 30 + 5);
     const sequences = fc.array(fc.oneof({ arbitrary: near, weight: 4 }, far), {

@@ -6,7 +6,7 @@ import { sha1Hex } from "../../src/base/sha1.ts";
 import { suite } from "../support/suite.ts";
 
 suite("base/sha1", (test) => {
-  test("the standard's vectors come out", () => {
+  test("digests match the standard test vectors", () => {
     assert.is(sha1Hex(""), "da39a3ee5e6b4b0d3255bfef95601890afd80709");
     assert.is(sha1Hex("abc"), "a9993e364706816aba3e25717850c26c9cd0d89d");
     assert.is(sha1Hex("a".repeat(1_000_000)), "34aa973cd4c4daa4f61eeb2bdbad27316534016f");

@@ -31,7 +31,7 @@ function compare(list: SortedList<Ranked>, items: readonly Ranked[]): void {
 }
 
 suite("base/sorted-list", (test) => {
-  test("it is in order, whatever was put in and taken out before", () => {
+  test("the list stays sorted after random insertions and removals", () => {
     // Runs of many steps of one kind, so that chunks split, empty and merge.
     const run = fc.record({
       kind: fc.constantFrom("insert", "append", "remove", "shift", "pop"),
@@ -68,7 +68,7 @@ suite("base/sorted-list", (test) => {
     );
   });
 
-  test("an item that is not in it has no place, and is not taken out", () => {
+  test("an absent item has the index -1, and removing it throws", () => {
     const list = new SortedList<Ranked>(before);
     const stranger = { rank: 5, id: 1 };
     assert.is(list.indexOf(stranger), -1);
@@ -86,7 +86,7 @@ suite("base/sorted-list", (test) => {
     assert.is(list.size, 10);
   });
 
-  test("an item is put in once", () => {
+  test("inserting an item twice throws", () => {
     const list = new SortedList<Ranked>(before);
     const item = { rank: 1, id: 1 };
     list.insert(item);

@@ -32,7 +32,7 @@ class Machine {
 }
 
 suite("base/suspend-aware-clock", (test) => {
-  test("the first reading after a suspend counts it, and rather too much of it", () => {
+  test("the first reading after a suspend includes at least the suspended time", () => {
     const machine = new Machine();
     const beforeMs = machine.clock.boottimeMs();
 
@@ -45,7 +45,7 @@ suite("base/suspend-aware-clock", (test) => {
     assert.is(machine.clock.monotonicMs(), 5_070, "this one has stood still");
   });
 
-  test("each suspend counts", () => {
+  test("the durations of several suspends add up", () => {
     const machine = new Machine();
     const beforeMs = machine.clock.boottimeMs();
 
@@ -58,7 +58,7 @@ suite("base/suspend-aware-clock", (test) => {
     assert.ok(machine.clock.boottimeMs() - beforeMs >= 1_203);
   });
 
-  test("after a suspend nothing is known of the time before, from the first question on", () => {
+  test("awakeSinceMs returns the resume time from its first call after a suspend", () => {
     const machine = new Machine();
     machine.run(100);
     const { clock } = machine;
@@ -71,7 +71,7 @@ suite("base/suspend-aware-clock", (test) => {
     assert.is(clock.awakeSinceMs(clock.monotonicMs()), 5_100);
   });
 
-  test("a wall clock that is set costs one doubt, and no time", () => {
+  test("a wall clock jump resets awakeSinceMs once, and adds no elapsed time", () => {
     for (const byMs of [-86_400_000, -300, 300, 86_400_000]) {
       const machine = new Machine();
       const { clock } = machine;
@@ -88,7 +88,7 @@ suite("base/suspend-aware-clock", (test) => {
     }
   });
 
-  test("while nothing jumps no reading costs a system call", () => {
+  test("the system uptime is not read unless a clock jumps", () => {
     const machine = new Machine();
     const before = machine.uptimeReadings;
 
@@ -101,7 +101,7 @@ suite("base/suspend-aware-clock", (test) => {
     assert.is(machine.uptimeReadings, before);
   });
 
-  test("where the monotonic clock counts suspends by itself, they count once", () => {
+  test("a suspend is not counted twice if the monotonic clock already includes it", () => {
     let nowMs = 1_000;
     const wallMs = (): number => 1_700_000_000_000 + nowMs;
     const clock = new SuspendAwareClock({

@@ -145,7 +145,7 @@ suite(
       });
     });
 
-    test("clients that wait are measured through three nodes, in long queues, and beside lists", async () => {
+    test("the locks suite measures hand-offs, long queues and LOCK.LIST", async () => {
       await withTemporaryDirectory(async (directory) => {
         const found = rows(await output(["locks", "--short", "--dir", directory]));
         const names = found.map(([name = ""]) => name);
@@ -170,7 +170,7 @@ suite(
       });
     });
 
-    test("a node whose figures are read takes turns with one without", async () => {
+    test("the figures suite compares nodes with and without metrics scraping", async () => {
       await withTemporaryDirectory(async (directory) => {
         const found = rows(await output(["figures", "--short", "--dir", directory]));
         assert.equal(
@@ -187,7 +187,7 @@ suite(
       });
     });
 
-    test("three nodes take turns with a tenant's, and with those of a checkout that is named", async () => {
+    test("the builds suite compares a cluster with a tenant's workload and with another checkout", async () => {
       await withTemporaryDirectory(async (directory) => {
         const checkout = dirname(dirname(program));
         const text = await output(["builds", "--short", "--beside", checkout, "--dir", directory]);
@@ -214,7 +214,7 @@ suite(
       });
     });
 
-    test("slots move there and back under workers, of whose requests none fails", async () => {
+    test("the moves suite moves slots under load without a failed request", async () => {
       await withTemporaryDirectory(async (directory) => {
         const found = rows(await output(["moves", "--short", "--dir", directory])).slice(1);
 

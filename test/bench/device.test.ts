@@ -57,7 +57,7 @@ suite("benchmark's device", (test) => {
     assert.is(deviceName(0xabcfffde), "4095:703710");
   });
 
-  test("a mount's source is that of the innermost folder, and of what was mounted there last", () => {
+  test("mountSource selects the innermost and most recent mount", () => {
     assert.is(mountSource(MOUNTS, "/srv/run"), "/dev/vda");
     assert.is(mountSource(MOUNTS, "/"), "/dev/vda");
     assert.is(mountSource(MOUNTS, "/data"), "/dev/mapper/my disk");
@@ -76,7 +76,7 @@ suite("benchmark's device", (test) => {
     }
   });
 
-  test("a device whose counts stand still is none, rather than one that writes nothing", async () => {
+  test("a device whose counters never change is treated as unknown", async () => {
     await withTemporaryDirectory((directory) => {
       const device = join(directory, deviceName(statSync(directory).dev));
       mkdirSync(device);
@@ -85,7 +85,7 @@ suite("benchmark's device", (test) => {
     });
   });
 
-  test("the device of a folder counts what is written and synced there, and nothing stays of the look", async () => {
+  test("a directory's device counts fsynced writes, and the probe leaves no files", async () => {
     await withTemporaryDirectory((directory) => {
       const device = findDevice(directory);
       assert.equal(readdirSync(directory), []);
@@ -97,7 +97,7 @@ suite("benchmark's device", (test) => {
     });
   });
 
-  test("what is not known of one of two looks is not known of the time between", () => {
+  test("the device usage between two samples is unknown if either sample lacks it", () => {
     const unknown = usageOf([process.pid], null);
     const known = { processorSeconds: 1_000_000, deviceBytes: 8_192 };
     assert.is(unknown.deviceBytes, null);

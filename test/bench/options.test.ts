@@ -62,7 +62,7 @@ suite("benchmark options", (test) => {
     assert.match(message("redis", "--part", "failover"), /--part/);
   });
 
-  test("what it does not know, or cannot be, is refused", () => {
+  test("unknown benchmarks and invalid options are rejected", () => {
     assert.is(message("rediss"), 'unknown benchmark "rediss"');
     assert.match(message("--fast"), /--fast/);
     assert.is(message("--rounds", "2"), "--rounds must be 3 to 99");

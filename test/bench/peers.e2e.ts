@@ -66,7 +66,7 @@ async function measured(
 suite(
   "benchmark of peers",
   (test) => {
-    test("without any peer Paxlock is measured alone, with the command that brings the others", async () => {
+    test("without other systems, Paxlock is measured alone and their install command is shown", async () => {
       await withTemporaryDirectory(async (directory) => {
         const env = { ...process.env, PATH: `${dirname(process.execPath)}-no` };
         const parts = ["throughput", "contention", "connections", "pipeline", "failover"] as const;

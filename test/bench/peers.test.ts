@@ -114,7 +114,7 @@ suite("benchmark of peers", (test) => {
     );
   });
 
-  test("quantiles tell the slow ones apart, and nothing recorded is no latency", () => {
+  test("high quantiles show slow requests, and are NaN without samples", () => {
     const recorder = new LatencyRecorder();
     for (let count = 0; count < 985; count += 1) recorder.record(1);
     for (let count = 0; count < 13; count += 1) recorder.record(50);
@@ -124,7 +124,7 @@ suite("benchmark of peers", (test) => {
     assert.ok(Number.isNaN(new LatencyRecorder().result().p99Ms));
   });
 
-  test("a row is costs for each pair, and medians over rounds", () => {
+  test("a row has the cost per lock/unlock pair, and medians over the rounds", () => {
     const row = peerRow(system("etcd-lock"), [
       stepResult(),
       stepResult({ pairs: 4_000, fewestTurns: 1, missed: 100 }),
@@ -139,7 +139,7 @@ suite("benchmark of peers", (test) => {
     assert.equal(row.missedShare.values, [0, 0.5, 0]);
   });
 
-  test("what a device wrote is not known, rather than nothing, where a round does not know it", () => {
+  test("device writes are shown as unknown, not zero, if a round lacks them", () => {
     const known = peerRow(system("etcd-lock"), [stepResult({ deviceBytes: 0 })]);
     const partly = peerRow(system("zookeeper"), [stepResult(), stepResult({ deviceBytes: null })]);
     assert.is(known.deviceBytesPerPair?.median, 0);
@@ -149,14 +149,14 @@ suite("benchmark of peers", (test) => {
     assert.match(text, /ZooKeeper.*\| +not known \|/);
   });
 
-  test("a report says which device it was whose writing is shown, or why none is", () => {
+  test("a report names the measured device, or explains why there is none", () => {
     const device = "/sys/dev/block/8:1/stat";
     assert.match(peersText(report({ device })), `all sectors written by the device that holds`);
     assert.match(peersText(report({ device })), device);
     assert.match(peersText(report()), /Device wrote\/pair is not known: .*--dir/);
   });
 
-  test("a ratio is taken round by round, and is none where a side was not measured", () => {
+  test("a ratio is computed per round, and is null if one side was not measured", () => {
     const rows = [
       peerRow(system("paxlock-set"), [stepResult({ pairs: 800 }), stepResult({ pairs: 400 })]),
       peerRow(system("zookeeper"), [stepResult({ pairs: 100 }), stepResult({ pairs: 50 })]),
@@ -268,7 +268,7 @@ suite("benchmark of peers", (test) => {
     for (const name of names) assert.is(system(name).id, name);
   });
 
-  test("a gap of a trial is that of the worker who waited longest", () => {
+  test("the outage of a failover trial is the longest gap of any worker", () => {
     const row = failoverRow({
       system: "etcd",
       title: "etcd",
@@ -283,19 +283,19 @@ suite("benchmark of peers", (test) => {
     assert.is(row.failedAttempts, 4);
   });
 
-  test("in ZooKeeper's recipe one waits for the next before one's own, not for the first", () => {
+  test("a ZooKeeper waiter watches its immediate predecessor", () => {
     const children = ["holder-0000000009", "holder-0000000002", "holder-0000000005"];
     assert.is(predecessor(children, "holder-0000000009"), "holder-0000000005");
     assert.is(predecessor(children, "holder-0000000002"), null);
     assert.is(predecessor([], "holder-0000000002"), null);
   });
 
-  test("ZooKeeper's mode is read from its answer, and a server that serves nobody has none", () => {
+  test("ZooKeeper's mode is parsed from its reply, and is null while it is not serving", () => {
     assert.is(zookeeperMode("Zookeeper version: 3.8.0\nMode: leader\nNode count: 5\n"), "leader");
     assert.is(zookeeperMode("This ZooKeeper instance is not currently serving requests\n"), null);
   });
 
-  test("what is not installed is named once with its packages, and then one command for all", () => {
+  test("each missing service is listed once, followed by one command that installs them all", () => {
     assert.equal(missingSentences([service("etcd", []), service("paxlock", [])]), []);
     const sentences = missingSentences([
       service("redis-server", ["redis-server"]),
@@ -309,14 +309,14 @@ suite("benchmark of peers", (test) => {
     ]);
   });
 
-  test("workers have keys of their own; one worker has many, so that it meets every group", () => {
+  test("workers use distinct keys, and a single worker uses many to reach every group", () => {
     const one = keysOf({ kind: "pairs", workers: 1, ...MOMENT }, "a");
     const many = keysOf({ kind: "pairs", workers: 500, ...MOMENT }, "a");
     assert.is(new Set(one).size, 64);
     assert.is(new Set(many).size, 500);
   });
 
-  test("a connection that keeps locks has a free one whenever the next is due", () => {
+  test("the held-locks workload has enough keys that each acquisition finds a free one", () => {
     const step = {
       kind: "held",
       connections: 5,
@@ -327,7 +327,7 @@ suite("benchmark of peers", (test) => {
     assert.is(new Set(keysOf(step, "a")).size, 15);
   });
 
-  test("a table says what a lock does not survive, and who was served how often", () => {
+  test("a table has footnotes on durability, and the range of grants per worker", () => {
     const rows = ["paxlock-set", "redlock-five", "redis-fsync", "redis-memory"].map((id) =>
       peerRow(system(id), [stepResult()]),
     );
@@ -341,7 +341,7 @@ suite("benchmark of peers", (test) => {
     assert.is(spread(summarize([2]), "per second"), "2/s");
   });
 
-  test("what is missing and what failed is said beside the figures", () => {
+  test("the report lists missing services and failed workloads", () => {
     const text = peersText(
       report({
         missing: ["etcd is not installed (apt-get install etcd-server)"],
@@ -370,7 +370,7 @@ suite("chart", (test) => {
     notes: ["a note"],
   };
 
-  test("bars are as long as their values, and one of nothing is still seen", () => {
+  test("bar lengths are proportional to their values, and a zero bar stays visible", () => {
     const widths = [...chartSvg(chart).matchAll(/<rect [^>]*width="([\d.]+)"/g)].map(([, width]) =>
       Number(width),
     );
@@ -379,13 +379,13 @@ suite("chart", (test) => {
     assert.is(widths[2], 1);
   });
 
-  test("each bar has its label and its figure as text, and the ground may be dark", () => {
+  test("each bar has a label and a value, and the chart supports dark mode", () => {
     const svg = chartSvg(chart);
     for (const text of [">one<", ">50/s<", ">two<", ">rates<", ">a note<"]) assert.match(svg, text);
     assert.match(svg, "prefers-color-scheme: dark");
   });
 
-  test("text means itself, and every element is closed", () => {
+  test("text is escaped, and every element is closed", () => {
     fc.assert(
       fc.property(fc.string(), (title) => {
         const svg = chartSvg({ ...chart, title });
@@ -398,12 +398,12 @@ suite("chart", (test) => {
     );
   });
 
-  test("a value without a length is refused, not drawn", () => {
+  test("a NaN value is rejected", () => {
     const bars = [{ label: "broken", value: NaN, text: "?", style: "peer" }] as const;
     assert.throws(() => chartSvg({ ...chart, panels: [{ title: "", bars }] }), /broken/);
   });
 
-  test("a run is drawn with its rates and its failover, ours standing out", () => {
+  test("the chart shows throughput and failover time, and highlights Paxlock", () => {
     const rows = [
       peerRow(system("paxlock-set"), [stepResult()]),
       peerRow(system("redis-memory"), [stepResult()]),

@@ -21,7 +21,7 @@ suite("profile", (test) => {
     ]);
   });
 
-  test("functions without a name are told apart by where they stand", () => {
+  test("anonymous functions are distinguished by source location", () => {
     const nodes = [node(1, "", 1), node(2, "", 2)];
     const times = selfTimes({ nodes, samples: [1, 2], timeDeltas: [1_000, 2_000] });
     assert.equal(

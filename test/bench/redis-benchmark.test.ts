@@ -7,7 +7,7 @@ const HEAD =
   '"test","rps","avg_latency_ms","min_latency_ms","p50_latency_ms","p95_latency_ms","p99_latency_ms","max_latency_ms"';
 
 suite("redis-benchmark", (test) => {
-  test("a load becomes flags, and the command stands last as it is", () => {
+  test("a load is converted to flags, followed by the unchanged command", () => {
     const command = ["SET", "lock:__rand_int__", "tok", "NX", "PX", "30000"];
     const load = { port: 7001, clients: 50, pipeline: 16, requests: 1000, keyspace: 99, command };
     assert.is(

@@ -18,7 +18,7 @@ const half: Target = { relation: "at least", bound: 0.5 };
 const double: Target = { relation: "at most", bound: 2 };
 
 suite("benchmark report", (test) => {
-  test("a target is kept at its bound, on the side it names", () => {
+  test("a value equal to its target meets it, and a worse value does not", () => {
     assert.is(reached(0.5, half, true), true);
     assert.is(reached(0.49, half, true), false);
     assert.is(reached(2, double, true), true);
@@ -49,7 +49,7 @@ suite("benchmark report", (test) => {
     assert.is(show(1.666, "times"), "1.67 times");
   });
 
-  test("a row under load shows its spread where there were rounds, and what is known of processors", () => {
+  test("a load row shows the range over its rounds and the known CPU times", () => {
     const row: LoadRow = {
       name: "hand-offs",
       unit: "per second",

@@ -11,7 +11,7 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 suite(
   "sketch of the data path",
   (test) => {
-    test("what it grants is in its log and in that of a follower, and is not granted twice", async () => {
+    test("a grant is in the logs of two nodes, and a held lock is not granted again", async () => {
       await withTemporaryDirectory(async (directory) => {
         const sketch = await startSketch(directory);
         try {
@@ -42,7 +42,7 @@ suite(
       });
     });
 
-    test("a lock goes to the next in line at another node, and the logs of two nodes know why", async () => {
+    test("a released lock goes to the next waiter on another node, and two nodes log the release", async () => {
       await withTemporaryDirectory(async (directory) => {
         const sketch = await startHandOffSketch(directory);
         try {

@@ -129,7 +129,7 @@ suite("benchmark workloads", (test) => {
     assert.ok(result.acquire.p50Ms >= 0.9, "a millisecond that was waited is seen");
   });
 
-  test("who shares locks has a connection of his own, and everybody has his turn", async () => {
+  test("each contending worker has its own connection, and gets an equal share of grants", async () => {
     const client = new FakeClient(queueingLocks());
     const step = { kind: "contended", workers: 12, locks: 3, holdMs: 2, ...MOMENT } as const;
 
@@ -147,7 +147,7 @@ suite("benchmark workloads", (test) => {
     assert.match(await failureOf(run(client, step)), "two workers hold test-0-0");
   });
 
-  test("what the device wrote is counted while it is measured, not before", async () => {
+  test("device writes are counted only during the measurement", async () => {
     await withTemporaryDirectory(async (directory) => {
       const device = join(directory, "stat");
       let sectors = 1_000_000;
@@ -182,14 +182,14 @@ suite("benchmark workloads", (test) => {
     }
   });
 
-  test("where no pair is done in the time, the first one after it counts", async () => {
+  test("if no lock/unlock pair completes in time, the measurement waits for the first one", async () => {
     const client = new FakeClient(grantsAfter(300));
     const [result] = await run(client, { kind: "pairs", workers: 1, ...MOMENT });
     assert.is(result?.pairs, 1);
     assert.ok((result?.seconds ?? 0) > 0.2);
   });
 
-  test("connections that hold locks take them by the clock and keep them for their time", async () => {
+  test("the held-locks workload acquires at a fixed rate and holds for the configured time", async () => {
     const client = new FakeClient(grantsAfter(0));
     const [result] = await run(client, { ...HELD, warmUpMs: 150, measureMs: 500 });
     assert.ok(result !== undefined);
@@ -199,14 +199,14 @@ suite("benchmark workloads", (test) => {
     assert.ok(result.heldAtEnd >= 4 && result.heldAtEnd <= 12, `${result.heldAtEnd} held`);
   });
 
-  test("what a slow service cannot be asked for is missed, and waiting counts from when it was due", async () => {
+  test("a slow service causes missed requests, and latency counts from the scheduled time", async () => {
     const client = new FakeClient(grantsAfter(120));
     const [result] = await run(client, { ...HELD, warmUpMs: 150, measureMs: 500 });
     assert.ok(result !== undefined && result.missed > 0);
     assert.ok(result.acquire.p50Ms >= 119);
   });
 
-  test("the gap of an outage is as long as locks could not be had", async () => {
+  test("the measured gap covers the whole outage", async () => {
     let downUntilMs = 0;
     const client = new FakeClient(async () => {
       if (performance.now() < downUntilMs) throw new Error("down");
@@ -238,7 +238,7 @@ suite("benchmark workloads", (test) => {
 });
 
 suite("benchmark services", (test) => {
-  test("one that does not start is told, and the others go on", async () => {
+  test("a service that fails to start is reported, and the others still run", async () => {
     const stopped: string[] = [];
     const service = (id: Service["id"], start: () => Promise<RunningService>): Service => ({
       id,

@@ -99,7 +99,7 @@ function summary({ cluster, load, history, resource }: Trial): void {
 suite(
   "chaos/three nodes",
   (test) => {
-    test("whatever strikes one node, no promise is broken and all groups soon go on", async () => {
+    test("after any fault on one node, all guarantees hold and every group soon recovers", async () => {
       const felt = await repeatedly(MINUTES / 2, async (seed) => {
         const random = new Prng(`plan ${seed}`);
         const trial = await inOwnLab(options("three", 3, seed), async (running) => {
@@ -130,7 +130,7 @@ suite(
 suite(
   "chaos/five nodes",
   (test) => {
-    test("whatever strikes two nodes at once, no promise is broken and all groups soon go on", async () => {
+    test("after simultaneous faults on two nodes, all guarantees hold and every group soon recovers", async () => {
       const felt = await repeatedly(MINUTES / 2, async (seed) => {
         const random = new Prng(`pairs ${seed}`);
         const trial = await inOwnLab({ ...options("five", 5, seed), leases: [2, 4] }, (running) =>

@@ -14,7 +14,7 @@ const missing = missingPrograms(LAB_PROGRAMS);
 
 if (missing.length > 0) {
   suite("chaos", (test) => {
-    test("the programs that the laboratory is built with are installed", () => {
+    test("the programs that the chaos tests need are installed", () => {
       throw new Error(missing.join(", "));
     });
   });

@@ -21,7 +21,7 @@ function stage(): Stage {
 }
 
 suite("chaos/guarded-resource", (test) => {
-  test("one after another is in order, also past a holder that died inside", () => {
+  test("consecutive holders are not a violation, even if one died without leaving", () => {
     const { resource, visit, at } = stage();
     const first = visit("a", 1n, 100);
     resource.enter(first);
@@ -51,14 +51,14 @@ suite("chaos/guarded-resource", (test) => {
     assert.equal(resource.violations, []);
   });
 
-  test("who is not sure any more does not enter", () => {
+  test("a holder whose lease has expired does not enter", () => {
     const { resource, visit, at } = stage();
     at(100);
 
     assert.is(resource.enter(visit("a", 1n, 100)), null);
   });
 
-  test("two inside at once are noticed", () => {
+  test("two simultaneous holders are a violation", () => {
     const { resource, visit } = stage();
     resource.enter(visit("a", 1n, 100));
     resource.enter(visit("b", 2n, 100));
@@ -70,7 +70,7 @@ suite("chaos/guarded-resource", (test) => {
     );
   });
 
-  test("a token that comes again, or falls, is noticed", () => {
+  test("a repeated or decreasing token is a violation", () => {
     const { resource, visit } = stage();
     const high = visit("a", 5n, 100);
     resource.enter(high);

@@ -54,7 +54,7 @@ const get: Action = { kind: "get", key: "k" };
 const put = (value: string): Action => ({ kind: "put", keys: ["k"], value });
 
 suite("chaos/judge", (test) => {
-  test("locks that follow one another are in order, by release or by the lease's end", () => {
+  test("a grant after a release or an expiry passes the check", () => {
     const { keys, undecided } = verdict([
       [1, acquire("a"), 0, 10, OK],
       [2, acquire("b"), 5, 20, null],
@@ -68,7 +68,7 @@ suite("chaos/judge", (test) => {
     assert.is(undecided, 0);
   });
 
-  test("two that hold one lock are found", () => {
+  test("two holders of one lock are detected", () => {
     const both: Line[] = [
       [1, acquire("a"), 0, 10, OK],
       [2, acquire("b"), 20, 30, OK],
@@ -77,7 +77,7 @@ suite("chaos/judge", (test) => {
     assert.throws(() => verdict(both), /client 2 is told it has k, which client 1 holds/);
   });
 
-  test("a grant whose answer comes after the lease is nobody's", () => {
+  test("a grant whose reply arrives after its lease has expired does not count as held", () => {
     const late: Line[] = [
       [1, acquire("a", 100), 0, 500, OK],
       [2, acquire("b"), 200, 210, OK],
@@ -87,7 +87,7 @@ suite("chaos/judge", (test) => {
     assert.is(verdict(late).keys, 1);
   });
 
-  test("an acknowledged lock that is gone is found", () => {
+  test("the loss of an acknowledged lock is detected", () => {
     const lost: Line[] = [
       [1, acquire("a", 60_000), 0, 10, OK],
       [2, get, 20, 30, null],
@@ -96,7 +96,7 @@ suite("chaos/judge", (test) => {
     assert.throws(() => verdict(lost), /get k answered null, where the key was a until 60000/);
   });
 
-  test("a stale read is found", () => {
+  test("a stale read is detected", () => {
     const stale: Line[] = [
       [1, put("1"), 0, 10, OK],
       [1, put("2"), 20, 30, OK],
@@ -121,7 +121,7 @@ suite("chaos/judge", (test) => {
     assert.throws(() => verdict(twice), /answered 2, where the key was 3/);
   });
 
-  test("what the resource noticed is a failure", () => {
+  test("a violation at the guarded resource fails the run", () => {
     const resource = new GuardedResource();
     resource.violations.push("two inside");
 

@@ -55,7 +55,7 @@ suite(
       ["messages", "and the other direction goes on"],
     ];
     for (const [cut, what] of cases) {
-      test(`a cut of ${cut} lets no word through, ${what}, and is mended`, () =>
+      test(`a cut (${cut}) blocks data until it is repaired, ${what}`, () =>
         withLab(async (lab) => {
           await lab.plug(1);
           const echo = { command: process.execPath, args: ["-e", ECHO] };
@@ -81,7 +81,7 @@ suite(
         }));
     }
 
-    test("a wall clock moves while the process runs, and its steady clock does not", () =>
+    test("shifting a process's wall clock does not shift its monotonic clock", () =>
       withTemporaryDirectory(async (directory) => {
         const shift = join(directory, "shift");
         writeFileSync(shift, "+0\n");
@@ -108,7 +108,7 @@ suite(
         });
       }));
 
-    test("a disk takes what it has room for", () =>
+    test("a full test disk fails writes with ENOSPC", () =>
       withLab((lab) =>
         withTemporaryDirectory(async (directory) => {
           const disk = join(directory, "disk");

@@ -4,7 +4,7 @@ import { suite } from "../support/suite.ts";
 import { ProgressMeter } from "./progress-meter.ts";
 
 suite("chaos/progress-meter", (test) => {
-  test("each group counts by itself, from the opening of the window to its end", () => {
+  test("the longest pause in a window is measured for each group", () => {
     let now = 0;
     const meter = new ProgressMeter(2, () => now);
     now = 100;
@@ -25,7 +25,7 @@ suite("chaos/progress-meter", (test) => {
     assert.equal(window("close"), { byGroup: [140, 100], longest: 140 });
   });
 
-  test("what went through before the window does not count", () => {
+  test("writes before the window opens do not affect its longest pause", () => {
     let now = 0;
     const meter = new ProgressMeter(1, () => now);
     meter.progress(0);
@@ -38,7 +38,7 @@ suite("chaos/progress-meter", (test) => {
     assert.equal(meter.acknowledged, [2]);
   });
 
-  test("waiting for all groups ends when each has taken a write, or in time", async () => {
+  test("all() returns once every group has committed a write, or at its timeout", async () => {
     const meter = new ProgressMeter(2);
     const all = meter.all(5_000);
     meter.progress(0);

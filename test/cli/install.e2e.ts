@@ -94,7 +94,7 @@ suite(
       });
     });
 
-    test("and from the file that npm pack makes", async () => {
+    test("the tarball from npm pack can be installed and started", async () => {
       await withTemporaryDirectory(async (folder) => {
         const copy = copySources(folder);
         symlinkSync(join(root, "node_modules"), join(copy, "node_modules"), "dir");

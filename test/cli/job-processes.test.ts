@@ -6,7 +6,7 @@ import { jobRuns, ownSession, signalJob } from "../../src/cli/exec/job-processes
 import { suite } from "../support/suite.ts";
 
 suite("cli/job-processes", (test) => {
-  test("a group runs until the last of it has ended, whether or not anybody has asked for that one", async () => {
+  test("a job counts as running until its last process exits, even if that process is not yet reaped", async () => {
     const child = spawn("sleep", ["30"], { detached: true, stdio: "ignore" });
     const { pid = 0 } = child;
     const job = { pid, session: pid, mark: "" };
@@ -23,7 +23,7 @@ suite("cli/job-processes", (test) => {
     assert.is(jobRuns(job), false);
   });
 
-  test("of a session that it shares with others, only processes with its mark are meant", async () => {
+  test("in a shared session, only processes with the job's marker are signalled", async () => {
     const start = (mark: string): ChildProcess =>
       spawn("sleep", ["30"], { stdio: "ignore", env: { PATH: process.env["PATH"], MARK: mark } });
     const [first, second, other] = [start("mine"), start("mine"), start("mine too")];

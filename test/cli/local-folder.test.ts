@@ -24,7 +24,7 @@ function refusal(body: () => void): string {
 }
 
 suite("cli/local-folder", (test) => {
-  test("a new folder remembers how many nodes it has and from which port on", async () => {
+  test("a new directory records its node count and first port", async () => {
     await withTemporaryDirectory((scratch) => {
       const directory = join(scratch, "deep", "data");
       openLocalFolder(directory, { nodes: 3, port: 7_000 });
@@ -51,7 +51,7 @@ suite("cli/local-folder", (test) => {
     });
   });
 
-  test("the data of a lone node is left as it is", async () => {
+  test("the directory of a single node is rejected for a cluster, and stays unchanged", async () => {
     await withTemporaryDirectory((directory) => {
       refuseCluster(directory);
       writeFileSync(join(directory, "data.mdb"), "x");
@@ -66,7 +66,7 @@ suite("cli/local-folder", (test) => {
     });
   });
 
-  test("a file in the place of the folder, and a damaged description, are told", async () => {
+  test("a file in place of the directory and a damaged local.json are reported", async () => {
     await withTemporaryDirectory((directory) => {
       writeFileSync(join(directory, "file"), "");
       assert.match(
@@ -88,7 +88,7 @@ suite("cli/local-folder", (test) => {
     });
   });
 
-  test("the log of the run before is kept beside the new one", async () => {
+  test("the previous run's log is kept with the suffix .old", async () => {
     await withTemporaryDirectory((directory) => {
       const { log } = nodePaths(directory, 2);
       rotateLog(log);

@@ -98,7 +98,7 @@ Paxlock 1.2.3: 3 nodes on this machine.
     );
   });
 
-  test("a node that has ended is shown with how, and the lines to try go to the others", () => {
+  test("a dead node is shown with the cause, and the example commands use the other nodes", () => {
     const nodes = [node(1, [], { ...ended, complaint: "no space" }), node(2, [0, 1]), node(3, [2])];
     const text = localScreen({ ...about, nodes });
 
@@ -124,14 +124,14 @@ Paxlock 1.2.3: 3 nodes on this machine.
     );
   });
 
-  test("with a password the lines to try ask for it", () => {
+  test("the example commands use --askpass if a password is set", () => {
     assert.match(
       localScreen({ ...about, password: true, nodes: [node(1, [0])] }),
       "redis-cli -p 6379 --askpass SET my-lock",
     );
   });
 
-  test("all is there when every node answers and every group is led", () => {
+  test("the cluster is complete when every node replies and every group has a leader", () => {
     assert.ok(isWhole([node(1, [0]), node(2, [1, 2])]));
     assert.not(isWhole([node(1, [0]), node(2, [1])]));
     assert.not(isWhole([node(1, [0, 1, 2]), node(2, [], starting)]));
@@ -175,12 +175,12 @@ suite("cli/screen", (test) => {
     return written;
   }
 
-  test("on a terminal a text is drawn over the one before, with the lines that were broken", () => {
+  test("on a terminal, new text replaces the previous text, including wrapped lines", () => {
     assert.equal(shown(true, ["a\nb\n", "c\n"]), ["\r\u001b[0Ja\nb\n", "\r\u001b[2A\u001b[0Jc\n"]);
     assert.equal(shown(true, [`${"x".repeat(21)}\n\n`, "c\n"]).at(1), "\r\u001b[3A\u001b[0Jc\n");
   });
 
-  test("elsewhere texts follow one another as they are", () => {
+  test("without a terminal, texts are appended unchanged", () => {
     assert.equal(shown(false, ["a\n", "b\n"]), ["a\n", "b\n"]);
   });
 });

@@ -82,7 +82,7 @@ async function call(port: number, ...args: readonly (string | number)[]): Promis
 suite(
   "cli/local",
   (test) => {
-    test("three nodes come up, see one another's locks, stop in order, and have them again", async () => {
+    test("three nodes start, share their locks, stop gracefully, and keep the locks after a restart", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const port = await freeRange();
         const local = await startLocal(cwd, port);
@@ -115,7 +115,7 @@ suite(
       });
     });
 
-    test("when it is killed, its nodes do not outlive it", async () => {
+    test("the nodes exit when paxlock local is killed", async () => {
       await withLocal(async (local) => {
         await local.process.end("SIGKILL");
 
@@ -142,7 +142,7 @@ suite(
       });
     });
 
-    test("a taken port is one line, and nothing is left behind", async () => {
+    test("a port in use gives a one-line error and leaves no files", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const port = await freeRange();
         for (const taken of [port + 1, port + 10_002]) {
@@ -163,7 +163,7 @@ suite(
       });
     });
 
-    test("a node that cannot start ends the others, with its own words", async () => {
+    test("if a node cannot start, its error is shown and the other nodes are stopped", async () => {
       await withTemporaryDirectory(async (cwd) => {
         mkdirSync(join(cwd, "data/node-2"), { recursive: true });
         writeFileSync(join(cwd, "data/node-2/thesis.txt"), "mine");
@@ -205,7 +205,7 @@ suite(
       });
     });
 
-    test("what it sets for each node cannot be given, and wrong options are one line", async () => {
+    test("per-node options and invalid options are rejected with a one-line error", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const cases: [string[], RegExp][] = [
           [["--node-id", "2"], /node-id is set by paxlock local for each node/],
@@ -234,7 +234,7 @@ suite(
 suite(
   "cli/local: on a terminal",
   (test) => {
-    test("one screen is drawn over itself, Enter starts what has died, Ctrl-C stops all in order", async () => {
+    test("the screen is redrawn in place, Enter restarts dead nodes, and Ctrl-C stops all gracefully", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const port = await freePortRange(3, 10_000);
         const { command, args, env } = paxlockCommand(

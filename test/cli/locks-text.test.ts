@@ -109,13 +109,13 @@ suite("cli/locks-text", (test) => {
     );
   });
 
-  test("no locks, and more than are shown, are said", () => {
+  test("the output says when the list is empty or truncated", () => {
     assert.is(locksText([], { limit: 9, more: false }), "No locks.\n");
     assert.match(locksText([lock()], { limit: 1, more: true }), "there are more: raise --limit");
     assert.match(locksText([lock()], { limit: 1, more: false }), "\n1 lock, 0 waiting\n");
   });
 
-  test("what users wrote cannot command a terminal, and is not too long", () => {
+  test("user-supplied text is truncated, and its control characters are replaced", () => {
     assert.is(shown("a\u001b[2Jb\nc\u0000"), "a?[2Jb?c?");
     assert.is(shown(""), '""');
     assert.is([...shown("é".repeat(100))].length, 48);
@@ -127,7 +127,7 @@ suite("cli/locks-text", (test) => {
     assert.not.match(infoText("\u001b[2J", nasty), /[\u0000-\u0009\u000b-\u001f]/);
   });
 
-  test("time alone is no change; a grant, a waiter and a request to let go are", () => {
+  test("the signature changes with holders, waiters and revocations, but not with elapsed time", () => {
     const base = locksSignature([lock({ waiters: 1, queue: [waiter()] })]);
     const same = lock({
       waiters: 1,
@@ -148,7 +148,7 @@ suite("cli/locks-text", (test) => {
     }
   });
 
-  test("all that is known of a lock is told", () => {
+  test("the info text shows every detail of a lock", () => {
     const text = infoText(
       "a",
       lock({
@@ -182,7 +182,7 @@ suite("cli/locks-text", (test) => {
     assert.match(infoText("a", lock({ mode: "free", holders: [] })), "No holders.");
   });
 
-  test("as JSON tokens are texts, and nothing else is changed", () => {
+  test("JSON output has tokens as strings, and other values unchanged", () => {
     const parsed = JSON.parse(lockJson(lock({ holders: [holder({ token: 2n ** 63n })] }))) as {
       holders: { token: unknown; remainingMs: unknown }[];
     };
@@ -193,7 +193,7 @@ suite("cli/locks-text", (test) => {
     assert.is(lockJson(null), "null\n");
   });
 
-  test("a time is as exact as a person reads it", () => {
+  test("durations are rounded to readable units", () => {
     assert.equal([0, 999, 1_000, 59_999, 60_000, 3_599_000, 3_600_000, 172_800_000].map(time), [
       "0 ms",
       "999 ms",

@@ -99,7 +99,7 @@ suite(
       });
     });
 
-    test("nobody there, nothing there and wrong options have their exit codes", async () => {
+    test("an unreachable node, a free lock and invalid options each give the right exit code", async () => {
       const address = `127.0.0.1:${await freePort()}`;
       for (const command of ["locks", "info", "break"]) {
         const key = command === "locks" ? [] : ["a"];
@@ -224,7 +224,7 @@ suite(
       });
     });
 
-    test("break takes the lock from its holder and gives it to who waits, and tells when, why and by whom", async () => {
+    test("break passes the lock to the next waiter, and records the time, reason and client", async () => {
       await withPaxlock({ args: ["--groups", "2"] }, async ({ port }) => {
         await withClient([`127.0.0.1:${port}`], async (client) => {
           const at = ["--port", String(port)];
@@ -277,7 +277,7 @@ suite(
       });
     });
 
-    test("break asks, and takes nothing but yes for one", async () => {
+    test("break asks for confirmation, and proceeds only after a yes", async () => {
       await withPaxlock({ args: ["--groups", "2"] }, async ({ port }) => {
         await withClient([`127.0.0.1:${port}`], async (client) => {
           const lock = await client.acquire("a", { owner: "me", ttlMs: 60_000 });

@@ -26,7 +26,7 @@ function lines(text: string): DumpLine[] {
 suite(
   "cli/log-dump",
   (test) => {
-    test("slots, ballots, stamps and operations are told, of one group or all, from a log index on", async () => {
+    test("the dump shows log indexes, ballots, times and operations, filtered by group and first index", async () => {
       await withPaxlock({ args: ["--groups", "2"] }, async (paxlock) => {
         const client = await paxlock.client();
         for (let index = 0; index < 6; index += 1) {
@@ -70,7 +70,7 @@ suite(
       });
     });
 
-    test("a folder that a node has open is refused, and so is one that is not there or not ours", async () => {
+    test("a directory that is in use, missing or not a data directory is rejected", async () => {
       await withPaxlock({}, async (paxlock) => {
         const { code, stdout, stderr } = await runPaxlock([
           "log",
@@ -94,7 +94,7 @@ suite(
       });
     });
 
-    test("wrong words and numbers are one line with exit code 2", async () => {
+    test("invalid arguments give a one-line error and exit code 2", async () => {
       const cases: [string[], string][] = [
         [["log"], 'missing subcommand: use paxlock log dump; see "paxlock help log"'],
         [["log", "cut"], 'missing subcommand: use paxlock log dump; see "paxlock help log"'],

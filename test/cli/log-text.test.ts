@@ -75,7 +75,7 @@ function lines(range: Partial<DumpRange> = {}): DumpLine[] {
 }
 
 suite("cli/log-text", (test) => {
-  test("what clients sent for a lock is quoted, so that it cannot steer a terminal", () => {
+  test("client-supplied text is escaped, so that it cannot control a terminal", () => {
     const value = encodeEntry({
       level: 0,
       nowMs: 1,
@@ -107,7 +107,7 @@ suite("cli/log-text", (test) => {
     );
   });
 
-  test("steps of a move and guarded operations are told in words, a packet by its size", () => {
+  test("move steps and guarded operations are described, and a packet shows only its size", () => {
     const operations = [
       moveOperation({ step: "leave", slots: "0:0-8191", to: 2, move: 3, groups: 4 }),
       moveOperation({ step: "enter", from: 0, number: 7 }, "x".repeat(2_000_000)),
@@ -125,7 +125,7 @@ suite("cli/log-text", (test) => {
     ]);
   });
 
-  test("every kind of value is told in words", () => {
+  test("every kind of log value has a readable description", () => {
     assert.is(
       lines().map(lineText).join(""),
       `group 0: promised -, no checkpoint
@@ -143,7 +143,7 @@ group 1: promised 8.3, no checkpoint
     );
   });
 
-  test("a group and a first log index leave the rest out", () => {
+  test("the dump can be filtered by group and first log index", () => {
     const slots = lines({ group: 1, from: 9 }).map((line) =>
       line.kind === "record" ? line.slot : line.kind,
     );
@@ -155,7 +155,7 @@ group 1: promised 8.3, no checkpoint
     );
   });
 
-  test("every line is one of JSON, too", () => {
+  test("every line round-trips through JSON", () => {
     for (const line of lines()) assert.equal(JSON.parse(JSON.stringify(line)), line);
   });
 });

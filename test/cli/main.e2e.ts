@@ -41,13 +41,13 @@ suite(
       }
     });
 
-    test("without a command help is printed as a complaint", async () => {
+    test("without a command, help goes to standard error with exit code 2", async () => {
       const { code, stdout, stderr } = await runPaxlock([]);
 
       assert.equal({ code, stdout, stderr }, { code: 2, stdout: "", stderr: generalHelp() });
     });
 
-    test("a wrong command or option is one line on standard error and exit code 2", async () => {
+    test("an invalid command or option gives one line on standard error and exit code 2", async () => {
       const cases: [string[], string][] = [
         [["serv"], 'unknown command "serv" (did you mean serve?); see "paxlock --help"'],
         [["help", "nothing"], 'unknown command "nothing"; see "paxlock --help"'],

@@ -151,7 +151,7 @@ suite(
       });
     });
 
-    test("a rejected node is told from one that is down, and no removal loses the majority", async () => {
+    test("a rejected node is distinguished from one that is down, and no removal loses the majority", async () => {
       await withSite([], async (site) => {
         const { cluster } = site;
         const one = cluster.node(1);

@@ -104,12 +104,12 @@ suite("cli/move-text", (test) => {
     ]);
   });
 
-  test("status does without what the node does not tell", () => {
+  test("status works if the node reports no slot layout", () => {
     assert.match(statusText(viewOf(1), null), / lease {2}behind\n/);
     assert.match(statusText(viewOf(1), { groups: [], moves: [] }), /^ {2}0 .* - +-$/m);
   });
 
-  test("options become the words of PAXOS.MOVE, or say what is wrong", () => {
+  test("options are converted to PAXOS.MOVE arguments, or rejected with the cause", () => {
     const order = (options: Record<string, string>): unknown =>
       valueOrUsageError(() => orderOf(new Map(Object.entries(options))));
 

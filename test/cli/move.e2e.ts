@@ -108,7 +108,7 @@ suite(
       });
     });
 
-    test("a wrong option is exit code 2, no node 69", async () => {
+    test("an invalid option exits with code 2, and an unreachable node with code 69", async () => {
       assert.is((await runPaxlock(["move", "--to", "1"])).code, 2);
       const { code, stderr } = await runPaxlock([
         "move",

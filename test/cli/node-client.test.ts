@@ -133,7 +133,7 @@ suite("cli/node-client", (test) => {
     );
   });
 
-  test("what is no reply is malformed, not waited for", () => {
+  test("invalid RESP is reported as malformed, not as incomplete", () => {
     const deep = "*1\r\n".repeat(40);
     for (const text of [
       "HTTP/1.1 200\r\n",
@@ -147,7 +147,7 @@ suite("cli/node-client", (test) => {
     }
   });
 
-  test("the password is given first, and a refusal of it is told", async () => {
+  test("AUTH is sent first, and a rejected password is reported", async () => {
     const inputs: string[] = [];
     await withServer(
       (input, socket) => {
@@ -165,7 +165,7 @@ suite("cli/node-client", (test) => {
     );
   });
 
-  test("no listener, no answer and another protocol are told apart", async () => {
+  test("a closed port, a timeout and another protocol give different errors", async () => {
     let port = 0;
     await withServer(
       (input, socket) => {

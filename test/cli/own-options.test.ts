@@ -29,7 +29,7 @@ function read(
 }
 
 suite("cli/own-options", (test) => {
-  test("own options are taken out, those of serve are left in their order", () => {
+  test("a command's own options are extracted, and those of serve keep their order", () => {
     const split = splitOptions(
       ["--port", "7000", "--json", "--host=::1", "--requirepass=-x", "--wait", "5"],
       STATUS_COMMAND,
@@ -47,7 +47,7 @@ suite("cli/own-options", (test) => {
     });
   });
 
-  test("what is wrong is said with the remedy", () => {
+  test("a usage error says how to correct it", () => {
     assert.is(
       refusal(LOCAL_COMMAND, "--node", "3"),
       'unknown option --node (did you mean --nodes?); see "paxlock help local"',
@@ -68,7 +68,7 @@ suite("cli/own-options", (test) => {
     );
   });
 
-  test("a key and a command are told from options, and -- ends these", () => {
+  test("the key and the command are separated from options, and -- ends the options", () => {
     const parts = (...argv: readonly string[]): unknown => {
       const split = valueOrUsageError(() => splitOptions(argv, EXEC_COMMAND));
       return typeof split !== "string" ? [split.operands, split.command, [...split.own]] : split;
@@ -95,7 +95,7 @@ suite("cli/own-options", (test) => {
     assert.match(refusal(BREAK_COMMAND, "a", "b"), 'unexpected argument "b"');
   });
 
-  test("a key that begins with dashes is named behind --", () => {
+  test("a key that begins with dashes can be given after --", () => {
     const parts = (...argv: readonly string[]): unknown => {
       const split = valueOrUsageError(() => splitOptions(argv, BREAK_COMMAND));
       return typeof split !== "string" ? [split.operands, [...split.own]] : split;
@@ -108,7 +108,7 @@ suite("cli/own-options", (test) => {
     assert.is(refusal(STATUS_COMMAND, "--"), refusal(STATUS_COMMAND, "--", "a"));
   });
 
-  test("what may be given several times is put together, of the rest the last counts", () => {
+  test("repeated list options accumulate, and other options take their last value", () => {
     const argv = ["--address", "a:1", "--address=b:2,c:3", "--host", "x", "--host", "y", "k"];
     const split = splitOptions([...argv, "--reason", "1", "--reason", "2"], BREAK_COMMAND);
 
@@ -122,7 +122,7 @@ suite("cli/own-options", (test) => {
     );
   });
 
-  test("a time has a unit, or is in milliseconds, and is within its bounds", () => {
+  test("a duration defaults to milliseconds, and must be in range", () => {
     const bounds = { name: "ttl", min: 300, max: 86_400_000, otherwise: 7 };
     assert.equal(
       [undefined, "300", "300ms", "5s", "2M", "24h"].map((text) => read(ownDuration, text, bounds)),

@@ -15,7 +15,7 @@ const ready: Ready = {
 };
 
 suite("cli/ready", (test) => {
-  test("the line to try can be pasted, for any address and with a password", () => {
+  test("the example command has the right flags for the address and the password", () => {
     const line = "SET my-lock me NX PX 30000";
     assert.is(tryLine(ready), `redis-cli -p 6379 ${line}`);
     assert.is(tryLine({ ...ready, address: "::" }), `redis-cli -p 6379 ${line}`);

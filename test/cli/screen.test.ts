@@ -16,7 +16,7 @@ function second(columns: number | undefined, lines: readonly string[]): string {
 }
 
 suite("cli/screen", (test) => {
-  test("a text takes the place of the one before, whose long lines the terminal has broken", () => {
+  test("new text replaces the previous text, including wrapped lines", () => {
     assert.is(second(10, ["a", "", "b".repeat(21)]), `\r${ESCAPE}5A${ESCAPE}0Jx\n`);
     assert.is(second(10, ["b".repeat(10)]), `\r${ESCAPE}1A${ESCAPE}0Jx\n`);
   });

@@ -27,7 +27,7 @@ const until = untilWith({ limitMs: 20_000 });
 suite(
   "cli/serve",
   (test) => {
-    test("a program is told in one line of JSON that the node is ready, and where", async () => {
+    test("one JSON log line reports that the node is ready, with its address", async () => {
       await withPaxlock({ args: ["--groups", "3"] }, (paxlock) => {
         const line = paxlock.log.find(({ msg }) => msg === "ready") ?? {};
         const { address, port, directory, version, groups, try: command } = line;
@@ -60,7 +60,7 @@ suite(
       });
     });
 
-    test("a person is told the address, the data folder, the version and a line to try", async () => {
+    test("the pretty log shows the address, data directory, version and an example command", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const args = ["serve", "--port", "0", "--dir", "data", "--log-format", "pretty"];
         const node = new ManagedProcess(paxlockCommand(args, {}, cwd));
@@ -103,7 +103,7 @@ suite(
     });
 
     for (const signal of ["SIGTERM", "SIGINT"] as const) {
-      test(`${signal} stops in order: exit code 0, and what was answered is there again`, async () => {
+      test(`${signal} stops the node with exit code 0, and acknowledged writes survive`, async () => {
         await withPaxlock({}, async (paxlock) => {
           const client = await paxlock.client();
           assert.is(await client.call("SET", "lock", "me", "NX", "PX", 60_000), "OK");
@@ -157,7 +157,7 @@ suite(
       });
     });
 
-    test("a node whose log nobody reads any more goes on, and still stops in order", async () => {
+    test("a node keeps serving after its log pipe closes, and still stops gracefully", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const { command, args, env } = paxlockCommand(["serve", "--port", "0"], {}, cwd);
         const child = spawn(command, args, { cwd, env, stdio: ["ignore", "pipe", "pipe"] });
@@ -213,7 +213,7 @@ suite(
 suite(
   "cli/serve refuses to start",
   (test) => {
-    test("on a port that is taken, and leaves no folder behind", async () => {
+    test("a port in use prevents startup, and no directory is left behind", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const other = createServer().listen(0, "127.0.0.1");
         await once(other, "listening");
@@ -228,7 +228,7 @@ suite(
       });
     });
 
-    test("on an address that is not this machine's", async () => {
+    test("a bind address of another machine prevents startup", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const end = await refused(["--port", "0", "--bind", "192.0.2.1"], cwd);
 
@@ -240,7 +240,7 @@ suite(
       });
     });
 
-    test("in a folder that cannot be made or written", async () => {
+    test("a directory that cannot be created or written prevents startup", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const file = join(cwd, "file");
         writeFileSync(file, "mine");
@@ -256,7 +256,7 @@ suite(
       });
     });
 
-    test("in a folder that holds somebody else's files", async () => {
+    test("a directory with unrelated files prevents startup", async () => {
       await withTemporaryDirectory(async (cwd) => {
         mkdirSync(join(cwd, "data"));
         writeFileSync(join(cwd, "data", "thesis.txt"), "mine");
@@ -269,7 +269,7 @@ suite(
       });
     });
 
-    test("in a folder of another cluster, of another node or with other groups", async () => {
+    test("a directory with another cluster ID, node ID or group count prevents startup", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const directory = join(cwd, "data");
         const own = ["--cluster-id", "blue", "--node-id", "2", "--groups", "3"];
@@ -292,7 +292,7 @@ suite(
       });
     });
 
-    test("in a folder of a newer format", async () => {
+    test("a directory in a newer format prevents startup", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const directory = join(cwd, "data");
         await Paxlock.start({ directory }, cwd).then(async (paxlock) => paxlock.stop());
@@ -307,7 +307,7 @@ suite(
       });
     });
 
-    test("in a folder that another node has open, which goes on", async () => {
+    test("a directory in use prevents startup, and its node keeps running", async () => {
       await withPaxlock({}, async (paxlock) => {
         const end = await refused(
           ["--port", "0", "--dir", paxlock.directory],

@@ -42,7 +42,7 @@ const WELL = /\nAll is well\.\n$/;
 suite(
   "cli/status",
   (test) => {
-    test("a cluster that is well is shown by any node, with exit code 0", async () => {
+    test("any node reports a healthy cluster, with exit code 0", async () => {
       await withPaxlockCluster({ args: ["--groups", "4"] }, async (cluster) => {
         for (const id of cluster.ids) {
           const port = String(cluster.clientPort(id));
@@ -145,7 +145,7 @@ suite(
       });
     });
 
-    test("leadership is handed over on request, and what cannot be done is told why", async () => {
+    test("leadership is transferred on request, and impossible admin commands return errors", async () => {
       await withPaxlockCluster({ args: ["--groups", "4"] }, async (cluster) => {
         const client = await cluster.node(1).client();
         const { groups: before } = await cluster.until("every node answers", ({ nodes }) =>
@@ -181,7 +181,7 @@ suite(
       });
     });
 
-    test("what starts a node also finds it: file, password, variables", async () => {
+    test("status finds a node through the same config file, password and variables as serve", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const port = await freePort();
         writeFileSync(join(cwd, "secret"), "s3 cret\n");
@@ -212,7 +212,7 @@ suite(
       });
     });
 
-    test("no node there is one line on standard error and exit code 1", async () => {
+    test("an unreachable node gives one line on standard error and exit code 1", async () => {
       const port = String(await freePort());
       for (const more of [[], ["--quick"], ["--json"]]) {
         const { code, stdout, stderr } = await runPaxlock(["status", "--port", port, ...more]);

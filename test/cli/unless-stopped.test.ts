@@ -5,7 +5,7 @@ import { unlessStopped } from "../../src/cli/unless-stopped.ts";
 import { suite } from "../support/suite.ts";
 
 suite("cli/unless-stopped", (test) => {
-  test("a command that asks again and again leaves nothing behind at its signal", async () => {
+  test("repeated calls leave no listeners on the abort signal", async () => {
     const { signal } = new AbortController();
     for (let look = 0; look < 20; look += 1) {
       assert.is(await unlessStopped(Promise.resolve(look), signal), look);
@@ -16,7 +16,7 @@ suite("cli/unless-stopped", (test) => {
     assert.is(getEventListeners(signal, "abort").length, 0);
   });
 
-  test("nobody waits for what is slow when the command is to stop", async () => {
+  test("an abort ends the wait for a pending promise", async () => {
     const stop = new AbortController();
     const never = new Promise<number>(() => undefined);
     const waiting = unlessStopped(never, stop.signal);

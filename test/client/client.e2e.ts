@@ -863,7 +863,7 @@ suite(
       });
     });
 
-    test("a bound lock is free when its client is gone without a word", async () => {
+    test("a bound lock without a TTL stays held until it is released", async () => {
       await withOneNode(async (client, other) => {
         const lock = await client.acquire("a", { bind: true, ttlMs: 0 });
         assert.is((await other.info("a"))?.holders[0]?.remainingMs, -1);

@@ -74,7 +74,7 @@ export function ioredisSuite(
   suite(
     name,
     (test) => {
-      test("connects with its defaults, becomes ready, and says who it is", () =>
+      test("the client connects with its defaults, and reports its library name and version", () =>
         session(async ({ connect }) => {
           const redis = connect();
           await once(redis, "ready");
@@ -115,7 +115,7 @@ export function ioredisSuite(
           { args: ["--requirepass", "s3 cret"] },
         ));
 
-      test("hears of a wrong and of a missing password", () =>
+      test("a wrong or missing password is reported to the application", () =>
         session(
           async ({ connect }) => {
             const missing = connect();
@@ -167,7 +167,7 @@ export function ioredisSuite(
           assert.is(await holder.get("lock"), "you");
         }));
 
-      test("own commands load their scripts when the node lacks them", () =>
+      test("custom commands load their scripts when the node lacks them", () =>
         session(async ({ connect }) => {
           const [redis, other] = [withCommands(connect()), connect()];
           assert.is(await redis.set("lock", "me", "PX", 30_000, "NX"), "OK");
@@ -201,7 +201,7 @@ export function ioredisSuite(
           assert.is(await redis.evalsha(bodyDigest, 1, "other", "b"), "1b");
         }));
 
-      test("a pipeline is answered in order, each command for itself", () =>
+      test("pipelined commands reply in order, and an error affects only its own command", () =>
         session(async ({ connect }) => {
           const redis = connect();
 
@@ -251,7 +251,7 @@ export function ioredisSuite(
           assert.is(await redis.pttl("lock"), -1);
         }));
 
-      test("thousands of commands in one pipeline, and pipelines made by itself", () =>
+      test("a pipeline of thousands of commands and auto-pipelining both work", () =>
         session(async ({ connect }) => {
           const redis = connect();
           const pipeline = redis.pipeline();
@@ -322,7 +322,7 @@ export function ioredisSuite(
           assert.equal([...found].sort(), [...keys].sort());
         }));
 
-      test("after kill -9 and a restart it comes back by itself, and the lock is still held", () =>
+      test("the client reconnects after kill -9 and a restart, and the lock is still held", () =>
         session(async ({ paxlock, connect }) => {
           const redis = withCommands(connect({ maxRetriesPerRequest: null }));
           assert.is(await redis.set("lock", "me", "PX", 60_000, "NX"), "OK");

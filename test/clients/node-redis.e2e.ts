@@ -105,7 +105,7 @@ const lease = (ms: number) => ({ type: "PX", value: ms }) as const;
 suite(
   "clients/node-redis",
   (test) => {
-    test("connects with its defaults and says who it is", () =>
+    test("the client connects with its defaults, and reports its library name and version", () =>
       session(async ({ connect }) => {
         const client = await connect();
 
@@ -140,7 +140,7 @@ suite(
         { args: ["--requirepass", "s3 cret"] },
       ));
 
-    test("hears of a wrong and of a missing password", () =>
+    test("a wrong or missing password is reported to the application", () =>
       session(
         async ({ connect }) => {
           // By default the client retries forever.
@@ -239,7 +239,7 @@ suite(
         assert.is(await client.get("a"), "5");
       }));
 
-    test("own commands load their scripts when the node lacks them", () =>
+    test("custom commands load their scripts when the node lacks them", () =>
       session(async ({ connect }) => {
         const [client, other] = [await connect(), await connect()];
         await client.set("lock", "me", { expiration: lease(30_000) });
@@ -322,7 +322,7 @@ suite(
         assert.equal([...found].sort(), keys.sort());
       }));
 
-    test("after kill -9 and a restart it comes back by itself, and the lock is still held", () =>
+    test("the client reconnects after kill -9 and a restart, and the lock is still held", () =>
       session(async ({ paxlock, connect }) => {
         const client = await connect();
         await client.set("lock", "me", { condition: "NX", expiration: lease(60_000) });
@@ -344,7 +344,7 @@ suite(
         assert.is(await client.unlock("lock", "me"), 1);
       }));
 
-    test("its cache answers without the node until another client changes the key", () =>
+    test("the client-side cache serves a key until another client changes it", () =>
       session(async ({ paxlock, connect, ending }) => {
         const cache = new BasicClientSideCache({ ttl: 0, maxEntries: 100 });
         const caching = ending(

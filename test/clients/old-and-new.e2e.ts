@@ -137,7 +137,7 @@ for (const [name, over] of oldWays) {
   suite(
     `clients/old and new, ${name}`,
     (test) => {
-      test("who holds by the old way keeps the new one out, and is followed by it on unlocking", () =>
+      test("a Redis-style lock blocks LOCK.ACQUIRE, and its release grants the waiter", () =>
         session(async ({ takeOld, newClient, redis }) => {
           const old = await taken(takeOld());
           assert.is(await newClient("impatient").take(), null);
@@ -154,7 +154,7 @@ for (const [name, over] of oldWays) {
           assert.is(await redis.get(KEY), "next");
         }));
 
-      test("a lease of the old way that ends lets the first in the queue in, not before its time", () =>
+      test("a Redis-style lock passes to the first waiter when it expires, and no earlier", () =>
         session(async ({ takeOld, newClient, redis }) => {
           let startedMs = performance.now();
           let old = await takeOld(500);
@@ -172,7 +172,7 @@ for (const [name, over] of oldWays) {
           assert.is(await redis.get(KEY), "next");
         }));
 
-      test("who holds by the new way keeps the old one out until it releases", () =>
+      test("a LOCK.ACQUIRE holder excludes Redis-style clients until it releases", () =>
         session(async ({ takeOld, newClient, redis }) => {
           const holder = newClient("holder");
           assert.ok((await holder.take()) !== null);
@@ -187,7 +187,7 @@ for (const [name, over] of oldWays) {
           assert.is(await old.release(), true);
         }));
 
-      test("a lease of the new way that ends lets the old one in, not before its time", () =>
+      test("a Redis-style client gets the lock when a LOCK.ACQUIRE lease expires, and no earlier", () =>
         session(async ({ takeOld, newClient }) => {
           const startedMs = performance.now();
           assert.ok((await newClient("holder").take({ leaseMs: 500 })) !== null);
@@ -202,7 +202,7 @@ for (const [name, over] of oldWays) {
           assert.is(await old.release(), true);
         }));
 
-      test("a DELAY after a lease that ended keeps the old way out, until a flush", () =>
+      test("the DELAY after an expiry excludes Redis-style clients until a flush", () =>
         session(async ({ takeOld, redis }) => {
           await redis.call("LOCK.ACQUIRE", KEY, "lost", 1, "DELAY", LEASE_MS);
           await until("the lock is free", async () => (await redis.exists(KEY)) === 0);
@@ -213,7 +213,7 @@ for (const [name, over] of oldWays) {
           assert.is(await (await taken(takeOld())).release(), true);
         }));
 
-      test("the old way frees a lock that its owner took the new way, and lets in who waits", () =>
+      test("a Redis-style unlock releases the same owner's LOCK.ACQUIRE lock, and grants the waiter", () =>
         session(async ({ takeOld, newClient, redis }) => {
           const old = await taken(takeOld());
           // The same owner has switched to LOCK.ACQUIRE and takes the lock again.
@@ -228,7 +228,7 @@ for (const [name, over] of oldWays) {
           assert.is(await redis.get(KEY), "next");
         }));
 
-      test("the old way frees no lock of another owner that took it the new way", () =>
+      test("a Redis-style unlock does not release another owner's LOCK.ACQUIRE lock", () =>
         session(async ({ takeOld, newClient, redis }) => {
           const old = await taken(takeOld());
           assert.is(await redis.call("LOCK.RELEASE", KEY, old.owner), 1);
@@ -238,7 +238,7 @@ for (const [name, over] of oldWays) {
           assert.is(await redis.get(KEY), "other");
         }));
 
-      test("an owner that holds by the old way and asks the new way is told of the grant it has", () =>
+      test("LOCK.ACQUIRE by the owner of a Redis-style lock returns the existing token", () =>
         session(async ({ takeOld, newClient, redis }) => {
           const old = await taken(takeOld(LEASE_MS));
           const before = await newestToken(redis);
@@ -250,7 +250,7 @@ for (const [name, over] of oldWays) {
           assert.is(await redis.exists(KEY), 0);
         }));
 
-      test("the old way passes nobody who waits, however often it tries", () =>
+      test("a polling Redis-style client never overtakes a waiter", () =>
         session(async ({ takeOld, newClient, redis }) => {
           const holder = newClient("holder");
           assert.ok((await holder.take()) !== null);

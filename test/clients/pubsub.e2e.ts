@@ -142,7 +142,7 @@ const brief = ({ event, owner }: Told): string => `${event} ${owner}`;
 suite(
   "clients/pubsub",
   (test) => {
-    test("a lock's life is told in order, by channel and by pattern, at another node", () =>
+    test("a lock's events reach channel and pattern subscribers on another node, in order", () =>
       withPaxlockCluster({}, async (cluster) => {
         const [one, two] = await publishers(cluster);
         if (one === undefined || two === undefined) throw new Error("there are three nodes");
@@ -200,7 +200,7 @@ suite(
         }
       }));
 
-    test("what is published at one node is heard at every other, in order, and counted at one's own", () =>
+    test("messages reach other nodes in order, and PUBLISH counts only local subscribers", () =>
       withPaxlockCluster({}, async (cluster) => {
         const clients = await publishers(cluster);
         await withEach(
@@ -230,7 +230,7 @@ suite(
         );
       }));
 
-    test("what a script publishes is heard at every node, once and in order, over a failover as well", () =>
+    test("a script's messages reach every node once and in order, also across a failover", () =>
       withPaxlockCluster({ args: ["--groups", "3"] }, async (cluster) => {
         const script =
           "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('del', KEYS[1]) " +
@@ -278,7 +278,7 @@ suite(
         }
       }));
 
-    test("shard channels in cluster mode: what a client or a script publishes at any node is heard once", () =>
+    test("in cluster mode, shard messages from clients and scripts on any node are delivered once", () =>
       withPaxlockCluster({ doors: ["cluster"] }, async (cluster) => {
         const places = cluster.ids.map((id) => ({
           host: "127.0.0.1",
@@ -342,7 +342,7 @@ suite(
         }
       }));
 
-    test("who has unsubscribed hears nothing, and the connection is of use again", () =>
+    test("a client receives no messages from a channel after unsubscribing from it", () =>
       withPaxlock({}, async (paxlock) => {
         const client = await paxlock.client();
         await withEach(

@@ -40,7 +40,7 @@ function names(lines: readonly string[]): string[] {
 suite(
   "clients/redis-benchmark",
   (test) => {
-    test("its own tests run, one by one and pipelined", () =>
+    test("the built-in benchmarks run, with and without pipelining", () =>
       withPaxlock({}, async (paxlock) => {
         const tests = "ping_inline,ping_mbulk,set,get,incr,mset";
         const expected = ["PING_INLINE", "PING_MBULK", "SET", "GET", "INCR", "MSET (10 keys)"];
@@ -68,7 +68,7 @@ suite(
         assert.ok(Number(await client.call("DBSIZE")) < taken / 4);
       }));
 
-    test("RESP3, threads, another database, a password, and figures as CSV", () =>
+    test("redis-benchmark works with RESP3, threads, another database, a password and CSV output", () =>
       withPaxlock({ args: ["--requirepass", "s3 cret"] }, async (paxlock) => {
         const login = ["-a", "s3 cret", "-n", 500];
 
@@ -88,7 +88,7 @@ suite(
         assert.is(await client.call("GET", "a"), "1");
       }));
 
-    test("all tests that it has run through, and a missing password ends it with the reason", () =>
+    test("the full default suite completes, and fails with NOAUTH if the password is missing", () =>
       withPaxlock({}, async ({ port }) => {
         const all = await runProgram("redis-benchmark", ["-p", port, "-q", "-n", 50]);
         assert.is(all.code, 0, all.stderr);

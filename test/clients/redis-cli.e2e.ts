@@ -166,7 +166,7 @@ suite(
         assert.match(measured, /5001 strings with \d+ bytes \(100\.00% of keys/);
       }));
 
-    test("logs in by option, by user and by variable", () =>
+    test("redis-cli logs in with -a, --user or an environment variable", () =>
       session(
         async (run, { port }) => {
           const options = ["-a", "s3 cret", "--no-auth-warning"];
@@ -211,7 +211,7 @@ suite(
 suite(
   "clients/redis-cli on a terminal",
   (test) => {
-    test("knows the node's own commands: it has read COMMAND DOCS", () =>
+    test("redis-cli shows help for Paxlock's own commands, from COMMAND DOCS", () =>
       session(async (_, { port }) => {
         await onTerminal(["-p", port], "dumb", async ({ type, shows, ended }) => {
           type("help lock.token\nhelp set\nSET lock me NX PX 30000\nSET lock you NX\n");

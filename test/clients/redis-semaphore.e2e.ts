@@ -20,7 +20,7 @@ const session = (body: Parameters<typeof withIoredis>[2]): Promise<void> =>
 suite(
   "clients/redis-semaphore",
   (test) => {
-    test("a mutex that one holds another does not get, until it is released", () =>
+    test("a mutex excludes other clients until it is released", () =>
       session(async ({ connect }) => {
         const redis = connect();
         const one = new Mutex(redis, "work");
@@ -146,7 +146,7 @@ suite(
         assert.is(await redis.exists("mutex:work"), 0);
       }));
 
-    test("semaphores let in as many as they have permits, and who is refreshed stays", () =>
+    test("semaphores admit holders up to their permit count, and refreshed holders keep their permits", () =>
       session(async ({ connect }) => {
         const redis = connect();
         const options = { acquireTimeout: 100, lockTimeout: 4_000, refreshInterval: 250 };

@@ -50,7 +50,7 @@ for (const [name, Client] of clients) {
   suite(
     `clients/redlock4 over ${name}`,
     (test) => {
-      test("a lock that one holds another does not get, until it is released", () =>
+      test("a lock excludes other clients until it is released", () =>
         session(async ({ connect, newRedlock }) => {
           const [one, other] = [newRedlock(), newRedlock({ retryCount: 2, retryDelay: 10 })];
           const lock = await one.acquire("lock", 30_000);
@@ -88,7 +88,7 @@ for (const [name, Client] of clients) {
           assert.is(await counter.get("counter"), "18");
         }));
 
-      test("an extension gives a new lease, and only to who holds the lock", () =>
+      test("only the holder can extend a lock, which starts a new lease", () =>
         session(async ({ connect, newRedlock }) => {
           const redlock = newRedlock();
           const lock = await redlock.acquire("lock", 20_000);

@@ -66,7 +66,7 @@ async function leader(cluster: PaxlockCluster): Promise<number> {
 suite(
   "cluster/blocking-pop",
   (test) => {
-    test("elements go to those who wait at three nodes in their order, also under the next leader", async () => {
+    test("blocked clients get elements in arrival order, also after a failover", async () => {
       await withPaxlockCluster(NODES, async (cluster) => {
         const waiting = await queueUp(cluster, 9);
         const led = await leader(cluster);

@@ -143,7 +143,7 @@ suite("cluster/deadlocks", (test) => {
     ["the only group", 1, 0],
     ["a group whose leader does not lead group 0", 3, 1],
   ] as const) {
-    test(`a cycle within ${where} is broken as it is closed, whenever that is`, () => {
+    test(`a cycle within ${where} is broken as soon as it forms`, () => {
       const world = groups === 1 ? ClusterWorld.ready({ groups }) : apart();
       for (let round = 0; round < 12; round += 1) {
         const keys = ["a", "b", "c"].slice(round % 2).map((key) => `${group}${key}${round}`);
@@ -160,7 +160,7 @@ suite("cluster/deadlocks", (test) => {
     });
   }
 
-  test("a cycle through a shared lock, or a request for several, is broken as it is closed", () => {
+  test("a cycle through a shared lock or a multi-key request is broken as soon as it forms", () => {
     const world = apart();
     const ask = (operation: LockAcquireOperation) => new LockClient(world.leader(0)).ask(operation);
     cycle(world, ["1a", "1c"]);
@@ -178,7 +178,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(behindWaiter.told, "DEADLOCK");
   });
 
-  test("a cycle that is closed while a look is on its way is broken right after it", () => {
+  test("a cycle that forms during a deadlock search is broken right after that search", () => {
     const world = apart();
     const clients = cycle(world, ["1a", "1b", "1c", "1d"]);
     clients[0]?.ask(acquire("1b", "o1a"));
@@ -193,7 +193,7 @@ suite("cluster/deadlocks", (test) => {
     assert.equal([first.told, second.told], ["DEADLOCK", "DEADLOCK"]);
   });
 
-  test("hand-offs among owners that hold nothing else start no look", () => {
+  test("hand-offs among owners that hold nothing else start no deadlock search", () => {
     const world = apart();
     const looks = countLooks(world, 1);
     const client = new LockClient(world.leader(0));
@@ -207,7 +207,7 @@ suite("cluster/deadlocks", (test) => {
     assert.equal([waitersOf(world, 1), looks.count], [2, 0]);
   });
 
-  test("early looks take no more time than their credit, and the periodic look finds what they leave", () => {
+  test("early searches stay within their time budget, and the periodic search finds the rest", () => {
     const world = apart();
     const clients = cycle(world, ["1a", "1b"]);
     clients[0]?.ask(acquire("1b", "o1a"));
@@ -229,7 +229,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(looks.count, before + 1, "the credit is earned again");
   });
 
-  test("a node whose look another one has made void leaves the next to the periodic look", () => {
+  test("after its verdict is superseded, a node waits for the periodic search", () => {
     const world = apart();
     const verdicts: ReplySink[] = [];
     const write: Write = interceptWrites(world.leader(1), (group, operation, sink) => {
@@ -265,7 +265,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(answers[4]?.told, "-");
   });
 
-  test("an owner that waits for its own lock, and a long queue, are no deadlock", () => {
+  test("a queue of waiters behind one holder is not a deadlock", () => {
     const world = ClusterWorld.ready();
     const [holder] = cycle(world, ["0a"]);
     const answers = ["x", "y", "z"].map((owner) =>
@@ -279,7 +279,7 @@ suite("cluster/deadlocks", (test) => {
     assert.ok(holder !== undefined);
   });
 
-  test("who waits for several locks, with one that it holds and others wait for, is in no cycle", () => {
+  test("a multi-key request that includes a contended lock of its own owner is not a deadlock", () => {
     const world = ClusterWorld.ready();
     const [holder, other] = cycle(world, ["0a", "0b"]);
     const behind = new LockClient(world.leader(0)).ask(acquire("0a", "x"));
@@ -295,7 +295,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(behind.told, "-");
   });
 
-  test("two that wait for several locks, each with one of the other's, have one victim", () => {
+  test("two multi-key requests that each need the other owner's lock have one victim", () => {
     const world = ClusterWorld.ready();
     const clients = cycle(world, ["0a", "0b"]);
     const answers = clients.map((client, at) => {
@@ -312,7 +312,7 @@ suite("cluster/deadlocks", (test) => {
     );
   });
 
-  test("who reads a lock and would write it with others, behind those who wait for it, is told", () => {
+  test("a multi-key upgrade gets DEADLOCK if it is queued after a waiter for its shared lock", () => {
     const world = ClusterWorld.ready();
     const [, other] = cycle(world, ["0c", "0b"]);
     const holder = new LockClient(world.leader(0));
@@ -328,7 +328,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(behind.told, "-", "it waits on for a lock that will be released");
   });
 
-  test("who came to read a lock by one request and would write it by another, behind others, is told", () => {
+  test("a queued writer gets DEADLOCK once its owner's shared grant blocks an earlier waiter", () => {
     const world = ClusterWorld.ready();
     const [holder] = cycle(world, ["0a"]);
     const asks = [
@@ -350,7 +350,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(behind?.told, "-", "it waits on for a lock that will be released");
   });
 
-  test("a cycle that is gone by the time it is looked at again has no victim", () => {
+  test("a cycle that disappears before it is confirmed has no victim", () => {
     let cycles = 0;
     for (let ms = 0; ms < 300; ms += 6) {
       const world = ClusterWorld.ready();
@@ -438,7 +438,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(victims(hidden), 0);
   });
 
-  test("an answer that never comes holds up neither its own cycle nor another one", () => {
+  test("a lost query reply does not keep any cycle from being broken", () => {
     const world = ClusterWorld.ready(STEADY);
     world.pass(1_000);
     const held = holdEdges(world.leader(0), 1, (asked) => asked === 0);
@@ -457,7 +457,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(victims(answersTwo), 1);
   });
 
-  test("a cycle does not wait for a group that answers nothing about another one", () => {
+  test("a cycle is broken although a group in another cycle does not reply", () => {
     const world = ClusterWorld.ready(STEADY);
     world.pass(1_000);
     const held = holdEdges(world.leader(0), 1, () => true);
@@ -475,7 +475,7 @@ suite("cluster/deadlocks", (test) => {
     assert.ok(held.length < 8, `asked ${held.length} times in vain`);
   });
 
-  test("an answer that comes for a look that was given up makes no victim", () => {
+  test("a late reply to an abandoned search causes no victim", () => {
     const world = ClusterWorld.ready(STEADY);
     world.pass(1_000);
     const held = holdEdges(world.leader(0), 1, (asked) => asked < 2);
@@ -494,7 +494,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(answers[2]?.told, "-", "it waits for who works on");
   });
 
-  test("no look begins while a verdict is on its way, however long that takes", () => {
+  test("no deadlock search starts while a verdict is pending", () => {
     const world = ClusterWorld.ready(STEADY);
     world.pass(1_000);
     const verdicts: (() => void)[] = [];
@@ -514,7 +514,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(victims(answers), 1);
   });
 
-  test("a verdict of the leader before is void, however late, once the next one has looked", () => {
+  test("a former leader's late verdict is ignored once the new leader has searched", () => {
     const world = ClusterWorld.ready(STEADY);
     world.pass(1_000);
     const before = world.leader(0);
@@ -550,7 +550,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(victims(answers), 1);
   });
 
-  test("the leader of group 0 dies while it looks: another one finds the deadlock, and one victim is enough", () => {
+  test("if the leader of group 0 dies during a search, the deadlock still has exactly one victim", () => {
     for (const ms of [0, 100, 200, 230, 250, 255, 260, 270, 300]) {
       const world = ClusterWorld.ready();
       const keys = ["0a", "1b", "2c"];

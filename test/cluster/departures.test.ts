@@ -22,7 +22,7 @@ function isGone(world: ClusterWorld, id: number): boolean {
 }
 
 suite("cluster/departures", (test) => {
-  test("a change of members is reported when a restart of the leader would find it", () => {
+  test("a membership change is acknowledged only after the leader has checkpointed it", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     const leader = world.leader(0);
@@ -44,7 +44,7 @@ suite("cluster/departures", (test) => {
     assert.equal(durableMembers(leader), [1, 2, 3]);
   });
 
-  test("what was decided before a snapshot was put in is passed over when it comes after it", () => {
+  test("an entry that an installed snapshot covers is not applied again", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     world.pass(1_000);
     const leader = world.leader(0);
@@ -68,7 +68,7 @@ suite("cluster/departures", (test) => {
     assert.is(group.machine.digest(), digest);
   });
 
-  test("of a node that was removed no answers are kept", () => {
+  test("the stored replies of a removed node are deleted", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     world.pass(1_000);
     const leader = world.leader(0);

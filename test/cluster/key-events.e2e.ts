@@ -6,7 +6,7 @@ import { suite } from "../support/suite.ts";
 suite(
   "cluster/key-events",
   (test) => {
-    test("the end of a lease and a release are told once at every node that is set to", async () => {
+    test("expiries and releases are published once on each node that enables notifications", async () => {
       const args = ["--notify-keyspace-events", "Egx"];
       await withPaxlockCluster({ args }, async (cluster) => {
         const [writer, ...others] = await Promise.all(

@@ -76,7 +76,7 @@ async function frozen(
 suite(
   "cluster/late-requests",
   (test) => {
-    test("what clients have given up on a frozen node changes nothing when it wakes up", async () => {
+    test("requests that clients abandoned on a frozen node have no effect when it resumes", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         const live = await client(cluster, 3);
         const connected = await Promise.all(CHANGED_MINDS.map(async () => client(cluster, 2)));
@@ -108,7 +108,7 @@ suite(
       });
     });
 
-    test("a wait that was given up on a frozen node does not take the place of the one that goes on", async () => {
+    test("a wait that was abandoned on a frozen node does not replace the owner's active wait", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         const holder = await client(cluster, 1);
         await holder.call(...of("k", ["LOCK.ACQUIRE", "#", "holder", HOUR]));
@@ -197,7 +197,7 @@ suite(
       });
     });
 
-    test("a node on its own does what a client asked that did not wait for the answer, as Redis does", async () => {
+    test("a single node executes the request of a client that has half-closed, as Redis does", async () => {
       await withPaxlock({}, async (paxlock) => {
         const [hasty, other] = [await paxlock.client(), await paxlock.client()];
         paxlock.signal("SIGSTOP");

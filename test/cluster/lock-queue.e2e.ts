@@ -53,7 +53,7 @@ async function queueUp(cluster: PaxlockCluster, key: string, count: number): Pro
 suite(
   "cluster/lock-queue",
   (test) => {
-    test("waiters of three nodes are granted in order, while one node is killed and its own are passed over", async () => {
+    test("waiters on three nodes are granted in order, and those of a killed node are skipped", async () => {
       await withPaxlockCluster(NODES, async (cluster) => {
         const holder = await client(cluster, 1);
         assert.ok(Array.isArray(await holder.call("LOCK.ACQUIRE", "k", "holder", MINUTE)));
@@ -85,7 +85,7 @@ suite(
       });
     });
 
-    test("a bound lock outlives the node of its client when that comes back elsewhere in time", async () => {
+    test("a bound lock survives a node failure if its client resumes on another node in time", async () => {
       await withPaxlockCluster(NODES, async (cluster) => {
         const first = await client(cluster, 2);
         const id = String(await first.call("LOCK.SESSION"));
@@ -116,7 +116,7 @@ suite(
       });
     });
 
-    test("owners that wait for one another through three nodes: one of them is told, within a second", async () => {
+    test("in a deadlock across three nodes, the youngest waiter gets DEADLOCK within a second", async () => {
       await withPaxlockCluster(NODES, async (cluster) => {
         const keys = ["a", "b", "c"];
         const clients = await Promise.all(keys.map((_, at) => client(cluster, at + 1)));
@@ -153,7 +153,7 @@ suite(
       });
     });
 
-    test("a node that was frozen does not tell its clients of grants that are over by now", async () => {
+    test("a node that was frozen does not deliver expired grants", async () => {
       await withPaxlockCluster(NODES, async (cluster) => {
         const holder = await client(cluster, 1);
         const keys = ["a", "b", "c", "d"];
@@ -183,7 +183,7 @@ suite(
       });
     });
 
-    test("a node that is stopped tells who waits there to ask another", async () => {
+    test("a stopping node tells waiting clients to retry on another node", async () => {
       await withPaxlockCluster(NODES, async (cluster) => {
         const holder = await client(cluster, 1);
         await holder.call("LOCK.ACQUIRE", "k", "holder", MINUTE);

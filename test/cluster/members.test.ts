@@ -110,7 +110,7 @@ suite("cluster/snapshots", (test) => {
     world.until("it has caught up", () => away.group(0).machine.inspect.counts(0).keys === 101);
   });
 
-  test("a leader whose disk does not read the state gives a snapshot up, and sends it when it does", () => {
+  test("a leader aborts a snapshot after a read error, and sends it once the disk recovers", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const away = world.follower(0);
     away.kill();
@@ -153,7 +153,7 @@ suite("cluster/snapshots", (test) => {
     assert.equal(failures, [event, event, event]);
   });
 
-  test("an answer that a snapshot carries is given again, and nothing runs twice", () => {
+  test("a retried write gets its stored reply from a snapshot, and does not run twice", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     const [writer, third] = world.nodes.filter((node) => node !== leader);
@@ -272,7 +272,7 @@ suite("cluster/members", (test) => {
     assert.is(world.answered(joining.read(0, get("k7"))), "v");
   });
 
-  test("who was added serves as soon as it knows, and tells nobody before that it is no member", () => {
+  test("an added node serves requests that arrive before it has learned of its membership", () => {
     for (const ms of [0, 1, 2, 5, 10, 20, 50, 100, 200]) {
       const world = ClusterWorld.ready();
       fill(world, world.leader(0));
@@ -292,7 +292,7 @@ suite("cluster/members", (test) => {
     }
   });
 
-  test("who was added and learns for long tells its clients after the time of a request", () => {
+  test("an added node that is still catching up returns CLUSTERDOWN after the request timeout", () => {
     const world = ClusterWorld.ready();
     fill(world, world.leader(0));
     cutLogs(world);
@@ -317,7 +317,7 @@ suite("cluster/members", (test) => {
     assert.ok(world.clock.monotonic - began >= 4_900, `${world.clock.monotonic - began} ms`);
   });
 
-  test("who was removed tells its clients so, soon", () => {
+  test("a removed node promptly replies that it is not a member", () => {
     const world = ClusterWorld.ready({ nodes: 4 });
     world.pass(1_000);
     assert.equal(world.answered(world.leader(0).admin("PAXOS.REMOVENODE", "4")), OK);
@@ -330,7 +330,7 @@ suite("cluster/members", (test) => {
     assert.ok(world.clock.monotonic - began <= 1_100);
   });
 
-  test("of a leader that dies while it adds a node the next one takes over what was asked", () => {
+  test("PAXOS.ADDNODE completes under the next leader if the leader dies", () => {
     for (const ms of [0, 1, 2, 3, 4, 5, 6, 8, 20]) {
       const world = ClusterWorld.ready();
       world.pass(1_000);
@@ -346,7 +346,7 @@ suite("cluster/members", (test) => {
     }
   });
 
-  test("of a leader that dies while it removes a node the next one takes over what was asked", () => {
+  test("PAXOS.REMOVENODE completes under the next leader if the leader dies", () => {
     for (const ms of [0, 1, 2, 3, 4, 6, 10, 60, 100, 200]) {
       for (const at of [0, 1, 2]) {
         const world = ClusterWorld.ready({ nodes: 4 });
@@ -415,7 +415,7 @@ suite("cluster/members", (test) => {
     }
   });
 
-  test("a removal is asked for anew while it is under way, and answered when it is through", () => {
+  test("repeating a removal in progress returns OK once the removal completes", () => {
     const world = ClusterWorld.ready({ nodes: 4 });
     world.pass(1_000);
     const leader = world.leader(0);
@@ -437,7 +437,7 @@ suite("cluster/members", (test) => {
     );
   });
 
-  test("to add a node that is a member at that address is no error, and changes nothing", () => {
+  test("adding an existing member with the same address succeeds and changes nothing", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     const index = world.leader(0).group(0).machine.appliedIndex;
@@ -489,7 +489,7 @@ suite("cluster/members", (test) => {
     assert.equal(world.answered(other.write(0, setNx("a", "me"))), OK);
   });
 
-  test("what would harm the cluster is refused with a reason", () => {
+  test("unsafe or invalid membership changes are rejected with their cause", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     const node = world.node(1);
@@ -522,7 +522,7 @@ suite("cluster/members", (test) => {
     }
   });
 
-  test("two become one when every group has let go of the other", () => {
+  test("after one of two nodes is removed, the other serves every group alone", () => {
     const world = ClusterWorld.ready({ nodes: 2 });
     world.pass(1_000);
     const stays = world.leader(0);
@@ -570,7 +570,7 @@ suite("cluster/members", (test) => {
     assert.equal(world.answered(asked.write(0, setNx("b", "me"))), OK);
   });
 
-  test("who is to be removed may be removed while it is still being added", () => {
+  test("a node can be removed while it is still being added", () => {
     const world = ClusterWorld.ready();
     const asked = world.node(1);
     world.pass(1_000);
@@ -601,7 +601,7 @@ suite("cluster/members", (test) => {
     );
   });
 
-  test("the status tells nodes, leaders, members and their lag, of any node through any", () => {
+  test("PAXOS.STATUS reports another node's peers, role, lease and member progress", () => {
     const world = ClusterWorld.ready();
     world.answered(world.leader(0).write(0, setNx("a", "me")));
     world.pass(1_000);

@@ -30,7 +30,7 @@ function told(asked: (world: ClusterWorld) => readonly (readonly [TestNode, Oper
 const value = (attempt: number): string => `random-value-${attempt}-0123456789`;
 
 suite("cluster/redlock-watch", (test) => {
-  test("one key with one random value through several nodes is told once", () => {
+  test("the same key and random value sent through several nodes cause one Redlock warning", () => {
     const attempts = [1, 2, 3, 4, 5];
     const count = told((world) =>
       attempts.flatMap((attempt) =>
@@ -40,7 +40,7 @@ suite("cluster/redlock-watch", (test) => {
     assert.is(count, 1);
   });
 
-  test("clients that poll, share a fixed value, or ask again elsewhere are none", () => {
+  test("polling, a shared fixed value and a retry on another node cause no Redlock warning", () => {
     const polls = told((world) =>
       Array.from({ length: 9 }, () => [world.node(2), setIfNone("k", value(1))] as const),
     );

@@ -75,7 +75,7 @@ suite("cluster/small-node", (test) => {
     assert.is(world.node(1).core.routes.map.version, 0);
   });
 
-  test("whoever leads refuses what the smallest node has no room for, and all replicas agree", () => {
+  test("every leader enforces the smallest node's memory limit, and all replicas agree", () => {
     const world = ClusterWorld.ready({ groups: 1, stateBytesMax: { 3: SMALL } });
     world.pass(2_000);
     const value = "v".repeat(KEY_BYTES);
@@ -132,7 +132,7 @@ suite("cluster/small-node", (test) => {
     assert.match(textOf(world.answered(world.leader(0).write(0, setNx("d", value)))), /^OOM /);
   });
 
-  test("a node that starts with more than its bound serves it, and can be emptied", () => {
+  test("a node that starts above its memory limit rejects new keys until others are deleted", () => {
     const options = { nodes: 1, groups: 1, stateBytesMax: { 1: 5 * KEY_BYTES } };
     const world = ClusterWorld.ready(options);
     const node = world.node(1);

@@ -82,7 +82,7 @@ async function takeTurns(
 suite(
   "tenants on three nodes",
   (test) => {
-    test("one sends ten times its rate to all nodes: it gets its rate, and the other one all it asks for", async () => {
+    test("a tenant that sends ten times its rate is limited to it, and another tenant is unaffected", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         const loud = await tenant(cluster, "loud", ["RATE", RATE]);
         const quiet = await tenant(cluster, "quiet", ["RATE", 1000]);

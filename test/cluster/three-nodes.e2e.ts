@@ -104,7 +104,7 @@ suite(
       });
     });
 
-    test("SCRIPT EXISTS tells at once what another node has loaded, evaluated or flushed", async () => {
+    test("SCRIPT EXISTS immediately reflects loads, evaluations and flushes on another node", async () => {
       await withCluster(async (cluster) => {
         const [one, two] = [await cluster.node(1).client(), await cluster.node(2).client()];
         for (let round = 0; round < 50; round += 1) {
@@ -146,7 +146,7 @@ suite(
       });
     });
 
-    test("without a majority nothing is acknowledged, and what was stays", async () => {
+    test("without a majority no write is acknowledged, and existing data survives", async () => {
       await withCluster(async (cluster) => {
         const one = await cluster.node(1).client();
         assert.is(await insist(one, "SET", "lock", "me", "PX", "60000"), "OK");

@@ -81,7 +81,7 @@ suite(
       });
     });
 
-    test("nodes go on while their certificates are renewed, and leave out a bad one", async () => {
+    test("nodes keep serving while certificates are renewed, and ignore an expired replacement", async () => {
       await withTemporaryDirectory(async (folder) => {
         const authority = await Authority.create(folder, "ours");
         const [first, second] = [await authority.sign("first"), await authority.sign("second")];

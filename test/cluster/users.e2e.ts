@@ -20,7 +20,7 @@ const USERS_WAIT_MS = 3_000;
 suite(
   "cluster/users",
   (test) => {
-    test("a user that is set at one node may do the same at each, by ioredis, redis-cli and our own client", async () => {
+    test("a user's permissions apply on every node, with ioredis, redis-cli and paxlock/client", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         const admin = await cluster.node(1).client();
         const rules = ["on", ">s3cret", "~ann:*", "+@all", "-@dangerous"];
@@ -57,7 +57,7 @@ suite(
       });
     });
 
-    test("who has locked everybody out gets in again at a node that rescues the default user", async () => {
+    test("--rescue-default-user restores access after all users were locked out", async () => {
       await withTemporaryDirectory(async (scratch) => {
         const directory = `${scratch}/node`;
         const answerTo = async (command: readonly string[], ...args: string[]): Promise<string> =>
@@ -85,7 +85,7 @@ suite(
       });
     });
 
-    test("a node that was away lets nobody in who was removed meanwhile", async () => {
+    test("a restarted node rejects a user that was deleted while it was down", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         const admin = await cluster.node(1).client();
         for (const name of ["ann", "bob"]) {
@@ -144,7 +144,7 @@ suite(
       });
     });
 
-    test("users outlive a restart of all nodes, and who is deleted is disconnected everywhere", async () => {
+    test("users survive a restart of all nodes, and a deleted user is disconnected everywhere", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         await (await cluster.node(1).client()).call("ACL", "SETUSER", "ann", "on", ">x", "+ping");
         await Promise.all(cluster.ids.map(async (id) => cluster.node(id).restart()));

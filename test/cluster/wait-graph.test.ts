@@ -49,13 +49,13 @@ suite("cluster/wait-graph", (test) => {
     assert.equal(found([edge("a>b", 20), edge("b>a", 10)]), ["a -> b -> a"]);
   });
 
-  test("a cycle over three groups is one; of waiters of one moment the one of the last group is young", () => {
+  test("a cycle across three groups is found, and a tie in age selects the victim in the last group", () => {
     const cycle = [edge("a>b", 5, { group: 2 }), edge("b>c", 5), edge("c>a", 5, { group: 1 })];
 
     assert.equal(found(cycle), ["a -> b -> c -> a"]);
   });
 
-  test("a chain, an owner that waits for itself, and equal names in two databases are none", () => {
+  test("a chain, a self-wait and equal owner names in two databases are not cycles", () => {
     assert.equal(found([edge("a>b", 1), edge("b>c", 2), edge("d>d", 3)]), []);
     assert.equal(found([edge("a>b", 1), edge("b>a", 2, { db: 1 })]), []);
   });
@@ -69,13 +69,13 @@ suite("cluster/wait-graph", (test) => {
     ]);
   });
 
-  test("one look breaks no more cycles than it may", () => {
+  test("a search returns no more cycles than its limit", () => {
     const edges = [edge("a>b", 1), edge("b>a", 2), edge("c>d", 3), edge("d>c", 4)];
 
     assert.is(findCycles(edges, 1).length, 1);
   });
 
-  test("a chain of ten thousand is looked through at once", () => {
+  test("a chain of 10,000 waiters is searched quickly", () => {
     const edges = Array.from({ length: 10_000 }, (_, at) => edge(`o${at}>o${at + 1}`, at));
     const before = process.cpuUsage();
 
@@ -84,7 +84,7 @@ suite("cluster/wait-graph", (test) => {
     assert.ok(process.cpuUsage(before).user < 2_000_000);
   });
 
-  test("there is a cycle exactly where somebody waits for itself in the end, and victims leave none", () => {
+  test("cycles are found exactly in the graphs that have any, and none remains without the victims", () => {
     const graphs = fc.array(fc.tuple(fc.nat(6), fc.nat(6)), { maxLength: 14 });
     fc.assert(
       fc.property(graphs, (pairs) => {

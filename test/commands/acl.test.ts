@@ -72,7 +72,7 @@ class Users extends Rig {
 }
 
 suite("commands/acl", (test) => {
-  test("a user is on the state, in rules that read back the same, and its password as a hash alone", () => {
+  test("ACL LIST returns a user's rules, and only the password's hash is logged", () => {
     const users = new Users();
     users.run("ACL SETUSER ann on >secret ~orders:* %R~prices:* &news +@read -@dangerous +set");
 
@@ -86,7 +86,7 @@ suite("commands/acl", (test) => {
     assert.is(users.run("ACL GETUSER nobody"), null);
   });
 
-  test("what locks hold is shown to who may read them, also where a call names no key", () => {
+  test("commands that list locks require read permission for the keys", () => {
     const users = new Users({});
     users.run("SET bob:k secret");
     users.run("ACL SETUSER ann on >x ~ann:* %W~bob:* ~o?d:* +@all");
@@ -140,7 +140,7 @@ suite("commands/acl", (test) => {
     assert.is(keysAt(FEATURES.redisAclRules - 1), "%R~p ~q %W~p %R~q");
   });
 
-  test("any rules as text mean the same when they are read again", () => {
+  test("random rules keep their meaning when they are formatted and parsed again", () => {
     const rule = fc.constantFrom(
       ...["allkeys", "resetkeys", "~a*", "%R~b", "%W~b", "%RW~c", "allchannels", "resetchannels"],
       ...[
@@ -174,7 +174,7 @@ suite("commands/acl", (test) => {
     );
   });
 
-  test("a script that runs natively calls directly only what each of its commands may do", () => {
+  test("a native script skips permission checks only if all of its commands are allowed", () => {
     const rule = fc.constantFrom(
       ...["~*", "resetkeys", "~a*", "%R~a", "%W~a", "%R~b", "%W~b"],
       ...["+@all", "-@all", "+@read", "+@write", "-get", "-exists", "-set", "+del", "-pttl"],
@@ -200,7 +200,7 @@ suite("commands/acl", (test) => {
     assert.ok(allowed > 50, `${allowed} calls were allowed`);
   });
 
-  test("of several rules all are taken, or none", () => {
+  test("ACL SETUSER applies no rule if one is invalid", () => {
     const users = new Users();
     users.run("ACL SETUSER ann on +get");
 
@@ -224,7 +224,7 @@ suite("commands/acl", (test) => {
     assert.match(String(textOf(users.run("ACL LIST"))), "-@all +newer -config|newer");
   });
 
-  test("users are kept through a checkpoint, stay when all keys go, and keep fields of others", () => {
+  test("users survive checkpoints and FLUSHALL", () => {
     const users = new Users();
     const disk = new Disk();
     users.run("ACL SETUSER ann on nopass allkeys +@all");
@@ -272,7 +272,7 @@ suite("commands/acl", (test) => {
     assert.is(textOf(users.run("ACL SETUSER more")), "OK");
   });
 
-  test("a group some of whose nodes know no users yet refuses them, to be tried again", () => {
+  test("ACL SETUSER returns TRYAGAIN below its feature level", () => {
     const users = new Users({ level: 1 });
 
     assert.match(
@@ -282,7 +282,7 @@ suite("commands/acl", (test) => {
     assert.equal(users.machine.inspect.userNames(), []);
   });
 
-  test("who is on logs in with one of several passwords; others are refused and told of in ACL LOG", () => {
+  test("an enabled user can log in with any of its passwords, and failed logins appear in ACL LOG", () => {
     const users = new Users();
     users.run("ACL SETUSER ann on >one >two");
     users.login("ann", "one");
@@ -304,7 +304,7 @@ suite("commands/acl", (test) => {
     ]);
   });
 
-  test("a user that this node has not heard of yet logs in by the state of group 0", () => {
+  test("the login of a user unknown to this node is checked against group 0", () => {
     const users = new Users();
     users.run("ACL SETUSER ann on >x -@all +ping");
     users.server = { ...users.server, user: () => null };
@@ -320,7 +320,7 @@ suite("commands/acl", (test) => {
     );
   });
 
-  test("a login in a transaction goes by what the node knows of users", () => {
+  test("AUTH in a transaction uses the node's local copy of the users", () => {
     const users = new Users();
     users.run("ACL SETUSER ann on >x ~* +@all");
     const session = fakeSession();
@@ -369,7 +369,7 @@ suite("commands/acl", (test) => {
     assert.is(users.run("GET read:1", ann), null);
   });
 
-  test("a script may do what its user may, on every replica alike, also where it is run natively", () => {
+  test("a script has its user's permissions on every replica, also when it runs natively", () => {
     const [one, other] = [new Users(), new Users()];
     const release =
       "if redis.call('get',KEYS[1])==ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end";
@@ -406,7 +406,7 @@ suite("commands/acl", (test) => {
     assert.is(one.machine.digest(), other.machine.digest());
   });
 
-  test("a rule for a command goes before those for categories that stand before it", () => {
+  test("a command rule overrides earlier category rules", () => {
     const access = accessOf("~* &* -@all +@read -get +config -config|set +select|1");
     const may = (line: string): boolean => {
       const args = words(line);
@@ -432,7 +432,7 @@ suite("commands/acl", (test) => {
     );
   });
 
-  test("ACL LOG counts refusals that are alike, and forgets them when told to", () => {
+  test("ACL LOG groups identical denials, and RESET clears it", () => {
     const users = new Users();
     users.run("ACL SETUSER ann on >x ~mine +get +multi");
     const ann = users.login("ann");

@@ -50,7 +50,7 @@ const QUEUED = "QUEUED";
 const NIL_ARRAY = { kind: "nil-array" };
 
 suite("commands/blocking-pop", (test) => {
-  test("an element goes to who has waited longest, and one that nobody waits for stays", () => {
+  test("elements go to the longest-waiting clients, and the rest stay in the list", () => {
     const rig = new WaitingRig();
     assert.is(rig.ask("a", "blpop k 0"), QUEUED);
     assert.is(rig.ask("b", "brpop other k 5"), QUEUED);
@@ -77,7 +77,7 @@ suite("commands/blocking-pop", (test) => {
     assert.equal(rig.told.at(-1), ["b", ["l", "1"]]);
   });
 
-  test("each waits for its own type, and is served in spite of other keys that have another", () => {
+  test("a blocked pop is served only by a key of its type, and ignores keys of other types", () => {
     const rig = new WaitingRig();
     rig.ask("a", "blpop s k 0");
     rig.ask("b", "bzpopmax k 0");
@@ -90,7 +90,7 @@ suite("commands/blocking-pop", (test) => {
     assert.match(String(rig.ask("c", "blpop s k 0")), /^WRONGTYPE/);
   });
 
-  test("what is moved feeds the next; where it cannot go the element stays for others", () => {
+  test("a moved element serves the next blocked client, and a failed move leaves it for others", () => {
     const rig = new WaitingRig();
     rig.ask("a", "blmove k l left right 0");
     rig.ask("b", "brpoplpush l m 0");
@@ -110,7 +110,7 @@ suite("commands/blocking-pop", (test) => {
     assert.equal(rig.told[1], ["b", ["k", "2"]]);
   });
 
-  test("a wait ends with its time", () => {
+  test("a blocking pop returns nil at its timeout", () => {
     const rig = new WaitingRig();
     rig.ask("a", "blpop k 0.05");
     rig.ask("b", "bzmpop 0.06 1 k min");
@@ -123,7 +123,7 @@ suite("commands/blocking-pop", (test) => {
     assert.is(rig.send("zcard k"), 1);
   });
 
-  test("who is gone, or away, is passed over", () => {
+  test("disconnected clients, clients of lost nodes and withdrawn pops are skipped", () => {
     const rig = new WaitingRig();
     for (const who of ["gone", "far", "given up", "here"]) rig.ask(who, "blpop k 0");
     rig.apply({ kind: "lock-session-end", session: "gone", node: 1, boot: 1, graceMs: 100 });
@@ -139,7 +139,7 @@ suite("commands/blocking-pop", (test) => {
     assert.is(rig.machine.inspect.sessionCount, 0);
   });
 
-  test("what a client has waited for before it went on elsewhere takes nothing", () => {
+  test("a pop from before its session moved to another node takes no element", () => {
     for (const isKnownLost of [true, false]) {
       const rig = new WaitingRig();
       rig.ask("moved", "blpop k 0");
@@ -153,7 +153,7 @@ suite("commands/blocking-pop", (test) => {
     }
   });
 
-  test("locks know nothing of those who wait for elements", () => {
+  test("a blocked pop does not count as a lock waiter", () => {
     const rig = new WaitingRig();
     const before = rig.machine.inspect.stateBytes;
     rig.ask("a", "blpop k 1");
@@ -166,7 +166,7 @@ suite("commands/blocking-pop", (test) => {
     assert.is(rig.machine.inspect.stateBytes, before);
   });
 
-  test("what a wait has come to is kept for its node, in checkpoints too, and not for long", () => {
+  test("the result of a blocking pop is kept for a limited time, also in checkpoints", () => {
     const rig = new WaitingRig();
     for (const who of ["a", "b", "c"]) rig.ask(who, "blpop k 10");
     rig.send("rpush k 1");
@@ -185,7 +185,7 @@ suite("commands/blocking-pop", (test) => {
     assert.equal([state(rig.machine, "a", 1), state(rig.machine, "b", 2)], ["unknown", null]);
   });
 
-  test("while an older release has a vote, the commands are unknown", () => {
+  test("blocking pops are unknown commands below their feature level", () => {
     const rig = new WaitingRig({ level: 1 });
     assert.match(
       String(rig.ask("a", "blpop k 0")),
@@ -205,7 +205,7 @@ suite("commands/blocking-pop", (test) => {
     fc.tuple(fc.constantFrom("brpoplpush"), key, key, fc.constantFrom("0", "0.1")),
   ) as fc.Arbitrary<readonly string[]>;
 
-  test("[property] nobody waits while there is something, and a checkpoint has all who wait", () => {
+  test("[property] no client stays blocked on an available element, and checkpoints keep all waiters", () => {
     fc.assert(
       fc.property(fc.array(line, { maxLength: 40 }), fc.nat(40), (lines, at) => {
         const rig = new WaitingRig();

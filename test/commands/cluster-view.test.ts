@@ -69,7 +69,7 @@ suite("cli/cluster-view", (test) => {
     assert.is((await settledView(ask)).groups[0]?.leader, 0);
   });
 
-  test("lag and lease are the leader's, how far a member is its own, if that is newer", () => {
+  test("lag and lease come from the leader, unless a member reports newer progress itself", () => {
     const view = viewCluster(said(2), [said(1), said(3)]);
 
     assert.equal(view.problems, []);
@@ -118,7 +118,7 @@ suite("cli/cluster-view", (test) => {
     ]);
   });
 
-  test("a node that votes and lacks hundreds of log entries is no help yet", () => {
+  test("a voter that lacks hundreds of log entries is reported as catching up", () => {
     const members = [1, 2, 3].map((node) => ({
       node,
       voter: true,
@@ -134,7 +134,7 @@ suite("cli/cluster-view", (test) => {
     assert.equal(problems, ["node 3 is still catching up in 1 group, by up to 500 log entries"]);
   });
 
-  test("a disk that takes no writes is told, and so are the groups that refuse them", () => {
+  test("failing disks and groups that reject writes are reported", () => {
     const full = { diskFailure: "no space left on device" };
     const others = [{ ...said(2), ...full }, said(3)];
     const one = "the disk of node 2 does not accept writes (no space left on device)";
@@ -205,7 +205,7 @@ suite("cli/cluster-view", (test) => {
     );
   });
 
-  test("a node that does not answer is down, and so is a group that it is said to lead", () => {
+  test("a silent node is reported as down, together with the groups that it leads", () => {
     const { problems, groups } = viewCluster(said(2), [said(3)]);
 
     assert.equal(problems, [
@@ -215,7 +215,7 @@ suite("cli/cluster-view", (test) => {
     assert.is(groups[0]?.leaseMs, null);
   });
 
-  test("the word of the highest ballot counts, by round and then by node", () => {
+  test("the report with the highest ballot determines the leader", () => {
     const old = group(1);
     const newer = group(3, { role: "leader", leader: 3, ballot: "10.3", leaseMs: 600 });
     const view = viewCluster(said(1, [old]), [said(2), said(3, [newer])]);
@@ -225,7 +225,7 @@ suite("cli/cluster-view", (test) => {
     assert.equal(view.problems, []);
   });
 
-  test("who is said to lead and denies it is no leader", () => {
+  test("a group has no leader if the supposed leader reports that it is a follower", () => {
     const gone = group(1, { role: "follower", leader: 0, leaseMs: 0 });
     const { groups, problems } = viewCluster(said(2), [said(1, [gone]), said(3)]);
 
@@ -245,7 +245,7 @@ suite("cli/cluster-view", (test) => {
     assert.equal(viewCluster({ ...alone, nodes }, []).problems, []);
   });
 
-  test("the tables show every figure, and a node that learns with how far it is", () => {
+  test("the tables show every field, including a learner's progress", () => {
     const learner = {
       node: 4,
       address: "10.0.0.4:16379",
@@ -329,7 +329,7 @@ suite("cli/cluster-view", (test) => {
     assert.equal(viewCluster(said(1), [said(2), said(3)]).changes, []);
   });
 
-  test("JSON is the same picture in one line", () => {
+  test("the JSON output is the complete view on one line", () => {
     const view = viewCluster(said(2), [said(1), said(3)]);
 
     const text = statusJson(view);
@@ -338,7 +338,7 @@ suite("cli/cluster-view", (test) => {
     assert.equal(JSON.parse(text), view);
   });
 
-  test("runs of numbers are drawn together, columns are as wide as they must be", () => {
+  test("consecutive numbers are merged into ranges, and columns fit their contents", () => {
     assert.is(ranges([0, 1, 2, 5, 7, 8]), "0-2, 5, 7-8");
     assert.is(ranges([]), "");
     assert.equal(table(["a", "b"], [["long", "x"]]), ["  a     b", "  long  x"]);

@@ -77,7 +77,7 @@ suite("commands/contents", (test) => {
     );
   });
 
-  test("a hash counts for the bound of the state with what it has, and no more when it is gone", () => {
+  test("a hash counts against the memory limit by its size, until it is deleted", () => {
     const rig = new CommandRig();
     const empty = rig.machine.inspect.stateBytes;
     rig.run("hset", "h", "f", "x".repeat(1_000));
@@ -89,7 +89,7 @@ suite("commands/contents", (test) => {
     assert.is(rig.run("exists", "h"), 0);
   });
 
-  test("a hash has a bound, and past it changes nothing", () => {
+  test("a write that exceeds the hash size limit changes nothing", () => {
     const rig = new CommandRig();
     const half = "x".repeat(VALUE_BYTES_MAX / 2);
     assert.is(rig.run("hset", "h", "f", half), 1);
@@ -101,7 +101,7 @@ suite("commands/contents", (test) => {
     assert.is(rig.run("hset", "h", "f", "small"), 0);
   });
 
-  test("a range of names goes by the members alone, also where scores differ", () => {
+  test("a lexicographic range depends only on the set's contents, even if scores differ", () => {
     const rig = new CommandRig();
     rig.run("zadd", "k", "1", "b", "2", "c", "3", "a");
     assert.is(rig.run("zremrangebylex", "k", "-", "[a"), 0);
@@ -114,7 +114,7 @@ suite("commands/contents", (test) => {
     assert.is(rig.run("zlexcount", "t", "-", "[m"), 150);
   });
 
-  test("a hash is no lock", () => {
+  test("an ordinary hash is not treated as a lock", () => {
     const rig = new CommandRig();
     rig.run("hset", "h", "f", "1");
     assert.is(textOf(rig.apply(asking("h", "me"))), WRONG_TYPE);
@@ -127,7 +127,7 @@ suite("commands/contents", (test) => {
     assert.is(rig.run("hlen", "h"), 1);
   });
 
-  test("who waits for a lock whose key becomes a hash has its turn when that is gone", () => {
+  test("a waiter whose key becomes a hash is granted once the hash is deleted", () => {
     const rig = new CommandRig();
     rig.apply(asking("k", "a"));
     rig.apply(asking("k", "b", WAIT));
@@ -139,7 +139,7 @@ suite("commands/contents", (test) => {
     assert.is(rig.run("get", "k"), "b");
   });
 
-  test("a result that has no room leaves what its key had, also a held lock", () => {
+  test("an oversized result leaves its destination unchanged, even if that is a held lock", () => {
     const rig = new CommandRig();
     const members = Array.from({ length: 6_000 }, (_, index) => `a${index}`);
     rig.run("sadd", "a", ...members);
@@ -151,7 +151,7 @@ suite("commands/contents", (test) => {
     }
   });
 
-  test("one command puts no more than so many elements together", () => {
+  test("the number of elements that one command combines is limited", () => {
     const rig = new CommandRig();
     rig.run("sadd", "a", ...Array.from({ length: 9_000 }, (_, index) => String(index)));
     const keys = Array.from({ length: 12 }, () => "a");
@@ -160,7 +160,7 @@ suite("commands/contents", (test) => {
     assert.is(union.items.length, 9_000);
   });
 
-  test("a union is shown that would be too long to be kept", () => {
+  test("ZUNION can return a result that is too large to store", () => {
     const rig = new CommandRig();
     const members = Array.from({ length: 6_000 }, (_, index) => `a${index}`);
     rig.run("sadd", "a", ...members);
@@ -168,7 +168,7 @@ suite("commands/contents", (test) => {
     assert.is((rig.run("zunion", "2", "a", "b") as readonly Reply[]).length, 12_000);
   });
 
-  test("random elements are no more than so many, each with what it has", () => {
+  test("HRANDFIELD and ZRANDMEMBER return matching values and scores, and limit their count", () => {
     const rig = new CommandRig();
     rig.run("hset", "h", "a", "1", "b", "2", "c", "3");
     rig.run("zadd", "z", "1", "a", "2", "b", "3", "c");
@@ -196,7 +196,7 @@ suite("commands/contents", (test) => {
     assert.equal(rig.run("hrandfield", "nosuch", "-100001"), []);
   });
 
-  test("ZRANK tells the score with the place", () => {
+  test("ZRANK WITHSCORE returns the rank and the score", () => {
     const rig = new CommandRig();
     rig.run("zadd", "z", "1", "a", "2.5", "b");
     assert.equal(rig.run("zrank", "z", "b", "withscore"), [1, { kind: "double", value: 2.5 }]);
@@ -212,7 +212,7 @@ suite("commands/contents", (test) => {
     assert.equal(old.runAll(["zadd", "z", "1", "a"], ["zrank", "z", "a", "withscore"]), [1, 0]);
   });
 
-  test("a script keeps no more than so much of what it replaces", () => {
+  test("the total size of the values that a script replaces is limited", () => {
     const rig = new CommandRig();
     rig.run("rpush", "l", "x".repeat(VALUE_BYTES_MAX / 2));
     const copies = Array.from({ length: 60 }, () => ["copy", "l", "m", "replace"]);
@@ -221,7 +221,7 @@ suite("commands/contents", (test) => {
     assert.is((rig.runAll(...copies.slice(0, 21)) as readonly Reply[])[20], 1);
   });
 
-  test("who waits behind a value that is no string waits for nobody by name", () => {
+  test("a hash does not appear as a holder in the wait-for graph", () => {
     const rig = new CommandRig();
     rig.apply(asking("k", "a"));
     rig.apply(asking("k", "b", WAIT));
@@ -231,7 +231,7 @@ suite("commands/contents", (test) => {
     assert.not.match(JSON.stringify(edges), /\u0100/);
   });
 
-  test("a bound of scores is read in time that its length allows", () => {
+  test("a very long invalid score bound is rejected without hanging", () => {
     const rig = new CommandRig();
     rig.run("zadd", "z", "1", "a");
     const bound = `${"1".repeat(500_000)}x`;

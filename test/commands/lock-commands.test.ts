@@ -451,7 +451,7 @@ suite("commands/lock: arguments", (test) => {
     }
   });
 
-  test("what is past a bound is refused by name, whichever command brings it", () => {
+  test("every lock command rejects an oversized argument and names it", () => {
     const long = (bytes: number): string => "x".repeat(bytes + 1);
     const refused: readonly (readonly [string, string[]])[] = [
       ["an owner", ["lock.acquire", "k", long(LOCK_OWNER_BYTES_MAX), "1"]],
@@ -512,7 +512,7 @@ suite("commands/lock: arguments", (test) => {
     assert.match(String(large.kind === "reply" && textOf(large.reply)), /^LIMIT a request of/);
   });
 
-  test("what an error repeats of an argument is short and one line", () => {
+  test("an argument quoted in an error is shortened to one line", () => {
     for (const args of [
       ["lock.check", "k", "9\r\n".repeat(100_000)],
       ["lock.ticket", "9\r\n".repeat(100_000)],
@@ -525,7 +525,7 @@ suite("commands/lock: arguments", (test) => {
 });
 
 suite("commands/lock: replies", (test) => {
-  test("a ticket is the group and the number that the group knows it by", () => {
+  test("a ticket consists of the group and a number within that group", () => {
     const finish = finishOf("lock.acquire abc o 1000 async");
     assert.is(finish(1_207), "3-1207");
     assert.equal(finish(errorReply("QUEUEFULL x")), errorReply("QUEUEFULL x"));
@@ -601,7 +601,7 @@ suite("commands/lock: replies", (test) => {
 });
 
 suite("commands/lock: scripts", (test) => {
-  test("WAIT counts as absent, since nobody can wait there", () => {
+  test("WAIT is ignored in a script", () => {
     assert.equal(inScript("lock.acquire k o 1000 wait 500"), acquireOperation());
     const all = inScript("lock.acquireall 2 a bb o 1000 wait 500");
     assert.equal(all, {
@@ -612,7 +612,7 @@ suite("commands/lock: scripts", (test) => {
     });
   });
 
-  test("BIND and ASYNC are refused, and wrong arguments as outside", () => {
+  test("a script cannot use BIND or ASYNC, and gets the usual errors for invalid arguments", () => {
     const refusal = (option: string): string =>
       `ERR ${option} is not allowed from script, where there is no connection that could use it`;
     assert.is(inScript("lock.acquire k o 1000 bind"), refusal("BIND"));
@@ -648,7 +648,7 @@ suite("commands/lock: scripts", (test) => {
     assert.is(finishedInScript("lock.watch k 5", [5, null]), null);
   });
 
-  test("what belongs to a connection or to all groups is not for scripts", () => {
+  test("scripts cannot call lock commands that need a connection or all groups", () => {
     const notAllowed = "ERR This Redis command is not allowed from script";
     for (const line of ["lock.ticket 0-1", "lock.cancel 0-1", "lock.session", "lock.deadlocks"]) {
       assert.is(inScript(line), notAllowed, line);
@@ -657,7 +657,7 @@ suite("commands/lock: scripts", (test) => {
 });
 
 suite("commands/lock: table", (test) => {
-  test("those that wait are flagged as blocking, and only those", () => {
+  test("exactly the lock commands that can wait have the blocking flag", () => {
     const blocking = ALL.filter(({ flags }) => flags.includes("blocking")).map(({ name }) => name);
     const ofLocks = blocking.filter((name) => name.startsWith("lock."));
     assert.equal(ofLocks, ["lock.acquire", "lock.acquireall", "lock.ticket", "lock.watch"]);
@@ -665,7 +665,7 @@ suite("commands/lock: table", (test) => {
     assert.equal(listed, blocking, "the category follows from the flag, as in Redis");
   });
 
-  test("COMMAND GETKEYS refuses a count of keys that makes no sense, but for scripts", () => {
+  test("COMMAND GETKEYS rejects an invalid key count, except for scripts", () => {
     for (const count of ["0", "9", "x"]) {
       const asked = `lock.acquireall ${count} a b o 5`;
       for (const what of ["getkeys", "getkeysandflags"]) {

@@ -57,7 +57,7 @@ const CASES = [
 ] as const;
 
 suite("commands/lock: refusals of the machine", (test) => {
-  test("each has its own words, behind a code of the registry", () => {
+  test("each lock error has its expected text and a registered code", () => {
     const codes = new Set(ERROR_CODES.map(({ code }) => code));
     for (const [error, text] of CASES) {
       assert.is(error.text, text);
@@ -65,7 +65,7 @@ suite("commands/lock: refusals of the machine", (test) => {
     }
   });
 
-  test("every refusal that is the same for all goes over the wire: a character is a byte", () => {
+  test("every constant error text is printable ASCII", () => {
     for (const [name, error] of Object.entries(errors)) {
       if (typeof error === "object") assert.match(error.text, /^[ -~]+$/, name);
     }

@@ -38,7 +38,7 @@ suite(
       assert.match(String(textOf(wide.run("lpush", "l", "a"))), /^LIMIT a list of 1048577 bytes/);
     });
 
-    test("one list of a database is long at a time, whatever is renamed or undone", () => {
+    test("a database has at most one long list, also after renames, rollbacks and restores", () => {
       const rig = withList(LIST_SCANNED_MAX + 1);
       rig.run("rename", "l", "first");
       withList(LIST_SCANNED_MAX, "xxx", rig);
@@ -57,14 +57,14 @@ suite(
       assert.equal(withList(LIST_ELEMENTS_MAX).runAll(["del", "l"], ["incr", "done"]), [1, 1]);
     });
 
-    test("at level 1 a list ends where commands can still go through it", () => {
+    test("at level 1, a list cannot grow beyond the scan limit", () => {
       const rig = withList(LIST_SCANNED_MAX, "", new CommandRig({ level: 1 }));
       assert.match(String(textOf(rig.run("lpush", "l", ""))), /^LIMIT a list of 1048600 bytes/);
       assert.is(rig.run("copy", "l", "m"), 1);
       assert.is(rig.run("lrem", "l", "0", ""), LIST_SCANNED_MAX);
     });
 
-    test("no command goes through a long list until it is short again", () => {
+    test("commands that scan a whole list are rejected while the list is long", () => {
       const rig = withList(LIST_SCANNED_MAX + 1);
       const scans = ["lrange l 0 -1", "lpos l a", "lrem l 0 a", "linsert l after a b", "copy l m"];
       const refused = () =>
@@ -75,7 +75,7 @@ suite(
       assert.equal(refused(), []);
     });
 
-    test("a change of a long list calls for no checkpoint, and the next one has it", () => {
+    test("changing a long list triggers no checkpoint, and the next checkpoint includes the change", () => {
       const rig = withList(LIST_ELEMENTS_MAX - 1);
       const disk = new Disk();
       disk.write(rig.machine);

@@ -28,13 +28,13 @@ suite("commands/machine-commands", (test) => {
     assert.is(set.kind === "operation" && set.write, true);
   });
 
-  test("what Redis flags as a write counts as one, whether it writes or not", () => {
+  test("a command that Redis flags as a write counts as one, even if it changes nothing", () => {
     const getex = parse("getex k");
 
     assert.is(getex.kind === "operation" && getex.write, true);
   });
 
-  test("a refused write is still a write, so that a read-only script hears of that first", () => {
+  test("a write with invalid arguments still counts as a write for read-only scripts", () => {
     for (const line of ["set k v px x", "flushall x", "psetex k x v"]) {
       const refused = parse(line);
       assert.is(refused.kind === "reply" && refused.write, true, line);
@@ -43,7 +43,7 @@ suite("commands/machine-commands", (test) => {
     assert.is(read.kind === "reply" && read.write, undefined);
   });
 
-  test("an unknown command is named, but to scripts of entries from before that", () => {
+  test("the error for an unknown command names it, except at feature level 0", () => {
     const text = "ERR Unknown Redis command called from script";
     assert.is(errorOf("XADD k 0"), `${text}: 'XADD'`);
     assert.is(errorOf("client foo"), `${text}: 'client foo'`);
@@ -87,7 +87,7 @@ suite("commands/machine-commands", (test) => {
     assert.is(flush.kind === "operation" && flush.write, true);
   });
 
-  test("an option that counts only if the key is there is refused after the look", () => {
+  test("GETEX rejects an invalid expiry only if the key exists", () => {
     const command = parse("getex k ex 0");
 
     assert.is(command.kind === "operation" ? command.finish?.(null) : "", null);
@@ -97,7 +97,7 @@ suite("commands/machine-commands", (test) => {
     );
   });
 
-  test("bounds hold in scripts too", () => {
+  test("the key size limit also applies in scripts", () => {
     const command = machineCommands.parse(["get", "k".repeat(KEY_BYTES_MAX + 1)], 0, FEATURE_LEVEL);
 
     assert.match(String(command.kind === "reply" ? textOf(command.reply) : ""), /^LIMIT a key of/);

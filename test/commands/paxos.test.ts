@@ -112,7 +112,7 @@ suite("commands/paxos", (test) => {
     assert.match(errorOf("PAXOS.NEWID a\n7"), "a request ID has 1 to 64");
   });
 
-  test("what is well-formed is handed to the cluster as it was sent", () => {
+  test("a valid PAXOS command is passed to the cluster unchanged", () => {
     for (const words of [
       "PAXOS.STATUS",
       "paxos.status 2",
@@ -192,14 +192,14 @@ suite("commands/paxos", (test) => {
     assert.match(errorOf("PAXOS.REPLICAS 3 3"), "ERR wrong number of arguments");
   });
 
-  test("too few and too many arguments are told as for every command", () => {
+  test("a wrong number of arguments is rejected", () => {
     for (const name of ["HANDOVER 1", "ADDNODE 1", "REMOVENODE", "REMOVENODE 1 2"]) {
       assert.match(errorOf(`PAXOS.${name}`), /^ERR wrong number of arguments for 'paxos\./);
     }
     assert.is(errorOf("PAXOS.STATUS 1 2"), "ERR PAXOS.STATUS takes one node id or none");
   });
 
-  test("scripts cannot call them, and they are for administrators", () => {
+  test("PAXOS commands are flagged noscript, admin and @dangerous", () => {
     const names = ["paxos.removenode", "paxos.status", "paxos.prefer", "paxos.upgrade"];
     const rows = JSON.stringify(flat(replyOf(["COMMAND", "INFO", ...names])));
 
@@ -214,7 +214,7 @@ suite("commands/paxos", (test) => {
     }
   });
 
-  test("a status comes back from its reply, in RESP2 and RESP3", () => {
+  test("a status round-trips through its reply, in RESP2 and RESP3", () => {
     const reply = statusReply(STATUS);
 
     assert.equal(readStatus(reply), STATUS);
@@ -222,7 +222,7 @@ suite("commands/paxos", (test) => {
     assert.equal(readStatus(JSON.parse(JSON.stringify(reply))), STATUS);
   });
 
-  test("fields that are not known are passed over, and what is no status is none", () => {
+  test("unknown status fields are ignored, and an invalid status parses as null", () => {
     const list = flat(statusReply(STATUS)) as unknown[];
 
     assert.equal(readStatus([...list, "weather", ["fine"]]), STATUS);

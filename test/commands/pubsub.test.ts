@@ -60,7 +60,7 @@ const SOME = new Map([
 ]);
 
 suite("commands/pubsub", (test) => {
-  test("SUBSCRIBE and its like are carried out by the server, names as they are", () => {
+  test("subscription commands are passed to the server with their channel names unchanged", () => {
     assert.equal(plan("Subscribe a \xff a"), {
       kind: "subscription",
       verb: "subscribe",
@@ -79,7 +79,7 @@ suite("commands/pubsub", (test) => {
     }
   });
 
-  test("in RESP2 a subscriber may run only what it can tell from messages", () => {
+  test("a RESP2 subscriber may run only subscription commands, PING, QUIT and RESET", () => {
     for (const counts of [{ channels: 1 }, { patterns: 1 }, { shardChannels: 1 }]) {
       const session = fakeSession(counts);
       assert.is(
@@ -109,7 +109,7 @@ suite("commands/pubsub", (test) => {
     assert.is(replyOf("ping x", session), "x");
   });
 
-  test("the password comes first, also for subscribers", () => {
+  test("an unauthenticated subscriber gets NOAUTH before any other error", () => {
     const server = fakeServer({ password: () => "secret" });
     const stranger = fakeSession({ authenticated: false, channels: 1 });
     assert.match(String(textOf(replyOf("get k", stranger, server))), /^NOAUTH/);
@@ -122,7 +122,7 @@ suite("commands/pubsub", (test) => {
     assert.equal(server.left, [7]);
   });
 
-  test("PUBLISH counts who hears it, and leaves the server's channels to the server", () => {
+  test("PUBLISH returns the number of receivers, and rejects the reserved lock channels", () => {
     const server = withChannels(SOME);
     const me = fakeSession();
     assert.is(replyOf("publish a \xff", me, server), 4);
@@ -141,7 +141,7 @@ suite("commands/pubsub", (test) => {
     ]);
   });
 
-  test("SPUBLISH takes any name, for the server tells nothing on shard channels", () => {
+  test("SPUBLISH accepts any channel, because no shard channel is reserved", () => {
     const server = withChannels(SOME);
     assert.is(replyOf("spublish a \xff", fakeSession(), server), 4);
     assert.is(replyOf("spublish __lock@0__:a x", fakeSession(), server), 4);
@@ -151,7 +151,7 @@ suite("commands/pubsub", (test) => {
     ]);
   });
 
-  test("scripts PUBLISH what clients may, ask PUBSUB nothing and subscribe to nothing", () => {
+  test("scripts can PUBLISH like clients, but cannot call PUBSUB or subscribe", () => {
     const parse = (...args: readonly string[]): unknown => {
       const command = machineCommands.parse(args, 0, FEATURE_LEVEL);
       return command.kind === "reply" ? textOf(command.reply) : command;
@@ -186,7 +186,7 @@ suite("commands/pubsub", (test) => {
     }
   });
 
-  test("PUBLISH is refused, to be tried again, where nodes have no room for the message", () => {
+  test("PUBLISH returns TRYAGAIN if there is no room to forward the message", () => {
     const { pubsub } = withChannels(SOME);
     const server = fakeServer({ pubsub: { ...pubsub, publish: () => null } });
     assert.match(
@@ -238,7 +238,7 @@ suite("commands/pubsub", (test) => {
     assert.not(matchesChannel("", "a"));
   });
 
-  test("PUBSUB tells of channels, subscribers and patterns of all nodes", () => {
+  test("PUBSUB reports the channels, subscribers and patterns of all nodes", () => {
     const server = withChannels(SOME);
     const ask = (line: string): unknown => textOf(replyOf(line, fakeSession(), server));
     const nodes = [

@@ -11,7 +11,7 @@ const NOT_A_FLOAT = "ERR value is not a valid float";
 const NOT_FINITE = "ERR increment would produce NaN or Infinity";
 
 suite("commands/run", (test) => {
-  test("GETRANGE and SUBSTR answer the bytes from one place through another", () => {
+  test("GETRANGE and SUBSTR return an inclusive byte range", () => {
     const parts: readonly (readonly [range: string, value: string | null, part: string])[] = [
       ["0 2", "hello", "hel"],
       ["1 -2", "hello", "ell"],
@@ -35,7 +35,7 @@ suite("commands/run", (test) => {
     assert.is(not, "ERR value is not an integer or out of range");
   });
 
-  test("SETRANGE writes over a part, behind zero bytes where there was nothing", () => {
+  test("SETRANGE overwrites part of a value, and pads a gap with zero bytes", () => {
     const rig = new CommandRig();
     rig.run("set", "k", "hello", "px", "100000");
     assert.is(rig.run("setrange", "k", "1", "ipp"), 5);
@@ -98,7 +98,7 @@ suite("commands/run", (test) => {
     });
   }
 
-  test("INCRBYFLOAT begins at 0, and leaves alone what is no string", () => {
+  test("INCRBYFLOAT starts at 0, and rejects a key that is not a string", () => {
     const rig = new CommandRig();
     assert.is(rig.run("incrbyfloat", "k", "1.50"), "1.5");
     assert.is(rig.run("incrbyfloat", "k", "-1.5"), "0");
@@ -114,14 +114,14 @@ suite("commands/run", (test) => {
     assert.is(rig.run("getrange", "k", "0", "1"), "");
   });
 
-  test("at the level of the first release SPOP takes nothing", () => {
+  test("SPOP is an unknown command at feature level 1", () => {
     const rig = new CommandRig({ level: 1 });
     rig.run("sadd", "s", "a");
     assert.match(String(textOf(rig.run("spop", "s"))), /^ERR unknown command 'spop'/);
     assert.is(rig.run("scard", "s"), 1);
   });
 
-  test("a command that this release does not have is unknown in its log, too", () => {
+  test("an unknown command in a log entry returns an error", () => {
     const rig = new CommandRig();
     const command = {
       kind: "command",

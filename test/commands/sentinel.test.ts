@@ -25,7 +25,7 @@ suite("commands/sentinel", (test) => {
     assert.is(nameOfMaster("sentinel masters"), "locks");
   });
 
-  test("asked for by name, the master has any", () => {
+  test("SENTINEL MASTER accepts any master name", () => {
     assert.is(nameOfMaster("sentinel master orders"), "orders");
   });
 

@@ -52,7 +52,7 @@ suite("commands/server", (test) => {
     assert.is(steps, 9);
   });
 
-  test("a cursor holds rows beyond what a 53-bit number could with the group beside it", () => {
+  test("a SCAN cursor encodes the row and the group without loss beyond 53 bits", () => {
     const step = plan(`scan ${2n ** 60n + 3n}`);
     assert.is(step.kind === "group" ? step.group : null, 3);
 
@@ -61,7 +61,7 @@ suite("commands/server", (test) => {
     assert.equal(reply, [String((2n ** 53n - 1n) * 1024n + 3n), []]);
   });
 
-  test("SCAN reads its options, and takes a cursor it never gave for the end", () => {
+  test("SCAN parses its options, and treats a cursor that it never returned as the end", () => {
     const scan = planned("scan 0 MATCH a* count 100 TYPE String", "group").operation;
     assert.equal(scan, { kind: "scan", db: 0, cursor: 0, count: 100, match: "a*", type: "string" });
     for (const [line, text] of [
@@ -169,7 +169,7 @@ suite("commands/server", (test) => {
     assert.is(plan(["script", "exists", largest]).kind, "every-group");
   });
 
-  test("SCRIPT EXISTS is answered by the node in a transaction, and beside older nodes", () => {
+  test("SCRIPT EXISTS is answered locally in a transaction, and below its feature level", () => {
     const line = `script exists ${"A".repeat(40)} b`;
     const older = { ...fakeServer(), featureLevel: () => FEATURES.leaderKnowsScripts - 1 };
     assert.equal(replyOf(line, fakeSession(), older), [1, 0]);
@@ -233,7 +233,7 @@ suite("commands/server", (test) => {
     assert.equal(replyOf("config get nosuch"), { kind: "map", entries: [] });
   });
 
-  test("CONFIG SET hands all pairs on and passes the refusal through", () => {
+  test("CONFIG SET passes all pairs to the settings, and returns their error", () => {
     const server = fakeServer();
     assert.is(textOf(replyOf("config set timeout 1 save x", fakeSession(), server)), "OK");
     assert.is(server.settings.get("timeout"), "1");
@@ -305,7 +305,7 @@ suite("commands/server", (test) => {
     assert.equal(replyOf("role", fakeSession(), cutOff), ["slave", "", 0, "connect", -1]);
   });
 
-  test("INFO tells of a disk that takes no writes, and of groups that refuse them", () => {
+  test("INFO reports a failing disk and the groups that reject writes", () => {
     const server = fakeServer();
     const full = fakeServer({
       statistics: () => ({ ...server.statistics(), diskWorks: false }),

@@ -50,7 +50,7 @@ suite("commands/session", (test) => {
     assert.match(String(textOf(replyOf("unwatch k"))), /^ERR wrong number .* 'unwatch' command$/);
   });
 
-  test("an unknown command and a wrong count are told before the password is asked for", () => {
+  test("unknown-command and argument-count errors take precedence over NOAUTH", () => {
     const session = fakeSession(stranger);
 
     assert.match(String(textOf(replyOf("foo", session, locked))), /^ERR unknown command/);
@@ -150,7 +150,7 @@ suite("commands/session", (test) => {
     assert.is(session.name, "me");
   });
 
-  test("RESET brings the connection back to how it was accepted, but for the library's names", () => {
+  test("RESET restores a connection's initial state, except for its library name", () => {
     const session = fakeSession({
       protocol: 3,
       db: 5,
@@ -288,7 +288,7 @@ suite("commands/session", (test) => {
     assert.equal(server.killed, []);
   });
 
-  test("CLIENT TRACKING keeps its options, and tells of them", () => {
+  test("CLIENT TRACKING stores and reports its options", () => {
     const session = fakeSession();
     const server = fakeServer({}, [session]);
     const call = (line: string): Reply => replyOf(line, session, server);
@@ -309,7 +309,7 @@ suite("commands/session", (test) => {
     assert.is(session.tracking, null);
   });
 
-  test("CLIENT TRACKING refuses what does not go together, and changes nothing then", () => {
+  test("CLIENT TRACKING rejects incompatible options without changing anything", () => {
     for (const [line, text] of [
       ["on prefix a", /^ERR PREFIX option requires BCAST/],
       ["on bcast optin", /^ERR OPTIN and OPTOUT are not compatible/],
@@ -336,7 +336,7 @@ suite("commands/session", (test) => {
     assert.is(session.lastCommand, "client|id");
   });
 
-  test("CLIENT UNBLOCK ends a wait as its time would, or with an error", () => {
+  test("CLIENT UNBLOCK ends a wait as a timeout or with an error", () => {
     const asked: [number, string][] = [];
     const { locks } = fakeServer();
     const server = fakeServer({

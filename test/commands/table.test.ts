@@ -84,7 +84,7 @@ suite("commands/table", (test) => {
     }
   });
 
-  test("no command of Paxlock's own is since a version that is still to come", () => {
+  test("no LOCK or PAXOS command has a future version in its since field", () => {
     const own = everySpec.filter(({ name }) => /^(lock|paxos)\./.test(name));
     assert.ok(own.length > 20);
     for (const { name, since } of own) assert.ok(isReleased(since, VERSION), `${name}: ${since}`);
@@ -169,7 +169,7 @@ suite("commands/table", (test) => {
     );
   });
 
-  test("keys, values and whole requests past their bounds are refused by name", () => {
+  test("oversized keys, values and requests are rejected with a limit error", () => {
     const key = "k".repeat(KEY_BYTES_MAX);
     const value = "v".repeat(VALUE_BYTES_MAX);
     assert.is(plan(["set", key, value]).kind, "operation");

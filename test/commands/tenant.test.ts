@@ -11,7 +11,7 @@ import { Cluster, engine } from "./tenant-fixture.ts";
 import { outcomesOf } from "../support/events.ts";
 
 suite("commands/tenant", (test) => {
-  test("two tenants and everybody else use the same names, each for itself", () => {
+  test("the same key name is independent in each tenant and in the default database", () => {
     const cluster = new Cluster();
     const sessions = [cluster.tenant("orders"), cluster.tenant("billing"), fakeSession()];
     for (const [index, session] of sessions.entries()) {
@@ -30,7 +30,7 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.run("DBSIZE", sessions[1]), 1);
   });
 
-  test("a tenant sees one database: SELECT, scripts and COPY lead to no other", () => {
+  test("a tenant cannot reach another database through SELECT, scripts or COPY", () => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders");
     assert.is(cluster.text("SELECT 0", session), "OK");
@@ -65,7 +65,7 @@ suite("commands/tenant", (test) => {
     assert.match(cluster.text("TENANT SET orders open"), "ERR syntax error");
   });
 
-  test("as many locks as LOCKS says, whatever takes them; what frees one is never refused", () => {
+  test("the LOCKS quota applies to every way of taking a lock, and never rejects a release", () => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders", "LOCKS 2");
     const full = /^QUOTA tenant orders holds 2 locks/;
@@ -89,7 +89,7 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.run("DBSIZE"), 4);
   });
 
-  test("who waits for several locks gets them when LOCKS and BYTES allow them all", () => {
+  test("a multi-key waiter gets QUOTA if its grant would exceed LOCKS or BYTES", () => {
     for (const limit of ["LOCKS 2", "BYTES 1500"]) {
       const cluster = new Cluster();
       const session = cluster.tenant("orders", limit);
@@ -104,7 +104,7 @@ suite("commands/tenant", (test) => {
     }
   });
 
-  test("no more waiters than WAITERS says, over all locks", () => {
+  test("the WAITERS quota counts the waiters of all locks", () => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders", "WAITERS 1");
     cluster.run("LOCK.ACQUIRE a me 1000", session);
@@ -116,7 +116,7 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.text("LOCK.ACQUIRE b two 1000 WAIT 1000", session), "QUEUED");
   });
 
-  test("no lease is longer than LEASE says, and none without an end", () => {
+  test("the LEASE limit rejects longer leases and keys without a TTL", () => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders", "LEASE 1000");
     const tooLong = /LIMIT tenant orders has leases of 1000 ms at most/;
@@ -150,7 +150,7 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.run(["EVAL", script, "1", "k", "1000"], session), 1);
   });
 
-  test("keys and values take no more than BYTES says", () => {
+  test("the BYTES quota limits the size of keys and values", () => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders", "BYTES 1000");
     const value = "x".repeat(400);
@@ -162,7 +162,7 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.text(["SET", "b", value], session), "OK");
   });
 
-  test("a lock by LOCK.ACQUIRE takes as much of BYTES as TENANT USAGE shows of it", () => {
+  test("a LOCK.ACQUIRE lock counts against BYTES with its reported size", () => {
     const cluster = new Cluster();
     const first = cluster.tenant("first");
     cluster.run("LOCK.ACQUIRE a me 1000", first);
@@ -173,7 +173,7 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.run("DBSIZE", session), 2);
   });
 
-  test("a tenant goes with its keys, and only when no user belongs to it", () => {
+  test("TENANT DEL deletes the tenant's keys, and is rejected while the tenant has users", () => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders");
     cluster.run("SET k old", session);
@@ -215,7 +215,7 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.run("TENANT DEL orders"), 0);
   });
 
-  test("nothing of an earlier tenant is found where its end was cut short", () => {
+  test("a new tenant sees no keys of an earlier tenant whose deletion was interrupted", () => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders");
     cluster.run("SET k old", session);
@@ -228,7 +228,7 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.run("DBSIZE", session), 0);
   });
 
-  test("users belong to a tenant that is there, but not the default one", () => {
+  test("a user can be assigned only to an existing tenant, and the default user to none", () => {
     const cluster = new Cluster();
     assert.match(cluster.text("ACL SETUSER ann tenant=nobody"), "there is no such tenant");
     cluster.tenant("orders");
@@ -238,7 +238,7 @@ suite("commands/tenant", (test) => {
     assert.is(cluster.login("orders-user").db, 0);
   });
 
-  test("what concerns the whole cluster is not for users of a tenant", () => {
+  test("tenant users cannot run cluster-wide commands", () => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders");
     for (const line of [
@@ -268,7 +268,7 @@ suite("commands/tenant", (test) => {
     assert.not.ok(session.authenticated);
   });
 
-  test("a login in a transaction leads the commands behind it into the tenant, or out of it", () => {
+  test("AUTH in a transaction switches the tenant for the following commands", () => {
     const cluster = new Cluster();
     const tenant = cluster.tenant("orders");
     const session = fakeSession();
@@ -283,7 +283,7 @@ suite("commands/tenant", (test) => {
     assert.is(session.db, 0);
   });
 
-  test("RESET and another login lead out of the tenant", () => {
+  test("RESET returns a tenant's connection to database 0", () => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders");
     cluster.run("RESET", session);

@@ -39,7 +39,7 @@ class Client {
 }
 
 suite("commands/transaction", (test) => {
-  test("commands wait for EXEC, which answers all of them; one that fails leaves the others", () => {
+  test("EXEC runs all queued commands, and one failure does not affect the others", () => {
     const client = new Client(new Rig());
 
     assert.equal(client.send("MULTI"), OK);
@@ -86,7 +86,7 @@ suite("commands/transaction", (test) => {
     }
   });
 
-  test("a WATCH that failed lets EXEC do nothing: its error may come behind the whole pipeline", () => {
+  test("a failed WATCH aborts EXEC, because a pipelining client sees the error too late", () => {
     const rig = new Rig();
     const client = new Client(rig);
     const long = Array.from({ length: 10 }, (_, index) => `${index}${"k".repeat(60_000)}`);
@@ -125,7 +125,7 @@ suite("commands/transaction", (test) => {
     assert.equal(client.send("EXEC"), ["2"]);
   });
 
-  test("SELECT holds for what follows; the connection's own commands are done at their place", () => {
+  test("SELECT and other connection commands take effect in order during EXEC", () => {
     const client = new Client(new Rig());
     client.send("MULTI");
     for (const line of [
@@ -147,7 +147,7 @@ suite("commands/transaction", (test) => {
     assert.is(client.send("GET k"), "one");
   });
 
-  test("nobody waits for a lock in a transaction, and none is bound to the connection", () => {
+  test("in a transaction, WAIT is ignored and BIND is rejected", () => {
     const rig = new Rig();
     const [client, other] = [new Client(rig), new Client(rig)];
     other.send("SET k other");
@@ -161,7 +161,7 @@ suite("commands/transaction", (test) => {
     assert.match((bound as { text: string }).text, /not allowed inside a transaction/);
   });
 
-  test("a transaction takes so many bytes at most, and holds none of them once it is refused", () => {
+  test("a transaction above the size limit is rejected, and its memory is freed", () => {
     const client = new Client(new Rig());
     const value = "x".repeat(1024 * 1024);
     client.send("MULTI");
@@ -176,7 +176,7 @@ suite("commands/transaction", (test) => {
     assert.match((client.send("EXEC") as { text: string }).text, /^EXECABORT /);
   });
 
-  test("who waits for a watched lock does not change it; one of its readers who leaves does", () => {
+  test("a new waiter does not trigger WATCH, but a reader's release does", () => {
     const rig = new Rig();
     const [client, other] = [new Client(rig), new Client(rig)];
     other.send("SET k me");
@@ -194,7 +194,7 @@ suite("commands/transaction", (test) => {
     assert.equal(client.send("EXEC"), NIL_ARRAY);
   });
 
-  test("answers beyond the bound are left out, each with an error that says what was done", () => {
+  test("replies beyond the size limit become errors that say whether the command ran", () => {
     const client = new Client(new Rig());
     client.send(["SET", "k", "x".repeat(1024 * 1024)]);
     client.send("MULTI");
@@ -213,7 +213,7 @@ suite("commands/transaction", (test) => {
     assert.is(client.send("EXISTS k"), 0);
   });
 
-  test("a connection watches so many bytes of keys, and a transaction has so many commands", () => {
+  test("the size of watched keys and the number of queued commands are limited", () => {
     const client = new Client(new Rig());
     const keys = Array.from({ length: 10 }, (_, index) => `${index}${"k".repeat(60_000)}`);
     assert.match(String(textOf(client.send(["WATCH", ...keys]))), /^LIMIT a list of watched keys/);
@@ -222,7 +222,7 @@ suite("commands/transaction", (test) => {
     assert.match(String(textOf(client.send("PING"))), /^LIMIT a transaction has 4096 commands/);
   });
 
-  test("what would silence EXEC, or change scripts for all, is refused in its place", () => {
+  test("CLIENT REPLY OFF and SCRIPT FLUSH return errors inside a transaction", () => {
     const client = new Client(new Rig());
     client.send("MULTI");
     client.send("CLIENT REPLY OFF");
@@ -234,7 +234,7 @@ suite("commands/transaction", (test) => {
     assert.is(client.session.replyMode, "on");
   });
 
-  test("what concerns all keys is refused where there are several groups", () => {
+  test("DBSIZE in a transaction returns CROSSSLOT if there are several groups", () => {
     const client = new Client(new Rig(), 8);
     client.send("MULTI");
     client.send("DBSIZE");

@@ -6,18 +6,18 @@ import { suite } from "../support/suite.ts";
 suite("config/closest", (test) => {
   const names = ["port", "bind", "groups", "maxclients", "slowlog-max-len"];
 
-  test("a slip of a letter or two finds the name", () => {
+  test("a name is suggested for a typo of one or two letters", () => {
     assert.is(closest("prot", names), "port");
     assert.is(closest("group", names), "groups");
     assert.is(closest("max-clients", names), "maxclients");
     assert.is(closest("MAXCLIENT", names), "maxclients");
   });
 
-  test("the beginning of a name finds it, however long the rest is", () => {
+  test("a name is suggested for its prefix, however long the rest is", () => {
     assert.is(closest("slowlog", names), "slowlog-max-len");
   });
 
-  test("two swapped letters are one slip, nearer than the beginning of a longer name", () => {
+  test("swapped letters count as one typo, and rank above a prefix match", () => {
     assert.is(closest("prot", ["protected-mode", "port"]), "port");
     assert.is(closest("ab", ["ba"]), "ba");
   });

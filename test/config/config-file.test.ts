@@ -4,7 +4,7 @@ import { parseConfigFile, splitWords, utf8Bytes } from "../../src/config/config-
 import { suite } from "../support/suite.ts";
 
 suite("config/config-file", (test) => {
-  test("what is not UTF-16 behind the rest of such a file is told of by its line", () => {
+  test("the first line of a UTF-16 file is still parsed if ASCII text was appended", () => {
     const begun = Buffer.from("\uFEFFport 7000\n", "utf16le");
     for (const more of ["dir /data\n", "bind *\n"]) {
       const parsed = parseConfigFile(utf8Bytes(Buffer.concat([begun, Buffer.from(more)])));

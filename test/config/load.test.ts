@@ -12,7 +12,7 @@ type Case = Partial<Pick<LoadInput, "argv" | "env">> & {
 };
 
 suite("config/load", (test) => {
-  test("without any input the defaults stand, on loopback and in ./paxlock-data", () => {
+  test("by default, a node listens on loopback and stores its data in ./paxlock-data", () => {
     const configuration = load({});
 
     assert.is(configuration.port, 6379);
@@ -55,7 +55,7 @@ suite("config/load", (test) => {
     assert.is(load({ argv, env: { PAXLOCK_CONFIG: "/a" }, files }).port, 2);
   });
 
-  test("a redis.conf is taken as it is: what means nothing here is named, all at once", () => {
+  test("an unmodified redis.conf loads, and all ignored lines are listed", () => {
     const lines = [
       "bind 127.0.0.1 -::1",
       "port 7000",
@@ -86,7 +86,7 @@ suite("config/load", (test) => {
     ]);
   });
 
-  test("also one that CONFIG REWRITE or Sentinel has written, with the user that is there anyway", () => {
+  test("a file written by CONFIG REWRITE or Sentinel loads if its default user changes nothing", () => {
     // SHA-256 of "foobared", as Redis 7.0 writes it.
     const hash = "#1b58ee375b42e41f0e48ef2ff27d10a5b1f6924a9acdcdba7cae868e7adce6bf";
     const password = 'requirepass "foobared"\n';
@@ -110,7 +110,7 @@ suite("config/load", (test) => {
     }
   });
 
-  test("also lines that are new in Redis 7.4 and Valkey 8", () => {
+  test("directives that are new in Redis 7.4 and Valkey 8 are ignored", () => {
     const lines = [
       "hide-user-data-from-log yes",
       "max-new-connections-per-cycle 10",
@@ -123,7 +123,7 @@ suite("config/load", (test) => {
     assert.is(load({ argv: ["--config", "/r"], files }).ignoredLines.length, lines.length);
   });
 
-  test("tls-cluster follows from there being a port without TLS, unless it is given", () => {
+  test("tls-cluster defaults to yes only if TLS is on and the plain port is off", () => {
     const isOn = (...argv: string[]): boolean => load({ argv }).tlsCluster;
     const [tls, alone] = [
       ["--tls-port", "6380"],
@@ -137,7 +137,7 @@ suite("config/load", (test) => {
     assert.is(isOn(...tls, ...alone, "--tls-cluster", "no"), false);
   });
 
-  test("lines of redis.conf that keep people out, or bring in more, are refused together", () => {
+  test("aclfile, rename-command and include are rejected in one error", () => {
     const content = text(
       "save 1 1\naclfile users.acl\nrename-command FLUSHALL x\ninclude /etc/more.conf\n",
     );
@@ -213,7 +213,7 @@ suite("config/load", (test) => {
     assert.is(load({ argv: ["--config", "c"], files }).password, "\xff b");
   });
 
-  test("what is wrong ends in one line that names place, value and remedy", () => {
+  test("invalid input gives a one-line error with its source, value and remedy", () => {
     const cases: [Case, string][] = [
       [
         { argv: ["--prot", "1"] },
@@ -320,7 +320,7 @@ suite("config/load", (test) => {
     assert.is(configuration.peerTls, null);
   });
 
-  test("peers may stand in the file, and in the environment", () => {
+  test("peers can be set in the file or in the environment", () => {
     const files = { "/srv/c": text("node-id 1\npeers 1=a:1 2=b:2\njoin yes\npeer-bind *:9") };
     const configuration = load({ argv: ["--config", "c"], files });
 
@@ -330,7 +330,7 @@ suite("config/load", (test) => {
     assert.is(load({ env: { PAXLOCK_PEERS: "1=a:1", PAXLOCK_NODE_ID: "1" } }).peers.length, 1);
   });
 
-  test("a cluster id that is given stands; a node on its own has none by default", () => {
+  test("an explicit cluster ID is used, and a single node has none by default", () => {
     const argv = ["--node-id", "1", "--peers", "1=a:1,2=b:2", "--cluster-id", "blue"];
 
     assert.is(load({ argv }).clusterId, "blue");
@@ -382,7 +382,7 @@ suite("config/load", (test) => {
     assert.is(configuration.sessionTimeoutMs, 5_000);
   });
 
-  test("options of a cluster that do not go together end in one line", () => {
+  test("conflicting cluster options give a one-line error", () => {
     const peers = "1=a:1,2=b:2";
     const cases: [readonly string[], string][] = [
       [

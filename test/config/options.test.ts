@@ -22,7 +22,7 @@ suite("config/options", (test) => {
     for (const name of ["help", "version"]) assert.is(findOption(name), undefined);
   });
 
-  test("meaning and danger are sentences, in the text of every row", () => {
+  test("every option describes its meaning and its danger in full sentences", () => {
     for (const { name, meaning, danger } of options) {
       for (const text of [meaning, danger]) {
         assert.ok(/\.$/.test(text) && text.length >= 20, `${name}: "${text}"`);
@@ -35,7 +35,7 @@ suite("config/options", (test) => {
     for (const section of SECTIONS) assert.ok(options.some((option) => option.section === section));
   });
 
-  test("zero is explained wherever it is a number within bounds, and nowhere else", () => {
+  test("an option documents the meaning of 0 exactly if it allows 0", () => {
     for (const option of options) {
       if (!("min" in option)) continue;
       assert.is(option.zero !== undefined, option.min <= 0, option.name);

@@ -51,7 +51,7 @@ suite("config/settings", (test) => {
     assert.equal(subject.parameters(RUNNING), before);
   });
 
-  test("what CONFIG SET changes is in force at once, and listeners hear of it once", () => {
+  test("CONFIG SET takes effect immediately, and notifies listeners once", () => {
     const subject = settings();
     const heard: number[] = [];
     subject.onChange(({ maxClients }) => heard.push(maxClients));
@@ -87,7 +87,7 @@ suite("config/settings", (test) => {
     assert.ok(Object.isFrozen(values));
   });
 
-  test("if one of several is refused, none is set and nobody is told", () => {
+  test("if one parameter is rejected, CONFIG SET changes nothing and notifies no listener", () => {
     const subject = settings();
     subject.onChange(() => {
       throw new Error("told");

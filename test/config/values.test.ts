@@ -48,7 +48,7 @@ suite("config/values", (test) => {
     }
   });
 
-  test("what is no time, no whole unit or out of bounds is refused with the remedy", () => {
+  test("a malformed or out-of-range value is rejected with advice", () => {
     const cases: [OptionName, string, RegExp][] = [
       ["otlp-endpoint", "collector:4318", /^is not a URL of the form http:/],
       ["otlp-endpoint", "http://me:secret@collector:4318", /^contains a password/],
@@ -120,7 +120,7 @@ suite("config/values", (test) => {
     );
   });
 
-  test("text survives being bytes", () => {
+  test("text round-trips through its UTF-8 bytes", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary" }), (text) => {
         assert.is(fromBytes(toBytes(text)), text);

@@ -149,7 +149,7 @@ class Side {
 suite(
   "differential/blocking",
   (test) => {
-    test("who waits for elements has them in the same order as in Redis", async () => {
+    test("blocked clients receive elements in the same order as in Redis", async () => {
       await withBothServers({}, async ({ ports }) => {
         const open = async (port: number): Promise<Side> =>
           new Side(port, await RespClient.connect({ port }));

@@ -132,7 +132,7 @@ const piece = fc.constantFrom(
 suite(
   "differential/garbage",
   (test) => {
-    test("streams that are wrong are answered alike up to the same error, whole and in pieces", async () => {
+    test("malformed streams get the same replies and error as in Redis, whole or fragmented", async () => {
       await withBothServers({}, async (servers) => {
         const found: (string | null)[] = [];
         for (const bytes of STREAMS) {
@@ -207,7 +207,7 @@ suite(
       });
     });
 
-    test("a client that leaves before its answers has still done what it asked for", async () => {
+    test("commands still run if their client disconnects before the replies", async () => {
       await withBothServers({}, async (servers) => {
         for (const port of [servers.ports.redis, servers.ports.paxlock]) {
           await exchange(port, { bytes: INCR.repeat(500) });

@@ -43,7 +43,7 @@ async function helpOf(client: RespClient, command: string): Promise<Help> {
 suite(
   "differential/help",
   (test) => {
-    test("HELP has Redis's headline, form and end, and names what Redis's names", async () => {
+    test("HELP has the same format and subcommands as in Redis", async () => {
       await withBothServers({}, async ({ ports }) => {
         const redis = await RespClient.connect({ port: ports.redis });
         const paxlock = await RespClient.connect({ port: ports.paxlock });
@@ -68,7 +68,7 @@ suite(
       });
     });
 
-    test("what HELP names is there, also with the wrong number of arguments", async () => {
+    test("every subcommand in HELP is recognised, even with the wrong number of arguments", async () => {
       await withBothServers({}, async ({ ports }) => {
         const client = await RespClient.connect({ port: ports.paxlock });
         for (const command of WITH_HELP) {

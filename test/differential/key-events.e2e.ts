@@ -150,7 +150,7 @@ const COMMANDS = [
 suite(
   "differential/key-events",
   (test) => {
-    test("subscribers are told of each command what Redis tells them", async () => {
+    test("each command publishes the same keyspace events as in Redis", async () => {
       await withSides(async (sides) => {
         for (const letters of ["KEA", "Egx", "K$lz"]) {
           const steps = program(
@@ -163,7 +163,7 @@ suite(
       });
     });
 
-    test("in scripts and transactions events stand between what is published", async () => {
+    test("scripts and transactions order keyspace events and messages as in Redis", async () => {
       await withSides(async (sides) => {
         const script =
           "redis.call('set', 'k', 1) redis.call('publish', 'c', 'm') return redis.call('del', 'k')";

@@ -26,7 +26,7 @@ suite(
   "differential/meant differences",
   (test) => {
     for (const groups of [1, 8]) {
-      test(`each example differs at its last command, as its entry says (${groups} groups)`, async () => {
+      test(`each intended difference from Redis shows at its example's last command (${groups} groups)`, async () => {
         const found: string[] = [];
         await withBothServers({ groups }, async (sides) => {
           for (const meant of MEANT_DIFFERENCES) {

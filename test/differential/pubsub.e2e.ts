@@ -128,7 +128,7 @@ const step: fc.Arbitrary<Step> = fc.record({
 suite(
   "differential/pubsub",
   (test) => {
-    test("what subscribers are sent is as in Redis, whatever three connections do", async () => {
+    test("random Pub/Sub commands on three connections behave as in Redis", async () => {
       await withSides(async (sides) => {
         let shrinksUntil = Infinity;
         const steps = fc.array(step, { minLength: 3, maxLength: 25 });
@@ -149,7 +149,7 @@ suite(
       });
     });
 
-    test("the turns that clients rely on are as in Redis", async () => {
+    test("common Pub/Sub command sequences behave as in Redis", async () => {
       await withSides(async (sides) => {
         for (const steps of [
           program("SUBSCRIBE a a | GET k | PING | PING x | UNSUBSCRIBE a | PING", "1:PUBLISH a x"),
@@ -188,7 +188,7 @@ suite(
       });
     });
 
-    test("what scripts publish is heard as in Redis, by those who run them as well", async () => {
+    test("a script's messages are delivered as in Redis, including to its caller", async () => {
       await withSides(async (sides) => {
         const [one, two, , , failing] = PUBLISHING;
         const publish = (by: number, body = ""): Step => ({

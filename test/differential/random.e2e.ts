@@ -51,7 +51,7 @@ suite(
       });
     });
 
-    test("with a password, what a stranger may do is as in Redis", async () => {
+    test("unauthenticated clients are treated as in Redis", async () => {
       const password = "secret";
       await withBothServers({ password }, async (sides) => {
         await compareRandom(sides, passwordProgram(ANY_KEYS), {

@@ -8,7 +8,7 @@ import { REGRESSIONS } from "./regressions.ts";
 suite(
   "differential/regressions",
   (test) => {
-    test("what once differed is the same, in RESP2 and RESP3", async () => {
+    test("past differences from Redis stay fixed, in RESP2 and RESP3", async () => {
       const found: string[] = [];
       await withBothServers({}, async (sides) => {
         for (const { title, commands, pipelined = false } of REGRESSIONS) {

@@ -106,7 +106,7 @@ const BEGIN = program("HELLO 3", "1:HELLO 3", "FLUSHALL");
 suite(
   "differential/tracking",
   (test) => {
-    test("the turns that clients rely on are as in Redis", async () => {
+    test("common CLIENT TRACKING sequences behave as in Redis", async () => {
       await withSides(async (sides) => {
         for (const steps of [
           program("CLIENT TRACKING ON", "GET k1", "1:SET k1 a", "1:SET k1 b", "GET k1", "DEL k1"),
@@ -152,7 +152,7 @@ suite(
       });
     });
 
-    test("whatever three connections do, they are told the same", async () => {
+    test("random commands on three connections cause the same invalidations as in Redis", async () => {
       await withSides(async (sides) => {
         let shrinksUntil = Infinity;
         const steps = fc.array(step, { minLength: 5, maxLength: 30 });

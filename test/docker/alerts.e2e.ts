@@ -51,7 +51,7 @@ async function checkCases(
 suite(
   "docker/alerts",
   (test) => {
-    test("a node that stands still is behind, and one that is scraped earlier than others is not", async () => {
+    test("a stalled node raises an alert, and one that is merely scraped earlier does not", async () => {
       // 3,000 entries a second, and four seconds between the scrapes.
       const applied = { late: "12000+15000x120", early: "0+15000x120", still: "0+0x120" };
       const story = {

@@ -19,7 +19,7 @@ const STEP_LIMIT_MS = 240_000;
 suite(
   "docker/build-stage",
   (test) => {
-    test("what the image builds from suffices, and what it keeps runs", async () => {
+    test("the Docker build stage has all the files it needs, and its output runs", async () => {
       const dockerfile = readFileSync(join(root, "docker/Dockerfile"), "utf8");
       const stage = present(/ AS build\n([^]*?)\nFROM /.exec(dockerfile)?.[1], "there is a stage");
       const given = readFileSync(join(root, "docker/Dockerfile.dockerignore"), "utf8").split("\n");

@@ -182,7 +182,7 @@ function clusterSeries(): Promise<Series[]> {
 suite(
   "docker/figures",
   (test) => {
-    test("each query of dashboard and alerts selects what a live node has", async () => {
+    test("every dashboard and alert query uses metrics and labels that a live node exports", async () => {
       const port = await freePort();
       const args = [
         "--http-port",

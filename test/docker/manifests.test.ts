@@ -93,7 +93,7 @@ suite(
       assert.match(errors, "'string' is not assignable to type 'number'");
     });
 
-    test("pods are those that services, budget and anti-affinity mean", () => {
+    test("the selectors of the services, disruption budget and anti-affinity match the pods", () => {
       const { spec } = only<StatefulSet>("StatefulSet");
       const { selector, serviceName, replicas = 1, template } = present(spec, "there is a spec");
       const labels = template.metadata?.labels;
@@ -181,7 +181,7 @@ suite(
       }
     });
 
-    test("probes ask what they are for, and a node has time to hand over before it is killed", () => {
+    test("each probe uses the right endpoint, and the grace period allows a leadership transfer", () => {
       const pod = present(only<StatefulSet>("StatefulSet").spec?.template.spec, "there are pods");
       const container = present(pod.containers[0], "there is a container");
       const { startupProbe, livenessProbe, readinessProbe, lifecycle } = container;
@@ -203,7 +203,7 @@ suite(
       assert.ok((pod.terminationGracePeriodSeconds ?? 30) >= neededSeconds);
     });
 
-    test("Compose mounts files that there are, and nodes take their variables", () => {
+    test("the files that Compose mounts exist, and the nodes' variables are valid", () => {
       const { services } = parse(read("compose.yaml"), { merge: true }) as {
         readonly services: Readonly<
           Record<string, { readonly volumes?: readonly string[]; readonly environment?: Labels }>

@@ -134,7 +134,7 @@ async function withNameServer(
 suite(
   "docker/operations",
   (test) => {
-    test("a node that is killed, frozen or cut off loses its clients to others, which keep theirs", async () => {
+    test("HAProxy moves clients off a killed, frozen or partitioned node, and keeps other connections", async () => {
       const network = new FlakyNetwork();
       await withPaxlockCluster({ doors: ["http"], network }, async (cluster) => {
         await withHaproxy(places(cluster), async (port, haproxy) => {

@@ -63,7 +63,7 @@ function untilStill(locks: Locks): Locks | null {
 }
 
 suite("group/wait-suspects", (test) => {
-  test("where nothing goes on any more, somebody is suspected", () => {
+  test("every deadlocked set of locks has a suspect", () => {
     const owner = fc.constantFrom("a", "b", "c", "d", "e");
     const lock = fc.record({ holder: owner, queue: fc.uniqueArray(owner, { maxLength: 4 }) });
     let still = 0;
@@ -116,7 +116,7 @@ suite("group/wait-suspects", (test) => {
     assert.ok(passesFilter([groupOf(locks, new Set(["all"]))]));
   });
 
-  test("an owner that waits for several locks behind those who wait for what it holds is in a cycle", () => {
+  test("a multi-key request is a suspect if it is queued after a waiter for its owner's lock", () => {
     const locks = [
       { holder: "all", queue: ["x", "all"] },
       { holder: "y", queue: ["all"] },

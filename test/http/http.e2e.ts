@@ -58,7 +58,7 @@ suite(
       });
     });
 
-    test("figures tell what clients and locks do, and names that clients made up are none", async () => {
+    test("metrics count commands and lock events, and unknown commands share one label", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
         const first = await get(port, "/metrics");
@@ -80,7 +80,7 @@ suite(
       });
     });
 
-    test("figures tell what a tenant uses and may, whatever characters its name has", async () => {
+    test("metrics show a tenant's usage and limits, whatever characters its name has", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
         await get(port, "/metrics");
@@ -107,7 +107,7 @@ suite(
       });
     });
 
-    test("figures need the password of the node, and health does not", async () => {
+    test("metrics require the password, and health checks do not", async () => {
       const port = await freePort();
       const args = ["--http-port", String(port), "--requirepass", "päss:wörd"];
       await withPaxlock({ args }, async () => {
@@ -127,7 +127,7 @@ suite(
       });
     });
 
-    test("users of a tenant have its locks by its names and limits, and no view of the cluster", async () => {
+    test("tenant users get their tenant's locks and limits, and no cluster-wide routes", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
         const client = await paxlock.client();
@@ -224,7 +224,7 @@ suite(
       });
     });
 
-    test("a ticket is that of the tenant that asked for it, whatever the protocol", async () => {
+    test("a ticket belongs to the tenant that requested it, over HTTP and RESP", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
         const client = await paxlock.client();
@@ -269,7 +269,7 @@ suite(
       });
     });
 
-    test("a user does over HTTP what it may do elsewhere", async () => {
+    test("a user's ACL permissions also apply over HTTP", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
         const client = await paxlock.client();

@@ -57,7 +57,7 @@ suite("http/lock-times", (test) => {
     assert.equal(held, [5, 1.5]);
   });
 
-  test("of very many locks the newest are known, each with its own time", () => {
+  test("with very many locks, hold times are still measured for the newest ones", () => {
     const held: number[] = [];
     let nowMs = 0;
     const times = { waited: () => undefined, held: (seconds: number) => held.push(seconds) };
@@ -74,7 +74,7 @@ suite("http/lock-times", (test) => {
     assert.equal(held, [5, 5, 2]);
   });
 
-  test("who asks again has held since the first time, and the unknown is left out", () => {
+  test("a repeated grant does not restart the hold time, and unknown holds are ignored", () => {
     const held = holds([
       [0, "released", "z"],
       [0, "queued", "a"],

@@ -262,7 +262,7 @@ suite(
       });
     });
 
-    test("a wait is served in turn, ends with its client, or is a ticket", async () => {
+    test("HTTP waits are granted in order, end on disconnect, and can use tickets", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
         const ask = asking(port);
@@ -305,7 +305,7 @@ suite(
       });
     });
 
-    test("a node that stops keeps nobody waiting, and is not kept by anybody", async () => {
+    test("a stopping node ends pending HTTP waits, and exits promptly", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
         const ask = asking(port);
@@ -392,7 +392,7 @@ suite(
       });
     });
 
-    test("what is wrong with a request is said, and no web page can use the port", async () => {
+    test("invalid requests get specific errors, and cross-origin requests are rejected", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async () => {
         const ask = asking(port);

@@ -102,7 +102,7 @@ async function withHistory(port: number, body: (paxlock: Paxlock) => Promise<voi
 suite(
   "http/openapi",
   (test) => {
-    test("the answers of all routes are as the document says, and so are refusals", async () => {
+    test("the responses and errors of all routes match the OpenAPI document", async () => {
       const port = await freePort();
       await withHistory(port, async (paxlock) => {
         const redis = await paxlock.client();

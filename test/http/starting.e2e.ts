@@ -101,7 +101,7 @@ suite("http/starting", (test) => {
     });
   });
 
-  test("a user is told to come back, not that its password is wrong", async () => {
+  test("a starting node replies 503 instead of rejecting a user's password", async () => {
     const server = new HttpServer(defaultSettings());
     const port = await freePort();
     await server.listen(port, ["127.0.0.1"]);

@@ -12,7 +12,7 @@ const bounds = [0.001, 0.25, 1];
 const times = fc.oneof(fc.constantFrom(0, ...bounds), fc.integer({ min: 0, max: 2_000 }));
 
 suite("http/time-histogram", (test) => {
-  test("what is printed is what prom-client prints of the same times", async () => {
+  test("the output matches prom-client's for the same observations", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.tuple(fc.constantFrom("get", "set"), times)),

@@ -165,7 +165,7 @@ suite(
       });
     });
 
-    test("a node that follows shows whom it asked, and what nobody wants traced leaves no span", async () => {
+    test("a follower's span names the leader, and an unsampled request has no spans", async () => {
       await Collector.run(async (collector, endpoint) => {
         const args = ["--otlp-endpoint", endpoint];
         await withPaxlockCluster({ doors: ["http"], args }, async (cluster) => {
@@ -209,7 +209,7 @@ suite(
       });
     });
 
-    test("a collector that is away is told of in the log, and keeps nobody waiting", async () => {
+    test("an unreachable collector is logged, and blocks no request", async () => {
       const [port, nobody] = [await freePort(), await freePort()];
       const endpoint = `http://127.0.0.1:${nobody}`;
       const args = ["--http-port", String(port), "--otlp-endpoint", endpoint];

@@ -49,7 +49,7 @@ suite("machine/chain", (test) => {
     assert.is(machine.appliedIndex, 4);
   });
 
-  test("the predecessor is that of the same start of the same node", () => {
+  test("an entry's predecessor must be from the same node and boot", () => {
     for (const other of [{ node: 2 }, { boot: 5 }]) {
       const machine = newMachine();
 
@@ -58,7 +58,7 @@ suite("machine/chain", (test) => {
     assert.is(apply(newMachine(), named({ number: 8, after: 7 })), 0, "nothing was executed yet");
   });
 
-  test("what others proposed in between voids an entry, what has no name does not", () => {
+  test("another node's proposal in between voids an entry, but an entry without a proposal ID does not", () => {
     const unnamed = { ...named({}), proposal: null };
     const first = named({ number: 7 });
     const second = named({ number: 8, after: 7 });
@@ -67,7 +67,7 @@ suite("machine/chain", (test) => {
     assert.is(apply(newMachine(), first, unnamed, second), 3);
   });
 
-  test("a void entry changes nothing: no key, no answer that is kept, no time", () => {
+  test("a void entry changes no key, stored reply or group time", () => {
     const machine = newMachine();
     apply(machine, named({ number: 7 }));
     const digest = machine.digest();
@@ -120,7 +120,7 @@ suite("machine/chain", (test) => {
     assert.is(restored.digest(), machine.digest());
   });
 
-  test("replicas that executed different proposals last are told apart", () => {
+  test("the digest covers the last executed proposal", () => {
     const one = newMachine();
     const other = newMachine();
     apply(one, named({ number: 7 }));

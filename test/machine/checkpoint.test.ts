@@ -23,7 +23,7 @@ import {
 } from "./machine-fixture.ts";
 
 suite("machine/checkpoint", (test) => {
-  test("a checkpoint hands out what changed since the one before, in order of row id", () => {
+  test("a checkpoint contains the rows changed since the previous one, ordered by row ID", () => {
     const rig = new Rig();
     rig.apply(lock("a", "me", 50), set("b", "x"), set("c", "y"));
     assert.is(rig.machine.checkpoints.dirtyRows(), 3);
@@ -87,7 +87,7 @@ suite("machine/checkpoint", (test) => {
     assert.is(meta.nowMs, rig.nowMs);
   });
 
-  test("a restored machine is the machine: same digest, log index, time, tokens and script cache", () => {
+  test("a restored machine has the same digest, log index, time, tokens and script cache", () => {
     const rig = new Rig({ tokenEpoch: 3 });
     const known = evaluation({ steps: [get("a")], end: "done" });
     rig.apply(lock("a", "me", 50), { ...set("b", "x"), db: 15 }, known);
@@ -141,7 +141,7 @@ suite("machine/checkpoint", (test) => {
     assert.match(digests[0] ?? "", /^[0-9a-f]{16}$/);
   });
 
-  test("FLUSHALL hands out no row at once: a watermark hides them, portions clear them away", () => {
+  test("FLUSHALL hides rows with a watermark, and checkpoints delete them in batches", () => {
     const rig = new Rig();
     const disk = new Disk();
     const total = 3 * CHECKPOINT_LEFTOVERS_MAX;
@@ -169,7 +169,7 @@ suite("machine/checkpoint", (test) => {
     assert.is(disk.rows.size, 1);
   });
 
-  test("a machine restored in the middle of that clears away the rest", () => {
+  test("a machine restored during the cleanup after a flush deletes the remaining rows", () => {
     const rig = new Rig();
     const disk = new Disk();
     rig.apply(mset({ a: "1", b: "2", c: "3" }));
@@ -203,7 +203,7 @@ suite("machine/checkpoint", (test) => {
     assert.is(disk.restore().digest(), rig.machine.digest());
   });
 
-  test("a restore tells whether each row is there, in the version that was written", () => {
+  test("a restore detects missing and outdated rows", () => {
     const rig = new Rig();
     const disk = new Disk();
     rig.apply(mset({ a: "1", b: "2", c: "3" }), evaluation({ steps: [], end: "done" }));

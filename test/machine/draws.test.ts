@@ -26,7 +26,7 @@ const DRAWS = [
 ];
 
 suite("machine/draws", (test) => {
-  test("replicas draw the same, also one that began from a checkpoint, whatever they were asked", () => {
+  test("replicas make the same random choices, regardless of reads and restores", () => {
     const first = newMachine();
     const asked = newMachine();
     const disk = new Disk();
@@ -49,7 +49,7 @@ suite("machine/draws", (test) => {
     assert.is(restored.digest(), first.digest());
   });
 
-  test("each operation draws anew, in one entry and in others of the same moment", () => {
+  test("each operation makes new random choices, even within one entry or millisecond", () => {
     const rig = new Rig();
     rig.apply(FILL);
     const look = evaluation({ steps: [command("srandmember s 5")], end: "done" });
@@ -62,7 +62,7 @@ suite("machine/draws", (test) => {
     assert.is(new Set(seen.map((reply) => JSON.stringify(reply))).size, seen.length);
   });
 
-  test("a read reaches every member, though nothing changes", () => {
+  test("repeated SRANDMEMBER reads return every member without changing the state", () => {
     const rig = new Rig();
     rig.apply(FILL);
     const before = rig.machine.digest();

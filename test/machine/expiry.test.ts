@@ -75,7 +75,7 @@ suite(
       assert.is(rig.machine.inspect.expiredKeys, 1);
     });
 
-    test("a read at an earlier time than the last entry's shows no longer lease", () => {
+    test("a read with a time before the last entry does not report a longer TTL", () => {
       const rig = new Rig();
       rig.apply(lock("k", "me", 5));
       const early = { nowMs: rig.nowMs - 100, wallMs: rig.wallMs };
@@ -132,7 +132,7 @@ suite(
       }
     });
 
-    test("EXPIRE takes NX, XX, GT, LT and XX LT, for which no deadline is the latest", () => {
+    test("EXPIRE supports NX, XX, GT, LT and XX LT, and treats a missing TTL as infinite", () => {
       const rig = new Rig();
       const tries = (condition: "nx" | "xx" | "gt" | "lt" | "xx-lt", present: number): number[] =>
         [50, 100, 150].map((ms) => {

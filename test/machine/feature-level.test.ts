@@ -7,7 +7,7 @@ import { Disk, localEntry, newMachine, Rig, set } from "./machine-fixture.ts";
 const CLOCKS = { nowMs: 1, wallMs: 1 } as const;
 
 suite("machine/feature-level", (test) => {
-  test("no number is left out between 1 and the highest", () => {
+  test("feature levels are consecutive, starting at 1", () => {
     const levels = new Set<number>(Object.values(FEATURES));
 
     assert.is(levels.size, FEATURE_LEVEL);

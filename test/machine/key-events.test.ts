@@ -41,7 +41,7 @@ const told = (rig: NotifyingRig): string[] => rig.publish();
 const rigWith = (letters: string): NotifyingRig => new NotifyingRig(letters);
 
 suite("machine/key-events", (test) => {
-  test("an event is told by key and by name, as the letters say", () => {
+  test("the configured flags select keyspace and keyevent notifications", () => {
     const both = rigWith("AKE");
     both.apply(set("k", "v"));
     assert.equal(told(both), ["__keyspace@0__:k set", "__keyevent@0__:set k"]);
@@ -59,7 +59,7 @@ suite("machine/key-events", (test) => {
     assert.equal(told(deleted), []);
   });
 
-  test("a key whose time is over is told of when an entry takes it away, once", () => {
+  test("an expiry is published once, when an entry deletes the key", () => {
     const rig = rigWith("xE");
     rig.apply(set("k", "v", { expireMode: "after", expireMs: 100 }));
     rig.pass(101).apply(set("l", "v"));
@@ -68,7 +68,7 @@ suite("machine/key-events", (test) => {
     assert.equal(told(rig), []);
   });
 
-  test("an aborted script has told of nothing, and no script is refused for what is told", () => {
+  test("an aborted script publishes no events, and events never make a script fail", () => {
     const rig = rigWith("AE");
     const steps = [set("a", "v")];
     const script = (end: "aborted" | "done"): Operation => evaluation({ steps, end });
@@ -84,7 +84,7 @@ suite("machine/key-events", (test) => {
     assert.is(quiet.machine.digest(), loud.machine.digest());
   });
 
-  test("past the bound of an entry, events are lost", () => {
+  test("events beyond the limit per entry are dropped", () => {
     const rig = rigWith("AE");
     const operations: Operation[] = [];
     for (let at = 0; at < ENTRY_KEY_EVENTS_MAX + 10; at += 1) operations.push(set("k", "v"));
@@ -94,7 +94,7 @@ suite("machine/key-events", (test) => {
     assert.is(told(rig).length, 1);
   });
 
-  test("the letters are shown as in Redis, and those refused that nothing can be told of", () => {
+  test("flags are normalised as in Redis, and unsupported flags are rejected", () => {
     for (const [given, shown] of [
       ["", ""],
       ["KEA", "AKE"],

@@ -84,7 +84,7 @@ suite("machine/keys", (test) => {
     assert.is(rig.apply(copy("absent", "c")), 0);
   });
 
-  test("no key gets a name past its bound, however it comes about", () => {
+  test("SET, RENAME and COPY reject a key name above the size limit", () => {
     const rig = new Rig();
     const name = "k".repeat(KEY_BYTES_MAX);
     const refused = { kind: "error", text: "ERR key exceeds maximum allowed size (65536)" };
@@ -170,7 +170,7 @@ suite("machine/keys", (test) => {
     assert.equal(rig.read(scan(99, 4)), [0, []]);
   });
 
-  test("RANDOMKEY reaches every key by its pick, DBSIZE counts the keys of one database", () => {
+  test("RANDOMKEY can return every key, and DBSIZE counts the keys of one database", () => {
     const rig = new Rig();
     assert.is(rig.read(database("randomkey", 7)), null);
     const names = Array.from({ length: 500 }, (_, index) => `k${index}`);

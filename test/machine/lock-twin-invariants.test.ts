@@ -63,7 +63,7 @@ function asking(request: number, more: Partial<LockAcquireOperation> = {}): Lock
 const QUEUED = status("QUEUED");
 
 suite("machine/lock-twin-invariants", (test) => {
-  test("two exclusive holders", () => {
+  test("two exclusive holders are detected", () => {
     const show = new Show();
     show.holders = [
       { owner: "a", token: "1" },
@@ -72,7 +72,7 @@ suite("machine/lock-twin-invariants", (test) => {
     assert.match(show.check() ?? "", "two hold it exclusively");
   });
 
-  test("more permits than the limit, unless they were there before", () => {
+  test("permits above the limit are detected, unless they were granted before it was lowered", () => {
     const show = new Show();
     show.mode = "permits";
     show.limit = 3;
@@ -84,7 +84,7 @@ suite("machine/lock-twin-invariants", (test) => {
     assert.match(show.check() ?? "", "b is new");
   });
 
-  test("a token that is not above all before it, or has another owner", () => {
+  test("a token that does not increase, or changes its owner, is detected", () => {
     const show = new Show();
     show.holders = [{ owner: "a", token: "5" }];
     assert.is(show.check(), null);
@@ -94,7 +94,7 @@ suite("machine/lock-twin-invariants", (test) => {
     assert.match(show.check() ?? "", "no new one");
   });
 
-  test("a grant past the end of the wait", () => {
+  test("a grant after the wait has timed out is detected", () => {
     const show = new Show();
     show.queue = [1];
     assert.is(show.check([asking(1)], [QUEUED]), null);
@@ -103,7 +103,7 @@ suite("machine/lock-twin-invariants", (test) => {
     assert.match(show.check([], [], [1]) ?? "", "granted past its wait");
   });
 
-  test("a grant before one that stands in front and still waits", () => {
+  test("a grant that overtakes an earlier waiter is detected", () => {
     const show = new Show();
     show.queue = [1, 2];
     assert.is(show.check([asking(1), asking(2)], [QUEUED, QUEUED]), null);
@@ -111,7 +111,7 @@ suite("machine/lock-twin-invariants", (test) => {
     assert.match(show.check([], [], [2]) ?? "", "request 2 was granted before 1");
   });
 
-  test("a bound lock, or a waiter, of a session that has ended", () => {
+  test("a bound lock or waiter that outlives its session is detected", () => {
     const end = { kind: "lock-session-end", session: "s", node: 1, boot: 1, graceMs: 5 } as const;
     for (const isHeld of [true, false]) {
       const show = new Show();
@@ -126,7 +126,7 @@ suite("machine/lock-twin-invariants", (test) => {
     }
   });
 
-  test("a waiter that stands nowhere and was not answered", () => {
+  test("a waiter that is in no queue and has no reply is detected", () => {
     const show = new Show();
     assert.match(show.check([asking(1)], [QUEUED]) ?? "", "waits in no queue");
   });

@@ -98,7 +98,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.equal(rig.twin.takeOutcomes()[0]?.reply, [{ kind: "token", token: 2 }, 100, 1]);
   });
 
-  test("nobody passes a waiter: not with SET NX, not reading beside readers", () => {
+  test("neither SET NX nor a new reader overtakes a waiter", () => {
     const rig = new TwinRig();
     rig.acquire("k", "a", SHARED);
     rig.acquire("k", "b", WAIT);
@@ -108,7 +108,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.is(rig.who("k"), "a < b");
   });
 
-  test("readers that stand together are granted together, up to the first writer", () => {
+  test("consecutive readers are granted together, up to the first writer", () => {
     const rig = new TwinRig();
     rig.acquire("k", "a");
     for (const owner of ["b", "c"]) rig.acquire("k", owner, { ...SHARED, ...WAIT });
@@ -120,7 +120,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.is(rig.who("k"), "b+c < d e");
   });
 
-  test("a wait ends later than at its last moment, and is not granted after it", () => {
+  test("a wait lasts through its deadline, and is never granted after it", () => {
     const rig = new TwinRig();
     rig.acquire("k", "a", { ttlMs: 20 });
     rig.acquire("k", "b", { waitMs: 20 });
@@ -132,7 +132,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("a SET is a lock: it keeps others out, and its owner's LOCK.ACQUIRE is answered with it", () => {
+  test("a key from SET excludes other owners, and LOCK.ACQUIRE by its owner returns its grant", () => {
     const rig = new TwinRig();
     rig.apply(lock("k", "a", 50));
 
@@ -143,7 +143,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.is(rig.apply(get("k")), "b");
   });
 
-  test("permits are given up to the limit, which all have to name", () => {
+  test("permits are granted up to the limit, which must be the same in all requests", () => {
     const rig = new TwinRig();
     const two = { mode: "permits", permits: 2, limit: 3 } as const;
     rig.acquire("k", "a", two);
@@ -159,7 +159,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.is(rig.who("k"), "b < ");
   });
 
-  test("the only reader becomes the writer, one of several waits before all others", () => {
+  test("an upgrade waits at the head of the queue until its owner is the only reader", () => {
     const rig = new TwinRig();
     rig.acquire("k", "a", SHARED);
     rig.acquire("k", "b", SHARED);
@@ -174,7 +174,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.equal(rig.apply(one("type" as "get", "k")), { kind: "status", text: "string" });
   });
 
-  test("the writer becomes a reader with the token it has", () => {
+  test("a downgrade keeps the token", () => {
     const rig = new TwinRig();
     rig.acquire("k", "a");
     rig.acquire("k", "b", { ...SHARED, ...WAIT });
@@ -184,7 +184,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.is(rig.who("k"), "a+b < ");
   });
 
-  test("all keys or none: who waits for several holds them up, and gets them in one step", () => {
+  test("a multi-key waiter reserves all of its keys, and gets them atomically", () => {
     const rig = new TwinRig();
     const { async: _, claimMs: __, key: ___, ...claim } = rig.asking("x", "both", WAIT);
     rig.acquire("x", "a");
@@ -197,7 +197,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.is(rig.who("y"), "both < ");
   });
 
-  test("who holds one of the keys waits for the others alone, and holds up nobody there", () => {
+  test("a multi-key waiter neither waits for nor reserves a key that it already holds", () => {
     const rig = new TwinRig();
     const ask = { ...WAIT, ...SHARED };
     const { async: _, claimMs: __, key: ___, ...claim } = rig.asking("x", "both", ask);
@@ -228,7 +228,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.is(rig.who("k"), "b < ");
   });
 
-  test("with a session go its waiters and what is bound to it, not what it holds by its lease", () => {
+  test("the end of a session removes its waiters and bound locks, but not its leased locks", () => {
     const rig = new TwinRig();
     rig.acquire("k", "a", { bind: true, ttlMs: 0, session: "s" });
     rig.acquire("l", "a", { session: "s" });
@@ -258,7 +258,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.equal(state, { kind: "map", fields: { state: "claimed" } });
   });
 
-  test("a script that fails takes back what it did to locks, and tells nobody of it", () => {
+  test("an aborted script rolls back its lock changes, and emits no events", () => {
     const rig = new TwinRig();
     rig.acquire("k", "a");
     rig.acquire("k", "b", WAIT);

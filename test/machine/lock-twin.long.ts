@@ -88,7 +88,7 @@ type Kind = "all" | "behind" | "crowded";
 suite(
   "machine/lock-twin",
   (test) => {
-    test(`replies, outcomes, events and views are those of the twin (seed ${SEED})`, () => {
+    test(`replies, outcomes, events and views are those of the reference model (seed ${SEED})`, () => {
       for (let seed = SEED; ; seed += 1) {
         runSeed(seed, "all");
         if (totals.operations >= OPERATIONS) break;
@@ -105,7 +105,7 @@ suite(
       runSeed(SEED, "behind");
     });
 
-    test(`long queues are those of the twin (seed ${SEED})`, () => {
+    test(`long queues are those of the reference model (seed ${SEED})`, () => {
       runSeed(SEED, "crowded");
 
       assert.ok(totals.longest > 20, `at most ${totals.longest} wait for one lock`);

@@ -27,7 +27,7 @@ const ENTRIES_PER_RUN = 1_000;
 suite(
   "machine/twin",
   (test) => {
-    test(`replies, rows and restored states equal those of the twin (seed ${SEED})`, () => {
+    test(`replies, rows and restored states equal those of the reference model (seed ${SEED})`, () => {
       let errors = 0;
       let replies = 0;
       for (let run = 0; run * ENTRIES_PER_RUN < ENTRIES; run += 1) {

@@ -38,7 +38,7 @@ function textOf(reply: Reply): string {
 }
 
 suite("machine/publications", (test) => {
-  test("what the scripts of an entry publish is told in their order, and each is answered 0", () => {
+  test("scripts publish in execution order, and PUBLISH in a script returns 0", () => {
     const rig = new Rig();
     const unlock = script(publish("a", "1"), set("k", "v"), publish("b", "2"));
 
@@ -48,7 +48,7 @@ suite("machine/publications", (test) => {
     assert.equal(told(rig), ["\xff\0 ", "c m"]);
   });
 
-  test("what is published to a shard channel is told as such", () => {
+  test("a message for a shard channel is marked as sharded", () => {
     const rig = new Rig();
     rig.apply(script({ ...publish("a"), sharded: true }));
     assert.equal(
@@ -64,7 +64,7 @@ suite("machine/publications", (test) => {
     assert.equal(told(rig), []);
   });
 
-  test("an aborted script has published nothing, those before and behind it have", () => {
+  test("an aborted script publishes nothing, but the other scripts of its entry do", () => {
     const rig = new Rig();
     const steps = [set("k", "v"), publish("a"), publish("b")];
     rig.apply(script(publish("1")), scriptThat("aborted", steps), script(publish("2")));
@@ -106,7 +106,7 @@ suite("machine/publications", (test) => {
     assert.equal(told(rig), []);
   });
 
-  test("a read between the writes of an entry takes nothing away of what those publish", () => {
+  test("a read between the writes of an entry does not discard their messages", () => {
     const { machine } = new Rig();
     const writes = [script(publish("a")), script(publish("b"))];
     const read = { operation: { ...script(get("k")), readOnly: true }, after: 1, reply: OK };
@@ -117,7 +117,7 @@ suite("machine/publications", (test) => {
     );
   });
 
-  test("a script past its number or bytes of messages never happened, whatever it did then", () => {
+  test("a script that exceeds the message count or size limit is rolled back", () => {
     const rig = new Rig();
     const many = Array.from({ length: SCRIPT_MESSAGES_MAX }, () => publish("a", ""));
     const half = "x".repeat(SCRIPT_MESSAGES_BYTES_MAX / 2);
@@ -143,7 +143,7 @@ suite("machine/publications", (test) => {
     assert.equal(told(rig), ["c m"]);
   });
 
-  test("past the bytes of an entry a script is undone and told to come again; small ones go on", () => {
+  test("a script that exceeds its entry's message limit gets TRYAGAIN, and smaller ones still run", () => {
     const rig = new Rig();
     const large = script(publish("", "x".repeat(SCRIPT_MESSAGES_BYTES_MAX)), set("k", "v"));
     const each = SCRIPT_MESSAGES_BYTES_MAX + SCRIPT_MESSAGE_OVERHEAD_BYTES;

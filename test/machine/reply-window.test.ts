@@ -47,7 +47,7 @@ function windows(disk: Disk): ReplyWindowRow[] {
 }
 
 suite("machine/reply-window", (test) => {
-  test("of a node that left nothing is kept and nothing executed, until it joins again", () => {
+  test("a removed node's replies are dropped, and its operations are ignored until it rejoins", () => {
     const rig = new Rig();
     rig.forwarded([increment("n", 1)], [from(1)]);
 
@@ -70,7 +70,7 @@ suite("machine/reply-window", (test) => {
     );
   });
 
-  test("that a node has left is part of the state", () => {
+  test("a node's removal is in the digest and in checkpoints", () => {
     const rig = new Rig();
     const disk = new Disk();
     rig.forwarded([increment("n", 1)], [from(1)]);
@@ -86,7 +86,7 @@ suite("machine/reply-window", (test) => {
     assert.is(restored.digest(), rig.machine.digest());
   });
 
-  test("a repeat is not executed and has the first answer", () => {
+  test("a duplicate operation returns the first reply without running again", () => {
     const rig = new Rig();
     const [first] = rig.forwarded([increment("n", 1)], [from(1)]);
     rig.apply(increment("n", 10));
@@ -98,7 +98,7 @@ suite("machine/reply-window", (test) => {
     assert.is(rig.read(get("n")), "12");
   });
 
-  test("a repeat in the same entry is not executed either", () => {
+  test("a duplicate within the same entry does not run again", () => {
     const rig = new Rig();
 
     const replies = rig.forwarded([increment("n", 1), increment("n", 1)], [from(1), from(1)]);
@@ -106,7 +106,7 @@ suite("machine/reply-window", (test) => {
     assert.equal(replies, [1, 1]);
   });
 
-  test("operations of one entry with and without origins each have their own answers", () => {
+  test("in a mixed entry, only forwarded operations are deduplicated", () => {
     const rig = new Rig();
     const origins = [{ index: 1, ...from(1) }];
     const operations = [increment("n", 1), increment("n", 1), increment("n", 1)];
@@ -116,14 +116,14 @@ suite("machine/reply-window", (test) => {
     assert.equal(rig.machine.apply(entry, 2), [4, 2, 5]);
   });
 
-  test("an operation that came later than one behind it is executed", () => {
+  test("an operation that arrives out of sequence is still executed", () => {
     const rig = new Rig();
     rig.forwarded([increment("n", 1)], [from(7)]);
 
     assert.equal(rig.forwarded([increment("n", 1)], [from(5)]), [2]);
   });
 
-  test("nodes and boots have sequences of their own", () => {
+  test("sequence numbers are independent for each node and boot", () => {
     const rig = new Rig();
     const origins = [from(1), from(1, { node: 3 }), from(1, { boot: 2 })];
 
@@ -135,7 +135,7 @@ suite("machine/reply-window", (test) => {
     assert.equal(replies, [1, 2, 3]);
   });
 
-  test("what is below the floor, or of an older boot, is not executed", () => {
+  test("an operation below the sequence floor or from an older boot is not executed", () => {
     const rig = new Rig();
     rig.forwarded([increment("n", 1)], [from(9, { floor: 5 })]);
     rig.forwarded([increment("n", 1)], [from(1, { node: 3, boot: 8 })]);
@@ -190,7 +190,7 @@ suite("machine/reply-window", (test) => {
     assert.is(rig.read(get("text")), "1");
   });
 
-  test("a nil answer is an answer", () => {
+  test("a nil reply is stored like any other", () => {
     const rig = new Rig();
     assert.equal(rig.forwarded([one("getdel", "k")], [from(1)]), [null]);
     rig.apply(set("k", "v"));
@@ -199,7 +199,7 @@ suite("machine/reply-window", (test) => {
     assert.is(rig.read(get("k")), "v");
   });
 
-  test("a late copy of an EVALSHA that got NOSCRIPT does not run beside its client's EVAL", () => {
+  test("a late duplicate of an EVALSHA that got NOSCRIPT does not run after the client's EVAL", () => {
     const rig = new Rig();
     const script = evaluation({ steps: [increment("n", 1) as never], end: "done" });
     const bySha = { ...script, body: null };
@@ -210,7 +210,7 @@ suite("machine/reply-window", (test) => {
     assert.is(rig.read(get("n")), "1");
   });
 
-  test("in a log of level 1, a script that asked for its body runs when it comes again", () => {
+  test("at feature level 1, a script that got NOSCRIPT runs when it is resent with its body", () => {
     const rig = new Rig({ level: 1 });
     const script = evaluation({ steps: [increment("n", 1) as never], end: "done" });
 
@@ -236,7 +236,7 @@ suite("machine/reply-window", (test) => {
     assert.is(done, 2);
   });
 
-  test("an answer without room is not kept; a repeat is told that it was executed", () => {
+  test("if a reply is too large to store, a duplicate gets an error and does not run again", () => {
     const rig = new Rig();
     const half = "x".repeat(REPLY_WINDOW_BYTES_MAX / 2 - 100);
     const swap = (value: string): Operation => set("k", value, { answer: "old" });
@@ -255,7 +255,7 @@ suite("machine/reply-window", (test) => {
     assert.is(newAnswerAfterFloor(rig, swap(half)), half);
   });
 
-  test("a new boot has all the room for its answers", () => {
+  test("a node's new boot starts with an empty reply window", () => {
     const rig = new Rig();
     const value = "x".repeat(REPLY_WINDOW_BYTES_MAX - 100);
     rig.apply(set("k", value));
@@ -266,7 +266,7 @@ suite("machine/reply-window", (test) => {
     assert.equal(rig.forwarded([get("k")], [from(1, { boot: 2 })]), [value]);
   });
 
-  test("reads placed between repeats see what was executed and nothing else", () => {
+  test("reads between duplicates see only the operations that were executed", () => {
     const rig = new Rig();
     rig.forwarded([increment("n", 1)], [from(1)]);
     const operations = [increment("n", 1), increment("n", 1), increment("n", 1)];
@@ -285,7 +285,7 @@ suite("machine/reply-window", (test) => {
     );
   });
 
-  test("an origin of no operation is a bug of the caller", () => {
+  test("an origin without a matching operation fails an assertion", () => {
     const rig = new Rig();
     const entry = { ...localEntry({ nowMs: rig.nowMs, wallMs: 0, operations: [] }) };
 
@@ -368,7 +368,7 @@ suite("machine/reply-window", (test) => {
     assert.is.not(digestAfter(one("getdel", "k")), digestAfter(one("type", "none")));
   });
 
-  test("a row that no machine writes is refused, and a lost or old one is found out", () => {
+  test("a restore rejects invalid reply rows, and detects missing or outdated ones", () => {
     const rig = new Rig();
     const disk = new Disk();
     rig.forwarded([set("a", "x")], [from(7, { floor: 5 })]);

@@ -45,7 +45,7 @@ suite("machine/row-list", (test) => {
     );
   });
 
-  test("an item goes to an emptied end although its row id is below those that were there", () => {
+  test("a row can be appended with a lower ID than a removed last row", () => {
     // An aborted script takes back its row ids, which are handed out again.
     const { list } = listOf(1, 128);
     const late = { row: 200 };
@@ -74,14 +74,14 @@ suite("machine/row-list", (test) => {
     }, /is in the list/);
   });
 
-  test("a visit ends when it is told to", () => {
+  test("iteration stops when the callback returns false", () => {
     const { list } = listOf(1, 500);
     const rows: number[] = [];
     list.visitAfter(126, ({ row }) => rows.push(row) < 3);
     assert.equal(rows, [127, 128, 129]);
   });
 
-  test("the end is taken off in portions until nothing is left", () => {
+  test("takeLast empties the list in limited batches", () => {
     const { list } = listOf(1, 300);
     const rows: number[] = [];
     for (let taken = list.takeLast(50); taken.length > 0; taken = list.takeLast(50)) {
@@ -93,7 +93,7 @@ suite("machine/row-list", (test) => {
     assert.is(list.size, 0);
   });
 
-  test("a key map is a map", () => {
+  test("KeyMap matches a Map under random operations", () => {
     const key = fc.oneof(fc.string({ maxLength: 80 }), fc.nat(50).map(String));
     fc.assert(
       fc.property(fc.array(key, { maxLength: 300, size: "max" }), (keys) => {
@@ -113,7 +113,7 @@ suite("machine/row-list", (test) => {
     );
   });
 
-  test("a key map keeps its keys as it grows, shrinks and gets another seed for the next one", () => {
+  test("KeyMap keeps its keys while it grows and shrinks, even if the global seed changes", () => {
     const map = new KeyMap<number>();
     const numbers = Array.from({ length: 40_000 }, (_, number) => number);
     const isLeft = (number: number): boolean => number % 50 === 7;

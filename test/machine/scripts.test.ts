@@ -109,7 +109,7 @@ suite("machine/scripts", (test) => {
     assert.is(rig.read(get("a")), null);
   });
 
-  test("before slots moved, a key of another group is refused with CROSSSLOT, the script goes on", () => {
+  test("below the feature level for moves, a foreign key gives CROSSSLOT and the script continues", () => {
     const rig = new Rig({ ...SECOND_OF_TWO, level: FEATURES.moves - 1 });
     const foreign = [
       get(FOREIGN),
@@ -194,7 +194,7 @@ suite("machine/scripts", (test) => {
     );
   });
 
-  test("an aborted script brings back the keys that expired under its hands", () => {
+  test("an aborted script restores the keys that expired while it ran", () => {
     const rig = new Rig({ limits: { expiredPerEntryMax: 0 } });
     rig.apply(lock("k", "me", 5));
     rig.pass(6);
@@ -206,7 +206,7 @@ suite("machine/scripts", (test) => {
     assert.is(rig.machine.inspect.nextDeadlineMs(), rig.nowMs - 1);
   });
 
-  test("the short cuts of native scripts do and answer what the commands do", () => {
+  test("the direct calls of native scripts have the same effects and replies as the commands", () => {
     const shortCuts: readonly (readonly [
       Operation,
       (host: DirectCommands, key: string) => Reply,
@@ -242,7 +242,7 @@ suite("machine/scripts", (test) => {
     }
   });
 
-  test("EVAL keeps its script; without body an unknown one asks for it", () => {
+  test("EVAL caches its script, and an unknown hash returns NOSCRIPT", () => {
     const rig = new Rig();
     const { sha } = script(1);
 
@@ -270,7 +270,7 @@ suite("machine/scripts", (test) => {
     assert.is(engine.compiled, 1);
   });
 
-  test("the oldest scripts of EVAL make room, by number and by bytes; loaded ones stay", () => {
+  test("the oldest EVAL scripts are evicted by count and size, and loaded scripts stay", () => {
     const rig = new Rig();
     rig.apply(load(script(1)), script(2));
     for (let number = 3; number < 3 + EVALUATED_SCRIPTS_MAX; number += 1) rig.apply(script(number));
@@ -286,7 +286,7 @@ suite("machine/scripts", (test) => {
     assert.ok(has(script(1)));
   });
 
-  test("SCRIPT LOAD keeps a script of EVAL for good, and refuses one too many", () => {
+  test("SCRIPT LOAD pins a script that EVAL cached, and rejects scripts beyond its limit", () => {
     const rig = new Rig();
     rig.apply(script(0));
     assert.is(rig.apply(load(script(0))), script(0).sha);

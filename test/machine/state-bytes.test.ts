@@ -57,7 +57,7 @@ function refuses(rig: Rig, ...operations: readonly Operation[]): void {
 }
 
 suite("machine/state-bytes", (test) => {
-  test("the bound follows from the heap and the container, up to that of a large node", () => {
+  test("the memory limit is derived from the heap and container sizes, up to a maximum", () => {
     const megabyte = 1024 * 1024;
     const room = (heap: number, memory: number): number =>
       Math.round(
@@ -72,7 +72,7 @@ suite("machine/state-bytes", (test) => {
     assert.is(room(64, 64), 1, "one key of the largest size");
   });
 
-  test("a stored state that may not fit into the heap is told with the heap that it wants", () => {
+  test("the required heap size is reported if the stored state may not fit", () => {
     const megabyte = 1024 * 1024;
     const stored = { rows: 400_000, bytes: 100 * megabyte };
 
@@ -83,7 +83,7 @@ suite("machine/state-bytes", (test) => {
     assert.is(missingHeapMb({ rows: 0, bytes: 1.49 * full }, 256 * megabyte), null);
   });
 
-  test("an entry that names less room refuses what grows beyond it, and nothing else", () => {
+  test("an entry with a lower memory limit rejects only writes that grow beyond it", () => {
     const rig = new Rig();
     const apply = (stateBytesMax: number | undefined, ...operations: Operation[]): Reply => {
       const { nowMs, wallMs, machine } = rig;
@@ -99,7 +99,7 @@ suite("machine/state-bytes", (test) => {
     assert.equal(apply(undefined, mset({ c: "123456789", d: "abcdefghi" })), OK, "room again");
   });
 
-  test("what would make a full group larger is refused, by any command and in any database", () => {
+  test("a full group rejects every command that would use more memory, in any database", () => {
     refuses(
       fullRig(),
       set("c", ""),
@@ -121,7 +121,7 @@ suite("machine/state-bytes", (test) => {
     refuses(rig, increment("a", 1));
   });
 
-  test("deletes, renewals, deadlines and writes of no more bytes pass in a full group", () => {
+  test("a full group accepts deletes, renewals, TTL changes and writes that use no more memory", () => {
     const rig = fullRig();
 
     assert.is(rig.apply(set("a", "123456789", { expireMode: "after", expireMs: 50 })), OK);
@@ -137,7 +137,7 @@ suite("machine/state-bytes", (test) => {
     assert.is(rig.machine.inspect.stateBytes, 0);
   });
 
-  test("what goes makes room: deletes, expiry, shorter values, FLUSHALL", () => {
+  test("deletes, expiries, shorter values and FLUSHALL free memory", () => {
     const goes: readonly ((rig: Rig) => void)[] = [
       (rig) => rig.apply(many("delete", "b")),
       (rig) => rig.apply(one("getdel", "a")),
@@ -171,7 +171,7 @@ suite("machine/state-bytes", (test) => {
     assert.is(rig.apply(mset({ a: "123456789", b: "abcdefghi" })), OK);
   });
 
-  test("below the level that rolls back, a script is refused command by command; one that is undone leaves the count as it was", () => {
+  test("below the rollback feature level, OOM fails single script commands, and an abort restores the usage", () => {
     const rig = fullRig(FEATURES.limitRollback - 1);
 
     const [added, removed, retried] = rig.evaluate([
@@ -188,7 +188,7 @@ suite("machine/state-bytes", (test) => {
     assert.is(rig.machine.inspect.stateBytes, before);
   });
 
-  test("a restored group counts what it restored, and refuses alike", () => {
+  test("a restored group has the same memory usage, and enforces the same limit", () => {
     const rig = fullRig();
     const disk = new Disk();
     disk.write(rig.machine);
@@ -202,7 +202,7 @@ suite("machine/state-bytes", (test) => {
     assert.match((reply as { text: string }).text, FULL);
   });
 
-  test("the groups of a node share its bytes, and the largest key fits into each", () => {
+  test("a node's memory limit is divided among its groups, and the largest key fits into each", () => {
     assert.is(groupStateBytesMax(1), NODE_STATE_BYTES_MAX);
     assert.is(groupStateBytesMax(8) * 8, NODE_STATE_BYTES_MAX);
     assert.ok(groupStateBytesMax(GROUPS_MAX) >= KEY_BYTES_MAX + VALUE_BYTES_MAX);

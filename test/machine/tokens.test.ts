@@ -23,7 +23,7 @@ import {
 } from "./machine-fixture.ts";
 
 suite("machine/tokens", (test) => {
-  test("a key that becomes present is granted a token above all before", () => {
+  test("a new key gets a token above all earlier ones", () => {
     const rig = new Rig();
     rig.apply(lock("a", "me", 10));
     const first = rig.token("a");
@@ -37,7 +37,7 @@ suite("machine/tokens", (test) => {
     assert.ok(rig.token("a") > before, "also after it expired");
   });
 
-  test("another value is another owner, with a new token", () => {
+  test("writing a different value changes the owner and issues a new token", () => {
     // From the next level on, an increment makes a counter; see `locks/collections.test.ts`.
     const rig = new Rig({ level: FEATURES.lockView - 1 });
     const changes: Operation[] = [
@@ -57,7 +57,7 @@ suite("machine/tokens", (test) => {
     }
   });
 
-  test("the same value again is its owner's renewal, who keeps token and age", () => {
+  test("rewriting the same value is a renewal, and keeps the token and age", () => {
     const rig = new Rig();
     rig.apply(lock("k", "7", 1_000));
     const token = rig.token("k");
@@ -79,7 +79,7 @@ suite("machine/tokens", (test) => {
     assert.equal(info, infoOf(holder));
   });
 
-  test("what RENAME and COPY write is granted anew, also with the same value", () => {
+  test("the destination of RENAME or COPY gets a new token, even with the same value", () => {
     const rig = new Rig();
     rig.apply(mset({ a: "me", b: "me", c: "me" }));
     const before = rig.token("c");

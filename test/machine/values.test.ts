@@ -65,7 +65,7 @@ suite("machine/values", (test) => {
     assert.is(rig.read(pttl("k")), -1);
   });
 
-  test("SET with a time that is over leaves no key, and answers as if it had set it", () => {
+  test("SET with an expiry in the past succeeds, but leaves no key", () => {
     const rig = new Rig();
     const past = { expireMode: "at", expireMs: rig.wallMs } as const;
 

@@ -6,14 +6,14 @@ import { createLog, isPretty, streamSink } from "../../src/node/log.ts";
 import { suite } from "../support/suite.ts";
 
 suite("node/log", (test) => {
-  test("auto is for people on a terminal and for programs elsewhere", () => {
+  test("the auto format is pretty on a terminal and JSON elsewhere", () => {
     assert.ok(isPretty({ format: "auto", terminal: true }));
     assert.not(isPretty({ format: "auto", terminal: false }));
     assert.ok(isPretty({ format: "pretty", terminal: false }));
     assert.not(isPretty({ format: "json", terminal: true }));
   });
 
-  test("for programs each message is one JSON object with level and time as words", () => {
+  test("the JSON format has one object per line, with the level name and an ISO time", () => {
     const lines = recorded({ format: "json" }, (log) => {
       log.info({ port: 1 }, "ready\nset");
     });
@@ -28,7 +28,7 @@ suite("node/log", (test) => {
     assert.match(String(parsed["time"]), /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
   });
 
-  test("for people a message is text at once, with colours on a terminal only", () => {
+  test("the pretty format is written synchronously, with colours only on a terminal", () => {
     const write: Body = (log) => {
       log.warn({ port: 1 }, "hello");
     };
@@ -64,7 +64,7 @@ suite("node/log", (test) => {
 });
 
 suite("node/log sink", (test) => {
-  test("lines that nobody reads in time are dropped, counted, and told of", () => {
+  test("lines are dropped while the sink is full, and their number is logged afterwards", () => {
     const lines: string[] = [];
     let full = false;
     const sink = { write: (text: string) => !full && lines.push(text) > 0 };
@@ -103,7 +103,7 @@ suite("node/log sink", (test) => {
     assert.ok(sink.write("more"), "it never recovers");
   });
 
-  test("a stream that breaks is given up without a word, and is drained", async () => {
+  test("errors of a broken stream are ignored, and do not block draining", async () => {
     const stream = new Writable({
       write: (_chunk, _encoding, done) => {
         done(Object.assign(new Error("gone"), { code: "EPIPE" }));

@@ -74,7 +74,7 @@ function recovered(
 }
 
 suite("node/recovery", (test) => {
-  test("a whole group comes back", () => {
+  test("an intact group is recovered from its checkpoint and log", () => {
     const whole = written();
 
     assert.is(recover(whole), 3);
@@ -102,7 +102,7 @@ suite("node/recovery", (test) => {
     assert.throws(() => recover({ disk, log: [] }), refusal);
   });
 
-  test("it is known whether entries that are not applied yet change who may do what", () => {
+  test("recovery detects unapplied entries that change users or tenants", () => {
     const whole = written();
     const valueOf = (...args: string[]): Uint8Array => {
       const operation = { kind: "command", db: 0, args, keys: [], write: true } as const;
@@ -121,7 +121,7 @@ suite("node/recovery", (test) => {
     assert.is(changes("HSET", "k", "f", "v"), false);
   });
 
-  test("a row that is missing, or that lies where another one was, is damage", () => {
+  test("a missing or misplaced row is reported as damage", () => {
     const { disk, log } = written();
     const [first] = disk.rows.values();
     assert.ok(first !== undefined);
@@ -132,7 +132,7 @@ suite("node/recovery", (test) => {
     assert.throws(() => recover({ disk, log }), "row 9 of group 0: it does not belong there");
   });
 
-  test("a log index that is missing from the log is damage, behind the checkpoint and in the middle", () => {
+  test("a log gap is reported as damage, right after the checkpoint or later", () => {
     const { disk, log } = written();
 
     assert.throws(
@@ -145,14 +145,14 @@ suite("node/recovery", (test) => {
     );
   });
 
-  test("with other members a log index may be missing: a majority of them has it", () => {
+  test("a log gap is tolerated if the group has other members", () => {
     const { disk, log } = written();
     const others = [1, 2, 3].map((id) => ({ id, voter: true, address: `host:${id}` }));
 
     assert.is(recover({ disk, log: log.filter(({ index }) => index !== 4) }, others), 3);
   });
 
-  test("a checkpoint that is missing leaves a log that does not begin with the first log index", () => {
+  test("a missing checkpoint is detected because the log does not start at index 1", () => {
     const { log } = written();
 
     assert.throws(() => recover({ disk: new Disk(), log }), "log index 1 is missing");

@@ -5,7 +5,7 @@ import { StartError } from "../../src/node/start-error.ts";
 import { suite } from "../support/suite.ts";
 
 suite("node/start-error", (test) => {
-  test("an address that cannot be had is one line that names the option to change", () => {
+  test("a listen failure gives a one-line error that names the option to change", () => {
     const codes: [string, string, RegExp][] = [
       ["EADDRINUSE", "port-taken", /:6379 is in use .*--port/],
       ["EACCES", "port-forbidden", /may not listen on .*--port/],
@@ -23,7 +23,7 @@ suite("node/start-error", (test) => {
     }
   });
 
-  test("a folder that cannot be used is one line that names it and the option to change", () => {
+  test("an unusable data directory gives a one-line error with its path and --dir", () => {
     for (const [code, expected] of [
       ["EACCES", "folder-unwritable"],
       ["EROFS", "folder-unwritable"],
@@ -42,7 +42,7 @@ suite("node/start-error", (test) => {
     assert.is(new StartError("folder-damaged", "one\n  two").message, "one two");
   });
 
-  test("a wrong option ends as usage errors do", () => {
+  test("an invalid option has exit code 2", () => {
     assert.is(new StartError("bad-option", "x").exitCode, 2);
   });
 
@@ -57,7 +57,7 @@ suite("node/start-error", (test) => {
     );
   });
 
-  test("what is no condition of the machine stays what it was", () => {
+  test("errors other than system errors are passed on unchanged", () => {
     const bug = new TypeError("wrong");
 
     assert.is(errors.listenError(bug, { address: "a", port: 1 }), bug);

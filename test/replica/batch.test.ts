@@ -40,7 +40,7 @@ function mixed(): { batch: Batch; client: Reply[]; origin: Origin } {
 }
 
 suite("replica/batch", (test) => {
-  test("what a client was told is given up is not proposed again, what other nodes sent is", () => {
+  test("an abandoned batch proposes only its forwarded operations again", () => {
     const { batch, client, origin } = mixed();
     batch.abandon(UNKNOWN);
 
@@ -61,7 +61,7 @@ suite("replica/batch", (test) => {
     assert.equal(origin.told, ["refused", "refused"]);
   });
 
-  test("a client is not told of a refusal after it was told that nobody knows", () => {
+  test("a client that has received UNKNOWN gets no second error", () => {
     const { batch, client, origin } = mixed();
     batch.abandon(UNKNOWN);
     batch.refuse(REFUSED);

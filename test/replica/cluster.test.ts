@@ -69,7 +69,7 @@ suite("replica/cluster", (test) => {
     assert.is(world.answered(answer, 10), "me");
   });
 
-  test("what is read while the lease ends is not answered before a majority was asked", () => {
+  test("a read is not served locally if the leader lease expires while it runs", () => {
     const world = ClusterWorld.ready({ leases: [1, 2, 3] });
     const leader = world.leader(0);
     world.answered(leader.write(0, setNx("a", "me")));
@@ -151,7 +151,7 @@ suite("replica/cluster", (test) => {
     );
   });
 
-  test("what a client has given up is not done by the next leader, unless it was done before", () => {
+  test("a disconnected client's write is not resent to the next leader, but may already have run", () => {
     const world = ClusterWorld.ready();
     const writer = world.follower(0);
     const leader = world.leader(0);
@@ -175,7 +175,7 @@ suite("replica/cluster", (test) => {
     assert.is(world.answered(done), 1);
   });
 
-  test("links that break again and again lose and double nothing, and keep the order", () => {
+  test("repeated link failures do not lose, duplicate or reorder writes", () => {
     const world = ClusterWorld.ready();
     const writer = world.follower(0);
     const answers: Answer[] = [];
@@ -195,7 +195,7 @@ suite("replica/cluster", (test) => {
     );
   });
 
-  test("a leader that loses its role passes on what it had, once and in order", () => {
+  test("a deposed leader forwards its pending writes once and in order", () => {
     const world = ClusterWorld.ready();
     const old = world.leader(0);
     world.answered(old.write(0, append("k", ".")));
@@ -214,7 +214,7 @@ suite("replica/cluster", (test) => {
     assert.is(world.answered(old.read(0, get("k"))), ".abcdefghijk");
   });
 
-  test("no later command survives a leader without the earlier one", () => {
+  test("after a failover, a later command never takes effect without the earlier one", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     const writer = world.follower(0);
@@ -234,7 +234,7 @@ suite("replica/cluster", (test) => {
     assert.is(world.answered(writer.read(0, get("k"))), "ab");
   });
 
-  test("without a majority a command ends at its deadline, and says what is known", () => {
+  test("without a majority, a proposed write times out with UNKNOWN, and other commands with CLUSTERDOWN", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     const [one, two] = world.nodes.filter((node) => node !== leader);
@@ -251,7 +251,7 @@ suite("replica/cluster", (test) => {
     assert.match(textOf(world.answered(read, 3_000)), /^CLUSTERDOWN /);
   });
 
-  test("what another node may have is unknown at its deadline, what nobody has is refused", () => {
+  test("a forwarded write times out with UNKNOWN, and an unsent one with CLUSTERDOWN", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     const writer = world.follower(0);
@@ -289,7 +289,7 @@ suite("replica/cluster", (test) => {
     assert.not.ok(isAnswered());
   });
 
-  test("a refusal that comes twice does not stand for that of another copy", () => {
+  test("a duplicate rejection does not fail a write whose first copy may still run", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     const leader = world.leader(0);
@@ -358,7 +358,7 @@ suite("replica/cluster", (test) => {
 });
 
 suite("replica/leadership", (test) => {
-  test("groups come to lie with their preferred nodes, and stay there", () => {
+  test("leadership moves to each group's preferred node, and stays there", () => {
     const world = ClusterWorld.ready({ groups: 6 });
 
     const isSo = (): boolean =>
@@ -378,7 +378,7 @@ suite("replica/leadership", (test) => {
     );
   });
 
-  test("who has just handed a group over does not get it back at once: it may be stopping", () => {
+  test("leadership does not return immediately to a node that has just transferred it", () => {
     const world = ClusterWorld.ready({ timings: { steadyMs: 2_000 } });
     const preferred = world.node(preferredLeader(world.leader(0).group(0)));
     world.until("group 0 is where it belongs", () => preferred.group(0).leads, 30_000);
@@ -423,7 +423,7 @@ suite("replica/leadership", (test) => {
     return longestMs;
   }
 
-  test("a lease is no longer for a planned change of leader after quiet seconds", () => {
+  test("a planned leader change in an idle group does not prolong a lease", () => {
     for (const way of ["operator", "stop"]) {
       const world = ClusterWorld.ready({ groups: 1 });
       world.pass(1_000);
@@ -462,7 +462,7 @@ suite("replica/leadership", (test) => {
     assert.ok(pauseMs < 50, `${pauseMs} ms without a leader`);
   });
 
-  test("a node that stops leaves its groups to others than the one that has just started", () => {
+  test("a stopping node avoids a just-restarted node as its successor", () => {
     for (const which of [0, 1]) {
       const world = ClusterWorld.ready({ groups: 1 });
       world.pass(1_000);
@@ -485,7 +485,7 @@ suite("replica/leadership", (test) => {
     }
   });
 
-  test("a handover may be asked of any node, and one that cannot be is refused", () => {
+  test("any node accepts PAXOS.HANDOVER, and an impossible transfer is rejected", () => {
     const world = ClusterWorld.ready();
     world.pass(500);
     const follower = world.follower(0);
@@ -574,7 +574,7 @@ suite("replica/leadership", (test) => {
     assert.match(textOf(world.answered(answer)), /^UNKNOWN /);
   });
 
-  test("a node whose disk fails leads nothing, and gets nothing back until it is well", () => {
+  test("a node with a failing disk gives up leadership until the disk recovers", () => {
     const world = ClusterWorld.ready({ timings: { steadyMs: 1_000 } });
     const sick = world.node(1);
     world.until("node 1 leads group 0", () => sick.group(0).leads, 30_000);
@@ -594,7 +594,7 @@ suite("replica/leadership", (test) => {
     assert.is(world.answered(sick.read(0, get("a"))), "me");
   });
 
-  test("a disk that stops answering is sick too, and memory stays bounded", () => {
+  test("a leader whose disk hangs is replaced", () => {
     const world = ClusterWorld.ready();
     const sick = world.node(1);
     world.until("node 1 leads group 0", () => sick.group(0).leads, 30_000);
@@ -607,7 +607,7 @@ suite("replica/leadership", (test) => {
     assert.is(world.answered(sick.read(0, get("a"))), "me");
   });
 
-  test("a follower whose disk fails costs nothing, takes in nothing, and catches up", () => {
+  test("a follower with a failing disk delays no writes, buffers few entries, and catches up later", () => {
     const world = ClusterWorld.ready();
     const sick = world.follower(0);
     sick.disk.failing = "no space";
@@ -622,7 +622,7 @@ suite("replica/leadership", (test) => {
     world.until("it has caught up", () => sick.group(0).machine.inspect.counts(0).keys === 200);
   });
 
-  test("nothing is said to others before the disk has it", () => {
+  test("a follower acknowledges a proposal only once it is on disk", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     const leader = world.leader(0);
@@ -656,7 +656,7 @@ suite("replica/cluster: scripts", (test) => {
     assert.is(node.core.scripts.body(sha), null);
   });
 
-  test("a follower that is behind tells the scripts that the leader has", () => {
+  test("SCRIPT EXISTS on a lagging follower reports the leader's scripts", () => {
     const world = ClusterWorld.ready();
     const [leader, behind, sha] = [world.leader(0), world.follower(0), "a".repeat(40)];
     const known = { kind: "script-exists", shas: [sha, "other"] } as const;

@@ -151,7 +151,7 @@ suite(
   (test) => {
     const seeds = process.env["SEEDS"] === undefined ? [1, 2, 3] : range(process.env["SEEDS"]);
     for (const seed of seeds) {
-      test(`what was answered is so, seed ${seed}`, () => {
+      test(`all replies are correct under random faults, seed ${seed}`, () => {
         run(seed);
       });
     }

@@ -76,7 +76,7 @@ function goesOn(world: ClusterWorld): void {
 }
 
 suite("replica/full-disks", (test) => {
-  test("all disks fill up under a write: it is in doubt, all later ones are refused, reads go on", () => {
+  test("when all disks fill up, a pending write gets UNKNOWN, later writes fail, and reads continue", () => {
     const world = worldWithLock();
     fill(world.nodes);
 
@@ -88,7 +88,7 @@ suite("replica/full-disks", (test) => {
     goesOn(world);
   });
 
-  test("all disks fill up under writes, those of the others some moments after the leader's", () => {
+  test("the cluster becomes read-only if the followers' disks fill up just after the leader's", () => {
     for (const apartMs of [2, 5, 10, 20, 30, 60, 120]) {
       const world = worldWithLock();
       const leader = world.leader(0);
@@ -110,7 +110,7 @@ suite("replica/full-disks", (test) => {
     }
   });
 
-  test("all disks fill up while nobody writes", () => {
+  test("an idle cluster becomes read-only while all disks are full", () => {
     const world = worldWithLock();
     fill(world.nodes);
     world.pass(12_000);
@@ -119,7 +119,7 @@ suite("replica/full-disks", (test) => {
     goesOn(world);
   });
 
-  test("the disks of the others fail, that of the leader works", () => {
+  test("the cluster becomes read-only if only the leader's disk works", () => {
     const world = worldWithLock();
     const leader = world.leader(0);
     fill(world.nodes.filter((node) => node !== leader));
@@ -130,7 +130,7 @@ suite("replica/full-disks", (test) => {
     goesOn(world);
   });
 
-  test("one after the other: who is left with a disk that works takes the group over", () => {
+  test("as disks fill up one by one, leadership moves to a node whose disk works", () => {
     const world = worldWithLock();
     const first = world.leader(0);
     fill([first]);
@@ -159,7 +159,7 @@ suite("replica/full-disks", (test) => {
     goesOn(world);
   });
 
-  test("without a leader, who sees its own disk fail is told of that and not of the network", () => {
+  test("without a leader, a node with a full disk returns MISCONF instead of a network error", () => {
     const world = worldWithLock();
     fill(world.nodes);
     world.answered(world.leader(0).write(0, setNx("first", "me")));

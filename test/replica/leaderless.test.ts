@@ -27,7 +27,7 @@ suite("replica/leaderless", (test) => {
     assert.is(leaderSaid(node), world.leader(0).id);
   });
 
-  test("so does a leader that lost its majority", () => {
+  test("a leader that has lost its majority reports the group as leaderless", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const node = world.leader(0);
     world.cut(node.id);
@@ -37,7 +37,7 @@ suite("replica/leaderless", (test) => {
     assert.is(node.group(0).leaderless, true);
   });
 
-  test("a failover is no reason, nor the start of a cluster", () => {
+  test("a group is not reported as leaderless during startup or a normal failover", () => {
     const world = new ClusterWorld({ groups: 1 });
     const watch = (ms: number): void => {
       for (let passed = 0; passed < ms; passed += 10) {
@@ -54,7 +54,7 @@ suite("replica/leaderless", (test) => {
     }
   });
 
-  test("a node on its own leads for ever", () => {
+  test("a single node leads for ever", () => {
     const world = ClusterWorld.ready({ nodes: 1, groups: 1 });
     world.pass(60_000);
 

@@ -45,7 +45,7 @@ function of(key: string, { heard }: Listener): string[] {
 }
 
 suite("replica/lock-feed", (test) => {
-  test("every node tells the same of each lock, over changes of leaders", () => {
+  test("every node emits the same events for each lock, across leader changes", () => {
     const world = ClusterWorld.ready();
     const listeners = world.nodes.map(listen);
     work(world, world.node(1), "before");
@@ -73,7 +73,7 @@ suite("replica/lock-feed", (test) => {
     }
   });
 
-  test("a node that starts again does not tell what its log held before", () => {
+  test("a restarted node does not emit the events of its old log again", () => {
     const world = ClusterWorld.ready();
     const node = world.follower(0);
     work(world, node, "before");

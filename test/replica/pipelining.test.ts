@@ -86,7 +86,7 @@ suite("replica/pipelining", (test) => {
     assert.is(world.answered(leader.read(0, get("k"))), "x".repeat(WINDOW_ENTRIES + 3));
   });
 
-  test("few operations gather behind an open entry where entries are fast; many, or on slow links, do not", () => {
+  test("a small batch waits for the pending entry only on fast links, and a large batch never does", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     world.pass(1_000);
     const leader = world.leader(0);
@@ -204,7 +204,7 @@ suite("replica/pipelining", (test) => {
     for (let count = 0; count < 100; count += 1) assert.not.ok(isSparedAfter(1));
   });
 
-  test("an entry builds on the open one before it, and on nothing where nothing is open", () => {
+  test("an entry names the previous entry as its predecessor only while that one is pending", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     const leader = world.leader(0);
@@ -225,7 +225,7 @@ suite("replica/pipelining", (test) => {
     ]);
   });
 
-  test("when one is lost, those behind it go on at once", () => {
+  test("when a pipelined entry is lost, the writes after it are resent immediately", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     const leader = world.leader(0);
@@ -256,7 +256,7 @@ suite("replica/pipelining", (test) => {
     assert.ok(kinds.length <= 4, kinds.join(" "));
   });
 
-  test("a later entry that a new leader finds alone is not executed", () => {
+  test("a new leader does not execute an entry whose predecessor was lost", () => {
     const world = ClusterWorld.ready();
     const { leader } = tornPipeline(world);
     leader.kill();
@@ -265,7 +265,7 @@ suite("replica/pipelining", (test) => {
     assert.is(world.answered(world.leader(0).read(0, get("k"))), null);
   });
 
-  test("a leader that was cut off sends what was void on to the next, in order", () => {
+  test("a partitioned leader forwards the writes of its void entries to the next leader, in order", () => {
     const world = ClusterWorld.ready();
     const { leader, first, second } = tornPipeline(world);
     world.cut(leader.id);
@@ -277,7 +277,7 @@ suite("replica/pipelining", (test) => {
     for (const node of world.nodes) assert.is(world.answered(node.read(0, get("k"))), "12");
   });
 
-  test("a leader that leads again after the loss proposes again, in order, before what came later", () => {
+  test("a re-elected leader proposes its lost writes again, in order and before newer ones", () => {
     const world = ClusterWorld.ready();
     const { leader, first, second } = tornPipeline(world);
     world.cut(leader.id);

@@ -19,7 +19,7 @@ function heard({ published }: TestNode): string[] {
 }
 
 suite("replica/publications", (test) => {
-  test("every node tells its subscribers, in the order of the log, whoever was asked", () => {
+  test("every node delivers messages in log order, whichever node ran the script", () => {
     const world = ClusterWorld.ready();
     const sent: string[] = [];
     for (const [at, node] of world.nodes.entries()) {
@@ -37,7 +37,7 @@ suite("replica/publications", (test) => {
     assert.equal(world.node(1).published[0], ["c", "0/0"]);
   });
 
-  test("the other nodes hear at once, not with the next heartbeat", () => {
+  test("followers deliver a message without waiting for the next heartbeat", () => {
     const world = ClusterWorld.ready({ timings: { tickMs: 1_000 } });
     const leader = world.leader(0);
     world.answered(leader.write(0, publish("m")));
@@ -58,7 +58,7 @@ suite("replica/publications", (test) => {
     assert.equal(order, ["m", "answer"]);
   });
 
-  test("a leader that dies loses nothing of what is answered, and its successor doubles nothing", () => {
+  test("a failover neither loses nor duplicates acknowledged messages", () => {
     for (let waits = 0; waits < 12; waits += 1) {
       const world = ClusterWorld.ready();
       const leader = world.leader(0);
@@ -74,7 +74,7 @@ suite("replica/publications", (test) => {
     }
   });
 
-  test("a node that was cut off tells what it missed when it catches up, in order", () => {
+  test("a partitioned node delivers the missed messages in order when it catches up", () => {
     const world = ClusterWorld.ready();
     const behind = world.follower(0);
     const other = world.leader(0);
@@ -87,7 +87,7 @@ suite("replica/publications", (test) => {
     assert.equal(heard(behind), ["1", "2", "3"]);
   });
 
-  test("a node that starts again does not tell what its log held before", () => {
+  test("a restarted node does not deliver the messages of its old log again", () => {
     const world = ClusterWorld.ready();
     const node = world.follower(0);
     for (const message of ["1", "2", "3"]) world.answered(node.write(0, publish(message)));
@@ -99,7 +99,7 @@ suite("replica/publications", (test) => {
     assert.equal(heard(node), ["4"]);
   });
 
-  test("nor does the follower that the leader spares, killed right behind what it has told", () => {
+  test("a follower outside the bare majority does not repeat messages after a kill", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const leader = world.leader(0);
     const messages = ["1", "2", "3", "4", "5", "6"];
@@ -117,7 +117,7 @@ suite("replica/publications", (test) => {
     }
   });
 
-  test("nor does it tell events of locks again", () => {
+  test("a follower outside the bare majority does not repeat lock events after a kill", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const leader = world.leader(0);
     const listen = (node: TestNode): string[] => {

@@ -65,7 +65,7 @@ suite("replica/read-order", (test) => {
     assert.is(world.answered(send(get("k"))), "new");
   });
 
-  test("nor does one that goes to the next leader, be that its own node or another", () => {
+  test("a read that is resent to a new leader, local or remote, does not show a later write", () => {
     for (const isOwn of [true, false]) {
       const { world, leader, follower } = begin();
       const next = world.nodes.find((node) => node !== leader && (node === follower) === isOwn);
@@ -86,7 +86,7 @@ suite("replica/read-order", (test) => {
     }
   });
 
-  test("a handover costs no read an error, at any node, and each has its place", () => {
+  test("during a leadership transfer, reads on every node succeed and keep their order", () => {
     for (const place of [0, 1, 2]) {
       const { world, leader, follower } = begin();
       const send = connect(present(world.nodes[place], "there are three"));
@@ -106,7 +106,7 @@ suite("replica/read-order", (test) => {
     }
   });
 
-  test("the answer to the first copy of a read counts, though slow disks have led to a second", () => {
+  test("the first reply to a read is used, even if slow disks caused a retry", () => {
     const { world, follower } = begin();
     for (const node of world.nodes) node.disk.ms = 2_300;
     const send = connect(follower);
@@ -118,7 +118,7 @@ suite("replica/read-order", (test) => {
     );
   });
 
-  test("a read of all keys is overtaken by any write, and any read by a write that names no key", () => {
+  test("a resent read fails after a later write if either of them names no keys", () => {
     const { world, follower } = begin();
     const lane = new Lane();
     const count = new Answer();
@@ -138,7 +138,7 @@ suite("replica/read-order", (test) => {
     assert.match(textOf(world.answered(read)), READ_LOST);
   });
 
-  test("earlier writes, other keys and other connections cost a read that is sent again nothing", () => {
+  test("a resent read is unaffected by earlier writes, other keys and other connections", () => {
     const { world, follower } = begin();
     const [one, two, three] = [connect(follower), connect(follower), connect(follower)];
     const answers = [
@@ -155,7 +155,7 @@ suite("replica/read-order", (test) => {
     );
   });
 
-  test("a read that waits for a round of heartbeats has its place, through any node", () => {
+  test("a read that waits for a heartbeat round does not see a later write, on any node", () => {
     for (const through of ["leader", "follower"] as const) {
       const cluster = begin();
       const { world } = cluster;
@@ -170,7 +170,7 @@ suite("replica/read-order", (test) => {
     }
   });
 
-  test("a later write confirms a read, so a handover before that round fails none", () => {
+  test("a later write confirms a read, so a transfer before the heartbeat round fails no read", () => {
     const { world, leader, follower } = begin();
     delayRound(leader);
     const send = connect(leader);
@@ -187,7 +187,7 @@ suite("replica/read-order", (test) => {
     assert.equal(world.answered(write), OK);
   });
 
-  test("a leader that is deposed before that round passes the read on, unless it is overtaken", () => {
+  test("a deposed leader forwards an unconfirmed read, unless a later write has overtaken it", () => {
     const { world, leader } = begin();
     delayRound(leader);
     const send = connect(leader);
@@ -228,7 +228,7 @@ suite("replica/read-order", (test) => {
     }
   });
 
-  test("a read that comes to a leader before it has recovered has its place", () => {
+  test("a read that reaches a recovering leader does not see a later write", () => {
     const { world, leader, follower } = begin();
     const confirm = delayRound(follower);
     const group = follower.group(0);
@@ -248,7 +248,7 @@ suite("replica/read-order", (test) => {
     assert.is(world.answered(read), "old");
   });
 
-  test("reads in batches that are lost go to the next leader at their places", () => {
+  test("reads in lost batches are resent to the next leader in their original order", () => {
     const { world, leader } = begin();
     world.cut(leader.id);
     const send = connect(leader);

@@ -80,7 +80,7 @@ suite("replica/durability", (test) => {
     assert.is(world.core.group(0).tryRead(get("k99")), "v");
   });
 
-  test("the next commit is with the disk before the last one is answered", () => {
+  test("the next disk commit starts before the previous one's replies are sent", () => {
     const world = World.ready();
     let inFlightWhenAnswered: unknown = null;
     world.core.group(0).write(setNx("a", "v"), {
@@ -137,7 +137,7 @@ suite("replica/durability", (test) => {
 });
 
 suite("replica/broken disk", (test) => {
-  test("what had no entry yet is refused at once, what had one is unknown after a while", () => {
+  test("unproposed writes are rejected immediately, and proposed ones later get UNKNOWN", () => {
     const world = World.ready();
     const inFlight = world.write(0, setNx("a", "v"));
     world.scheduler.settle();
@@ -272,7 +272,7 @@ suite("replica/time", (test) => {
     assert.equal(stamps, [0, 250]);
   });
 
-  test("a point of the wall clock is one deadline at any moment, and reads as it was given", () => {
+  test("an absolute expiry reads back unchanged, whenever it was set", () => {
     const world = World.ready();
     const atMs = world.clock.wall + 1_000_000;
     const read = { kind: "ttl", db: 0, key: "a", unit: "ms", absolute: true } as const;
@@ -323,7 +323,7 @@ suite("replica/time", (test) => {
     assert.equal(answer.replies, [null]);
   });
 
-  test("entries that only carry time keep their distance", () => {
+  test("entries that only advance the time are rate-limited", () => {
     const world = World.ready();
     for (let index = 0; index < 100; index += 1)
       world.write(0, setNx(`k${index}`, "v", 50 + index));
@@ -376,7 +376,7 @@ suite("replica/checkpoints", (test) => {
     assert.is(checkpointsAfter(1), 3);
   });
 
-  test("removed rows call for a checkpoint later than changed ones", () => {
+  test("triggering a checkpoint takes more removed rows than changed rows", () => {
     const world = World.ready();
     const most = CHECKPOINT_REMOVED_PER_ROW * CHECKPOINT_ROWS;
     for (let index = 0; index < most; index += 1) world.write(0, setNx(`k${index}`, "v"));
@@ -412,7 +412,7 @@ suite("replica/checkpoints", (test) => {
     assert.equal(states.map((state) => state.group).sort(), [0, 1]);
   });
 
-  test("a quiet moment calls for one checkpoint of a group, whatever goes on after it", () => {
+  test("an idle period triggers one checkpoint per group, even if writes then resume", () => {
     const world = World.ready();
     world.write(0, setNx("before", "v"));
     world.finishDisk();
@@ -469,7 +469,7 @@ suite("replica/checkpoints", (test) => {
     assert.equal(world.storage.stored, []);
   });
 
-  test("an idle node with leases stamps its time now and then, and when it stops", () => {
+  test("an idle node with leases logs the time periodically, and when it stops", () => {
     const world = World.ready();
     world.write(0, setNx("a", "v", 3_600_000));
     world.finishDisk();
@@ -674,7 +674,7 @@ suite("replica/scripts", (test) => {
     assert.not.match(Buffer.from(present(values[0], "one").value).toString("latin1"), /easy/);
   });
 
-  test("a body that is no Lua is never known", () => {
+  test("a script that does not compile is not cached", () => {
     const world = World.ready();
 
     world.write(0, { kind: "script-load", sha: SHA, body: "no Lua" });
@@ -682,7 +682,7 @@ suite("replica/scripts", (test) => {
     assert.is(world.core.scripts.body(SHA), null);
   });
 
-  test("while a flush is on its way no script is known", () => {
+  test("no script counts as cached while SCRIPT FLUSH is pending", () => {
     const world = World.ready();
     world.write(0, script("body"));
     world.finishDisk();
@@ -695,7 +695,7 @@ suite("replica/scripts", (test) => {
     assert.is(world.core.scripts.count, 0);
   });
 
-  test("an EVALSHA does not run behind the later command that brings its script", () => {
+  test("EVALSHA returns NOSCRIPT if only a later command supplies its script", () => {
     const world = World.ready();
 
     const [first, second] = [world.write(0, script(null)), world.write(0, script("body"))];

@@ -52,7 +52,7 @@ function stage(): Stage {
 }
 
 suite("router/broadcast", (test) => {
-  test("a message goes to all other nodes that there is a link to, once, and leaves this turn", () => {
+  test("a message is sent once to every linked node, without delay", () => {
     const made = stage();
     assert.ok(made.broadcast.publish("c", "\xff"));
     const message = { kind: "publish", channel: "c", message: "\xff" } as const;
@@ -67,14 +67,14 @@ suite("router/broadcast", (test) => {
     assert.equal(made.heard, []);
   });
 
-  test("what another node sends is told here and sent no further", () => {
+  test("a message from another node is delivered locally, and is not forwarded", () => {
     const { broadcast, heard, sent } = stage();
     broadcast.received({ kind: "publish", channel: "c", message: "m" });
     assert.equal(heard, [["c", "m"]]);
     assert.equal(sent, []);
   });
 
-  test("a message for a shard channel goes to nodes that know such, and comes as one", () => {
+  test("a shard message goes only to nodes that support it, and arrives as a shard message", () => {
     const { broadcast, heard, levels, sent } = stage();
     levels.set(1, FEATURES.shardChannels - 1);
     assert.ok(broadcast.publish("c", "m", true));
@@ -83,7 +83,7 @@ suite("router/broadcast", (test) => {
     assert.equal(heard, [["shard c", "m"]]);
   });
 
-  test("past the bytes of a tick nothing is sent until the next", () => {
+  test("messages beyond the byte limit of a tick are rejected until the next tick", () => {
     const made = stage();
     const large = "x".repeat(VALUE_BYTES_MAX);
     let taken = 0;

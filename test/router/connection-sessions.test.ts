@@ -194,7 +194,7 @@ suite("router/connection-sessions", (test) => {
     }
   });
 
-  test("who resumes a session of which nothing is left is told so", () => {
+  test("resuming a session that has ended returns nil", () => {
     const world = ClusterWorld.ready();
     const client = bound(world, world.follower(0), "0k");
     const id = client.id();
@@ -210,7 +210,7 @@ suite("router/connection-sessions", (test) => {
   });
 
   // A client times out on a paused node and resumes on another. The paused node processes its RESUME much later.
-  test("a node that takes a session up late, and ends it, takes nothing from the others", () => {
+  test("a late resume and disconnect on one node does not end the session on other nodes", () => {
     const world = ClusterWorld.ready();
     const [one, two, three] = world.nodes;
     if (one === undefined || two === undefined || three === undefined)
@@ -231,7 +231,7 @@ suite("router/connection-sessions", (test) => {
     isFreed(world, "0k", 3_000);
   });
 
-  test("a bound lock that its owner was granted at several nodes ends with the last of them", () => {
+  test("a lock bound to connections on several nodes ends when the last one closes", () => {
     const world = ClusterWorld.ready();
     const [one, two] = world.nodes;
     if (one === undefined || two === undefined) throw new Error("there are three nodes");
@@ -246,7 +246,7 @@ suite("router/connection-sessions", (test) => {
     isFreed(world, "0k", 3_000);
   });
 
-  test("who resumes a session keeps its place, and the lock that it is granted there", () => {
+  test("a resumed session keeps its queue position, and the lock that it is then granted", () => {
     for (const [other, more] of [
       [true, { ttlMs: 60_000 }],
       [true, BOUND],
@@ -316,7 +316,7 @@ suite("router/connection-sessions", (test) => {
   });
 
   // The client received UNKNOWN, asked for the session id, and resumed on another node.
-  test("a request that was on its way as its client got the session's id leaves no connection behind", () => {
+  test("a request in flight during LOCK.SESSION does not keep the session alive", () => {
     const world = ClusterWorld.ready();
     const [one, two] = world.nodes;
     if (one === undefined || two === undefined) throw new Error("there are three nodes");
@@ -335,7 +335,7 @@ suite("router/connection-sessions", (test) => {
     other.close();
   });
 
-  test("the end of a session is told to groups that have no leader when they have one again", () => {
+  test("the end of a session reaches a leaderless group once it has a leader again", () => {
     const world = ClusterWorld.ready();
     const [one] = world.nodes;
     if (one === undefined) throw new Error("there are three nodes");
@@ -374,7 +374,7 @@ suite("router/connection-sessions", (test) => {
     assert.match(next.told, /^\d+$/);
   });
 
-  test("a leader that has just taken over gives every node the whole time first", () => {
+  test("a new leader waits the full session timeout before it declares a node lost", () => {
     // With one group, followers have heard nothing of one another.
     const world = ClusterWorld.ready({ groups: 1, nodes: 5 });
     // Wait until the preferred node leads the group.
@@ -393,7 +393,7 @@ suite("router/connection-sessions", (test) => {
     assert.is(holderOf(world, "0k"), "bound");
   });
 
-  test("a node that starts anew ends the sessions of its earlier start", () => {
+  test("a restarted node ends the sessions of its previous boot", () => {
     const world = ClusterWorld.ready();
     const node = world.follower(0);
     bound(world, node, "0k");
@@ -426,7 +426,7 @@ suite("router/connection-sessions", (test) => {
     assert.is(holderOf(world, "0k"), "bound");
   });
 
-  test("all nodes are killed, and who waited comes back in any order: each has its place", () => {
+  test("after all nodes are killed, waiters keep their positions in whatever order they reconnect", () => {
     for (let run = 0; run < 4; run += 1) {
       const world = ClusterWorld.ready({ groups: 1 });
       const holder = world.node(1);
@@ -468,7 +468,7 @@ suite("router/connection-sessions", (test) => {
     }
   });
 
-  test("of a node on its own a restart ends what the clients of the earlier start held", () => {
+  test("restarting a single node frees the bound locks of its previous clients", () => {
     const world = ClusterWorld.ready({ nodes: 1, groups: 1 });
     const [node] = world.nodes;
     if (node === undefined) throw new Error("there is one node");

@@ -91,7 +91,7 @@ suite("router/elements-left", (test) => {
     assert.is(outcomes.size, 2);
   });
 
-  test("an element is with its client, or in its list, whenever the client goes", () => {
+  test("a popped element is delivered or put back, whenever its client disconnects", () => {
     const world = ready();
     const outcomes = new Set<boolean>();
     for (let afterMs = 0; afterMs < WAY_MS; afterMs += 1) {
@@ -105,7 +105,7 @@ suite("router/elements-left", (test) => {
     assert.is(outcomes.size, 2, "some had it, and some had gone");
   });
 
-  test("so it is for one who waited, and the next who waits gets it", () => {
+  test("an undelivered element of a disconnected waiter goes to the next waiter", () => {
     const world = ready();
     const outcomes = new Set<boolean>();
     for (let afterMs = 0; afterMs < WAY_MS; afterMs += 1) {
@@ -137,7 +137,7 @@ suite("router/elements-left", (test) => {
     assert.is(outcomes.size, 2, "some had it, and some had gone");
   });
 
-  test("so it is for one who goes as its wait is ended", () => {
+  test("no element is lost if a client disconnects while its wait is interrupted", () => {
     const world = ready();
     for (let afterMs = 0; afterMs < 12; afterMs += 1) {
       const node = world.follower(0);
@@ -161,7 +161,7 @@ suite("router/elements-left", (test) => {
     }
   });
 
-  test("an element goes back that was given to a client of a node that is cut off", () => {
+  test("an element is put back if its client's node is partitioned", () => {
     for (const end of ["unknown", "gone", "ended and gone"]) {
       const world = ready();
       const node = world.follower(0);
@@ -225,7 +225,7 @@ suite("router/elements-left", (test) => {
     }
   });
 
-  test("a node asks about all who wait with one question", () => {
+  test("a node checks all of its blocked pops with one query", () => {
     const world = ready();
     const node = world.follower(0);
     for (let at = 0; at < 100; at += 1) {
@@ -242,7 +242,7 @@ suite("router/elements-left", (test) => {
     assert.ok(questions > 0 && questions < 5, `${questions} questions`);
   });
 
-  test("long elements come with several answers", () => {
+  test("large elements reach all of their waiters after a partition", () => {
     const world = ready();
     const node = world.follower(0);
     const answers = Array.from({ length: 9 }, () => {
@@ -291,7 +291,7 @@ suite("router/elements-left", (test) => {
     }
   });
 
-  test("an element goes back once, whoever is asked about it afterwards", () => {
+  test("an element is put back only once, even after a failover", () => {
     for (let afterMs = 0; afterMs < 12; afterMs += 1) {
       const world = ready();
       const leader = world.leader(0);

@@ -104,7 +104,7 @@ suite("router/lock-changes", (test) => {
     assert.equal(stage.took(), ["a"]);
   });
 
-  test("whoever stops is called no more, also by the entry that made it stop; the others are", () => {
+  test("a stopped watcher is never called again, and other watchers are unaffected", () => {
     const stage = new Stage();
     const stopFirst = stage.watch("a");
     const stopSelf = stage.changes.watch({ db: 0, key: "a" }, () => {
@@ -125,7 +125,7 @@ suite("router/lock-changes", (test) => {
     assert.equal(stage.took(), ["a", "a"]);
   });
 
-  test("a change after a version is known, and that there was none", () => {
+  test("mayHaveChanged reports whether a lock has changed since a version", () => {
     const stage = new Stage();
     const before = stage.apply(set("a", "1"), set("b", "1"));
     assert.ok(stage.changes.mayHaveChanged(0, "a", before), "nothing is kept without watchers");
@@ -149,7 +149,7 @@ suite("router/lock-changes", (test) => {
     assert.ok(stage.changes.mayHaveChanged(0, "a", stage.index));
   });
 
-  test("a flush calls all watchers of its database, and nobody can tell of earlier versions", () => {
+  test("a flush notifies all watchers of its database, and invalidates earlier versions", () => {
     const stage = new Stage();
     const before = stage.apply(set("a", "1"));
     stage.watch("a");
@@ -167,7 +167,7 @@ suite("router/lock-changes", (test) => {
     assert.equal(stage.took().sort(), ["1/a", "a", "none"]);
   });
 
-  test("another state in its place calls everybody once, and its versions are not taken for known", () => {
+  test("a snapshot notifies every watcher once, and invalidates earlier versions", () => {
     const stage = new Stage();
     const stop = stage.watch("a");
     const before = stage.apply(set("b", "1"));
@@ -185,7 +185,7 @@ suite("router/lock-changes", (test) => {
     stop();
   });
 
-  test("a change that an entry began before another state came is not told of that", () => {
+  test("a change from before a snapshot is not reported again after it", () => {
     const stage = new Stage();
     stage.watch("a");
     stage.rig.apply(set("a", "1"));
@@ -198,7 +198,7 @@ suite("router/lock-changes", (test) => {
     assert.equal(stage.took(), []);
   });
 
-  test("past so many locks the least recent are forgotten, and their versions are not known", () => {
+  test("at the limit, the least recently changed locks are forgotten and count as possibly changed", () => {
     const stage = new Stage();
     stage.watch("x");
     const begun = stage.index;
@@ -221,7 +221,7 @@ suite("router/lock-changes", (test) => {
     assert.not(stage.changes.mayHaveChanged(0, "k1", second));
   });
 
-  test("changes are kept for as long as somebody watches, and then no longer than patience lasts", () => {
+  test("changes are recorded while there are watchers, and for a limited time afterwards", () => {
     const stage = new Stage();
     const { changes, table } = stage;
     const stop = stage.watch("a");
@@ -239,7 +239,7 @@ suite("router/lock-changes", (test) => {
     assert.equal(stage.took(), ["a"]);
   });
 
-  test("it never says that nothing has changed where something has, whatever happens in between", () => {
+  test("mayHaveChanged never misses a change, under random writes, flushes and snapshots", () => {
     const keys = ["a", "b", "c"];
     const step = fc.oneof(
       fc.record({ kind: fc.constant("write"), key: fc.nat(2) }),

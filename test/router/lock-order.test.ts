@@ -39,7 +39,7 @@ function isOver(world: ClusterWorld, node: TestNode, key: string): void {
 }
 
 suite("router/lock-order", (test) => {
-  test("a request that is lost and sent again comes before the end of its session", () => {
+  test("a lost and resent request is applied before the end of its session", () => {
     for (const operation of [acquire("0k", "o", BOUND), acquire("0k", "o", { waitMs: 0 })]) {
       const world = ClusterWorld.ready();
       const node = world.follower(0);
@@ -55,7 +55,7 @@ suite("router/lock-order", (test) => {
     }
   });
 
-  test("a wait that is lost and sent again comes before the end of its session", () => {
+  test("a lost and resent wait is applied before the end of its session", () => {
     const world = ClusterWorld.ready();
     const node = world.follower(0);
     const holder = new LockClient(world.leader(0));
@@ -73,7 +73,7 @@ suite("router/lock-order", (test) => {
     assert.is(link.lost(), 1);
   });
 
-  test("a resumption that is lost and sent again comes before the end that follows it", () => {
+  test("a lost and resent RESUME is applied before the following session end", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     const [one, two] = [leader, world.follower(0)];
@@ -93,7 +93,7 @@ suite("router/lock-order", (test) => {
     assert.is(link.lost(), 1);
   });
 
-  test("an end that is lost and sent again does not end what was resumed after it", () => {
+  test("a lost and resent session end does not undo a later RESUME", () => {
     const world = ClusterWorld.ready();
     const node = world.follower(0);
     const client = new LockClient(node);
@@ -113,7 +113,7 @@ suite("router/lock-order", (test) => {
     isOver(world, node, "0k");
   });
 
-  test("a session that is resumed at its node and closed again, while its first end waits for a lost request, ends", () => {
+  test("a session ends if it is resumed and closed again while its first end is delayed", () => {
     const world = ClusterWorld.ready();
     const node = world.follower(0);
     const client = new LockClient(node);
@@ -137,7 +137,7 @@ suite("router/lock-order", (test) => {
     assert.is(link.lost(), 1);
   });
 
-  test("a session that is resumed while its first end waits for a lost request lives on", () => {
+  test("a session survives if it is resumed while its first end is delayed", () => {
     const world = ClusterWorld.ready();
     const node = world.follower(0);
     const client = new LockClient(node);

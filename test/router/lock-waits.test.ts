@@ -105,7 +105,7 @@ function claimUnknown(): Claiming {
 }
 
 suite("router/lock-waits", (test) => {
-  test("whoever waits at one node is granted what is released at another, without a heartbeat in between", () => {
+  test("a release on one node grants a waiter on another, without a heartbeat in between", () => {
     const world = ClusterWorld.ready();
     const [leader, one, two] = byRole(world, 0);
     const first = holder(world, one, "0k");
@@ -158,7 +158,7 @@ suite("router/lock-waits", (test) => {
     atRest(world);
   });
 
-  test("a wait that is over is answered nil by the log, and leaves nothing", () => {
+  test("a wait that times out returns nil, and leaves no state", () => {
     const world = ClusterWorld.ready();
     const [, one, two] = byRole(world, 0);
     holder(world, one, "0k");
@@ -187,7 +187,7 @@ suite("router/lock-waits", (test) => {
     assert.is(holderOf(world, "0k"), "early");
   });
 
-  test("a request that is on its way while the leader dies waits once, wherever it was", () => {
+  test("a request in flight when the leader dies is queued exactly once", () => {
     for (let ms = 0; ms < 12; ms += 1) {
       const world = ClusterWorld.ready();
       const [leader, one, two] = byRole(world, 0);
@@ -207,7 +207,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("what was decided while the waiter's node was away is found in the snapshot that it gets", () => {
+  test("a node learns the outcome of a wait from a snapshot after a partition", () => {
     for (const outcome of ["granted", "waiting", "gone"]) {
       const world = ClusterWorld.ready();
       const [leader, , away] = byRole(world, 0);
@@ -239,7 +239,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("who is granted a lock while its node is away is told what is left of it", () => {
+  test("a grant delayed by a partition reports the remaining lease, or TRYAGAIN if it has ended", () => {
     for (const [terms, expected] of [
       [{ ttlMs: 500 }, "TRYAGAIN"],
       [{ ttlMs: 0, bind: true }, "TRYAGAIN"],
@@ -267,7 +267,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("who is granted a lock while its node is frozen is told what is left of it when that goes on", () => {
+  test("a grant delayed by a frozen node reports the remaining lease, or TRYAGAIN if it has ended", () => {
     for (const [ttlMs, expected] of [
       [2_000, "TRYAGAIN"],
       [60_000, "granted"],
@@ -326,7 +326,7 @@ suite("router/lock-waits", (test) => {
     assert.is(told(world, answer), "TRYAGAIN");
   });
 
-  test("a leader that was frozen tells its own client of no lock that somebody else has by now", () => {
+  test("a leader that was frozen does not deliver a grant that has passed to another owner", () => {
     for (const stop of STOPS) {
       for (let ms = 0; ms < 6; ms += 1) {
         const world = ClusterWorld.ready();
@@ -349,7 +349,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a grant that is asked for is told with what is left as the answer leaves, however long that took", () => {
+  test("a delayed status check reports the lease that remains when its reply is sent", () => {
     for (const delay of ["a write before it", "a round of heartbeats"] as const) {
       const world = ClusterWorld.ready({ groups: 1, nodes: 5 });
       world.pass(2_000);
@@ -377,7 +377,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a lock that is granted at once is told with what is left of it, too, by a node that was frozen", () => {
+  test("an immediate grant on a frozen node reports the remaining lease, or UNKNOWN if it has ended", () => {
     for (const [ttlMs, expected] of [
       [2_000, /^UNKNOWN$/],
       [60_000, /^\d+$/],
@@ -402,7 +402,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a leader that takes long over an entry tells what is left of the lease by then", () => {
+  test("a slow leader subtracts its delay from the reported lease", () => {
     for (const ttlMs of [200, 60_000]) {
       const world = ClusterWorld.ready();
       const [leader, one, two] = byRole(world, 0);
@@ -423,7 +423,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("while an older release has a vote, a node finds out by its own log, and tells of no old grant", () => {
+  test("at an older feature level, a node learns of grants from its log, and delivers no stale one", () => {
     const world = ClusterWorld.ready({ featureLevel: FEATURES.leaderAnswers - 1 });
     const [leader, one, two] = byRole(world, 0);
     const first = holder(world, one, "0k");
@@ -445,7 +445,7 @@ suite("router/lock-waits", (test) => {
     assert.ok(leader.isUp);
   });
 
-  test("nor does it then believe an answer of the leader that comes before its log", () => {
+  test("at an older feature level, a leader's reply that precedes the log delivers no stale grant", () => {
     // The reply and the log both arrive after a two-second pause. Their order depends on the heartbeat timing.
     for (let ms = 2_060; ms < 2_100; ms += 1) {
       const featureLevel = FEATURES.leaderAnswers - 1;
@@ -491,7 +491,7 @@ suite("router/lock-waits", (test) => {
     return answer;
   }
 
-  test("a grant of which nobody can be asked any more is told with what is left at least", () => {
+  test("a grant that cannot be confirmed reports a lower bound of its remaining lease", () => {
     for (const stop of STOPS) {
       const answer = toldLate({}, stop);
 
@@ -501,13 +501,13 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a grant that may be over by now, by its lease or with its session, is given back", () => {
+  test("a late grant returns TRYAGAIN if its lease or session may have ended", () => {
     for (const terms of [{ ttlMs: 4_000 }, { bind: true }, { bind: true, ttlMs: 0 }]) {
       for (const stop of STOPS) assert.is(toldLate(terms, stop).told, "TRYAGAIN", stop);
     }
   });
 
-  test("a wait that is ended while nobody can be asked about its grant is over in its time", () => {
+  test("an interrupted wait times out with UNKNOWN if its grant cannot be confirmed", () => {
     const answer = toldLate({}, "freeze", ({ request }) => {
       request?.interrupt(null);
     });
@@ -515,7 +515,7 @@ suite("router/lock-waits", (test) => {
     assert.is(answer.told, "UNKNOWN");
   });
 
-  test("a grant in a snapshot is not told when the lock has gone on since", () => {
+  test("a grant in a snapshot is not delivered if the lock has since passed to another owner", () => {
     const world = ClusterWorld.ready();
     const [leader, , away] = byRole(world, 0);
     const first = holder(world, leader, "0k");
@@ -539,7 +539,7 @@ suite("router/lock-waits", (test) => {
     assert.is(told(world, answer), "TRYAGAIN");
   });
 
-  test("a node that led as it was cut off finds its waiters in the snapshot that it gets", () => {
+  test("a partitioned former leader finds its waiters in the snapshot that it receives", () => {
     const seen: string[] = [];
     for (const outcome of ["granted", "waiting"]) {
       for (const ms of [1, 2, 3]) {
@@ -574,7 +574,7 @@ suite("router/lock-waits", (test) => {
     assert.ok(seen.includes("granted") && seen.includes("waiting"), seen.join(" "));
   });
 
-  test("who is queued while its node gets an older snapshot keeps its place", () => {
+  test("a waiter keeps its position when its node installs an older snapshot", () => {
     const world = ClusterWorld.ready();
     const [leader, other, away] = byRole(world, 0);
     const first = holder(world, other, "0k");
@@ -603,7 +603,7 @@ suite("router/lock-waits", (test) => {
     assert.match(told(world, answer), /^\d+$/);
   });
 
-  test("of several locks that a snapshot shows only in part nobody is told a part", () => {
+  test("a multi-key grant that a snapshot shows only in part returns UNKNOWN, and is withdrawn", () => {
     const world = ClusterWorld.ready();
     const [leader, , away] = byRole(world, 0);
     const first = holder(world, leader, "0j");
@@ -627,7 +627,7 @@ suite("router/lock-waits", (test) => {
     assert.is(holderOf(world, "0k"), "waiter");
   });
 
-  test("nobody decides: the client is told in its time that the outcome is not known, and nothing stays", () => {
+  test("without a majority, a wait times out with UNKNOWN, and leaves no waiter or holder", () => {
     const world = ClusterWorld.ready();
     const [leader, one, two] = byRole(world, 0);
     const first = holder(world, one, "0k");
@@ -647,7 +647,7 @@ suite("router/lock-waits", (test) => {
     assert.is(holderOf(world, "0k"), "");
   });
 
-  test("a client that closes at any moment leaves neither a waiter nor a holder that nobody knows", () => {
+  test("a disconnect at any moment leaves no orphaned waiter or holder", () => {
     for (let ms = 0; ms < 16; ms += 1) {
       const world = ClusterWorld.ready();
       const [, one, two] = byRole(world, 0);
@@ -674,7 +674,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a free lock whose client closes before it hears of its grant is given back", () => {
+  test("an immediate grant is released if its client disconnects before the reply", () => {
     for (let ms = 0; ms < 8; ms += 1) {
       const world = ClusterWorld.ready();
       const [, one] = byRole(world, 0);
@@ -691,7 +691,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a grant that its owner has asked for again is not given back for the client that closed", () => {
+  test("a disconnect does not release a grant that its owner has requested again", () => {
     for (let ms = 0; ms < 10; ms += 1) {
       const world = ClusterWorld.ready();
       const [, one, two] = byRole(world, 0);
@@ -712,7 +712,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a wait that is ended for its client is answered so, and what it was granted is given back", () => {
+  test("an interrupted wait returns nil, and its undelivered grant is released", () => {
     for (let ms = 0; ms < 8; ms += 1) {
       const world = ClusterWorld.ready();
       const [, one, two] = byRole(world, 0);
@@ -733,7 +733,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a wait that is ended is told of no lock whose lease is over as the group hears of it", () => {
+  test("an interrupted wait does not return a grant that has expired meanwhile", () => {
     for (let ms = 0; ms < 8; ms += 1) {
       const world = ClusterWorld.ready();
       const [leader, one, two] = byRole(world, 0);
@@ -755,7 +755,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a claim of which nobody knows is given back after the grace, when nobody asks again", () => {
+  test("a claim with an unknown outcome is released after the grace period, unless it is retried", () => {
     const { world, answered, client } = claimUnknown();
     const began = world.clock.monotonic;
 
@@ -768,7 +768,7 @@ suite("router/lock-waits", (test) => {
     atRest(world);
   });
 
-  test("who asks again for a ticket of which nobody knew, at any node, keeps what it was granted", () => {
+  test("retrying a claim with an unknown outcome keeps the grant, on any node", () => {
     for (const elsewhere of [true, false]) {
       const { world, node, ticket } = claimUnknown();
       world.pass(300);
@@ -783,7 +783,7 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a claim is given back after the grace, too, when its connection closes before nobody knows", () => {
+  test("a claim whose connection has closed can be retried within the grace period", () => {
     const { world, node, client, ticket } = claiming();
     client.close();
     world.until("nobody knows", () => client.session.requests.size === 0);
@@ -797,7 +797,7 @@ suite("router/lock-waits", (test) => {
     assert.is(holderOf(world, "0k"), "waiter");
   });
 
-  test("a node that stops gives back first what nobody has asked for again", () => {
+  test("a stopping node first releases claims with an unknown outcome that were not retried", () => {
     const { world, node } = claimUnknown();
     const stopped = { is: false };
 
@@ -809,7 +809,7 @@ suite("router/lock-waits", (test) => {
     assert.is(holderOf(world, "0k"), "");
   });
 
-  test("who asks for what it holds is told so, though others end its wait on the way", () => {
+  test("a reentrant request returns its grant even if it is interrupted in flight", () => {
     const world = ClusterWorld.ready();
     const [leader, , two] = byRole(world, 0);
     const client = holder(world, two, "0k");
@@ -823,7 +823,7 @@ suite("router/lock-waits", (test) => {
     atRest(world);
   });
 
-  test("more requests of one connection than it may have are refused", () => {
+  test("pending requests beyond the limit per connection get TRYAGAIN", () => {
     const world = ClusterWorld.ready({ nodes: 1 });
     const client = new LockClient(world.leader(0));
     for (let at = 0; at < 10_000; at += 1) client.ask(acquire(`0k${at}`, "me", { waitMs: 1 }));

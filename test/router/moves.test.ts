@@ -123,7 +123,7 @@ suite("router/moves", (test) => {
     assert.is(world.answered(second), 1);
   });
 
-  test("waiters keep their places and are answered by the new group; one that leaves is gone there", () => {
+  test("waiters keep their positions through a move, and a disconnect removes one in the new group", () => {
     const world = ClusterWorld.ready();
     const clients = [1, 2, 3, 1].map((id) => new LockClient(world.node(id)));
     const answers = clients.map((client, at) => {
@@ -178,7 +178,7 @@ suite("router/moves", (test) => {
     assert.is(world.answered(send(back.node, get("a"))), "me");
   });
 
-  test("the next leader goes on with a packet; a flush does not spare it", () => {
+  test("the next leader completes a move, and a flush also deletes the keys in transit", () => {
     const world = ClusterWorld.ready();
     world.answered(send(world.node(1), set("a", "v")));
     const leader = world.leader(2);
@@ -237,7 +237,7 @@ suite("router/moves", (test) => {
     );
   });
 
-  test("a command over all groups that is sent from a reply meets the packet of that reply's entry", () => {
+  test("an all-groups command sent from a reply callback counts the keys that this entry moved out", () => {
     const world = ClusterWorld.ready({ nodes: 1 });
     const node = world.node(1);
     move(world, slotsOf("c"), 0);
@@ -254,7 +254,7 @@ suite("router/moves", (test) => {
     assert.equal(world.answered(counted), [1, 0, 0]);
   });
 
-  test("a move ends though a tie takes its slot back at once", () => {
+  test("a move completes even if a multi-key request immediately ties its slot back", () => {
     const world = ClusterWorld.ready();
     const node = world.node(1);
     const tie = (): void => {
@@ -340,7 +340,7 @@ suite("router/moves", (test) => {
     assert.is(textOf(world.answered(send(leader, mset({ a: "1", b: "2" })))), textOf(OK));
   });
 
-  test("a ticket of a group that a node does not know is looked for, and not found", () => {
+  test("claiming a ticket of a nonexistent group returns nil", () => {
     const world = ClusterWorld.ready();
     const client = new LockClient(world.node(1));
     const answer = new Answer();
@@ -352,7 +352,7 @@ suite("router/moves", (test) => {
     client.close();
   });
 
-  test("without ties such keys are refused", () => {
+  test("with ties disabled, keys of different groups get CROSSSLOT", () => {
     const world = ClusterWorld.ready({ ties: false });
 
     assert.match(

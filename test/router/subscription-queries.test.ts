@@ -17,7 +17,7 @@ function bodyOf(message: PeerMessage): Uint8Array {
 const SILENT = /^TRYAGAIN node 3 does not reply to node 1, .* PAXOS\.REMOVENODE$/;
 
 suite("router/subscription-queries", (test) => {
-  test("all nodes are asked, when the question comes", () => {
+  test("each query collects the current subscriptions of all nodes", () => {
     const world = ClusterWorld.ready();
     world.node(3).subscribers = 1;
     assert.equal(world.answered(world.node(1).askSubscriptions()), [0, 0, 1]);
@@ -26,7 +26,7 @@ suite("router/subscription-queries", (test) => {
     assert.equal([...(reply as number[])].sort(), [0, 1, 2]);
   });
 
-  test("of two that subscribe at different nodes and then count, one at least sees both", () => {
+  test("if two clients subscribe on different nodes and then count, at least one sees both", () => {
     for (let lead = 0; lead <= 4; lead += 1) {
       const world = ClusterWorld.ready();
       const [one, other] = [world.node(1), world.node(2)];
@@ -42,13 +42,13 @@ suite("router/subscription-queries", (test) => {
     }
   });
 
-  test("a node on its own answers at once", () => {
+  test("a single node answers at once", () => {
     const world = ClusterWorld.ready({ nodes: 1 });
     world.node(1).subscribers = 4;
     assert.equal(world.node(1).askSubscriptions().replies, [[4]]);
   });
 
-  test("a node that cannot be asked is no node without subscribers", () => {
+  test("an unreachable node causes an error, and does not count as zero subscribers", () => {
     const world = ClusterWorld.ready();
     const [one, three] = [world.node(1), world.node(3)];
     three.freeze();
@@ -78,7 +78,7 @@ suite("router/subscription-queries", (test) => {
     );
   });
 
-  test("a node that knows of more members than the one that asks says so", () => {
+  test("a node replies TRYAGAIN if the query's member list is incomplete", () => {
     const world = ClusterWorld.ready();
     const message = {
       kind: "subscriptions",
@@ -96,7 +96,7 @@ suite("router/subscription-queries", (test) => {
     assert.match(JSON.stringify(replies[0]), /TRYAGAIN the cluster's membership is changing/);
   });
 
-  test("questions that wait for an answer are bounded", () => {
+  test("the total size of pending subscription queries is limited", () => {
     const world = ClusterWorld.ready();
     const { core } = world.node(1);
     world.node(3).freeze();

@@ -12,7 +12,7 @@ import * as vectors from "./vectors.ts";
 suite(
   "script/engine isolation",
   (test) => {
-    test("the engine is as new after each way to end", async () => {
+    test("no kind of script failure affects the next script", async () => {
       const engine = await newEngine();
       const fresh = await newEngine();
       const probe = {
@@ -28,7 +28,7 @@ suite(
       }
     });
 
-    test("engines with different histories end alike", async () => {
+    test("results do not depend on the scripts that an engine has run before", async () => {
       const bodies = [
         ...Object.values(vectors).flatMap((calls) => calls.map(({ body }) => body)),
         ...breaches.map(([body]) => body).filter((body) => !body.includes("while")),
@@ -54,7 +54,7 @@ suite(
       }
     });
 
-    test("an image is all that a run can see of the memory", async () => {
+    test("results do not depend on memory contents outside the restored image", async () => {
       const compiled = await luaModule;
       // Fill the whole memory with 0xa5 before each restore.
       const dirtied: LuaModule = {

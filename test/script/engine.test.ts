@@ -97,7 +97,7 @@ suite(
       }
     });
 
-    test("no address is shown and no order depends on one", async () => {
+    test("scripts see no memory addresses, and no iteration order depends on one", async () => {
       const engine = await newEngine();
       const show =
         "return {tostring({}), tostring(print or redis.call), tostring(coroutine.create(function() end))}";
@@ -143,7 +143,7 @@ suite(
       assert.is(seen.size, 40);
     });
 
-    test("what Redis 7.0 dies of is an error", async () => {
+    test("error values that crash Redis 7.0 return an error reply", async () => {
       const engine = await newEngine();
       for (const body of ["error({})", "error({1})", "error({err = {}})"]) {
         const expected = `ERR unknown error script: ${shaOf(body)}, on @user_script:1.`;
@@ -225,7 +225,7 @@ suite(
       assert.match(engine.compile(shaOf(big), big, FEATURE_LEVEL)?.text ?? "compiled", "");
     });
 
-    test("a bug of the host ends the process, it is no error of the script", async () => {
+    test("an exception in the host propagates, even through pcall", async () => {
       const engine = await newEngine();
       const host: ScriptHost = {
         call: () => {

@@ -110,7 +110,7 @@ suite(
       }
     });
 
-    test("what makes a difference stays", () => {
+    test("scripts with different behaviour have different normal forms", () => {
       const plain = normalForm("local a = redis.call('get',KEYS[1]) local b = a return a")?.text;
 
       for (const other of [
@@ -179,7 +179,7 @@ suite(
       fc.assert(property, { numRuns: 800 });
     });
 
-    test("hosts that answer anything are called alike, and errors name the same line", async () => {
+    test("native and Lua runs make the same calls and give the same results for any host replies", async () => {
       const [native, lua] = await bothEngines();
       for (const body of nativeBodies) {
         const property = fc.property(call, draws, (each, chosen) => {

@@ -36,7 +36,7 @@ suite(
       });
     }
 
-    test("in a log of level 1 such a loop runs to its end", async () => {
+    test("at feature level 1, a loop of scanning commands does not hit the step limit", async () => {
       assert.is(await repeated(SCANS[0], SCRIPT_STEPS_MAX / SIZE, 1), 1);
     });
   },

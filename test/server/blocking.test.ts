@@ -127,7 +127,7 @@ function commands(...names: readonly string[]): string {
 }
 
 suite("server/blocking", (test) => {
-  test("what is sent behind a command that waits is executed when that has its answer", async () => {
+  test("commands after a blocking command run once it has replied", async () => {
     await withConnection(async ({ client, connection, waits, executed, received }) => {
       client.write(commands("A", "BLOCK", "B", "BLOCK", "C"));
       await until("first wait", () => waits.length === 1);
@@ -166,7 +166,7 @@ suite("server/blocking", (test) => {
     });
   });
 
-  test("a wait that is over before it began holds up nothing", async () => {
+  test("a blocking command that completes immediately does not block the connection", async () => {
     await withConnection(async ({ client, connection, ended, received }) => {
       client.write(commands("NOW", "NOW", "A"));
 
@@ -222,7 +222,7 @@ suite("server/blocking", (test) => {
     });
   });
 
-  test("QUIT behind a wait is executed after it, and ends what belongs to the connection", async () => {
+  test("QUIT after a blocking command runs once that command has replied", async () => {
     await withConnection(async (stage) => {
       const { client, waits, received } = stage;
       client.write(commands("BLOCK", "QUIT"));
@@ -253,7 +253,7 @@ suite("server/blocking", (test) => {
     });
   });
 
-  test("a client that floods a wait is not read on and goes on afterwards", async () => {
+  test("reading pauses while a blocked client floods its connection, and resumes afterwards", async () => {
     await withConnection(async ({ client, connection, waits, executed, received }) => {
       client.write(commands("BLOCK"));
       await until("wait", () => waits.length === 1);
@@ -270,7 +270,7 @@ suite("server/blocking", (test) => {
     });
   });
 
-  test("the time of a wait makes it no slow command", async () => {
+  test("time spent blocked does not count for the slow log", async () => {
     await withConnection(async ({ client, waits, slowLog, received }) => {
       client.write(commands("BLOCK"));
       await until("wait", () => waits.length === 1);

@@ -219,7 +219,7 @@ suite(
       });
     });
 
-    test("a client that makes new memory and does not read is disconnected", async () => {
+    test("a client that does not read large, newly allocated replies is disconnected", async () => {
       await withConnection(async (stage) => {
         const { client, waiting } = stage;
         client.pause();
@@ -313,7 +313,7 @@ suite(
       });
     }
 
-    test("a command in work holds messages up in RESP2 only, where they pass for its reply", async () => {
+    test("a pending command delays messages only in RESP2, where they could be mistaken for its reply", async () => {
       for (const protocol of [2, 3] as const) {
         await withConnection(async ({ client, connection, waiting }) => {
           let text = "";
@@ -388,7 +388,7 @@ suite(
       }
     });
 
-    test("a subscriber may not owe more than the soft limit for long", async () => {
+    test("a subscriber is disconnected if its output stays above the soft limit for too long", async () => {
       await withConnection(async (stage) => {
         const { client, connection } = stage;
         stage.limits = { ...NO_LIMITS, outputSoftBytesMax: 4 * MB, outputSoftSeconds: 0.2 };
@@ -418,7 +418,7 @@ suite(
       });
     });
 
-    test("what others see at once comes when all before it is answered, and before all behind it", async () => {
+    test("PUBLISH runs after all earlier commands have replied, and before later ones", async () => {
       await withConnection(async ({ client, connection, waiting, published }) => {
         let text = "";
         client.on("data", (chunk) => (text += chunk.toString("latin1")));
@@ -445,7 +445,7 @@ suite(
       });
     });
 
-    test("what waits for its turn is not carried out for a client that is cut off", async () => {
+    test("a deferred PUBLISH is dropped if its connection is destroyed", async () => {
       await withConnection(async ({ client, connection, waiting, published }) => {
         client.write(encodeCommand(["GET", "k"]) + encodeCommand(["PUBLISH", "a"]));
         await until("command", () => waiting.length === 1);
@@ -456,7 +456,7 @@ suite(
       });
     });
 
-    test("arguments are let go when the command is done, or at once without a slow log", async () => {
+    test("arguments are freed when the command completes, or immediately if the slow log is off", async () => {
       await withConnection(async ({ client, waiting, slowLog }) => {
         client.write(encodeCommand(["GET", "k"]));
         await until("command", () => waiting.length === 1);
@@ -473,7 +473,7 @@ suite(
       });
     });
 
-    test("the limits of a stranger follow the session and the password both ways", async () => {
+    test("the limits for unauthenticated clients follow changes of the login and the password", async () => {
       await withConnection(async (stage) => {
         const { client, connection, waiting } = stage;
         let text = "";

@@ -234,7 +234,7 @@ suite(
       });
     });
 
-    test("a client that owes more than the hard output limit is disconnected", async () => {
+    test("a client whose unread output exceeds the hard limit is disconnected", async () => {
       // The reply to a single command can exceed the limit, even though further input is paused.
       const args = ["--output-buffer-limit", "1mb", "--output-buffer-soft-limit", "0"];
       await withPaxlock({ args }, async (paxlock) => {
@@ -266,7 +266,7 @@ suite(
       });
     });
 
-    test("a client that has not authenticated may send little, then all it likes", async () => {
+    test("stricter request size limits apply until a client authenticates", async () => {
       await withPaxlock({ args: ["--requirepass", "secret"] }, async (paxlock) => {
         const many = await paxlock.client();
         await many.send("*11\r\n");

@@ -11,7 +11,7 @@ import { suite } from "../support/suite.ts";
 const MB = 1024 * 1024;
 
 suite("server/held input", (test) => {
-  test("in a small container less is held, and who has the most of it is disconnected", async () => {
+  test("a small container lowers the input buffer limit, and the largest consumer is disconnected", async () => {
     const readFile = (): Uint8Array => new Uint8Array();
     const loaded = loadConfiguration({ argv: [], env: {}, workingDirectory: "/", readFile });
     assert.ok(loaded.ok);

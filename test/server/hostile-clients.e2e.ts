@@ -72,7 +72,7 @@ suite(
       });
     });
 
-    test("reads that wait behind a write are not all made at once", async () => {
+    test("the replies to reads that are queued after a write are not all built at once", async () => {
       await withPaxlock({}, async (paxlock) => {
         const client = await paxlock.client();
         const value = "x".repeat(MB);
@@ -95,7 +95,7 @@ suite(
       });
     });
 
-    test("the answers to many looks at a long queue are not all made at once", async () => {
+    test("replies to many pipelined queries of a long queue are not all built at once", async () => {
       await withPaxlock({}, async (paxlock) => {
         const client = await paxlock.client();
         const owners = Array.from({ length: 5_000 }, (_, index) => `owner-${index}`);
@@ -125,7 +125,7 @@ suite(
 suite(
   "server/hostile-transactions",
   (test) => {
-    test("ten thousand clients that leave a MULTI open cost no more than so much", async () => {
+    test("10,000 clients with an open MULTI use bounded memory", async () => {
       // The number of clients is limited by this process's file descriptor limit.
       const files = /Max open files\s+(\d+)/.exec(readFileSync("/proc/self/limits", "latin1"));
       const count = Math.min(10_000, Number(files?.[1]) - 500);
@@ -163,7 +163,7 @@ suite(
 suite(
   "server/hostile-ends",
   (test) => {
-    test("a HELLO 3 in two pieces is one, and half of one that ends leaves nothing", async () => {
+    test("a fragmented HELLO 3 works, and a truncated one leaves no connection behind", async () => {
       await withPaxlock({}, async (paxlock) => {
         const watcher = await paxlock.client();
         const hello = encodeCommand(["HELLO", "3"]);
@@ -183,7 +183,7 @@ suite(
       });
     });
 
-    test("a client that does not close after QUIT or a protocol error loses its place", async () => {
+    test("a client that stays connected after QUIT or a protocol error is disconnected", async () => {
       await withPaxlock({}, async (paxlock) => {
         const watcher = await paxlock.client();
         const sockets: Socket[] = [];
@@ -324,7 +324,7 @@ suite(
       });
     });
 
-    test("without a password nobody needs one, also who came while there was one", async () => {
+    test("removing the password also admits clients that connected while it was set", async () => {
       await withPaxlock({ args: ["--requirepass", "secret"] }, async (paxlock) => {
         const early = await paxlock.client();
         assert.is(text(await early.call("GET", "k")), "NOAUTH Authentication required.");
@@ -341,7 +341,7 @@ suite(
       });
     });
 
-    test("after RESET the limits of a stranger hold again", async () => {
+    test("RESET restores the limits for unauthenticated clients", async () => {
       await withPaxlock({ args: ["--requirepass", "secret"] }, async (paxlock) => {
         const client = await paxlock.client();
         await client.call("AUTH", "secret");

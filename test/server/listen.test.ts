@@ -7,7 +7,7 @@ import { suite } from "../support/suite.ts";
 const anyPort = { port: 0, host: "127.0.0.1" };
 
 suite("server/listen", (test) => {
-  test("an error while accepting is handed over", async () => {
+  test("accept errors are passed to the error callback", async () => {
     const listener = createServer();
     const errors: Error[] = [];
     await listenOn(listener, anyPort, (error) => errors.push(error));

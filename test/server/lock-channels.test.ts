@@ -51,7 +51,7 @@ function stage(): Stage {
 }
 
 suite("server/lock-channels", (test) => {
-  test("an event is told on the channel of its lock and database", () => {
+  test("an event is published on the channel of its lock and database", () => {
     const { join, emit, heard } = stage();
     join("channel", "__lock@0__:k");
     join("pattern", "__lock@*__:or*");
@@ -84,7 +84,7 @@ suite("server/lock-channels", (test) => {
     );
   });
 
-  test("events are asked for only while a subscription could hear of locks", () => {
+  test("lock events are built only while a subscription could match a lock channel", () => {
     const { join, leave, table, pubsub, subscriber } = stage();
     join("channel", "news", "_", "__lock");
     join("pattern", "news.*", "__keyspace@*");
@@ -102,7 +102,7 @@ suite("server/lock-channels", (test) => {
     assert.not(table.demand.acquired);
   });
 
-  test("the message has no member that has nothing to say, and no session", () => {
+  test("a lock message omits empty fields and the session ID", () => {
     const session = "s".repeat(32);
     const waiter = lockEvent({ kind: "queued", token: "", queuePosition: 3, session });
     assert.is(lockMessage(waiter), '{"event":"queued","owner":"me","slot":34,"position":3}');
@@ -113,7 +113,7 @@ suite("server/lock-channels", (test) => {
     );
   });
 
-  test("any bytes give JSON of plain characters that reads as these bytes", () => {
+  test("arbitrary bytes are encoded as ASCII-only JSON without loss", () => {
     const bytes = fc.string({ unit: fc.nat(255).map((code) => String.fromCharCode(code)) });
     fc.assert(
       fc.property(bytes, bytes, (owner, reason) => {
@@ -130,7 +130,7 @@ suite("server/lock-channels", (test) => {
     );
   });
 
-  test("a pattern that matches the channel of a lock is never taken for one that cannot", () => {
+  test("mayMatchLocks is true for every pattern that matches a lock channel", () => {
     const part = fc.constantFrom("__lock@", "__", "*", "?", "[_a]", "\\_", "lock@0__:", "x", "[^x");
     const pattern = fc.array(part, { maxLength: 6 }).map((parts) => parts.join(""));
     fc.assert(

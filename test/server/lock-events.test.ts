@@ -42,7 +42,7 @@ function client(protocol: 2 | 3 = 3): Client {
 const session = (id = "s1"): LockSession => new LockSession(id, "somewhere");
 
 suite("server/lock-events", (test) => {
-  test("a client is told when its lock is its no more without its doing, and when to let go", () => {
+  test("a client gets a push when its lock expires, or is lost, broken or revoked", () => {
     const feed = new HeldFeed();
     const pushes = new LockPushes(feed);
     const { connection, told } = client();
@@ -66,7 +66,7 @@ suite("server/lock-events", (test) => {
     ]);
   });
 
-  test("a push tells what happened from why, and the same key of two databases apart", () => {
+  test("a push has separate fields for the event, the reason and the database", () => {
     const feed = new HeldFeed();
     const pushes = new LockPushes(feed);
     const { connection, told } = client();
@@ -75,7 +75,7 @@ suite("server/lock-events", (test) => {
     assert.equal(told, [["lock-lost", "k", "me", "12", "broken", "expired", 3]]);
   });
 
-  test("nobody hears of locks of others, or of nobody's", () => {
+  test("a client gets pushes only for the locks of its own session", () => {
     const feed = new HeldFeed();
     const pushes = new LockPushes(feed);
     const [one, two] = [client(), client()];
@@ -88,7 +88,7 @@ suite("server/lock-events", (test) => {
     assert.is(two.told.length, 1);
   });
 
-  test("events are asked for only while a client of RESP3 has a session", () => {
+  test("events are built only while a RESP3 client has a session", () => {
     const feed = new HeldFeed();
     const pushes = new LockPushes(feed);
     const [old, one, two] = [client(2), client(), client()];
@@ -108,7 +108,7 @@ suite("server/lock-events", (test) => {
     assert.is(one.told.length, 1);
   });
 
-  test("whoever took a session over is told, and not the one who had it, who may leave late", () => {
+  test("pushes go to the connection that resumed a session, even if the old one closes later", () => {
     const feed = new HeldFeed();
     const pushes = new LockPushes(feed);
     const [before, after] = [client(), client()];
@@ -122,7 +122,7 @@ suite("server/lock-events", (test) => {
     assert.not(feed.demand.lost);
   });
 
-  test("a client that goes back to RESP2 is told nothing", () => {
+  test("a client that switches back to RESP2 gets no pushes", () => {
     const feed = new HeldFeed();
     const pushes = new LockPushes(feed);
     const one = client();

@@ -19,7 +19,7 @@ function lines(node: Paxlock, text: string): LogLine[] {
 suite(
   "server/lock-log",
   (test) => {
-    test("each node tells of its own clients, whoever leads", async () => {
+    test("each node logs the long holds and waits of its own clients, whichever node leads", async () => {
       const args = ["--log-lock-holds-longer-than", "1s", "--log-lock-waits-longer-than", "500ms"];
       await withPaxlockCluster({ args }, async (cluster) => {
         const leader = (await cluster.view())?.groups[0]?.leader ?? 0;

@@ -64,7 +64,7 @@ const waiting = {
 } as unknown as Parameters<LockLog["noteWait"]>[1];
 
 suite("server/lock-log", (test) => {
-  test("a hold is told of once, and its end; one that ends in time is not", () => {
+  test("a long hold is logged once and again at its end, and a short hold is not logged", () => {
     const rig = new Rig({ waitMs: 0, holdMs: 3_000 });
     rig.take("long");
     rig.take("short");
@@ -78,14 +78,14 @@ suite("server/lock-log", (test) => {
     assert.equal([rig.lines[1]?.end, rig.lines[1]?.milliseconds], ["expired", 7_000]);
   });
 
-  test("a lock that a client of another node takes is not told of", () => {
+  test("a lock held by another node's client is not logged", () => {
     const rig = new Rig({ waitMs: 0, holdMs: 1_000 });
     rig.happens("acquired", "job");
     rig.pass(5);
     assert.equal(rig.told, []);
   });
 
-  test("twenty lines a second are written, and the others have their turn", () => {
+  test("at most 20 lines per second are logged, and the rest follow later", () => {
     const rig = new Rig({ waitMs: 0, holdMs: 1_000 });
     for (let key = 0; key < 50; key += 1) rig.take(`job-${key}`);
     rig.pass(1);
@@ -94,7 +94,7 @@ suite("server/lock-log", (test) => {
     assert.is(new Set(rig.told).size, 50);
   });
 
-  test("a wait is told of while it lasts, and not when its client has gone or was answered", () => {
+  test("a long wait is logged only if its client is still blocked", () => {
     const rig = new Rig({ waitMs: 2_000, holdMs: 0 });
     const finish = rig.log.noteWait(rig.client, waiting, undefined);
     rig.pass(1);

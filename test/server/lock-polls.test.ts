@@ -69,7 +69,7 @@ function codeOf(reply: Reply): string {
 }
 
 suite("server/lock-polls", (test) => {
-  test("a ticket that waits still when its time is over is answered as it is then", () => {
+  test("a ticket poll that times out returns the ticket's current state", () => {
     const { world, client, ticket } = staged();
     const late = Number(world.answered(client.ask(acquire("0j", "late", { async: true }))));
     const answer = new Poll(client, late, 2_000);
@@ -83,7 +83,7 @@ suite("server/lock-polls", (test) => {
     assert.ok(Number(field(reply, "waited-ms")) >= 2_000);
   });
 
-  test("what is claimed for a connection that is gone is given back, after the session's grace", () => {
+  test("a lock claimed for a closed connection is released after the grace period", () => {
     const { world, node, client, ticket } = staged();
     const gone = new LockClient(node);
     const poll = new Poll(gone, ticket, 60_000);
@@ -100,7 +100,7 @@ suite("server/lock-polls", (test) => {
     world.until("it is given back", () => holderOf(world, "0j") === "", 300);
   });
 
-  test("a client that is back in time with its ticket keeps what was claimed for it", () => {
+  test("a client that presents its ticket again within the grace period keeps the lock", () => {
     const { world, node, client, ticket } = staged();
     const gone = new LockClient(node);
     const poll = new Poll(gone, ticket, 60_000);
@@ -118,7 +118,7 @@ suite("server/lock-polls", (test) => {
     assert.is(holderOf(world, "0j"), "waiter");
   });
 
-  test("whoever polls a ticket and is cut off from the others is told so when its time is over", () => {
+  test("a ticket poll on a partitioned node returns an error after its timeout", () => {
     const { world, node, client, ticket } = staged();
     const answer = new Poll(client, ticket, 2_000);
     world.pass(500);
@@ -129,7 +129,7 @@ suite("server/lock-polls", (test) => {
     assert.match(codeOf(world.answered(answer, 7_000)), /^(CLUSTERDOWN|UNKNOWN|TRYAGAIN)$/);
   });
 
-  test("a watch says that nothing is new only where all that was acknowledged is known", () => {
+  test("a watch on a partitioned node returns CLUSTERDOWN instead of reporting no change", () => {
     const { world, node } = staged();
     const version = versionOf(world, node);
     const quiet = pollLock(node, { version, waitMs: 1_000 });
@@ -145,7 +145,7 @@ suite("server/lock-polls", (test) => {
     assert.is(codeOf(world.answered(answer, 9_000)), "CLUSTERDOWN");
   });
 
-  test("who is cut off when a poll begins is told so as soon as that is known, however short the poll", () => {
+  test("a poll that starts on a partitioned node fails at the request timeout, whatever its WAIT", () => {
     for (const waitMs of [0, 2_000, 4_900, 60_000]) {
       const { world, node, client, ticket } = staged();
       const version = versionOf(world, node);
@@ -166,7 +166,7 @@ suite("server/lock-polls", (test) => {
     }
   });
 
-  test("a node that stops tells those who poll to ask another, and of a grant that they claim", () => {
+  test("a stopping node ends polls with TRYAGAIN, but completes a claim in progress", () => {
     const { world, node, client, ticket } = staged();
     const late = Number(world.answered(client.ask(acquire("0j", "late", { async: true }))));
     const watch = pollLock(node, { version: 1_000_000, waitMs: 60_000 });
@@ -217,7 +217,7 @@ suite("server/lock-polls", (test) => {
     }
   });
 
-  test("a watch whose time is over hears of what is on its way to its node", () => {
+  test("a watch that times out still reports a committed change that its node has not yet applied", () => {
     const { world, node, ticket } = staged();
     const leader = world.leader(0);
     world.answered(leader.write(0, { kind: "lock-cancel", ticket }));
@@ -236,7 +236,7 @@ suite("server/lock-polls", (test) => {
     assert.ok(Number(reply[0]) > version);
   });
 
-  test("other locks of the group wake no watch whose time is over", () => {
+  test("changes to other locks do not keep a watch from timing out with nil", () => {
     const { world, node, client } = staged();
     const version = versionOf(world, node);
     const answer = pollLock(node, { version, waitMs: 1_000 });

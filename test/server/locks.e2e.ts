@@ -25,7 +25,7 @@ function text(reply: unknown): string {
 suite(
   "server/locks",
   (test) => {
-    test("a client that waits executes nothing more, is seen to wait, and can be unblocked", async () => {
+    test("a blocked client runs no further commands, is reported as blocked, and can be unblocked", async () => {
       await withPaxlock({}, async (paxlock) => {
         const holder = await paxlock.client();
         await holder.call("LOCK.ACQUIRE", "k", "holder", MINUTE);
@@ -54,7 +54,7 @@ suite(
       });
     });
 
-    test("who is killed, resets or leaves while it waits is out of the queue", async () => {
+    test("CLIENT KILL and disconnects remove a waiter, and RESET frees bound locks", async () => {
       await withPaxlock({}, async (paxlock) => {
         const holder = await paxlock.client();
         await holder.call("LOCK.ACQUIRE", "k", "holder", MINUTE);
@@ -78,7 +78,7 @@ suite(
       });
     });
 
-    test("LOCK.WATCH answers when the lock is newer than the version, and nil when it is not in time", async () => {
+    test("LOCK.WATCH returns once the lock is newer than the given version, or nil at its timeout", async () => {
       await withPaxlock({}, async (paxlock) => {
         const [one, two] = [await paxlock.client(), await paxlock.client()];
         const first = await one.call("LOCK.WATCH", "k", "0");
@@ -124,7 +124,7 @@ suite(
       });
     });
 
-    test("a ticket is for users who may write its key: others neither claim nor end it, nor learn whose it is", async () => {
+    test("claiming, cancelling or inspecting a ticket requires write permission for its key", async () => {
       await withPaxlock({}, async (paxlock) => {
         const admin = await paxlock.client();
         const rules = ["on", ">x", "~own:*", "%R~read:*", "+@all"];
@@ -167,7 +167,7 @@ suite(
       });
     });
 
-    test("a RESP3 client is told when it loses a lock, and when it is asked to let go", async () => {
+    test("a RESP3 client gets a push when its lock is lost or revoked", async () => {
       await withPaxlock({}, async (paxlock) => {
         const [owner, other] = [await paxlock.client(), await paxlock.client()];
         await owner.hello3();
@@ -191,7 +191,7 @@ suite(
       });
     });
 
-    test("LOCK.SESSION gives a connection its id, with which another goes on", async () => {
+    test("LOCK.SESSION returns an ID with which another connection can resume the session", async () => {
       await withPaxlock({ args: ["--session-grace", "2s"] }, async (paxlock) => {
         // Connect the second client in advance, so that it resumes well within the grace period.
         const [first, second] = [await paxlock.client(), await paxlock.client()];
@@ -254,7 +254,7 @@ suite(
       });
     });
 
-    test("LOCK.ACQUIREALL over several groups waits for longer than its leases are", async () => {
+    test("LOCK.ACQUIREALL across groups can wait for longer than its TTL", async () => {
       await withPaxlock({ args: ["--groups", "4"] }, async (paxlock) => {
         const [one, two] = [await paxlock.client(), await paxlock.client()];
         // One key in each group.

@@ -48,13 +48,13 @@ async function linesOf(node: Node): Promise<readonly string[]> {
 suite(
   "server/monitor (e2e)",
   (test) => {
-    test("the lines are those of Redis, without passwords", async () => {
+    test("MONITOR prints the same lines as in Redis, without passwords", async () => {
       const theirs = await withRedisServer({}, linesOf);
       assert.not.match(theirs.join("\n"), "secret");
       assert.equal(await withPaxlock({}, linesOf), theirs);
     });
 
-    test("a monitor sees the end of it with RESET, and is closed when it does not read", async () => {
+    test("RESET ends MONITOR, and a monitor that does not read is disconnected", async () => {
       const args = [
         "--pubsub-output-buffer-limit",
         "2mb",
@@ -83,7 +83,7 @@ suite(
       });
     });
 
-    test("users of a tenant see nothing", () =>
+    test("tenant users cannot run MONITOR", () =>
       withPaxlock({}, async (paxlock) => {
         const [admin, tenant] = [await paxlock.client(), await paxlock.client()];
         await admin.call("TENANT", "SET", "own");

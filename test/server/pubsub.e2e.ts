@@ -42,7 +42,7 @@ suite(
       });
     });
 
-    test("a subscriber is not idle, however long nothing is said", async () => {
+    test("the idle timeout does not apply to subscribers", async () => {
       await withPaxlock({ args: ["--timeout", "1"] }, async (paxlock) => {
         const [silent, subscriber] = [await paxlock.client(), await paxlock.client()];
         await subscriber.call("SUBSCRIBE", "a");
@@ -82,7 +82,7 @@ suite(
       });
     });
 
-    test("what a script, a flush and an end of a lease do to locks is told as well", async () => {
+    test("scripts, flushes and expiries also publish lock events", async () => {
       await withPaxlock({ args: ["--groups", "1"] }, async (paxlock) => {
         const [client, subscriber] = [await paxlock.client(), await paxlock.client()];
         await subscriber.hello3();

@@ -36,7 +36,7 @@ function change(
 }
 
 suite("server/pubsub", (test) => {
-  test("each name is answered with the number of subscriptions after it", () => {
+  test("each confirmation includes the resulting number of subscriptions", () => {
     const pubsub = new PubSub();
     const one = new Listener();
 
@@ -69,7 +69,7 @@ suite("server/pubsub", (test) => {
     assert.match(String(change(pubsub, loud, "subscribe", long)), /^QUOTA /);
   });
 
-  test("leaving without a name leaves all of its kind, and says so once where there is none", () => {
+  test("unsubscribing without names removes all of that kind, and replies once if there are none", () => {
     const pubsub = new PubSub();
     const one = new Listener();
     change(pubsub, one, "subscribe", "a", "b");
@@ -85,7 +85,7 @@ suite("server/pubsub", (test) => {
     assert.ok(pubsub.isEmpty);
   });
 
-  test("a message comes by the name of the channel and by each pattern that matches", () => {
+  test("a message is delivered for its channel and for each matching pattern", () => {
     const pubsub = new PubSub();
     const one = new Listener();
     const two = new Listener();
@@ -104,7 +104,7 @@ suite("server/pubsub", (test) => {
     assert.is(pubsub.deliver("newt\xff", ""), 0);
   });
 
-  test("shard channels are names of their own, counted by themselves, that no pattern matches", () => {
+  test("shard channels have their own namespace and count, and match no pattern", () => {
     const pubsub = new PubSub();
     const one = new Listener();
     change(pubsub, one, "subscribe", "a");
@@ -132,7 +132,7 @@ suite("server/pubsub", (test) => {
     assert.ok(pubsub.isEmpty);
   });
 
-  test("whoever has left hears nothing, and whoever left everything is forgotten", () => {
+  test("leaveAll stops deliveries to a subscriber, and removes its unused channels and patterns", () => {
     const pubsub = new PubSub();
     const one = new Listener();
     const two = new Listener();
@@ -167,7 +167,7 @@ suite("server/pubsub", (test) => {
     assert.is(first?.bytes(3).toString(), ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n");
   });
 
-  test("a message that nobody hears is not even made", () => {
+  test("a message without subscribers is never built", () => {
     const pubsub = new PubSub();
     const one = new Listener();
     change(pubsub, one, "subscribe", "a");
@@ -185,7 +185,7 @@ suite("server/pubsub", (test) => {
     assert.equal(one.take()[0], ["message", "a", "x7"]);
   });
 
-  test("a subscriber that leaves while it is told does not disturb the others", () => {
+  test("unsubscribing during a delivery does not affect other subscribers", () => {
     const pubsub = new PubSub();
     const heard: string[] = [];
     const leaver: Subscriber = {
@@ -206,7 +206,7 @@ suite("server/pubsub", (test) => {
     assert.equal(stayer.take(), [["message", "a", "x"]]);
   });
 
-  test("past the patterns or the bytes of a node nothing is subscribed to, and the error says so", () => {
+  test("a subscription beyond the node's pattern or memory limit is rejected", () => {
     const pubsub = new PubSub();
     const one = new Listener();
     const names = Array.from({ length: PATTERNS_MAX }, (_, index) => `p${index}`);
@@ -239,7 +239,7 @@ suite("server/pubsub", (test) => {
     assert.equal((change(pubsub, two, "subscribe", ...last) as unknown[]).length, 3);
   });
 
-  test("counts, indexes and deliveries are those of a plain list of pairs, whatever is done", () => {
+  test("counts, indexes and deliveries match a reference model under random operations", () => {
     const name = fc.constantFrom("a", "ab", "b", "", "a*", "*", "[ab]", "\xff");
     const step = fc.record({
       who: fc.nat(2),

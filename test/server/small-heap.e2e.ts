@@ -24,7 +24,7 @@ async function memory(client: RespClient): Promise<{ used: number; max: number }
 suite(
   "server/small heap",
   (test) => {
-    test("its log begins with the limits of its heap and of its container or machine", async () => {
+    test("a node logs its heap and memory limits at startup", async () => {
       await withPaxlock({ env }, async (paxlock) => {
         const line = paxlock.log.find(({ msg }) => msg?.startsWith("memory available")) ?? {};
         const heapMb = Number(line["heapBytes"]) / 1024 ** 2;
@@ -36,7 +36,7 @@ suite(
       });
     });
 
-    test("it is filled until it says OOM, starts again, serves, and can be emptied", async () => {
+    test("a node filled until OOM restarts, serves reads, and accepts writes after deletes", async () => {
       await withPaxlock({ env }, async (paxlock) => {
         const client = await paxlock.client();
         let refused: unknown = null;

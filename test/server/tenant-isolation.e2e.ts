@@ -126,7 +126,7 @@ async function logIn(node: Paxlock, user: string): Promise<RespClient> {
 suite(
   "tenants: nobody notices another one",
   (test) => {
-    test("no command of a tenant reads, changes or tells of what is another one's", async () => {
+    test("no command of a tenant reads, changes or reveals another tenant's data", async () => {
       await withPaxlock({ args: ["--notify-keyspace-events", "AKE"] }, async (node) => {
         const admin = await node.client();
         for (const tenant of ["own", SECRET]) {

@@ -91,7 +91,7 @@ function assertWithin(taken: number, wanted: number): void {
 }
 
 suite("server/tenant-rates", (test) => {
-  test("ten times the rate from three nodes: what is taken is the rate, within 5 % from the first second on", () => {
+  test("under tenfold overload on three nodes, the admitted rate is within 5% of the limit", () => {
     for (const limit of [50, 1000]) {
       const nodes = new Nodes(3);
       const rates = [3, 3, 4].map((part) => part * limit);
@@ -100,7 +100,7 @@ suite("server/tenant-rates", (test) => {
     }
   });
 
-  test("nodes that stand still, and links that take long: what they get wrong is made up for", () => {
+  test("the admitted rate stays near the limit despite paused nodes and slow links", () => {
     for (const trouble of [{ delayMs: 200 }, { stopsMs: 500 }, { delayMs: 100, stopsMs: 300 }]) {
       for (const parts of [
         [3, 3, 4],
@@ -113,26 +113,26 @@ suite("server/tenant-rates", (test) => {
     }
   });
 
-  test("one busy node uses all of it, and another one that begins gets its part at once", () => {
+  test("one busy node can use the whole rate, and a newly busy node gets its share immediately", () => {
     const nodes = new Nodes(3);
     assertWithin(nodes.run(10_000, 1000, [5000, 0, 0]), 10_000);
     assertWithin(nodes.run(10_000, 1000, [5000, 5000, 0]), 10_000);
     assertWithin(nodes.run(10_000, 1000, [0, 0, 5000]), 10_000);
   });
 
-  test("who stays below the rate is refused next to nothing, also with most of it at one node", () => {
+  test("traffic below the limit is almost never rejected, even if most of it is on one node", () => {
     const nodes = new Nodes(3);
     const taken = nodes.run(10_000, 1000, [800, 50, 50]);
     assert.ok(taken >= 9000 - 9, `${taken} of 9000 were taken`);
   });
 
-  test("every node knows what is asked of all", () => {
+  test("every node knows the cluster-wide request rate", () => {
     const nodes = new Nodes(3);
     nodes.run(5_000, Infinity, [100, 200, 0]);
     assertWithin(nodes.demand(2), 300);
   });
 
-  test("a client that connects, takes a lock and frees it is not refused where nobody else asks", () => {
+  test("a short burst from an otherwise idle tenant is admitted", () => {
     for (const limit of [10, 20, 50, 200]) {
       const nodes = new Nodes(3);
       for (let time = 0; time < 5; time += 1) {
@@ -142,7 +142,7 @@ suite("server/tenant-rates", (test) => {
     }
   });
 
-  test("bursts at a small limit are made up for", () => {
+  test("repeated bursts average out to about the limit, even if it is small", () => {
     const nodes = new Nodes(3);
     let taken = 0;
     for (let second = 0; second < 30; second += 2) {
@@ -152,7 +152,7 @@ suite("server/tenant-rates", (test) => {
     assert.ok(taken <= 330, `${taken} in 30 seconds`);
   });
 
-  test("a refusal says when to come back", () => {
+  test("a rejection includes the delay after which a retry succeeds", () => {
     const clock = { nowMs: 0, monotonicMs: () => clock.nowMs };
     const rates = new TenantRates(clock, { reports: () => [], tell: () => undefined });
     for (let request = 0; request < 10; request += 1) assert.is(rates.request(DB, 10), 0);
@@ -163,7 +163,7 @@ suite("server/tenant-rates", (test) => {
     assert.is(rates.request(DB, 10), 0);
   });
 
-  test("the shares of all nodes are the limit, whatever they are asked for", () => {
+  test("the nodes' shares add up to the limit for any demand", () => {
     const demands = fc.array(fc.double({ min: 0, max: 1e6, noNaN: true }), {
       minLength: 1,
       maxLength: 9,

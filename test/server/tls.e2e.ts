@@ -113,7 +113,7 @@ suite(
       });
     });
 
-    test("Sentinel names the port that speaks as its own does", async () => {
+    test("Sentinel announces the TLS port if it uses TLS itself, and the plain port otherwise", async () => {
       await withTemporaryDirectory(async (folder) => {
         const files = await (await Authority.create(folder, "ours")).sign("server");
         const [tlsPort, sentinelPort] = [await freePort(), await freePort()];

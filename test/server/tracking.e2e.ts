@@ -54,7 +54,7 @@ async function track(tracker: RespClient, other: RespClient | undefined): Promis
 suite(
   "server/tracking on a cluster",
   (test) => {
-    test("a key that is written, deleted or due is told to who has read it at another node", async () => {
+    test("a write, delete or expiry invalidates the key for readers on other nodes", async () => {
       await withClients(async (clients) => {
         for (const { tracker, others } of turns(clients)) {
           await track(tracker, others[0]);
@@ -82,7 +82,7 @@ suite(
       });
     });
 
-    test("a lock that scripts take and extend is told of as rueidislock needs it", async () => {
+    test("a lock that scripts acquire and extend is invalidated as rueidislock expects", async () => {
       await withClients(async (clients) => {
         for (const { tracker, others } of turns(clients)) {
           for (const options of [["OPTOUT"], ["OPTOUT", "NOLOOP"]]) {

@@ -99,7 +99,7 @@ function change(tracking: Tracking, keys: readonly string[], by?: TrackedCommand
 }
 
 suite("server/tracking", (test) => {
-  test("a key is told of once, until it is read again, and only to who has read it", () => {
+  test("a key is invalidated only for its readers, and only once until it is read again", () => {
     const { tracking } = stage();
     const one = new Client(tracking, 1);
     const two = new Client(tracking, 2);
@@ -118,7 +118,7 @@ suite("server/tracking", (test) => {
     assert.equal(tracking.statistics, { clients: 2, keys: 0, items: 0, prefixes: 0 });
   });
 
-  test("a change between the sending of a read and its answer is told behind the answer", () => {
+  test("a change during a pending read sends its invalidation after the reply", () => {
     const { tracking } = stage();
     const client = new Client(tracking, 1);
 
@@ -131,7 +131,7 @@ suite("server/tracking", (test) => {
     assert.equal(client.take(), ["perhaps old", told("k")]);
   });
 
-  test("who holds an older value is told at once, and again behind the answer", () => {
+  test("a client that is rereading a cached key gets an invalidation before and after the reply", () => {
     const { tracking } = stage();
     const client = new Client(tracking, 1);
     client.read("k");
@@ -144,7 +144,7 @@ suite("server/tracking", (test) => {
     assert.equal(client.take(), ["perhaps old", told("k")]);
   });
 
-  test("an answer of a leader that is ahead is followed by the change when this node applies it", () => {
+  test("a reply from a leader that is ahead is invalidated when this node applies the change", () => {
     const { tracking } = stage();
     const client = new Client(tracking, 1);
 
@@ -154,7 +154,7 @@ suite("server/tracking", (test) => {
     assert.equal(client.take(), ["new", told("k")]);
   });
 
-  test("of several reads on their way, the last answer is followed by the push", () => {
+  test("with several pending reads, an invalidation follows the last reply", () => {
     const { tracking } = stage();
     const client = new Client(tracking, 1);
 
@@ -166,7 +166,7 @@ suite("server/tracking", (test) => {
     assert.is(JSON.stringify(client.take().at(-1)), JSON.stringify(told("k")));
   });
 
-  test("a script is answered before this node applies it, or after", () => {
+  test("a script's reads are tracked whether its reply arrives before or after it is applied", () => {
     for (const isAnsweredFirst of [true, false]) {
       const { tracking } = stage();
       const client = new Client(tracking, 1);
@@ -185,7 +185,7 @@ suite("server/tracking", (test) => {
     }
   });
 
-  test("a change behind a script in the same entry is told behind its answer", () => {
+  test("a change after a script in the same entry sends its invalidation after the script's reply", () => {
     const { tracking } = stage();
     const client = new Client(tracking, 1);
     const script = client.send();
@@ -197,7 +197,7 @@ suite("server/tracking", (test) => {
     assert.equal(client.take(), ["value", told("k")]);
   });
 
-  test("an own change is told behind its reply, and what the script reads then is tracked on", () => {
+  test("a script's own change is invalidated after its reply, and its later reads stay tracked", () => {
     for (const isAnsweredFirst of [true, false]) {
       const { tracking } = stage();
       const client = new Client(tracking, 1);
@@ -217,7 +217,7 @@ suite("server/tracking", (test) => {
     }
   });
 
-  test("with NOLOOP own changes are not told, unless nobody knows whether they were made", () => {
+  test("NOLOOP suppresses a client's own changes, unless their outcome is unknown", () => {
     const { tracking } = stage();
     const client = new Client(tracking, 1, { noLoop: true });
     client.read("k");
@@ -237,7 +237,7 @@ suite("server/tracking", (test) => {
     }
   });
 
-  test("a read behind an own write stays tracked, though this node applies the write later", () => {
+  test("a read after the client's own write stays tracked, even if the write is applied later", () => {
     const { tracking } = stage();
     const client = new Client(tracking, 1, { noLoop: true });
     const write = client.send();
@@ -251,7 +251,7 @@ suite("server/tracking", (test) => {
     assert.equal(client.take(), [OK, "own", told("k")]);
   });
 
-  test("a flush is told as all keys, also to who wants to hear nothing of itself", () => {
+  test("a flush invalidates all keys, even with NOLOOP", () => {
     const { tracking } = stage();
     const one = new Client(tracking, 1, { noLoop: true });
     const two = new Client(tracking, 2);
@@ -266,7 +266,7 @@ suite("server/tracking", (test) => {
     assert.equal(two.take(), [ALL, "old", ALL]);
   });
 
-  test("a snapshot leaves all keys in doubt, and every answer that is on its way", () => {
+  test("a snapshot invalidates all keys and all pending replies", () => {
     const { tracking } = stage();
     const client = new Client(tracking, 1);
     client.read("k");
@@ -278,7 +278,7 @@ suite("server/tracking", (test) => {
     assert.equal(client.take(), [ALL, "read in an entry that is not applied here", ALL]);
   });
 
-  test("past the bound the keys that were read first are told as if they had changed", () => {
+  test("at the tracking limit, the oldest keys are invalidated", () => {
     const { tracking } = stage(3);
     const client = new Client(tracking, 1);
     client.read("a", "b", "c");
@@ -292,7 +292,7 @@ suite("server/tracking", (test) => {
     assert.is(tracking.statistics.items, 3);
   });
 
-  test("OPTIN and OPTOUT choose what counts, with CLIENT CACHING for the next command", () => {
+  test("with OPTIN or OPTOUT, CLIENT CACHING decides whether the next command is tracked", () => {
     for (const [options, read, expected] of [
       [{ optIn: true }, ["a", "b"], [told("a")]],
       [{ optOut: true }, ["a", "b"], [told("b")]],
@@ -312,7 +312,7 @@ suite("server/tracking", (test) => {
     }
   });
 
-  test("who tracks by prefix is told of all its keys, and again behind an answer", () => {
+  test("BCAST invalidates every key with a matching prefix, and again after a pending read", () => {
     const { tracking } = stage();
     const client = new Client(tracking, 1, { broadcast: true, prefixes: ["a:", "b:"] });
     const all = new Client(tracking, 2, { broadcast: true, prefixes: [""], noLoop: true });
@@ -329,7 +329,7 @@ suite("server/tracking", (test) => {
     assert.is(tracking.statistics.prefixes, 3);
   });
 
-  test("another connection is told instead, in RESP2 as a message, and its end is told once needed", () => {
+  test("REDIRECT sends invalidations to another connection, and reports when that one has closed", () => {
     const { tracking, clients } = stage();
     const listener = new Client(tracking, 2, null);
     listener.session.protocol = 2;
@@ -351,7 +351,7 @@ suite("server/tracking", (test) => {
     assert.ok(client.session.tracking?.isRedirectBroken);
   });
 
-  test("news of keys are asked for while somebody tracks, and nothing is left of who has gone", () => {
+  test("key events are built only while a client is tracking, and turning it off frees all state", () => {
     const { tracking, table } = stage();
     assert.is(table.demand["key-changed"], 0);
     const one = new Client(tracking, 1);

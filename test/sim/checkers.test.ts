@@ -150,22 +150,22 @@ const throwsViolation = (run: () => void): void => {
 suite("sim/checkers", (test) => {
   const agreement = (): Agreement => new Agreement(1, [1, 2, 3]);
 
-  test("two values in one log index and ballot are found on the disks [P1]", () => {
+  test("two values in one log index and ballot are detected on the disks [P1]", () => {
     fires(agreement(), /\[P1\]/, stored(1, 257, "x"), stored(2, 257, "y"));
   });
 
-  test("a log index committed with two values is found [P2]", () => {
+  test("a log index committed with two values is detected [P2]", () => {
     const both = [stored(1, 257, "x"), stored(2, 257, "x"), committed(1, "x")];
     fires(agreement(), /\[P2\]/, ...both, committed(2, "y"));
     passes(agreement(), ...both, committed(2, "x"));
   });
 
-  test("a commit that no majority of disks has is found [P3]", () => {
+  test("a commit that no majority of disks has is detected [P3]", () => {
     fires(agreement(), /\[P3\]/, stored(1, 257, "x"), committed(1, "x"));
     fires(agreement(), /\[P3\]/, stored(1, 257, "x"), stored(2, 513, "x"), committed(1, "x"));
   });
 
-  test("a commit out of order is found, and one after a restart is none [P6]", () => {
+  test("an out-of-order commit is detected, but a replay after a restart passes [P6]", () => {
     const all = [1, 2, 3].flatMap((index) => [
       stored(1, 257, "x", index),
       stored(2, 257, "x", index),
@@ -186,13 +186,13 @@ suite("sim/checkers", (test) => {
       isAccepted: () => false,
     });
 
-  test("an acceptance below a durable promise is found [P3]", () => {
+  test("an acceptance below a durable promise is detected [P3]", () => {
     fires(memory(), /\[P3\]/, promised(1, 513), stored(1, 257, "x"));
     passes(memory(), promised(1, 513), stored(2, 257, "x"), stored(1, 513, "x"));
     passes(memory("x"), promised(1, 513), stored(1, 257, "x"));
   });
 
-  test("what a majority of other disks has may be stored below a promise: it is chosen [P3]", () => {
+  test("a value below the promised ballot may be stored if a majority has already chosen it [P3]", () => {
     const both = (): Checker => {
       const agreement = new Agreement(1, [1, 2, 3]);
       const checker = new Memory(agreement);
@@ -210,17 +210,17 @@ suite("sim/checkers", (test) => {
     fires(both(), /\[P3\]/, one, stored(3, 258, "x"), promised(1, 513), stored(1, 257, "x"));
   });
 
-  test("a log index that goes back to a lower ballot is found [P2]", () => {
+  test("a log index that goes back to a lower ballot is detected [P2]", () => {
     fires(memory("x"), /\[P2\]/, stored(1, 513, "x"), stored(1, 257, "x"));
   });
 
-  test("a promise that a restart has forgotten is found [P3]", () => {
+  test("a promise that a restart has forgotten is detected [P3]", () => {
     fires(memory(), /restarts/, promised(1, 513), restored(1, 257));
     fires(memory(), /restarts/, stored(1, 513, "x"), restored(1, 257));
     passes(memory(), promised(1, 513), restored(1, 513));
   });
 
-  test("replicas with other answers, stamps or digests are found", () => {
+  test("replicas with other answers, stamps or digests are detected", () => {
     const check = (): SameState => new SameState(1);
     fires(check(), /otherwise/, applied({ replies: [1] }), applied({ node: 2, replies: [2] }));
     fires(check(), /otherwise/, applied({ stampMs: 1 }), applied({ node: 2, stampMs: 2 }));
@@ -237,7 +237,7 @@ suite("sim/checkers", (test) => {
     });
   });
 
-  test("two leases at once are found [P8]", () => {
+  test("two leases at once are detected [P8]", () => {
     const leader = (until: number): { paxos: ConsensusView } => ({
       paxos: paxos({ isLeader: true, hasLease: (nowMs) => nowMs < until }),
     });
@@ -247,7 +247,7 @@ suite("sim/checkers", (test) => {
     new OneLease().onState(world(node(1, 10, leader(10)), node(2, 500, leader(501))));
   });
 
-  test("group time that runs faster than true time is found", () => {
+  test("group time that runs faster than true time is detected", () => {
     const proposed = (index: number, nowMs: number): Step => ({
       kind: "proposed",
       node: 1,
@@ -271,7 +271,7 @@ suite("sim/checkers", (test) => {
 
   const exclusion = (): Exclusion => new Exclusion(0, () => true);
 
-  test("a second holder within a lease is found", () => {
+  test("a second holder within a lease is detected", () => {
     const first = [
       invoked(call(0, 1, acquired("a", 100))),
       returned(call(0, 1, acquired("a", 100))),
@@ -288,7 +288,7 @@ suite("sim/checkers", (test) => {
     passes(exclusion(), ...first, release, returned(call(50, 60, acquired("b", 100))));
   });
 
-  test("an extension that a holder is refused is found", () => {
+  test("a rejected extension by the current holder is detected", () => {
     const extend = call(10, 11, { kind: "extend", key: KEY, owner: "a", ttlMs: 100, reply: 0 });
     fires(
       exclusion(),
@@ -299,7 +299,7 @@ suite("sim/checkers", (test) => {
     );
   });
 
-  test("a token that does not rise from holder to holder is found", () => {
+  test("a token that does not rise from holder to holder is detected", () => {
     const token = (atMs: number, reply: string, client: number): Step =>
       returned(call(atMs, atMs + 1, { kind: "token", key: KEY, reply, client }));
     const taken = (atMs: number, owner: string, client: number): Step =>
@@ -310,7 +310,7 @@ suite("sim/checkers", (test) => {
     passes(exclusion(), ...first, token(202, "8", 2));
   });
 
-  test("a machine whose tokens do not rise is found", () => {
+  test("a machine whose tokens do not rise is detected", () => {
     const grant = (index: number, token: string): Step =>
       applied({
         index,
@@ -324,7 +324,7 @@ suite("sim/checkers", (test) => {
     passes(new TokensRise(1), grant(1, "5"), grant(2, "18014398509481984"));
   });
 
-  test("an answered write that nobody applied is found", () => {
+  test("an answered write that nobody applied is detected", () => {
     const write = call(0, 1, acquired("a", 100));
     fires(new Acknowledged(1), /answered/, returned(write));
     passes(
@@ -334,7 +334,7 @@ suite("sim/checkers", (test) => {
     );
   });
 
-  test("a refused write that is applied is found", () => {
+  test("a refused write that is applied is detected", () => {
     const write = call(0, 1, refused("a"));
     write.outcome = "refused";
     const checker = new Acknowledged(1);
@@ -345,7 +345,7 @@ suite("sim/checkers", (test) => {
     });
   });
 
-  test("a history that no order explains is found", () => {
+  test("a history that no order explains is detected", () => {
     const checker = new Linearizable({ driftPpm: 0 }, () => true);
     checker.onHistory([call(0, 1, acquired("a", 100)), call(2, 3, read("a"))]);
     assert.is(checker.judged, 1);
@@ -354,14 +354,14 @@ suite("sim/checkers", (test) => {
     });
   });
 
-  test("a read that sees half of what was written together is found", () => {
+  test("a read that sees half of what was written together is detected", () => {
     const both = (reply: Reply): Step =>
       returned(call(0, 1, { kind: "get-all", keys: ["{a}1", "{a}2"], reply }));
     passes(new AtomicPuts(), both(["x", "x"]));
     fires(new AtomicPuts(), /reads/, both(["x", "y"]));
   });
 
-  test("a window that is left open too far is found", () => {
+  test("more pending proposals than the window allows are detected", () => {
     const open = (nextIndex: number): WorldView =>
       world(node(1, 0, { paxos: paxos({ isLeader: true, nextIndex }) }));
     new Bounds(2).onState(open(3));

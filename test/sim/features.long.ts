@@ -164,7 +164,7 @@ suite(
       assert.is.not(passed("again").digest, passed("and again").digest);
     });
 
-    test("a failing run is made smaller and still fails alike", () => {
+    test("a minimised failing run still fails in the same way", () => {
       const given = { driftPpm: 20_000, driftFactor: DRIFT_BEYOND, faults: FAULT_KINDS };
       const run = options("drift", given);
       const failed = runOnce(run);

@@ -39,13 +39,13 @@ suite("sim/linearizable", (test) => {
     assert.ok(isFine(call(0, 4, acquired("a", 100)), call(2, 3, read(null))));
   });
 
-  test("two reads that overlap nothing agree on what they saw", () => {
+  test("a read cannot miss a write that an earlier read has seen", () => {
     const write = call(0, 10, acquired("a", 100));
     assert.ok(isFine(write, call(1, 2, read(null)), call(3, 4, read("a"))));
     assert.not(isFine(write, call(1, 2, read("a")), call(3, 4, read(null))));
   });
 
-  test("an open call may take effect late, once, or never", () => {
+  test("a call without a reply may take effect late or never, but not twice", () => {
     const open = call(0, Infinity, acquired("a", 100));
     assert.ok(isFine(open, call(50, 51, read(null)), call(60, 61, read("a"))));
     assert.ok(isFine(open, call(50, 51, read(null))));
@@ -67,7 +67,7 @@ suite("sim/linearizable", (test) => {
     assert.not(isFine(open, call(1, 2, add(2, 12))));
   });
 
-  test("what is left of a lease is at most all and at least what true time has left", () => {
+  test("a reported TTL must lie between the true remaining time and the full lease", () => {
     const ttl = (reply: number): Action & { reply: Reply } => ({ kind: "ttl", key: KEY, reply });
     const lease = call(0, 1, acquired("a", 100));
     assert.ok(isFine(lease, call(40, 50, ttl(60))));
@@ -78,7 +78,7 @@ suite("sim/linearizable", (test) => {
     assert.not(isFine(lease, call(40, 50, ttl(-2))));
   });
 
-  test("it says what the twin says that tries every order", () => {
+  test("the checker agrees with a brute-force search of all orders", () => {
     const random = new Prng("tiny histories");
     let fine = 0;
     let wrong = 0;

@@ -197,7 +197,7 @@ const lockWait = (operation: Acquire): LockCall["ask"] => ({ kind: "lock-wait", 
 const grant = (token: number): Reply => [String(token), 1_000, 1];
 
 suite("sim/lock-checkers", (test) => {
-  test("a queue that goes in order is in order, also where much happens in one entry", () => {
+  test("a fair queue passes the checks, even with many operations in one entry", () => {
     const rig = new Rig();
     rig.apply(0, [acquire("rw:0", "a"), acquire("rw:0", "b", { waitMs: 50 })]);
     rig.apply(1, [
@@ -211,7 +211,7 @@ suite("sim/lock-checkers", (test) => {
     assert.is(rig.tally.of("locks granted in turn"), 3);
   });
 
-  test("random operations of every kind find the twin agreeing with the machine", () => {
+  test("the reference model agrees with the machine on random operations", () => {
     let turns = 0;
     for (const seed of [
       "one",
@@ -235,7 +235,7 @@ suite("sim/lock-checkers", (test) => {
     assert.ok(turns > 200, String(turns));
   });
 
-  test("a newcomer that passes one who waits is found [L2]", () => {
+  test("a new request that overtakes a waiter is detected [L2]", () => {
     const rig = new Rig();
     rig.apply(0, [acquire("rw:0", "a"), acquire("rw:0", "b", { waitMs: 50 })]);
     fires(/reply 0 to lock-acquire c rw:0: the machine says \["7"/, () => {
@@ -244,7 +244,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a shared lock that passes an exclusive one who waits is found [L2]", () => {
+  test("a reader that overtakes a waiting writer is detected [L2]", () => {
     const rig = new Rig();
     rig.apply(0, [acquire("rw:0", "a", { mode: "shared" }), acquire("rw:0", "b", { waitMs: 50 })]);
     fires(/c rw:0: the machine says \["7",1000,1\], the twin null/, () => {
@@ -253,7 +253,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("one who is granted after its time is found [L3]", () => {
+  test("a grant after the wait has timed out is detected [L3]", () => {
     const rig = new Rig();
     rig.apply(0, [acquire("rw:0", "a"), acquire("rw:0", "b", { waitMs: 5 })]);
     fires(/session s-b .* the machine says \["9",1000,1\], the twin null/, () => {
@@ -261,7 +261,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("one who has its turn and is not told is found", () => {
+  test("a missing grant for the first waiter is detected", () => {
     const rig = new Rig();
     rig.apply(0, [acquire("rw:0", "a"), acquire("rw:0", "b", { waitMs: 50 })]);
     fires(/session s-b .* the machine says "nothing", the twin \[/, () => {
@@ -269,7 +269,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("who holds one of its keys, and is not told when the others are free, is found", () => {
+  test("a missing grant for a multi-key waiter that already holds one key is detected", () => {
     const wait = { waitMs: 50, ttlMs: 90 };
     const begin = (): Rig => {
       const rig = new Rig();
@@ -287,7 +287,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("one who is told nil in its turn is found", () => {
+  test("a nil reply to a waiter that is due a grant is detected", () => {
     const rig = new Rig();
     rig.apply(0, [acquire("rw:0", "a"), acquire("rw:0", "b", { waitMs: 50 })]);
     fires(/session s-b .* the machine says null, the twin \[/, () => {
@@ -295,7 +295,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a lock that a session holds which has ended is found [L9]", () => {
+  test("a bound lock that outlives its session is detected [L9]", () => {
     const rig = new Rig();
     const bound = acquire("rw:0", "a", { bind: true });
     rig.apply(0, [bound]);
@@ -304,7 +304,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("permits beyond the limit are found [L6]", () => {
+  test("permits beyond the limit are detected [L6]", () => {
     const permits = { mode: "permits", permits: 2, limit: 3 } as const;
     const rig = new Rig();
     rig.apply(0, [acquire("sem:1", "a", permits)]);
@@ -313,7 +313,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a key of LOCK.ACQUIREALL that is left behind is found", () => {
+  test("a key of LOCK.ACQUIREALL that is left behind is detected", () => {
     const rig = new Rig();
     const all = acquireAll(["all:1", "all:2"], "a", { provisional: true });
     rig.apply(0, [all]);
@@ -322,7 +322,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a token that falls is found [L4]", () => {
+  test("a token that falls is detected [L4]", () => {
     const rig = new Rig();
     rig.apply(0, [lock("lock:0", "x", 1_000), acquire("rw:0", "a")]);
     const again = acquire("rw:0", "b");
@@ -335,7 +335,7 @@ suite("sim/lock-checkers", (test) => {
   });
 
   // Seed power-c-157.
-  test("a victim that asks again at once may be one again", () => {
+  test("a deadlock victim that retries immediately may become the victim again", () => {
     const rig = new Rig();
     const wait = (key: string, owner: string): Operation => acquire(key, owner, { waitMs: 100 });
     const refuse = (look: number, waiter: number): readonly Operation[] => [
@@ -353,7 +353,7 @@ suite("sim/lock-checkers", (test) => {
     assert.equal(rig.apply(3, refuse(2, 12)), [1, 1]);
   });
 
-  test("a victim that waits in no cycle is found, and one in a cycle is none", () => {
+  test("a deadlock victim must be the youngest waiter of a real cycle", () => {
     const wait = { waitMs: 5_000, ttlMs: 9_000 };
     const cycle = (rig: Rig, nowMs: number, closed: boolean): void => {
       rig.apply(nowMs, [acquire("dead:0", "a", wait), acquire("dead:1", "b", wait)]);
@@ -398,7 +398,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("who waits behind a closed connection is found, unless that may be resumed", () => {
+  test("a waiter whose connection has closed is detected, unless its session can be resumed", () => {
     const close = (rig: Rig, connection: number): void => {
       const wait = { waitMs: 5_000, address: `client:${connection}` };
       rig.apply(0, [acquire("rw:0", "a"), acquire("rw:0", "b", wait)]);
@@ -421,7 +421,7 @@ suite("sim/lock-checkers", (test) => {
     resumable.closed.look(500, 0);
   });
 
-  test("a cycle that stays is found", () => {
+  test("an unresolved deadlock is detected", () => {
     const rig = new Rig();
     const wait = { waitMs: 9_000, ttlMs: 9_000 };
     rig.apply(0, [acquire("dead:0", "a", wait), acquire("dead:1", "b", wait)]);
@@ -433,7 +433,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a walk that misses a lock which was there all the time is found [L12]", () => {
+  test("a LOCK.LIST scan that misses a continuously held lock is detected [L12]", () => {
     const rig = new Rig();
     rig.apply(0, [acquire("rw:0", "a", { waitMs: 50 })]);
     const walked = (fromMs: number, ...keys: readonly string[]): Step => {
@@ -448,7 +448,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a lock that is listed as held by one who waits for it is found [L12]", () => {
+  test("a LOCK.LIST reply that confuses holders and waiters is detected [L12]", () => {
     const rig = new Rig();
     // Simulates an OWNER filter that does not distinguish held from queued locks.
     const mixUp = ({ machine }: Applied): Partial<Applied> => {
@@ -467,7 +467,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("who was told that it gets nothing, and waits or holds, is found", () => {
+  test("a rejected client that still waits for or holds the lock is detected", () => {
     const ask = acquire("rw:0", "b", { waitMs: 50 });
     const begin = (): Rig => {
       const rig = new Rig();
@@ -502,7 +502,7 @@ suite("sim/lock-checkers", (test) => {
     tell(again, null);
   });
 
-  test("a bound lock that is lost while its owner is connected is found [L9]", () => {
+  test("a bound lock that is lost while its owner is connected is detected [L9]", () => {
     const begin = (sessionOf: "a" | null): { rig: Rig; call: LockCall } => {
       const rig = new Rig();
       const asked = acquire("rw:0", "a", { bind: true, ttlMs: 0 });
@@ -538,7 +538,7 @@ suite("sim/lock-checkers", (test) => {
     gone.rig.apply(5, [sessionEnd("a")]);
   });
 
-  test("a node that knows of a grant and does not tell it is found", () => {
+  test("a node that withholds a known grant from its client is detected", () => {
     const rig = new Rig();
     const wait = acquire("rw:0", "b", { waitMs: 50 });
     rig.apply(0, [acquire("rw:0", "a"), wait]);
@@ -561,7 +561,7 @@ suite("sim/lock-checkers", (test) => {
     tellIt({});
   });
 
-  test("a writer beside a reader, and a second writer, are found as clients are told", () => {
+  test("replies that grant a writer alongside a reader or another writer are detected", () => {
     const reader = acquire("rw:0", "a", { mode: "shared" });
     const checker = new LockTold(0);
     tell(checker, told(lockWait(reader), 0, 1, grant(1)));
@@ -578,14 +578,14 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a lease that goes over to a session may end with that, whatever its client was told", () => {
+  test("a lease that is later bound to a session may end before its reported TTL", () => {
     const checker = new LockTold(0);
     tell(checker, told(lockWait(acquire("rw:0", "a")), 0, 1, grant(1)));
     tell(checker, told(lockWait(acquire("rw:0", "a", { bind: true })), 2, 3, grant(1)));
     tell(checker, told(lockWait(acquire("rw:0", "b")), 4, 5, grant(2)));
   });
 
-  test("who reads and would write reads on, as clients are told, until it is told more", () => {
+  test("a reader still counts as a holder after its upgrade returns nil", () => {
     const checker = new LockTold(0);
     const reader = acquire("rw:0", "a", { mode: "shared" });
     tell(checker, told(lockWait(reader), 0, 1, grant(1)));
@@ -595,7 +595,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a lock that was let go, broken, or bound is nobody's as clients are told", () => {
+  test("the reply checker does not count released, broken or bound locks as held", () => {
     const checker = new LockTold(0);
     tell(checker, told(lockWait(acquire("rw:0", "a")), 0, 1, grant(1)));
     tell(checker, told({ kind: "operation", operation: release("rw:0", "a") }, 2, 9, 1));
@@ -611,7 +611,7 @@ suite("sim/lock-checkers", (test) => {
     tell(checker, told(lockWait(acquire("rw:0", "e")), 13, 14, grant(5)));
   });
 
-  test("permits that add up to more than there are are found as clients are told", () => {
+  test("replies that grant more permits than the limit are detected", () => {
     const checker = new LockTold(0);
     const two = { mode: "permits", permits: 1, limit: 2 } as const;
     for (const [index, owner] of ["a", "b"].entries()) {
@@ -622,7 +622,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a later client with a lower token is found", () => {
+  test("a later client with a lower token is detected", () => {
     const checker = new LockTold(0);
     tell(checker, told(lockWait(acquire("rw:0", "a")), 0, 1, grant(5)));
     fires(/the token of rw:0 goes from 5 of a to 4 of b/, () => {
@@ -630,7 +630,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a client that is not answered in its time after healing is found", () => {
+  test("a reply that is overdue after the faults have ended is detected", () => {
     const answers = (): LockAnswers => new LockAnswers({ requestTimeoutMs: 800, driftPpm: 0 });
     const waits = told(lockWait(acquire("rw:0", "a", { waitMs: 300 })), 1_000, Infinity, null);
     const checker = answers();
@@ -646,7 +646,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("a group owes what is due only while it has a leader", () => {
+  test("an expiry counts as overdue only while its group has a leader", () => {
     const rig = new Rig();
     rig.apply(0, [acquire("rw:0", "a", { ttlMs: 100 })]);
     assert.is(rig.queue.overdueMs(90, [1_000]), 0);
@@ -658,7 +658,7 @@ suite("sim/lock-checkers", (test) => {
     assert.is(rig.queue.overdueMs(900, [1_000]), 0);
   });
 
-  test("what belongs to a session is nowhere when all sessions have ended", () => {
+  test("the reference model keeps no sessions once all have ended", () => {
     const rig = new Rig();
     rig.apply(0, [acquire("rw:0", "a", { bind: true }), acquire("rw:0", "b", { waitMs: 500 })]);
     const left = (): string[] =>
@@ -671,7 +671,7 @@ suite("sim/lock-checkers", (test) => {
     assert.equal(left(), []);
   });
 
-  test("what is queued says so", () => {
+  test("a request that must wait returns QUEUED", () => {
     const rig = new Rig();
     const [, reply] = rig.apply(0, [acquire("rw:0", "a"), acquire("rw:0", "b", { waitMs: 9 })]);
     assert.equal(reply, QUEUED);

@@ -7,7 +7,7 @@ import { MUTANTS } from "./mutants.ts";
 const source = new URL("../../src/", import.meta.url);
 
 suite("sim/mutants", (test) => {
-  test("the text that each replaces is in its file, once, and is changed", () => {
+  test("each planted bug matches its source file exactly once, and changes it", () => {
     for (const { title, file, find, replace } of MUTANTS) {
       const places = readFileSync(new URL(file, source), "utf8").split(find).length - 1;
       assert.is(places, 1, `${title}: the text is ${places} times in src/${file}`);
@@ -15,7 +15,7 @@ suite("sim/mutants", (test) => {
     }
   });
 
-  test("the test that is to catch one is there", () => {
+  test("the scenario test of each planted bug exists", () => {
     for (const { title, scenario } of MUTANTS) {
       if (scenario === undefined) continue;
       const tests = readFileSync(new URL(`../${scenario.file}`, import.meta.url), "utf8");

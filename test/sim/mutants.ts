@@ -611,7 +611,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/locks/sessions.ts",
     find: "if (session.deadlineMs === 0 && keyspace.level >= FEATURES.sharedSessions) {",
     replace: "if (session.deadlineMs < 0) {",
-    scenario: { file: "router/connection-sessions.test.ts", title: "takes a session up late" },
+    scenario: {
+      file: "router/connection-sessions.test.ts",
+      title: "a late resume and disconnect on one node does not end the session on other nodes",
+    },
   },
   {
     title: "RESUME succeeds although one group has freed a bound lock",
@@ -625,21 +628,30 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/locks/sessions.ts",
     find: "if (session === null || (session.deadlineMs === 0 && session.isAt(asker))) return;",
     replace: "if (session === null || session.deadlineMs >= 0) return;",
-    scenario: { file: "machine/locks/sessions.test.ts", title: "is asked in its name" },
+    scenario: {
+      file: "machine/locks/sessions.test.ts",
+      title: "a request attaches its session to the node that sent it",
+    },
   },
   {
     title: "an answer that got lost is not asked for",
     file: "router/lock-request.ts",
     find: "else this.ended({ ...found, reply });",
     replace: "",
-    scenario: { file: "router/lock-waits.test.ts", title: "found in the snapshot" },
+    scenario: {
+      file: "router/lock-waits.test.ts",
+      title: "a node learns the outcome of a wait from a snapshot after a partition",
+    },
   },
   {
     title: "what comes after a pause counts as new",
     file: "router/lock-request-tracker.ts",
     find: "if (!request.isGrant(reply) || (isFromLeader && sinceMs === null))",
     replace: "if (!request.isGrant(reply) || isFromLeader)",
-    scenario: { file: "router/lock-waits.test.ts", title: "while its node is frozen" },
+    scenario: {
+      file: "router/lock-waits.test.ts",
+      title: "a grant delayed by a frozen node reports the remaining lease",
+    },
   },
   {
     title: "a leader that leads no more tells of a grant as if it were new",
@@ -653,7 +665,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: "router/lock-request.ts",
     find: "    this.#state = SETTLED;\n    table.removeWait(this);\n",
     replace: "",
-    scenario: { file: "router/elements-left.test.ts", title: "whenever the client goes" },
+    scenario: {
+      file: "router/elements-left.test.ts",
+      title: "a popped element is delivered or put back",
+    },
   },
   {
     title: "the victim of a deadlock is refused without a second look",
@@ -668,14 +683,20 @@ export const MUTANTS: readonly Mutant[] = [
     file: "router/lock-cleanups.ts",
     find: "behind === undefined ? send :",
     replace: "behind === undefined || group >= 0 ? send :",
-    scenario: { file: "router/lock-order.test.ts", title: "comes before the end that follows it" },
+    scenario: {
+      file: "router/lock-order.test.ts",
+      title: "a lost and resent RESUME is applied before the following session end",
+    },
   },
   {
     title: "the end of a session overtakes its resumption",
     file: "router/connection-sessions.ts",
     find: "      session.asked(group);\n",
     replace: "",
-    scenario: { file: "router/lock-order.test.ts", title: "comes before the end that follows" },
+    scenario: {
+      file: "router/lock-order.test.ts",
+      title: "a lost and resent RESUME is applied before the following session end",
+    },
   },
   {
     title: "each waiter of a cycle is refused",
@@ -697,14 +718,17 @@ export const MUTANTS: readonly Mutant[] = [
     file: "cluster/deadlocks/deadlocks.ts",
     find: "if (this.#abortsInFlight > 0) return;",
     replace: "",
-    scenario: { file: "cluster/deadlocks.test.ts", title: "no look begins while a verdict" },
+    scenario: {
+      file: "cluster/deadlocks.test.ts",
+      title: "no deadlock search starts while a verdict is pending",
+    },
   },
   {
     title: "a node whose verdict was void looks again at once",
     file: "cluster/deadlocks/deadlocks.ts",
     find: "          else this.#backOff();\n",
     replace: "",
-    scenario: { file: "cluster/deadlocks.test.ts", title: "another one has made void" },
+    scenario: { file: "cluster/deadlocks.test.ts", title: "a node waits for the periodic search" },
   },
   {
     title: "a verdict on a cycle is carried out though somebody has looked again since",
@@ -713,7 +737,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "  if (look === 0) return 0;\n",
     scenario: {
       file: "cluster/deadlocks.test.ts",
-      title: "a verdict of the leader before is void",
+      title: "a former leader's late verdict is ignored once the new leader has searched",
     },
   },
   {
@@ -851,7 +875,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "batch.forget(errors.NO_LEADER_IN_TIME);",
     scenario: {
       file: "router/lock-waits.test.ts",
-      title: "a node that led as it was cut off finds its waiters",
+      title: "a partitioned former leader finds its waiters in the snapshot that it receives",
     },
   },
   {

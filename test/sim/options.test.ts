@@ -27,7 +27,7 @@ suite("sim/options", (test) => {
     assert.match(problemOf("--memory-limit"), /needs --placement/);
   });
 
-  test("what makes no sense is refused with the reason", () => {
+  test("invalid flags are rejected with their cause", () => {
     for (const [flag, reason] of [
       ["--nodes=0", /from 1 to 9/],
       ["--placement=on", /bootstrap or later or any or off/],
@@ -44,7 +44,7 @@ suite("sim/options", (test) => {
     }
   });
 
-  test("cycles are asked for without a value, and repeated in the replay line", () => {
+  test("--cycles takes no value, and appears in the replay line", () => {
     const flags = readFlags(["--cycles"]);
     if (typeof flags === "string") throw new Error(flags);
     assert.equal(flags.given, { cycles: true });

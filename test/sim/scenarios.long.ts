@@ -101,14 +101,14 @@ suite(
     });
 
     // Withdrawing an upgrade also ended the shared hold, so a writer got the lock while the reader relied on it.
-    test("who cannot be told that it writes reads on for as long as it was told", () => {
+    test("a reader whose upgrade is never delivered keeps its shared lease", () => {
       const tally = passed("upgrade-8", { lockClients: 12 });
       assert.ok(tally.of("requests withdrawn") > 5, `${tally.of("requests withdrawn")} withdrawn`);
       assert.ok(tally.of("waits interrupted") > 5, `${tally.of("waits interrupted")} interrupted`);
     });
 
     // The key model treated nil as "never held", and could not explain the LOCK.BREAK that ended the grant.
-    test("a grant that is lost on its way, and broken before anybody asks, is told as nil", () => {
+    test("a grant whose notification is lost returns nil if it is broken before the status check", () => {
       const tally = passed("thb-439", { short: true, moves: true });
       assert.ok(tally.of("locks granted in turn") > 0, "nobody had its turn");
       assert.ok(tally.of("waits that timed out") > 0, "nobody was told nil");
@@ -135,44 +135,44 @@ suite(
     });
 
     // The simulator held events until the planned end of the pause, long after healing.
-    test("who asks a node that is paused is answered as soon as it goes on", () => {
+    test("a request to a paused node is answered as soon as the node resumes", () => {
       const tally = passed("hand-78", { lockClients: 8 });
       assert.ok(tally.of("pauses") > 0, "nobody was paused");
     });
 
     // The link broke while a snapshot chunk was being written. A checkpoint then started, and the node crashed.
-    test("a snapshot that is given up holds checkpoints off until the disk is done with it", () => {
+    test("an aborted snapshot blocks checkpoints until its disk operations have finished", () => {
       const tally = passed("eyf-3-66", { nodes: 5, lockClients: 8 });
       assert.ok(tally.of("snapshots installed") > 0, "nobody got a snapshot");
     });
 
     // On receiving a snapshot, the node that proposed a wait abandoned it before checking the snapshot for the grant.
-    test("a node that led and gets a snapshot tells its clients what they were granted", () => {
+    test("a former leader delivers its clients' grants after installing a snapshot", () => {
       const tally = passed("22-78", { groups: 1, lockClients: 12 });
       assert.ok(tally.of("snapshots installed") > 0, "nobody got a snapshot");
     });
 
     // A lost batch was proposed again after its clients had timed out, so they received two replies.
-    test("who was told that nobody knows is told nothing else", () => {
+    test("a client that has received UNKNOWN gets no second reply", () => {
       const tally = passed("latest-491", { groups: 3, lockClients: 12 });
       assert.ok(tally.of("handovers") > 0, "groups did not change hands");
     });
 
     // The client was told that it held nothing, but its request stayed in the queue.
-    test("who was queued after the snapshot that its node gets waits on", () => {
+    test("a waiter stays queued when its node installs an older snapshot", () => {
       const tally = passed("61-168", { lockClients: 12 });
       assert.ok(tally.of("snapshots installed") > 0, "nobody got a snapshot");
     });
 
     // In a log without an entry the learner never counted as caught up, and PAXOS.REMOVENODE waited for its vote.
-    test("a group that is founded while a node is replaced comes to have all voters", () => {
+    test("a group that is created during a node replacement eventually has all voters", () => {
       const tally = passed("b-93", { moves: true, short: true });
       assert.ok(tally.of("groups founded") > 0, "no group was founded");
       assert.ok(tally.of("disks wiped") > 0, "no node was replaced");
     });
 
     // A status check reached the group before the request, but its reply arrived after QUEUED, so the client got nil.
-    test("an old answer that a request is unknown does not end its wait", () => {
+    test("a stale status check that did not find a request does not end its wait", () => {
       const clients = { lockClients: 8, clients: 1, ticks: 2_000 } as const;
       const faults = ["network", "crash", "pause", "handover"] as const;
       const tally = passed("d-240", { moves: true, short: true, ...clients, faults });
@@ -345,7 +345,7 @@ suite(
     });
 
     // A scan's first step ran just before an entry with the same timestamp, and so missed that entry's lock.
-    test("a walk through LOCK.LIST need not show what came with its first step", () => {
+    test("a LOCK.LIST scan may omit a lock that was acquired at the moment of its first page", () => {
       const tally = passed("eye-1-2", { lockClients: 8 });
       assert.ok(tally.of("locks granted in turn") > 0, "nobody had a turn");
     });

@@ -9,7 +9,7 @@ import { suite } from "../support/suite.ts";
 suite(
   "sim/smoke",
   (test) => {
-    test("clusters of three and five survive every kind of fault, and things happen", () => {
+    test("clusters of three and five nodes survive every kind of fault, and make progress", () => {
       const total = new Tally();
       for (const seed of ["one", "two", "three", "four", "five", "six"]) {
         total.merge(passed(seed, { faults: FAULT_KINDS }).tally);

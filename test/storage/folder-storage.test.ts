@@ -206,7 +206,7 @@ suite(
         }),
       ));
 
-    test("a second commit in flight and a commit after close are bugs of the caller", () =>
+    test("a second commit in flight and a commit after close fail an assertion", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
           const first = commit(storage, { log: [accepted(0, 1)] });

@@ -17,7 +17,7 @@ function compute(ms: number): void {
 suite(
   "support/bystander",
   (test) => {
-    test("on a machine at rest, waiting and working count in full", async () => {
+    test("on an idle machine, sleeping and computing both count as the test's own time", async () => {
       for (let attempt = 0; attempt < 20; attempt += 1) {
         const { result, tookMs, heldUpMs, ownMs } = await measured([], async () => {
           await sleep(200);
@@ -34,7 +34,7 @@ suite(
       // The machine was never idle. The other test covers that case.
     });
 
-    test("the time in which others have the processors does not count", async () => {
+    test("time lost to other processes does not count as the test's own time", async () => {
       const others = Array.from({ length: 4 * availableParallelism() }, () =>
         spawn(process.execPath, ["-e", "for (;;);"], { stdio: "ignore" }),
       );

@@ -6,7 +6,7 @@ import { suite } from "./suite.ts";
 suite(
   "support/ports",
   (test) => {
-    test("no port is given twice, also while nobody listens on those before", async () => {
+    test("freePort never returns a port twice, even if earlier ports are unused", async () => {
       const ports = new Set<number>();
       // Ports are chosen at random, so 500 draws would include duplicates unless they are tracked.
       for (let count = 0; count < 500; count += 1) ports.add(await freePort());

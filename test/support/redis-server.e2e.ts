@@ -26,7 +26,7 @@ suite(
       assert.not(existsSync(directory));
     });
 
-    test("takes more flags", async () => {
+    test("extra flags are passed to redis-server", async () => {
       await withRedisServer({ args: ["--appendonly", "yes"] }, async (redis) => {
         const client = await redis.client();
         assert.equal(await client.call("CONFIG", "GET", "appendonly"), ["appendonly", "yes"]);

@@ -98,7 +98,7 @@ suite(
 suite(
   "support/run",
   (test) => {
-    test("counts over all files and ends with one line", async () => {
+    test("the runner ends with one line of totals for all files", async () => {
       const { code, lastLine, output } = await unit("passes", "fails");
 
       assert.is(code, 1);
@@ -113,7 +113,7 @@ suite(
       assert.is(lastLine, "2 passed, 0 failed");
     });
 
-    test("of what passes nothing is shown but its summary", async () => {
+    test("a passing test shows only its summary lines", async () => {
       const runs = [await unit("tells", "passes"), await endToEnd("tells", "passes")];
 
       for (const { code, output } of runs) {
@@ -124,7 +124,7 @@ suite(
     });
 
     for (const { name, lastLine, says } of failing) {
-      test(`finds what is wrong, whichever way the file is run: ${name}`, async () => {
+      test(`a faulty test file fails, however it is run: ${name}`, async () => {
         const [itself, unitFile, endToEndFile] = await Promise.all([
           node([fixture(name)]),
           unit(name),
@@ -170,7 +170,7 @@ suite(
       assert.match(output, /killed: no test settled for \d+ ms/);
     });
 
-    test("what a file leaves open, or running, is a failure", async () => {
+    test("a file that leaks a timer or a process fails", async () => {
       const timer = await unit("leaks");
       const child = await unit("leaves-process");
 

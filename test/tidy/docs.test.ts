@@ -114,7 +114,7 @@ function sources(): string[] {
 }
 
 suite("tidy/docs: generated parts", (test) => {
-  test("the documents say what the code declares; else run npm run docs", () => {
+  test("the generated documentation is up to date (run npm run docs)", () => {
     assert.equal(sectionOffences(pages), []);
   });
 
@@ -205,7 +205,7 @@ suite("tidy/docs: generated parts", (test) => {
     assert.match(libraryTable(results), "| a 1 | Java | main | **contention failed**, upstream |");
   });
 
-  test("notes are about commands that are there, and every group has a title", () => {
+  test("command notes refer to existing commands, and every command group has a title", () => {
     const names = new Set<string>(ALL.map(({ name }) => name));
 
     assert.equal(
@@ -220,7 +220,7 @@ suite("tidy/docs: generated parts", (test) => {
     assert.equal([...DEV_DEPENDENCY_REASONS.keys()], Object.keys(manifest.devDependencies));
   });
 
-  test("every code that an error is made with is in the registry", () => {
+  test("every error code in the source is in the registry", () => {
     const registered = new Set(ERROR_CODES.map(({ code }) => code));
     const used = new Set(sources().flatMap(errorCodesIn));
 
@@ -320,7 +320,7 @@ suite("tidy/docs: references", (test) => {
     );
   });
 
-  test("every script of npm and every variable that is named is there", () => {
+  test("every npm script and environment variable in the documentation exists", () => {
     const scripts = [...everything.matchAll(/\bnpm run ([\w:]+)/g)].map(([, name = ""]) => name);
     const variables = [...everything.matchAll(/\bPAXLOCK_[A-Z_]+\b/g)].map(([name]) => name);
     const ofCompose = [...readText("docker/compose.yaml").matchAll(/\$\{(\w+)/g)];

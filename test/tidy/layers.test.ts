@@ -120,7 +120,7 @@ suite(
       });
     }
 
-    test("who may import some folders only cannot import the others below it", async () => {
+    test("a layer with an allowlist cannot import other lower layers", async () => {
       const files: Record<string, string> = {};
       const below = layers.filter(({ rank }) => rank < 10).map(({ folder }) => folder);
       for (const folder of below) files[`src/${folder}/a.ts`] = constant;
@@ -219,7 +219,7 @@ suite(
       ]);
     });
 
-    test("rings and dead files are found", async () => {
+    test("circular imports and unused files are detected", async () => {
       const found = await offences({
         "src/base/one.ts": 'import "./other.ts";\n',
         "src/base/other.ts": 'import "./one.ts";\n',

@@ -141,7 +141,7 @@ suite(
       await expectBroken(["src/server"], everywhere);
     });
 
-    test("the fence leaves Node's and the browser's names undefined", () => {
+    test("the type check of pure code rejects Node and browser globals", () => {
       const found = fenceErrors(
         "process; Buffer; setTimeout; console; fetch; structuredClone; URL; crypto; Map; Math;",
       );
@@ -152,7 +152,7 @@ suite(
       );
     });
 
-    test("the fence knows no module of Node's", () => {
+    test("the type check of pure code rejects Node's modules", () => {
       assert.is(fenceErrors('import "node:fs";').length, 1);
       assert.is(fenceErrors('import "./assert.ts";').length, 0);
     });

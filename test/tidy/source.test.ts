@@ -27,7 +27,7 @@ function files(folder = ""): SourceFile[] {
 }
 
 suite("tidy/source", (test) => {
-  test("the tree is found", () => {
+  test("the file list includes src and test, but not node_modules", () => {
     const paths = files().map(({ path }) => path);
 
     assert.ok(paths.includes("src/base/assert.ts"));
@@ -68,7 +68,7 @@ suite("tidy/source", (test) => {
     ]);
   });
 
-  test("no error text stands twice: layers reuse those below them", () => {
+  test("no error text is defined twice", () => {
     const planted = {
       path: "src/commands/error-replies.ts",
       text: 'a("ERR x y");\nb("ERR x y");\n',

@@ -39,7 +39,7 @@ suite("transport/frame", (test) => {
     );
   });
 
-  test("a body that lies in one chunk is a view into it; one in two has memory of its own", () => {
+  test("a body within one chunk is not copied, and a body across two chunks is", () => {
     const chunk = framed(bytesOf("whole"));
     const [whole] = readAll(new FrameReader(), chunk);
     assert.is(whole?.buffer, chunk.buffer);
@@ -54,7 +54,7 @@ suite("transport/frame", (test) => {
     assert.is(textOf(gathered ?? bytesOf("")), "in two");
   });
 
-  test("a large body in pieces is gathered in memory that grows with what really came", () => {
+  test("a large fragmented body is reassembled into a buffer of its exact size", () => {
     const body = new Uint8Array(5_000_000).map((_, index) => index % 253);
     const stream = framed(body);
     const reader = new FrameReader();
@@ -78,7 +78,7 @@ suite("transport/frame", (test) => {
     }
   });
 
-  test("what is wrong with a frame is said, and nothing is read after it", () => {
+  test("an invalid frame is reported with its cause, and nothing after it is read", () => {
     const cases: [Uint8Array, string][] = [
       [
         Uint8Array.of(1, 0, 0, 0, 2, 0, 0, 0, 0),

@@ -40,7 +40,7 @@ const messages: fc.Arbitrary<HandshakeMessage> = fc.oneof(
 );
 
 suite("transport/handshake", (test) => {
-  test("what is said is heard, however the bytes are cut, and what follows is left over", () => {
+  test("a handshake is decoded for any chunk boundaries, and trailing bytes are kept", () => {
     fc.assert(
       fc.property(messages, fc.nat(), fc.uint8Array({ maxLength: 9 }), (message, cut, rest) => {
         const bytes = Buffer.concat([encode(message), rest]);
@@ -125,13 +125,13 @@ suite("transport/handshake", (test) => {
     );
   });
 
-  test("the number of the caller is the byte after kind and version, for who looks on", () => {
+  test("the caller's node ID has a fixed offset in the handshake header", () => {
     const bytes = encodeHandshake({ kind: "confirm" }, 7, 9);
 
     assert.equal([...bytes.subarray(8, 12)], [2, 5, 7, 9]);
   });
 
-  test("text of another node is fit for a line of the log", () => {
+  test("unprintable characters in a peer's text are replaced", () => {
     const reason = "one\r\ntwo\x1b[31m\xff";
     const reader = new HandshakeReader();
     reader.push(encodeHandshake({ kind: "refusal", code: "x", reason }, 1, 2));
@@ -142,7 +142,7 @@ suite("transport/handshake", (test) => {
     });
   });
 
-  test("of any two nodes exactly one makes the links, and both know which", () => {
+  test("any two nodes agree on which of them dials", () => {
     fc.assert(
       fc.property(identities, identities, (one, other) => {
         fc.pre(one.node !== other.node);
@@ -151,7 +151,7 @@ suite("transport/handshake", (test) => {
     );
   });
 
-  test("a node that joins makes the links with the members, else the lower number does", () => {
+  test("a joining node dials the members, and otherwise the lower node ID dials", () => {
     const founder = { initialMembers: "1=a:1" };
 
     assert.ok(dials(identity({ node: 1, ...founder }), identity({ node: 2, ...founder })));

@@ -5,7 +5,7 @@ import { sharedLookup } from "../../src/transport/lookup.ts";
 import { suite } from "../support/suite.ts";
 
 suite("transport/lookup", (test) => {
-  test("who asks for the same name meanwhile gets the same answer, later ones a new one", () => {
+  test("concurrent lookups of a name share one query, and later ones start a new query", () => {
     const asked: [string, LookupCallback][] = [];
     const lookup = sharedLookup((name, _, callback) => void asked.push([name, callback]));
     const answers: unknown[] = [];

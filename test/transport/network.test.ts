@@ -7,7 +7,7 @@ import type { NodeOptions, TestNode } from "./support.ts";
 import { allLinked, pause, withNodes, until } from "./support.ts";
 
 suite("transport/network", (test) => {
-  test("a cut both ways is noticed by both, and healed", async () => {
+  test("both nodes detect a partition, and reconnect after it", async () => {
     await withNetwork([{}, {}], async ([one, two], network) => {
       network.part(1, 2);
       await until("noticed", () => one.events.length === 2 && two.events.length === 2);
@@ -29,7 +29,7 @@ suite("transport/network", (test) => {
     [1, 2],
     [2, 1],
   ] as const) {
-    test(`a cut of the way from ${from} to ${to} alone ends the link on both sides`, async () => {
+    test(`a one-way partition from ${from} to ${to} closes the link on both sides`, async () => {
       await withNetwork([{}, {}], async ([one, two], network) => {
         network.cut(from, to);
         await until("noticed", () => one.events.length >= 2 && two.events.length >= 2);
@@ -48,7 +48,7 @@ suite("transport/network", (test) => {
     });
   }
 
-  test("while one pair is cut the others go on", async () => {
+  test("a partition between two nodes does not affect their other links", async () => {
     await withNetwork([{}, {}, {}], async ([one, two, three], network) => {
       network.part(1, 2);
       await until("noticed", () => !one.transport.isConnected(2));
@@ -100,7 +100,7 @@ suite("transport/network", (test) => {
     });
   });
 
-  test("what waits for a node that does not read stays below the bound, and goes on after it", async () => {
+  test("the send queue for a stalled peer stays within its limit, and is delivered later", async () => {
     const patient = { timing: { silentTicks: 1_000 } };
     const sender = { ...patient, queueBytesMax: 2_000_000 };
     await withNetwork([sender, patient], async ([one, two], network) => {

@@ -63,7 +63,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("a call that comes while the node is starting waits, and is answered then", async () => {
+  test("a connection that arrives during startup is served once the node has started", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
       one.start([two.address]);
@@ -76,7 +76,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("a node that is closed before it has started leaves no call waiting", async () => {
+  test("closing a node before it has started closes its pending connections", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
       one.start([two.address]);
@@ -102,7 +102,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("past the bound of the queue bodies are dropped until the other side reads", async () => {
+  test("messages are dropped while the send queue is full", async () => {
     await withNodes([{ id: 1, queueBytesMax: 1_000_000 }, { id: 2 }], async (nodes) => {
       await linkAll(nodes);
       const [one, two] = nodes as [TestNode, TestNode];
@@ -174,7 +174,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("the node with the lower number is found again too, at once, by its own call", async () => {
+  test("a restarted node with the lower ID redials its peer immediately", async () => {
     const slow = { retryMs: 3_000, retryMsMax: 3_000 };
     await withNodes([{ id: 1 }, { id: 2, timing: slow }], async (nodes) => {
       await linkAll(nodes);
@@ -196,7 +196,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("a restarted node that cannot make links knocks, and is called at once", async () => {
+  test("a restarted node with the higher ID prompts its peer to dial it immediately", async () => {
     const slow = { retryMs: 60_000, retryMsMax: 60_000 };
     await withNodes([{ id: 1, timing: slow }, { id: 2 }], async (nodes) => {
       await linkAll(nodes);
@@ -256,7 +256,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("a peer that is no longer named loses its link, and is told so when it calls", async () => {
+  test("a removed peer is disconnected, and learns of its removal when it reconnects", async () => {
     await withNodes([{ id: 1 }, { id: 2 }, { id: 3 }], async (nodes) => {
       await linkAll(nodes);
       const [one, two, three] = nodes as [TestNode, TestNode, TestNode];
@@ -280,7 +280,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("a removed peer that is named again is linked again", async () => {
+  test("a removed peer that is added again reconnects", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       await linkAll(nodes);
       const [one, two] = nodes as [TestNode, TestNode];
@@ -339,7 +339,7 @@ suite("transport/peer-transport", (test) => {
     );
   });
 
-  test("a member that was added calls and is called by its new peers", async () => {
+  test("an added member links with all of its peers", async () => {
     const joins = { initialMembers: "" };
     await withNodes([{ id: 1 }, { id: 2 }, { id: 3, identity: joins }], async (nodes) => {
       await linkAll(nodes);
@@ -348,7 +348,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("closing lets what is queued leave, is done once, and calls nobody any more", async () => {
+  test("close() flushes the send queue, is idempotent, and stops all callbacks", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       await linkAll(nodes);
       const [one, two] = nodes as [TestNode, TestNode];
@@ -365,7 +365,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("a closed transport gives its port free", async () => {
+  test("a closed transport releases its port", async () => {
     await withNodes([{ id: 1 }], async (nodes) => {
       const [one] = nodes as [TestNode];
       one.start([]);
@@ -376,7 +376,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("a peer may be given by name, and a name without an address is said to have none", async () => {
+  test("a peer's host name is resolved, and a failed lookup is logged", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
       one.start([
@@ -406,7 +406,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("a node that is only starting is not worth a line for a while", async () => {
+  test("an unreachable peer is logged only after an initial quiet period", async () => {
     await withNodes([{ id: 1, timing: { quietMs: 150 } }], async (nodes) => {
       const [one] = nodes as [TestNode];
       one.start([{ id: 2, address: "127.0.0.1:1" }]);

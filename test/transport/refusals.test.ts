@@ -62,7 +62,7 @@ suite("transport/refusals", (test) => {
     new Map([[2, { incarnation: "folder 2", boot: 0, session: "" }]]),
   );
 
-  test("another node at a peer's address is refused by both: a wrong address or number", async () => {
+  test("an unexpected node ID at a peer's address is rejected, and both sides log it", async () => {
     await withNodes([{ id: 1 }, { id: 3 }], async (nodes) => {
       const [one, three] = nodes as [TestNode, TestNode];
       one.start([{ id: 2, address: three.address.address }]);
@@ -81,7 +81,7 @@ suite("transport/refusals", (test) => {
     });
   });
 
-  test("an address that leads back to the node itself is said to do so", async () => {
+  test("a peer address that points to the node itself is reported", async () => {
     await withNodes([{ id: 1 }], async (nodes) => {
       const [one] = nodes as [TestNode];
       one.start([{ id: 2, address: one.address.address }]);
@@ -92,7 +92,7 @@ suite("transport/refusals", (test) => {
     });
   });
 
-  test("a node that is not a member and does not join is told to", async () => {
+  test("a non-member without --join is rejected with instructions for joining", async () => {
     await withNodes([{ id: 1 }, { id: 2 }, { id: 3 }], async (nodes) => {
       const [one, two, three] = nodes as [TestNode, TestNode, TestNode];
       await linkAll([one, two]);
@@ -125,7 +125,7 @@ suite("transport/refusals", (test) => {
     });
   });
 
-  test("a folder that is older than it was is refused: it was set back", async () => {
+  test("a data directory with a lower boot counter than before is rejected as a stale copy", async () => {
     await withNodes([{ id: 1 }, { id: 2, identity: { boot: 5 } }], async (nodes) => {
       await linkAll(nodes);
       const [one, two] = nodes as [TestNode, TestNode];
@@ -148,7 +148,7 @@ suite("transport/refusals", (test) => {
   });
 
   for (const boot of [4, 5]) {
-    test(`a folder that was set back to start ${boot} of 5 is refused also by a node that was restarted`, async () => {
+    test(`a directory rolled back to boot ${boot} of 5 is also rejected by a restarted peer`, async () => {
       const acquaintances = new Map<number, FolderStart>();
       await withNodes(
         [
@@ -192,7 +192,7 @@ suite("transport/refusals", (test) => {
     });
   }
 
-  test("a start of a node is written down once, however often its link is made", async () => {
+  test("a peer's boot is recorded once, however often it reconnects", async () => {
     const written: number[] = [];
     class Counting extends Map<number, FolderStart> {
       override set(node: number, start: FolderStart): this {
@@ -233,7 +233,7 @@ suite("transport/refusals", (test) => {
     });
   });
 
-  test("a node is let in only when its folder has been written down", async () => {
+  test("a peer is accepted only once its data directory ID has been recorded", async () => {
     await withNodes([{ id: 1, refusesToRemember: true }, { id: 2 }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
       one.start([two.address]);
@@ -249,7 +249,7 @@ suite("transport/refusals", (test) => {
     });
   });
 
-  test("a node of another version is refused by the side that notices, in words both read", async () => {
+  test("a protocol version mismatch is rejected, and both sides get the reason", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
       one.start([two.address]);
@@ -279,7 +279,7 @@ suite("transport/refusals", (test) => {
     assert.ok(line.endsWith(` ${advice}`), line);
   });
 
-  test("a release that does not know the feature level in use is refused, in words both read", async () => {
+  test("a release that lacks the feature level in use is rejected, and both sides log the reason", async () => {
     await withNodes(
       [
         { id: 1, levelInUse: 3, identity: { featureLevel: 3 } },
@@ -322,7 +322,7 @@ suite("transport/refusals", (test) => {
     );
   });
 
-  test("a peer's address that leads to the port for clients is said to do so", async () => {
+  test("a peer address that points to a client port is reported", async () => {
     const line = await lineAbout((socket) => void socket.write("-ERR unknown command\r\n"));
 
     assert.match(
@@ -331,7 +331,7 @@ suite("transport/refusals", (test) => {
     );
   });
 
-  test("a peer that takes the connection and says nothing is given up at the deadline", async () => {
+  test("a peer that accepts the connection but stays silent times out", async () => {
     const line = await lineAbout(() => undefined);
 
     assert.match(
@@ -340,7 +340,7 @@ suite("transport/refusals", (test) => {
     );
   });
 
-  test("a client of Redis on the port for nodes is told where to go", async () => {
+  test("a Redis client on the peer port gets an error that names the client port", async () => {
     await withNodes([{ id: 1 }], async (nodes) => {
       const [one] = nodes as [TestNode];
       one.start([]);
@@ -400,7 +400,7 @@ suite("transport/refusals", (test) => {
     });
   });
 
-  test("connections in the handshake are bounded, and a member comes through again after them", async () => {
+  test("pending handshakes are limited, and a member can still connect afterwards", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
       two.start([]);
@@ -423,7 +423,7 @@ suite("transport/refusals", (test) => {
     });
   });
 
-  test("a connection that says nothing, as a check of the port makes, is no line worth", async () => {
+  test("a connection that closes without data, like a port check, is not logged", async () => {
     await withNodes([{ id: 1 }], async (nodes) => {
       const [one] = nodes as [TestNode];
       one.start([]);
@@ -436,7 +436,7 @@ suite("transport/refusals", (test) => {
     });
   });
 
-  test("garbage over a link ends it with a line, and the link is made anew", async () => {
+  test("corrupt data closes a link with a log message, and the link is re-established", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
       let spoil = (): void => undefined;

@@ -111,7 +111,7 @@ suite(
       );
     });
 
-    test("a certificate for another host is refused by who calls", async () => {
+    test("the dialling node rejects a certificate for another host", async () => {
       await withTwoNodes(
         async (authority) => {
           return [await authority.sign("one"), await authority.sign("two", { names: "DNS:other" })];
@@ -125,7 +125,7 @@ suite(
       );
     });
 
-    test("an expired certificate is refused by who calls", async () => {
+    test("the dialling node rejects an expired certificate", async () => {
       await withTwoNodes(
         async (authority) => {
           const old = await authority.sign("two", { days: -1 });
@@ -225,7 +225,7 @@ suite(
       });
     });
 
-    test("a renewal that is no good leaves the old certificate in use, with a line", async () => {
+    test("an invalid renewed certificate is logged, and the old one stays in use", async () => {
       await withAuthority(async (authority) => {
         const files = await authority.sign("one");
         const tls = load(files);

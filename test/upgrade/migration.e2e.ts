@@ -82,7 +82,7 @@ async function copyBeforeEach(directory: string, body: () => Promise<unknown>): 
 suite(
   "upgrade/migration",
   (test) => {
-    test("a folder of format 3 holds what a new one does that was filled alike, whatever its pages", () =>
+    test("a format 3 directory migrates to the same contents as a new one, whatever its page layout", () =>
       withFolder(async (directory) => {
         const scratch = join(directory, "..");
         const whole = await expected(directory);
@@ -97,7 +97,7 @@ suite(
         }
       }));
 
-    test("a first start that ends at any step leaves a folder that opens whole", () =>
+    test("a migration that is interrupted at any step loses no data", () =>
       withFolder(async (directory) => {
         const scratch = join(directory, "..");
         const whole = await expected(directory);
@@ -112,7 +112,7 @@ suite(
         }
       }));
 
-    test("damage of an old data file is refused, or means nothing, and changes nothing", () =>
+    test("damage to an old data file is harmless, or is rejected without changing the file", () =>
       withFolder(async (directory) => {
         const scratch = join(directory, "..");
         const whole = await expected(directory);
@@ -146,7 +146,7 @@ suite(
         assert.ok(refused > 5, `${refused} were refused`);
       }));
 
-    test("who only looks at an old folder leaves it as it is", () =>
+    test("inspecting an old directory does not migrate it", () =>
       withFolder(async (directory) => {
         const old = unpack("format-3", join(directory, ".."));
         const names = readdirSync(old);

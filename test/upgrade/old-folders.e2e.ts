@@ -38,7 +38,7 @@ const expected = {
 
 suite("upgrade/old-folders", (test) => {
   for (const [name, states] of Object.entries(expected)) {
-    test(`every lock of the folder ${name} is what it was, and so is the digest`, async () => {
+    test(`the directory ${name} replays to its recorded locks and digest`, async () => {
       await withTemporaryDirectory(async (directory) => {
         execFileSync("tar", ["-xzf", join(FOLDERS, `${name}.tar.gz`), "-C", directory]);
 

@@ -61,7 +61,7 @@ function entryOf(...operations: Operation[]): Uint8Array {
 
 suite("wire/entry-codec", (test) => {
   for (const kind of kinds) {
-    test(`an operation of kind ${kind} comes back as it was`, () => {
+    test(`an operation of kind ${kind} round-trips through its encoding`, () => {
       fc.assert(
         fc.property(operationOf(kind), (operation) => {
           assert.equal(decodeEntry(entryOf(operation))?.operations, [operation]);
@@ -71,7 +71,7 @@ suite("wire/entry-codec", (test) => {
     });
   }
 
-  test("an entry comes back as it was", () => {
+  test("an entry round-trips through its encoding", () => {
     fc.assert(
       fc.property(entry, (value) => {
         assert.equal(decodeEntry(encodeEntry(value)), value);
@@ -140,7 +140,7 @@ suite("wire/entry-codec", (test) => {
     assert.match(entryFault(Uint8Array.from([...bytes, 0])) ?? "", /1 bytes are left/);
   });
 
-  test("an unknown version is refused by its number", () => {
+  test("the error for an unknown format version names the version", () => {
     const bytes = encodeEntry(goldenEntry);
     bytes[0] = 5;
 
@@ -185,7 +185,7 @@ suite("wire/entry-codec", (test) => {
     );
   });
 
-  test("values out of range are bugs of the caller", () => {
+  test("values out of range fail an assertion", () => {
     const bad: Operation[] = [
       { kind: "get", db: STATE_DATABASES, key: "k" },
       { kind: "get", db: 0, key: "\u0100" },
@@ -258,7 +258,7 @@ suite("wire/entry-codec", (test) => {
     }
   });
 
-  test("an entry that builds on itself or on what never was is refused", () => {
+  test("an entry whose predecessor is itself or cannot exist is rejected", () => {
     const name = { node: 1, boot: 1, number: 5 };
     const part = { level: 0, nowMs: 0, wallMs: 0, operations: [], origins: NO_ORIGINS };
     const sound = encodeEntry({ ...part, proposal: { ...name, after: 1 } });
@@ -280,25 +280,25 @@ suite("wire/entry-codec", (test) => {
     }
   });
 
-  test("the golden entry of version 1 is read as it was meant", () => {
+  test("the golden entry of version 1 decodes correctly", () => {
     assert.equal(decodeEntry(released("log-v1/entry")), loneEntry);
   });
 
-  test("the golden entry that builds on another is read as it was meant, and written alike", () => {
+  test("the golden entry that builds on another decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("log-v2/chained", () => encodeEntry(chainedEntry));
 
     assert.equal(decodeEntry(bytes), chainedEntry);
     assert.equal(encodeEntry(chainedEntry), bytes);
   });
 
-  test("the golden entry of version 2 is read as it was meant, and written alike", () => {
+  test("the golden entry of version 2 decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("log-v2/entry", () => encodeEntry(goldenEntry));
 
     assert.equal(decodeEntry(bytes), goldenEntry);
     assert.equal(encodeEntry(goldenEntry), bytes);
   });
 
-  test("the golden entry that bounds the state is read as it was meant, and written alike", () => {
+  test("the golden entry that bounds the state decodes correctly, and encodes to the same bytes", () => {
     const bounded = { ...levelledEntry, stateBytesMax: 78 * 1024 * 1024 };
     const bytes = golden("log-v3/bounded", () => encodeEntry(bounded));
 
@@ -318,28 +318,28 @@ suite("wire/entry-codec", (test) => {
     }
   });
 
-  test("the golden entry of the lock engine is read as it was meant, and written alike", () => {
+  test("the golden entry of the lock engine decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("log-v2/locks", () => encodeEntry(lockEntry));
 
     assert.equal(decodeEntry(bytes), lockEntry);
     assert.equal(encodeEntry(lockEntry), bytes);
   });
 
-  test("the golden entry of commands as they were sent is read as it was meant, and written alike", () => {
+  test("the golden entry of raw commands decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("log-v2/commands", () => encodeEntry(commandEntry));
 
     assert.equal(decodeEntry(bytes), commandEntry);
     assert.equal(encodeEntry(commandEntry), bytes);
   });
 
-  test("the golden entry of transactions is read as it was meant, and written alike", () => {
+  test("the golden entry of transactions decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("log-v2/transaction", () => encodeEntry(transactionEntry));
 
     assert.equal(decodeEntry(bytes), transactionEntry);
     assert.equal(encodeEntry(transactionEntry), bytes);
   });
 
-  test("the golden entry of scripts that may not do everything is read as it was meant, and written alike", () => {
+  test("the golden entry of ACL-restricted scripts decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("log-v2/access", () => encodeEntry(restrictedEntry));
 
     assert.equal(decodeEntry(bytes), restrictedEntry);
@@ -360,14 +360,14 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(confinedEntry), bytes);
   });
 
-  test("the golden entry with a feature level is read as it was meant, and written alike", () => {
+  test("the golden entry with a feature level decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("log-v2/level", () => encodeEntry(levelledEntry));
 
     assert.equal(decodeEntry(bytes), levelledEntry);
     assert.equal(encodeEntry(levelledEntry), bytes);
   });
 
-  test("the feature level of an entry is found without reading it all; other values have none", () => {
+  test("featureLevelOf returns an entry's level, and 0 for other log values", () => {
     const bounded = { ...levelledEntry, stateBytesMax: 1_000_000 };
     const entries = [levelledEntry, { ...levelledEntry, level: 700 }, bounded, goldenEntry];
     const values = entries.map(encodeEntry);

@@ -42,7 +42,7 @@ function encodePromise(promise: PromiseRecord): Uint8Array {
 }
 
 suite("wire/log-codec", (test) => {
-  test("a turn comes back as it was", () => {
+  test("a batch of log records round-trips through its encoding", () => {
     fc.assert(
       fc.property(fc.maxSafeNat(), fc.array(record, { maxLength: 10 }), (sequence, records) => {
         assert.equal(decodeTurn(pack(sequence, records)), { sequence, records });
@@ -51,7 +51,7 @@ suite("wire/log-codec", (test) => {
     );
   });
 
-  test("a promise comes back as it was", () => {
+  test("a promise round-trips through its encoding", () => {
     fc.assert(
       fc.property(fc.maxSafeNat(), fc.maxSafeNat(), (group, ballot) => {
         assert.equal(decodePromise(encodePromise({ group, ballot })), { group, ballot });
@@ -59,13 +59,13 @@ suite("wire/log-codec", (test) => {
     );
   });
 
-  test("a turn cut off at any byte is refused", () => {
+  test("a record batch that is truncated at any byte is rejected", () => {
     for (const part of truncations(pack(5, small))) {
       assert.type(decodeTurn(part), "string");
     }
   });
 
-  test("a turn with any single bit flipped is refused", () => {
+  test("a record batch with any single bit flipped is rejected", () => {
     for (const [flipped, bit] of bitFlips(pack(5, small))) {
       assert.type(decodeTurn(flipped), "string", `bit ${bit}`);
     }
@@ -94,7 +94,7 @@ suite("wire/log-codec", (test) => {
     assert.match(String(decodeTurn(bytes)), /format 2, .* reads 1/);
   });
 
-  test("a turn behind other bytes has checks of its own", () => {
+  test("the encoding of a record batch does not depend on the bytes before it", () => {
     const writer = new ByteWriter(1);
     writer.u32(7);
     writeTurn(writer, 5, small);
@@ -102,7 +102,7 @@ suite("wire/log-codec", (test) => {
     assert.equal(writer.take().slice(4), pack(5, small));
   });
 
-  test("a large turn is whole", () => {
+  test("a large record batch round-trips through its encoding", () => {
     const value = Uint8Array.from({ length: 300_000 }, (_, index) => index & 0xff);
     const records = [1, 2, 3].map((index) => ({ group: 1, index, ballot: 257, value }));
 
@@ -110,7 +110,7 @@ suite("wire/log-codec", (test) => {
     assert.equal(decodeTurn(pack(10, small).slice()), { sequence: 10, records: small });
   });
 
-  test("the golden turn and promise of version 1 are read as they were meant, and written alike", () => {
+  test("the golden record batch and promise of version 1 decode correctly, and encode to the same bytes", () => {
     const turn = golden("log-v1/turn", () => pack(2 ** 33, goldenRecords));
     const promise = golden("log-v1/promise", () => encodePromise({ group: 7, ballot: 65_793 }));
 

@@ -22,7 +22,7 @@ const SEEDS = 20;
 suite(
   "wire/peer-codec in the simulation",
   (test) => {
-    test("every message that a group sends comes back as it was, and the group lives by it", () => {
+    test("the Paxos simulation passes with every message encoded and decoded", () => {
       const seen = new Set<PaxosMessage["kind"]>();
       const writer = new ByteWriter();
       const deliver = (letter: Letter): Letter[] => {

@@ -64,7 +64,7 @@ const ballot = 258 * 256 + 2;
 
 suite("wire/peer-codec", (test) => {
   for (const kind of consensusKinds) {
-    test(`a consensus message of kind ${kind} comes back as it was`, () => {
+    test(`a consensus message of kind ${kind} round-trips through its encoding`, () => {
       fc.assert(
         fc.property(consensusOf(kind), (message) => {
           assert.equal(decodePeerBody(encode(consensus(message))), [consensus(message)]);
@@ -75,7 +75,7 @@ suite("wire/peer-codec", (test) => {
   }
 
   for (const kind of peerKinds) {
-    test(`a message of kind ${kind} comes back as it was`, () => {
+    test(`a message of kind ${kind} round-trips through its encoding`, () => {
       fc.assert(
         fc.property(peerMessageOf(kind), (message) => {
           assert.equal(decodePeerBody(encode(message)), [message]);
@@ -205,7 +205,7 @@ suite("wire/peer-codec", (test) => {
     assert.match(String(decodePeerBody(many)), /malformed/);
   });
 
-  test("more messages than a body may hold are refused, and are a bug of who writes them", () => {
+  test("too many messages in a body are rejected by the decoder, and fail an assertion in the encoder", () => {
     const ack = { kind: "snapshot-ack", group: 0, transfer: 0, index: 0 } as const;
     const most = new Array<PeerMessage>(PEER_BODY_MESSAGES_MAX).fill(ack);
     const bytes = encode(...most);
@@ -222,7 +222,7 @@ suite("wire/peer-codec", (test) => {
     );
   });
 
-  test("what no node says is refused: it would end its receiver or keep it busy", () => {
+  test("messages with impossible values are rejected as malformed", () => {
     const value = new Uint8Array(0);
     const page = { from: 5, entries: [{ index: 7, ballot, value }] };
     const bad: PeerMessage[] = [
@@ -245,13 +245,13 @@ suite("wire/peer-codec", (test) => {
     }
   });
 
-  test("time that is over is sent as none", () => {
+  test("a negative remaining time is encoded as 0", () => {
     assert.equal(decodePeerBody(encode({ ...forward, deadlineMs: -3.5 })), [
       { ...forward, deadlineMs: 0 },
     ]);
   });
 
-  test("a leader above 255, rows out of order, a page out of order are bugs of who writes them", () => {
+  test("encoding a leader ID above 255, or unordered rows or entries, fails an assertion", () => {
     const value = new Uint8Array(0);
     const entries = [
       { index: 7, ballot, value },
@@ -327,7 +327,7 @@ suite("wire/peer-codec", (test) => {
       assert.match(String(decodePeerBody(encode(message))), "malformed");
   });
 
-  test("the golden body of version 1 is read as it was meant, and written alike", () => {
+  test("the golden body of version 1 decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("peer-v1/body", () => encode(...goldenBody));
 
     assert.equal(decodePeerBody(bytes), goldenBody);

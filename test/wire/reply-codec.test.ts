@@ -22,7 +22,7 @@ function mapOf(value: Reply): Reply {
 }
 
 suite("wire/reply-codec", (test) => {
-  test("a reply comes back as it was", () => {
+  test("a reply round-trips through its encoding", () => {
     fc.assert(
       fc.property(reply, (value) => {
         assert.equal(decodeReply(encodeReply(value)), value);
@@ -31,7 +31,7 @@ suite("wire/reply-codec", (test) => {
     );
   });
 
-  test("each shape comes back as it was, also minus zero and what is no number", () => {
+  test("every reply type round-trips, including -0 and NaN", () => {
     assert.equal(decodeReply(encodeReply(goldenReply)), goldenReply);
     const zero = decodeReply(encodeReply({ kind: "double", value: -0 }));
     assert.ok(Object.is((zero as { value: number }).value, -0));
@@ -46,7 +46,7 @@ suite("wire/reply-codec", (test) => {
     assert.is(decodeReply(encodeReply({ kind: "nil-array" })), NIL_ARRAY);
   });
 
-  test("a large array and a large text are whole", () => {
+  test("a large array and a large string round-trip through their encoding", () => {
     const large: Reply = [
       Array.from({ length: 100_000 }, (_, index) => `key:${index}`),
       "x".repeat(1e6),
@@ -55,7 +55,7 @@ suite("wire/reply-codec", (test) => {
     assert.equal(decodeReply(encodeReply(large)), large);
   });
 
-  test("replies nest to the bound; deeper ones are refused, and are a bug of who writes them", () => {
+  test("replies nested beyond the depth limit can be neither encoded nor decoded", () => {
     const deepest = encodeReply(nested(REPLY_DEPTH_MAX));
     assert.equal(decodeReply(deepest), nested(REPLY_DEPTH_MAX));
 
@@ -98,7 +98,7 @@ suite("wire/reply-codec", (test) => {
     }
   });
 
-  test("the golden reply is read as it was meant, and written alike", () => {
+  test("the golden reply decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("peer-v1/reply", () => encodeReply(goldenReply));
 
     assert.equal(decodeReply(bytes), goldenReply);

@@ -31,7 +31,7 @@ import {
 } from "./samples.ts";
 
 suite("wire/state-codec", (test) => {
-  test("a row comes back as it was", () => {
+  test("a row round-trips through its encoding", () => {
     fc.assert(
       fc.property(stateRow, (row) => {
         assert.equal(decodeStateRow(encodeStateRow(row)), row);
@@ -40,7 +40,7 @@ suite("wire/state-codec", (test) => {
     );
   });
 
-  test("rows encoded together are what they are alone, small and large, in a few buffers", () => {
+  test("rows encoded in a batch match their individual encodings, and share a few buffers", () => {
     const { kind, ...common } = goldenRows[0] as Extract<StateRow, { kind: "string" }>;
     const row = (id: number, length: number): StateRow => ({
       ...common,
@@ -76,7 +76,7 @@ suite("wire/state-codec", (test) => {
     );
   });
 
-  test("the group-wide state comes back as it was", () => {
+  test("the group-wide state round-trips through its encoding", () => {
     fc.assert(
       fc.property(machineMeta, (meta) => {
         assert.equal(decodeMachineMeta(encodeMachineMeta(meta)), meta);
@@ -84,7 +84,7 @@ suite("wire/state-codec", (test) => {
     );
   });
 
-  test("the state of a group with its members comes back as it was", () => {
+  test("the state of a group with its members round-trips through its encoding", () => {
     fc.assert(
       fc.property(groupMeta, (meta) => {
         assert.equal(decodeGroupMeta(encodeGroupMeta(meta)), meta);
@@ -99,7 +99,7 @@ suite("wire/state-codec", (test) => {
     assert.is(decodeMachineMeta(encodeGroupMeta(goldenGroupMeta)), null);
   });
 
-  test("the golden row of a hash is read as it was meant, and written alike", () => {
+  test("the golden row of a hash decodes correctly, and encodes to the same bytes", () => {
     const { kind, value, client, ...common } = goldenRows[0] as Extract<
       StateRow,
       { kind: "string" }
@@ -112,7 +112,7 @@ suite("wire/state-codec", (test) => {
     assert.equal(encodeStateRow(row), bytes);
   });
 
-  test("a member twice, or more of them than a group has, is refused", () => {
+  test("duplicate members and too many members are rejected", () => {
     const member = { id: 7, voter: true, address: "" };
     const many = Array.from({ length: MEMBERS_MAX + 1 }, (_, id) => ({ ...member, id: id + 1 }));
 
@@ -162,32 +162,32 @@ suite("wire/state-codec", (test) => {
     assert.ok(row.length <= 56 + 40, `${row.length} bytes`);
   });
 
-  test("the golden state of version 2 is read as it was meant", () => {
+  test("the golden state of version 2 decodes correctly", () => {
     assert.equal(decodeGroupMeta(released("state-v2/meta")), goldenGroupMeta);
   });
 
-  test("the golden state of version 3 is read as it was meant, and written alike", () => {
+  test("the golden state of version 3 decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("state-v3/meta", () => encodeGroupMeta(goldenLockMeta));
 
     assert.equal(decodeGroupMeta(bytes), goldenLockMeta);
     assert.equal(encodeGroupMeta(goldenLockMeta), bytes);
   });
 
-  test("the golden state of version 4 is read as it was meant, and written alike", () => {
+  test("the golden state of version 4 decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("state-v4/meta", () => encodeGroupMeta(levelledMeta));
 
     assert.equal(decodeGroupMeta(bytes), levelledMeta);
     assert.equal(encodeGroupMeta(levelledMeta), bytes);
   });
 
-  test("the golden state of version 5 is read as it was meant, and written alike", () => {
+  test("the golden state of version 5 decodes correctly, and encodes to the same bytes", () => {
     const bytes = golden("state-v5/meta", () => encodeGroupMeta(boundedMeta));
 
     assert.equal(decodeGroupMeta(bytes), boundedMeta);
     assert.equal(encodeGroupMeta(boundedMeta), bytes);
   });
 
-  test("a state of a version to come is refused", () => {
+  test("a state with a future version is rejected", () => {
     const bytes = encodeGroupMeta(boundedMeta);
     const later = bytes.slice(0, -4);
     later[0] = META_VERSION + 1;
@@ -207,7 +207,7 @@ suite("wire/state-codec", (test) => {
     assert.ok(length <= strings + 60, `${length - strings} bytes more`);
   });
 
-  test("the golden rows of the lock engine are read as they were meant, and written alike", () => {
+  test("the golden rows of the lock engine decode correctly, and encode to the same bytes", () => {
     goldenLockRows.forEach((row, index) => {
       const bytes = golden(`state-v3/row-${index + 1}`, () => encodeStateRow(row));
       assert.equal(decodeStateRow(bytes), row);
@@ -215,7 +215,7 @@ suite("wire/state-codec", (test) => {
     });
   });
 
-  test("the golden rows and group-wide state of version 1 are read as they were meant, and written alike", () => {
+  test("the golden rows and group-wide state of version 1 decode correctly, and encode to the same bytes", () => {
     goldenRows.forEach((row, index) => {
       const bytes = golden(`state-v1/row-${index + 1}`, () => encodeStateRow(row));
       assert.equal(decodeStateRow(bytes), row);

@@ -31,7 +31,7 @@ async function fillUp(client: RespClient, bytes: number): Promise<void> {
 suite(
   "cluster/moves that are refused",
   (test) => {
-    test("wrong words, groups that are not open, two moves of a slot and a late cancel are told why", async () => {
+    test("invalid arguments, closed groups, overlapping moves and late cancellations get specific errors", async () => {
       await withPaxlock({}, async (paxlock) => {
         const client = await paxlock.client();
         await fillLocks({ port: paxlock.port, count: 20_000, leaseMs: LEASE_MS });

@@ -51,7 +51,7 @@ async function checkQueue(client: RespClient, tickets: readonly string[]): Promi
 suite(
   "cluster/moves and restarts",
   (test) => {
-    test("all nodes are killed during a move to founded groups; it ends, and a node that joins gets all groups", async () => {
+    test("a move to new groups completes after all nodes are killed, and a joining node gets all groups", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         const before = await cluster.node(1).client();
         const tickets = await fill(cluster.clientPort(1), before);
@@ -81,7 +81,7 @@ suite(
       });
     });
 
-    test("a node on its own founds groups, is killed during a move, and closes them again", async () => {
+    test("a single node creates groups, survives a kill during a move, and closes the groups again", async () => {
       await withPaxlock({}, async (paxlock) => {
         const restarted = async (): Promise<RespClient> => {
           await paxlock.kill();

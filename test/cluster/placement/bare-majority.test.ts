@@ -22,7 +22,7 @@ function sparesUnderLoad(world: ClusterWorld, groups: readonly GroupId[]): boole
 }
 
 suite("cluster/bare-majority", (test) => {
-  test("it stays on beside idle groups and groups on other nodes, and pauses while a host is shared", () => {
+  test("a leader replicates to a bare majority unless another busy group shares one of its hosts", () => {
     const world = placedWorld({ groups: 3 });
     edit(world, { kind: "hosts", group: 1, hosts: [4, 5, 6] });
     edit(world, { kind: "hosts", group: 2, hosts: [1, 2, 3] });

@@ -30,7 +30,7 @@ function filling(rig: LockRig): Operation[] {
 }
 
 suite("machine/locks/bounds", (test) => {
-  test("holders, waiters, owners and data count, and go with what they were counted for", () => {
+  test("holders, waiters, owners and data count as used memory until they are removed", () => {
     const rig = new LockRig();
     const sizes = [rig.machine.inspect.stateBytes];
     const grows = (step: () => unknown): void => {
@@ -52,7 +52,7 @@ suite("machine/locks/bounds", (test) => {
     assert.is(rig.machine.inspect.stateBytes, sizes[0]);
   });
 
-  test("past the bound a newcomer is refused, and a waiter's turn is not", () => {
+  test("at the memory limit, new requests are rejected but existing waiters are granted", () => {
     const rig = new LockRig({ stateBytesMax: 6_000 });
     rig.acquire("k", "a");
     let waiting = 0;
@@ -71,7 +71,7 @@ suite("machine/locks/bounds", (test) => {
     }
   });
 
-  test("who waits is granted in a full group, however many at once, after any kind of end [K5]", () => {
+  test("waiters are granted in a full group, however the previous hold ends [K5]", () => {
     const ends: readonly ((rig: LockRig) => unknown)[] = [
       (rig) => rig.release("k", "a"),
       (rig) => rig.apply(set("k", "a")),
@@ -113,7 +113,7 @@ suite("machine/locks/bounds", (test) => {
     }
   });
 
-  test("who waits for several locks is granted all of them in a full group [K5]", () => {
+  test("a multi-key waiter gets all of its locks in a full group [K5]", () => {
     const rig = new LockRig({ stateBytesMax: 20_000 });
     rig.acquire("a", "me");
     const keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
@@ -127,7 +127,7 @@ suite("machine/locks/bounds", (test) => {
     assert.ok(rig.machine.inspect.stateBytes <= 20_000, `${rig.machine.inspect.stateBytes} bytes`);
   });
 
-  test("100,000 that wait for one lock have room in one of eight groups", () => {
+  test("100,000 waiters for one lock fit into one of eight groups", () => {
     const bytesOfMany = (terms: Partial<LockAcquireOperation>): number => {
       const rig = new LockRig();
       rig.acquire("some-lock", "a");
@@ -144,7 +144,7 @@ suite("machine/locks/bounds", (test) => {
     assert.ok(bytesOfMany(SHARED) < groupStateBytesMax(8));
   });
 
-  test("a lock takes no more holders than it may, and the next one waits", () => {
+  test("at the holder limit, a further request fails or waits", () => {
     const rig = new LockRig();
     for (let index = 0; index < LOCK_HOLDERS_MAX; index += 1) {
       rig.acquire("k", `o${index}`, permits(1, 65_536));
@@ -157,7 +157,7 @@ suite("machine/locks/bounds", (test) => {
     assert.is(rig.machine.inspect.waiterCount, 0);
   });
 
-  test("an ended session and a lost node find what is theirs among many", () => {
+  test("ending a session or losing a node frees only its own locks", () => {
     const rig = new LockRig();
     const bound = (index: number) =>
       asking(`k${index}`, "a", { bind: true, session: `s${index % 50}`, node: 1 + (index % 2) });
@@ -170,7 +170,7 @@ suite("machine/locks/bounds", (test) => {
     assert.is(rig.machine.inspect.sessionCount, 25);
   });
 
-  test("events are told to who wants them, in order, with the log index", () => {
+  test("events are built only on demand, in order, and with their log index", () => {
     const rig = new LockRig();
     rig.machine.buildEventsFor(demandFor([]));
     rig.acquire("k", "a");

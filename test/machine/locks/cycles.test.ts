@@ -13,7 +13,7 @@ function edgesOf(rig: LockRig, count = 1_000): string[] {
 }
 
 suite("machine/locks/cycles", (test) => {
-  test("who stands behind one that it goes with waits for whom that one waits for", () => {
+  test("a waiter inherits the blockers of a compatible waiter ahead of it", () => {
     const rig = new LockRig();
     rig.acquire("y", "h");
     rig.apply(askingAll(["x", "y"], "a", { ...SHARED, ...WAIT }));
@@ -22,7 +22,7 @@ suite("machine/locks/cycles", (test) => {
     assert.equal(edgesOf(rig), ["a -> h at y", "b -> h at y"]);
   });
 
-  test("so it does where they stand crosswise, whoever is looked at first", () => {
+  test("compatible waiters inherit blockers even if two queues order them differently", () => {
     const rig = new LockRig();
     rig.apply(withOptions("x", { policy: "priority" }));
     rig.acquire("y", "reads", SHARED);
@@ -40,7 +40,7 @@ suite("machine/locks/cycles", (test) => {
     ]);
   });
 
-  test("two that go together, each in front of the other somewhere, wait for one another", () => {
+  test("two compatible waiters that are queued in opposite orders wait for each other", () => {
     const rig = new LockRig();
     rig.apply(withOptions("x", { policy: "priority" }));
     rig.acquire("x", "h", { ttlMs: 5 });
@@ -53,7 +53,7 @@ suite("machine/locks/cycles", (test) => {
     assert.equal(edgesOf(rig), ["low -> high at x", "high -> low at y"]);
   });
 
-  test("three in a cycle, too; who stands behind them is not in it", () => {
+  test("three compatible waiters can form a cycle, which excludes waiters queued after them", () => {
     const rig = new LockRig();
     const reads = { ...SHARED, ...WAIT };
     for (const key of ["x", "y"]) rig.apply(withOptions(key, { policy: "priority" }));
@@ -69,7 +69,7 @@ suite("machine/locks/cycles", (test) => {
     assert.equal(edgesOf(rig), ["a -> b at x", "b -> c at y", "c -> a at z"]);
   });
 
-  test("who stands behind one that waits for what it holds is in a cycle with it", () => {
+  test("an owner that is queued after a waiter for its own lock forms a cycle with that waiter", () => {
     const rig = new LockRig();
     rig.acquire("x", "h", { ttlMs: 5 });
     rig.apply(lock("y", "b", 1_000));
@@ -81,7 +81,7 @@ suite("machine/locks/cycles", (test) => {
     assert.equal(edgesOf(rig), ["a -> b at y", "b -> a at x"]);
   });
 
-  test("who holds a lock waits for nobody there, by whatever request", () => {
+  test("a request has no wait-for edge at a key that its owner holds", () => {
     const rig = new LockRig();
     rig.acquire("x", "a");
     rig.acquire("y", "b");
@@ -95,7 +95,7 @@ suite("machine/locks/cycles", (test) => {
     assert.equal(edgesOf(rig).slice(-2), ["b -> a at x", "b -> d at x"], "a cycle through y");
   });
 
-  test("requests that stand in one place are one waiter, and are refused together", () => {
+  test("requests that share a queue position count as one waiter, and get DEADLOCK together", () => {
     const rig = new LockRig();
     rig.acquire("x", "a");
     rig.acquire("y", "b");
@@ -119,7 +119,7 @@ suite("machine/locks/cycles", (test) => {
     assert.equal([rig.who("x"), rig.who("y")], ["a < b", "b < c"]);
   });
 
-  test("of permits only those holders and waiters are named that have to let go", () => {
+  test("a semaphore waiter has edges only to the holders and waiters whose permits it needs", () => {
     const rig = new LockRig();
     rig.acquire("k", "one", permits(1, 4));
     rig.acquire("k", "three", permits(3, 4));
@@ -137,7 +137,7 @@ suite("machine/locks/cycles", (test) => {
     ]);
   });
 
-  test("a long chain of requests is looked through from its end, in bounded time", () => {
+  test("the edges of a long chain of requests are computed in bounded time", () => {
     const rig = new LockRig({ limits: { expiredPerEntryMax: 100_000 } });
     const count = 4_000;
     const numbers = Array.from({ length: count }, (_, number) => number);

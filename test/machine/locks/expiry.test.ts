@@ -7,7 +7,7 @@ import { get, lock, many, set } from "../machine-fixture.ts";
 import { asking, ending, field, LockRig, permits, SHARED, WAIT, withOptions } from "./lock-rig.ts";
 
 suite("machine/locks/ends", (test) => {
-  test("a lease ends strictly later than its deadline, that of a reader as that of a key [L13]", () => {
+  test("a shared lease expires strictly after its deadline, like a key [L13]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...SHARED, ttlMs: 10 });
     rig.acquire("k", "b", { ...SHARED, ttlMs: 11 });
@@ -40,7 +40,7 @@ suite("machine/locks/ends", (test) => {
     assert.is(rig.who("k"), "b < ");
   });
 
-  test("a clean end has no delay, and the lock's option stands in where the grant has none [L8]", () => {
+  test("a release causes no lock delay, and an expiry defaults to the lock's DELAY option [L8]", () => {
     const rig = new LockRig();
     rig.apply(withOptions("k", { delayMs: 40 }));
     rig.acquire("k", "a");
@@ -54,7 +54,7 @@ suite("machine/locks/ends", (test) => {
     assert.is(rig.acquire("k", "b"), null);
   });
 
-  test("a plain SET ends a delay, and whoever waits goes on waiting [L8]", () => {
+  test("a plain SET ends a lock delay, and waiters stay queued [L8]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ttlMs: 10, delayMs: 30 });
     rig.acquire("k", "b", WAIT);
@@ -67,7 +67,7 @@ suite("machine/locks/ends", (test) => {
     assert.is(rig.who("k"), "b < ");
   });
 
-  test("FLUSHDB ends a delay: every lock is free, and given to whoever waits [L1] [L8]", () => {
+  test("FLUSHDB ends lock delays, and grants the locks to their waiters [L1] [L8]", () => {
     for (const db of [0, null]) {
       const rig = new LockRig();
       for (const key of ["k", "l"]) rig.acquire(key, "a", { ttlMs: 10, delayMs: 30 });
@@ -85,7 +85,7 @@ suite("machine/locks/ends", (test) => {
     }
   });
 
-  test("one reader's unclean end keeps newcomers out, not the readers that are in [L8]", () => {
+  test("the lock delay after a reader expires blocks new readers, but not current ones [L8]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...SHARED, ttlMs: 10, delayMs: 50 });
     rig.acquire("k", "b", SHARED);
@@ -97,7 +97,7 @@ suite("machine/locks/ends", (test) => {
     assert.equal(rig.acquire("k", "c", SHARED), ["3", 1_000, 1]);
   });
 
-  test("an entry ends only so many of the things that are due, the earliest first [L13]", () => {
+  test("an entry processes a limited number of expiries, the earliest first [L13]", () => {
     const rig = new LockRig({ limits: { expiredPerEntryMax: 2 } });
     rig.acquire("r", "a", { ...SHARED, ttlMs: 3 });
     rig.acquire("r", "b", { ...SHARED, ttlMs: 1 });
@@ -115,7 +115,7 @@ suite("machine/locks/ends", (test) => {
     assert.equal(rig.machine.inspect.nextDeadlineMs(), rig.nowMs - 10 + 1_000);
   });
 
-  test("whoever is touched while it waits for its end has ended already [L13]", () => {
+  test("an operation treats an overdue hold as ended, even before its expiry is processed [L13]", () => {
     const rig = new LockRig({ limits: { expiredPerEntryMax: 0 } });
     rig.acquire("r", "a", { ...SHARED, ttlMs: 5 });
     rig.acquire("r", "b", { ...SHARED, ttlMs: 50 });
@@ -129,7 +129,7 @@ suite("machine/locks/ends", (test) => {
     assert.is(rig.apply({ kind: "get", db: 0, key: "s" }), null);
   });
 
-  test("a read ends nothing", () => {
+  test("a read does not expire holders or waiters", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...SHARED, ttlMs: 5 });
     rig.acquire("k", "b", { waitMs: 5 });
@@ -162,7 +162,7 @@ suite("machine/locks/ends", (test) => {
     assert.is(rig.apply({ kind: "lock-break", ...broken }), 0);
   });
 
-  test("LOCK.REVOKE asks, is shown, and is over when the lock is free [L11]", () => {
+  test("LOCK.REVOKE notifies the holder, and shows in LOCK.INFO until the lock is free [L11]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     rig.news();
@@ -181,7 +181,7 @@ suite("machine/locks/ends", (test) => {
     assert.is(rig.info("k", "revoke"), null);
   });
 
-  test("who comes after those who were asked to let go was not asked [L11]", () => {
+  test("a revocation does not apply to later holders [L11]", () => {
     const rig = new LockRig();
     const asked = { db: 0, key: "k", reason: "please", address: "9:9" } as const;
     const notice = (): Reply => field(rig.info("k", "revoke"), "reason");
@@ -202,7 +202,7 @@ suite("machine/locks/ends", (test) => {
     assert.is(notice(), null);
   });
 
-  test("a lock about which nothing is to be said any more is forgotten", () => {
+  test("a lock without holders, waiters or options leaves no state behind", () => {
     const rig = new LockRig();
     const empty = rig.machine.inspect.stateBytes;
     rig.apply(withOptions("k", { limit: 3, policy: "priority", maxWaiters: 9 }));

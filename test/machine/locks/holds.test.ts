@@ -27,7 +27,7 @@ const THERE = { ...AGAIN, session: "there" } as const;
 const BOUND = { bind: true, ttlMs: 0 } as const;
 
 suite("machine/locks/holds", (test) => {
-  test("who writes and reads as well keeps the others out until the last hold is released", () => {
+  test("a writer that re-enters as a reader stays exclusive until its last hold is released", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", AGAIN);
     assert.equal(rig.acquire("k", "a", { ...AGAIN, ...SHARED }), ["1", 1_000, 2]);
@@ -40,7 +40,7 @@ suite("machine/locks/holds", (test) => {
     assert.equal(rig.acquire("k", "b", SHARED), ["2", 1_000, 1]);
   });
 
-  test("who shares the lock gets no second hold that nobody shares", () => {
+  test("a reader cannot add a reentrant exclusive hold", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...AGAIN, ...SHARED });
 
@@ -51,7 +51,7 @@ suite("machine/locks/holds", (test) => {
     assert.equal(rig.acquire("k", "a"), ["2", 1_000, 1]);
   });
 
-  test("who renews one of several holds leaves the others as long as they have", () => {
+  test("a renewal cannot shorten the lease while the owner has several holds", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...AGAIN, ttlMs: 3_000 });
     rig.acquire("k", "a", AGAIN);
@@ -63,7 +63,7 @@ suite("machine/locks/holds", (test) => {
     assert.equal(rig.apply(renewing("k", "a", 500)), ["1", 500]);
   });
 
-  test("a renewal ends no hold that has no end", () => {
+  test("a renewal sets no deadline on reentrant holds that have none", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...HERE, ...BOUND });
     rig.acquire("k", "a", { ...HERE, ...BOUND });
@@ -85,7 +85,7 @@ suite("machine/locks/holds", (test) => {
     assert.equal(rig.acquire("k", "b"), ["2", 1_000, 1]);
   });
 
-  test("a grant that its owner was never told of is none that it has to release", () => {
+  test("an unconfirmed provisional grant does not count as a reentrant hold", () => {
     const rig = new LockRig();
     rig.apply(askingAll(["k"], "a", { ...AGAIN, provisional: true }));
 
@@ -95,7 +95,7 @@ suite("machine/locks/holds", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("a reader that is counted while it waits to write reads on", () => {
+  test("re-entering a shared lock makes the owner's pending upgrade fail", () => {
     const rig = new LockRig();
     rig.acquire("k", "b", SHARED);
     rig.acquire("k", "a", SHARED);
@@ -112,7 +112,7 @@ suite("machine/locks/holds", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("all holds end with one connection, or with none", () => {
+  test("reentrant holds must all be bound to one connection, or all be unbound", () => {
     const leased = { ...HERE, ttlMs: 5_000 };
     const bound = { ...leased, bind: true };
     const endless = { ...HERE, ...BOUND };
@@ -136,7 +136,7 @@ suite("machine/locks/holds", (test) => {
     }
   });
 
-  test("who asks again and is not counted takes none of several holds along", () => {
+  test("a non-reentrant repeat cannot change the binding or lease of several holds", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...HERE, ttlMs: 5_000 });
     rig.acquire("k", "a", HERE);
@@ -148,7 +148,7 @@ suite("machine/locks/holds", (test) => {
     assert.equal(rig.acquire("k", "a", { bind: true, session: "there" }), ["1", 5_000, 1]);
   });
 
-  test("who waited for several locks and has one otherwise by then is refused at its turn", () => {
+  test("a multi-key waiter is rejected if its owner has since taken a key with another binding", () => {
     const rig = new LockRig();
     rig.acquire("j", "x");
     rig.acquire("k", "x");
@@ -165,7 +165,7 @@ suite("machine/locks/holds", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("what a request for other groups was granted is held as who asks for it says", () => {
+  test("a request that takes over a provisional grant determines its binding", () => {
     for (const bind of [false, true]) {
       const rig = new LockRig();
       const asked = askingAll(["k"], "a", { ...THERE, bind, provisional: true });
@@ -181,7 +181,7 @@ suite("machine/locks/holds", (test) => {
     }
   });
 
-  test("one more hold is granted by the lock's options of now, the same again by those of then", () => {
+  test("a lowered MAXTTL applies to a new reentrant hold, but not to a repeated request", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ttlMs: 5_000 });
     rig.apply(withOptions("k", { maxTtlMs: 1_000 }));
@@ -191,7 +191,7 @@ suite("machine/locks/holds", (test) => {
     assert.equal(rig.acquire("k", "a", AGAIN), ["1", 5_000, 2]);
   });
 
-  test("a delay of the lock's own counts beside one that is named", () => {
+  test("a reentrant hold's shorter DELAY does not override the lock's DELAY option", () => {
     const rig = new LockRig();
     rig.apply(withOptions("k", { delayMs: 5_000 }));
     rig.acquire("k", "a", AGAIN);
@@ -203,7 +203,7 @@ suite("machine/locks/holds", (test) => {
     assert.is(rig.acquire("k", "b"), null);
   });
 
-  test("a hold of another connection takes over nothing from one that is being given up", () => {
+  test("another connection cannot re-enter a bound lock during its session's grace period", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...HERE, ...BOUND });
     rig.apply(ending("here", 100));
@@ -215,7 +215,7 @@ suite("machine/locks/holds", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("who waits to write and reads no more stands where it came", () => {
+  test("an upgrade returns to its arrival position when its shared hold is released", () => {
     const rig = new LockRig();
     rig.acquire("k", "b", SHARED);
     rig.acquire("k", "a", SHARED);
@@ -230,7 +230,7 @@ suite("machine/locks/holds", (test) => {
     assert.is(rig.who("k"), "x < a");
   });
 
-  test("who has lost what it read is nobody's rival for the way to writing", () => {
+  test("an upgrade whose shared hold has expired does not block another upgrade", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...SHARED, ttlMs: 50 });
     rig.acquire("k", "b", SHARED);
@@ -241,7 +241,7 @@ suite("machine/locks/holds", (test) => {
     assert.equal(rig.acquire("k", "b"), ["3", 1_000, 1]);
   });
 
-  test("a checkpoint after the first has the place of who reads no more", () => {
+  test("an incremental checkpoint stores the new position of an upgrade that lost its shared hold", () => {
     const rig = new LockRig();
     const disk = new Disk();
     rig.acquire("k", "b", SHARED);

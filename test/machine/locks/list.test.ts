@@ -32,7 +32,7 @@ function all(rig: LockRig, more: Partial<LockListOperation> = {}): string[] {
 }
 
 suite("machine/locks/list", (test) => {
-  test("it shows what is held or waited for, each once, and what was asked for alone", () => {
+  test("LOCK.LIST returns each held or awaited lock once, and applies its filters", () => {
     const rig = new LockRig();
     rig.apply(set("plain", "p"));
     rig.acquire("read", "a", SHARED);
@@ -52,7 +52,7 @@ suite("machine/locks/list", (test) => {
     assert.equal(all(rig, { match: "*e[ad]*" }), ["read", "queued", "delayed"]);
   });
 
-  test("what an owner holds is told from what it waits for", () => {
+  test("LOCK.LIST distinguishes an owner's held locks from those it waits for", () => {
     const rig = new LockRig();
     rig.acquire("mine", "alice");
     rig.acquire("mine", "bob", WAIT);
@@ -70,7 +70,7 @@ suite("machine/locks/list", (test) => {
     assert.equal(all(rig, { owner: "alice" }), ["mine", "yours", "read"]);
   });
 
-  test("a step looks at so many locks and no more, and any replica can take the next one", () => {
+  test("a page examines at most COUNT locks, and its cursor continues the list", () => {
     const rig = new LockRig();
     rig.apply(...Array.from({ length: 100 }, (_, index) => set(`k${index}`, "x")));
     const [next, keys] = step(rig, 0, { count: 10 });
@@ -83,7 +83,7 @@ suite("machine/locks/list", (test) => {
     ]);
   });
 
-  test("a step ends sooner where many share the locks, and none of these is missed", () => {
+  test("locks with many holders shorten a page, and none is skipped", () => {
     const rig = new LockRig();
     const owners = Array.from({ length: 10 }, (_, index) => `o${index}`);
     for (const key of ["a", "b", "c"]) {
@@ -98,7 +98,7 @@ suite("machine/locks/list", (test) => {
     assert.equal(all(rig, { count: 1, which: "held" }), ["a", "b", "c", "plain"]);
   });
 
-  test("what is held or waited for all the time is shown, whatever becomes of it on the way", () => {
+  test("a lock that is held or awaited throughout a scan is listed, however it changes", () => {
     for (let seed = 0; seed < 200; seed += 1) {
       const prng = new Prng(`list ${seed}`);
       const rig = new LockRig();

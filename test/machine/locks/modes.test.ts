@@ -49,7 +49,7 @@ suite("machine/locks/modes", (test) => {
     assert.is(rig.release("k", "a"), 0);
   });
 
-  test("who loses a lock is told over the connection by which it asked last", () => {
+  test("the loss of a lock is reported to the connection that requested it last", () => {
     for (const mode of ["exclusive", "shared"] as const) {
       const rig = new LockRig();
       rig.acquire("k", "a", { mode, session: "first", address: "10.0.0.1:1" });
@@ -104,7 +104,7 @@ suite("machine/locks/modes", (test) => {
     assert.is(rig.info("k", "mode"), "exclusive");
   });
 
-  test("one of several readers waits for them in front of all; a second one is refused [L5]", () => {
+  test("an upgrade waits at the head of the queue, and a second upgrade gets DEADLOCK [L5]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", SHARED);
     rig.acquire("k", "b", SHARED);
@@ -119,7 +119,7 @@ suite("machine/locks/modes", (test) => {
     assert.equal(rig.answers(), ["of a: granted"]);
   });
 
-  test("the writer becomes a reader with its token, and those after it come in [L5]", () => {
+  test("a downgrade keeps the token, and admits waiting readers [L5]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     rig.acquire("k", "b", { ...SHARED, ...WAIT });
@@ -129,7 +129,7 @@ suite("machine/locks/modes", (test) => {
     assert.is(rig.who("k"), "a+b < ");
   });
 
-  test("the mode of several holds does not change [L5]", () => {
+  test("a lock with several reentrant holds cannot be downgraded [L5]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     rig.acquire("k", "a", { reentrant: true });
@@ -137,7 +137,7 @@ suite("machine/locks/modes", (test) => {
     assert.match(textOf(rig.acquire("k", "a", SHARED)), /^ERR the owner holds the lock 2 times/);
   });
 
-  test("permits are given up to the limit that all name [L6]", () => {
+  test("permits are granted up to the limit, which must be the same in all requests [L6]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", permits(2, 3));
 
@@ -152,7 +152,7 @@ suite("machine/locks/modes", (test) => {
     assert.equal(rig.acquire("k", "c", permits(4, 4)), ["3", 1_000, 1], "free, it has no limit");
   });
 
-  test("permits do not go with the other modes, held or waited for [L6]", () => {
+  test("permits cannot be mixed with holders or waiters of other modes [L6]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", permits(1, 1));
     assert.match(textOf(rig.acquire("k", "b")), "WRONGTYPE ");
@@ -179,7 +179,7 @@ suite("machine/locks/modes", (test) => {
     assert.equal(rig.acquire("k", "c", permits(1, 1)), ["3", 1_000, 1]);
   });
 
-  test("a lease without end goes with BIND alone [L7]", () => {
+  test("a TTL of 0 requires BIND [L7]", () => {
     const rig = new LockRig();
 
     assert.match(textOf(rig.acquire("k", "a", { ttlMs: 0 })), "ERR ");
@@ -188,7 +188,7 @@ suite("machine/locks/modes", (test) => {
     assert.equal(rig.apply(renewing("k", "a", 0)), ["1", -1]);
   });
 
-  test("MAXTTL refuses longer leases, and cuts those of who waited", () => {
+  test("MAXTTL rejects longer leases, and shortens those of existing waiters", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     rig.acquire("k", "b", { ...WAIT, ttlMs: 5_000 });
@@ -200,7 +200,7 @@ suite("machine/locks/modes", (test) => {
     assert.equal(rig.outcomes.at(-1)?.reply, ["2", 2_000, 1]);
   });
 
-  test("the first who asks says who it is: session, address, data", () => {
+  test("LOCK.INFO shows the data of the holder's request", () => {
     const rig = new LockRig();
     rig.apply(asking("k", "a", { session: "s", address: "1.2.3.4:5", data: "host-7" }));
     const [holder] = rig.info("k", "holders") as readonly unknown[];

@@ -55,7 +55,7 @@ suite("machine/locks/queue", (test) => {
     ]);
   });
 
-  test("readers that stand together are granted together, up to the first writer [L2]", () => {
+  test("consecutive readers are granted together, up to the first writer [L2]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     for (const owner of ["b", "c"]) rig.acquire("k", owner, { ...SHARED, ...WAIT });
@@ -111,7 +111,7 @@ suite("machine/locks/queue", (test) => {
     }
   });
 
-  test("a wait ends later than at its last moment, never with a grant [L3] [L13]", () => {
+  test("a wait lasts through its deadline, and is never granted after it [L3] [L13]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ttlMs: 20 });
     rig.acquire("k", "b", { waitMs: 20 });
@@ -124,7 +124,7 @@ suite("machine/locks/queue", (test) => {
     assert.equal(rig.answers(), ["of b: null"]);
   });
 
-  test("a release at the entry after the wait was over goes to the next one [L3]", () => {
+  test("a release skips a waiter that has timed out [L3]", () => {
     const rig = new LockRig({ limits: { expiredPerEntryMax: 0 } });
     rig.acquire("k", "a");
     rig.acquire("k", "b", { waitMs: 5 });
@@ -146,7 +146,7 @@ suite("machine/locks/queue", (test) => {
     assert.equal(rig.acquire("k", "c", SHARED), ["2", 1_000, 1]);
   });
 
-  test("the same owner again takes its old place, and an old request without a client is over [L4]", () => {
+  test("a reconnected owner keeps its queue position, and its old request gets nil [L4]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     rig.acquire("k", "b", { waitMs: 50 });
@@ -185,7 +185,7 @@ suite("machine/locks/queue", (test) => {
     }
   });
 
-  test("requests in one place have one position, and count as one", () => {
+  test("an owner's parallel requests share one queue position, and count as one", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     for (const session of ["late", "anew"]) rig.acquire("k", "b", { ...WAIT, session });
@@ -203,7 +203,7 @@ suite("machine/locks/queue", (test) => {
     assert.equal(first(9), ["b 1", "b 1", "c 2", "d 3"]);
   });
 
-  test("whoever asks anew to wait for less takes the place of the older request", () => {
+  test("an owner's new request with a shorter wait replaces its older one", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     rig.acquire("k", "b", WAIT);
@@ -215,7 +215,7 @@ suite("machine/locks/queue", (test) => {
     assert.equal([rig.who("k"), rig.answers()], ["a < c", ["anew: null"]]);
   });
 
-  test("no more than 16 wait side by side: the oldest makes room", () => {
+  test("an owner has at most 16 parallel requests in a queue, and the oldest is dropped", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     for (let number = 1; number <= 18; number += 1) {
@@ -225,7 +225,7 @@ suite("machine/locks/queue", (test) => {
     assert.equal(rig.answers(), ["s1: null", "s2: null"]);
   });
 
-  test("before that the newer request of an owner took the place of the older one", () => {
+  test("at feature level 0, an owner's newer request replaces its older one", () => {
     const rig = new LockRig({ level: 0 });
     rig.acquire("k", "a");
     rig.acquire("k", "b", WAIT);
@@ -245,7 +245,7 @@ suite("machine/locks/queue", (test) => {
     assert.is(rig.info("k", "mode"), "exclusive");
   });
 
-  test("MAXWAITERS bounds the queue, for those who are not in it yet", () => {
+  test("MAXWAITERS rejects new waiters, but not a repeated request", () => {
     const rig = new LockRig();
     rig.apply(withOptions("k", { maxWaiters: 2 }));
     rig.acquire("k", "a");
@@ -256,7 +256,7 @@ suite("machine/locks/queue", (test) => {
     assert.is(rig.acquire("k", "d"), null);
   });
 
-  test("a withdrawn request waits no more, or gives back what only it was told of", () => {
+  test("a withdrawal removes a waiter, or releases a grant that no other request has received", () => {
     const rig = new LockRig();
     const first = asking("k", "a");
     const second = asking("k", "b", WAIT);
@@ -302,7 +302,7 @@ suite("machine/locks/queue", (test) => {
     assert.equal(new Map(shown?.entries).get("cycle"), ["b", "a", "b"]);
   });
 
-  test("the victim of a deadlock is not refused when somebody has looked again since", () => {
+  test("a deadlock verdict is ignored once a newer search has begun", () => {
     const rig = new LockRig();
     rig.apply(asking("x", "a"), { kind: "lock-look", look: 5 });
     rig.acquire("x", "b", WAIT);
@@ -335,7 +335,7 @@ suite("machine/locks/queue", (test) => {
     assert.is(rig.who("k"), "w299 < ");
   });
 
-  test("a client that gives its wait up waits no more elsewhere, either", () => {
+  test("giving up a wait also ends the owner's parallel requests, but a disconnect does not", () => {
     const rig = new LockRig();
     rig.acquire("k", "x");
     const silent = asking("k", "a", { ...WAIT, session: "silent" });
@@ -356,7 +356,7 @@ suite("machine/locks/queue", (test) => {
     assert.is(rig.who("k"), "x < b a");
   });
 
-  test("a request is found among ten thousand of its session as fast as alone", () => {
+  test("looking up a request stays fast when its session has 10,000 requests", () => {
     const count = 10_000;
     const timeOf = (sessionOf: (at: number) => string): number => {
       const rig = new LockRig();

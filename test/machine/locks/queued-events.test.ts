@@ -12,7 +12,7 @@ function places({ events }: LockRig): string[] {
 }
 
 suite("machine/locks/queued events", (test) => {
-  test("a waiter is told of with the place that it takes, in the order of the queue", () => {
+  test("a queued event has the waiter's position, taking priority into account", () => {
     const rig = new LockRig();
     rig.acquire("k", "holder");
     rig.apply(withOptions("k", { policy: "priority" }));
@@ -24,7 +24,7 @@ suite("machine/locks/queued events", (test) => {
     );
   });
 
-  test("whoever waits for several locks has a place in the queue of each", () => {
+  test("a multi-key waiter has a queued event and a position for each key", () => {
     const rig = new LockRig();
     rig.acquire("x", "holder");
     rig.acquire("y", "holder");
@@ -33,7 +33,7 @@ suite("machine/locks/queued events", (test) => {
     assert.equal(places(rig), ["y first 1", "x all 1", "y all 2"]);
   });
 
-  test("who goes from reading to writing stands in front of all", () => {
+  test("an upgrade is queued at position 1", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", SHARED);
     rig.acquire("k", "b", SHARED);
@@ -42,7 +42,7 @@ suite("machine/locks/queued events", (test) => {
     assert.equal(places(rig), ["k writer 1", "k a 1"]);
   });
 
-  test("a long queue counts all its places, also on a replica that began from a checkpoint", () => {
+  test("positions in a long queue are correct, also after a restore from a checkpoint", () => {
     const rig = new LockRig();
     rig.acquire("k", "holder");
     for (let at = 1; at <= 1_000; at += 1) rig.acquire("k", `w${at}`, WAIT);

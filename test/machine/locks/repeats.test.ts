@@ -44,7 +44,7 @@ suite("machine/locks/repeats", (test) => {
     }
   });
 
-  test("what was granted to nobody is given back, though its owner asked again in vain", () => {
+  test("an undelivered grant is still released after a repeated request was withdrawn", () => {
     for (const how of ["request", "ticket"]) {
       const rig = new LockRig();
       const first = askingAll(["k"], "a");
@@ -61,7 +61,7 @@ suite("machine/locks/repeats", (test) => {
     }
   });
 
-  test("a right that ends by itself goes over to the request, with its token", () => {
+  test("a provisional request inherits its owner's hold and token when that hold ends", () => {
     for (const mode of MODES) {
       for (const end of ["lease", "session", "request"]) {
         const rig = new LockRig();
@@ -95,7 +95,7 @@ suite("machine/locks/repeats", (test) => {
     }
   });
 
-  test("the last confirmation counts once, however often it comes", () => {
+  test("a repeated final confirmation adds only one hold", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     const asked = askingAll(["k"], "a", { ...OTHER, reentrant: true });
@@ -110,7 +110,7 @@ suite("machine/locks/repeats", (test) => {
     assert.is(holds(rig, "k"), 2);
   });
 
-  test("a confirmation that comes late takes nothing from the connection that asked since", () => {
+  test("a late confirmation does not override the binding of a newer request", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     const asked = askingAll(["k"], "a", { ...OTHER, bind: true });
@@ -124,7 +124,7 @@ suite("machine/locks/repeats", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("a request that takes the place of another which was to be confirmed is bound as it asks", () => {
+  test("a provisional request that replaces another one applies its own binding", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ttlMs: 50 });
     const [first, second] = [{ session: "s" }, { session: "t", bind: true, ttlMs: 0 }].map((who) =>
@@ -141,7 +141,7 @@ suite("machine/locks/repeats", (test) => {
     assert.is(rig.who("k"), " < ", "it is not held for ever");
   });
 
-  test("one more hold that does not go with those that came meanwhile is refused at its end", () => {
+  test("confirming a reentrant hold fails if the lock's binding has changed meanwhile", () => {
     for (const last of [false, true]) {
       const rig = new LockRig();
       rig.acquire("k", "a", { bind: true });
@@ -160,7 +160,7 @@ suite("machine/locks/repeats", (test) => {
     }
   });
 
-  test("what was asked for while other groups were waited for came before", () => {
+  test("a confirmation overrides a binding that was made while it waited for other groups", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     const asked = askingAll(["k"], "a", OTHER);
@@ -173,7 +173,7 @@ suite("machine/locks/repeats", (test) => {
     assert.is(rig.who("k"), "a < ");
   });
 
-  test("who lets go of a lock, or goes to another mode, asks for it no more", () => {
+  test("a release or mode change cancels the owner's provisional request", () => {
     for (const how of ["release", "mode"]) {
       for (const mode of MODES.slice(0, 2)) {
         const rig = new LockRig();
@@ -190,7 +190,7 @@ suite("machine/locks/repeats", (test) => {
     }
   });
 
-  test("a part that is lost does not keep the others from being taken over", () => {
+  test("losing one key of a request does not prevent the confirmation of the others", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     rig.acquire("l", "a");
@@ -202,7 +202,7 @@ suite("machine/locks/repeats", (test) => {
     assert.is(rig.machine.inspect.sessionCount, 0);
   });
 
-  test("a node that gets a snapshot finds all keys of the request", () => {
+  test("a request lookup returns all of its keys, including one that its owner already held", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { session: "s", bind: true, ttlMs: 0 });
     const asked = askingAll(["j", "k"], "a", OTHER);

@@ -105,7 +105,7 @@ const entries = fc.array(
 suite(
   "machine/locks/restore",
   (test) => {
-    test("a restored replica is the one that applied all, whatever waits for its end", () => {
+    test("a restored replica equals one that applied every entry, even with pending expiries", () => {
       const options: Partial<MachineOptions>[] = [
         {},
         { limits: { expiredPerEntryMax: 1 } },

@@ -31,7 +31,7 @@ function hasSessionsOf({ machine }: LockRig, node: number): boolean {
 }
 
 suite("machine/locks/sessions", (test) => {
-  test("with a session go its waiters and what is bound to it, after the grace [L9]", () => {
+  test("a session's waiters and bound locks are removed after the grace period [L9]", () => {
     const rig = new LockRig();
     rig.acquire("bound", "a", BOUND);
     rig.acquire("read", "a", { ...BOUND, ...SHARED });
@@ -53,7 +53,7 @@ suite("machine/locks/sessions", (test) => {
     assert.is(rig.apply(ending("s", 5)), 0, "it is forgotten");
   });
 
-  test("nobody has its turn while it is away, and who comes back has it before the others", () => {
+  test("a disconnected waiter is not granted, but keeps its position if it returns in time", () => {
     const reentrant = { ...WAIT, reentrant: true, session: "s" };
     for (const back of ["resumes", "asks", "asks once", "never"]) {
       const rig = new LockRig();
@@ -81,7 +81,7 @@ suite("machine/locks/sessions", (test) => {
     }
   });
 
-  test("without grace it ends at once, and the next ones are granted in the same entry [L9]", () => {
+  test("without a grace period, a session ends and its lock passes on in the same entry [L9]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", BOUND);
     rig.acquire("k", "b", WAIT);
@@ -91,7 +91,7 @@ suite("machine/locks/sessions", (test) => {
     assert.is(rig.who("k"), "b < ");
   });
 
-  test("an end with its session is unclean [L8]", () => {
+  test("the lock delay applies when a hold ends with its session [L8]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...BOUND, delayMs: 20 });
     rig.apply(ending("s", 0));
@@ -102,7 +102,7 @@ suite("machine/locks/sessions", (test) => {
     assert.equal(rig.acquire("k", "b"), ["2", 1_000, 1]);
   });
 
-  test("who comes back in time keeps all, on another node as well [L9]", () => {
+  test("a session that is resumed in time keeps its locks, also on another node [L9]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", BOUND);
     rig.apply(ending("s", 5));
@@ -124,7 +124,7 @@ suite("machine/locks/sessions", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("a lost node takes its sessions along, up to the start that is gone [L9]", () => {
+  test("losing a node ends its sessions, except those of a later boot [L9]", () => {
     const rig = new LockRig();
     rig.acquire("one", "a", { ...BOUND, session: "s1", boot: 1 });
     rig.acquire("two", "a", { ...BOUND, session: "s2", boot: 2 });
@@ -164,7 +164,7 @@ suite("machine/locks/sessions", (test) => {
     }
   });
 
-  test("before the cluster knew shared sessions, the connection that came last had the lock alone", () => {
+  test("at feature level 0, a lock is bound only to the latest connection", () => {
     const rig = new LockRig({ level: 0 });
     rig.acquire("asked", "a", { ...BOUND, session: "s" });
     rig.acquire("asked", "a", { ...BOUND, session: "late" });
@@ -182,7 +182,7 @@ suite("machine/locks/sessions", (test) => {
     [FEATURES.sharedWhileAway, "a < ", ["s: granted"]],
     [FEATURES.sharedWhileAway - 1, "a < a", []],
   ] as const) {
-    test(`level ${level}: an owner that came to share all its locks while away returns to '${who}'`, () => {
+    test(`level ${level}: resuming a waiter whose owner has become a reader gives the state '${who}'`, () => {
       const rig = new LockRig({ level });
       rig.acquire("k", "x");
       rig.acquire("k", "a", { ...WAIT, ...SHARED });
@@ -196,7 +196,7 @@ suite("machine/locks/sessions", (test) => {
     });
   }
 
-  test("of several sessions that are away the lock goes with the one that may come back for longest", () => {
+  test("a lock bound to several disconnected sessions lasts for the longest grace period", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...BOUND, session: "one" });
     rig.acquire("k", "a", { ...BOUND, session: "two" });
@@ -211,7 +211,7 @@ suite("machine/locks/sessions", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("who lets go of a lock lets go of it for all of its sessions", () => {
+  test("a release, expiry or unbinding detaches a lock from all of its sessions", () => {
     for (const end of ["release", "lease", "without BIND"]) {
       const rig = new LockRig();
       rig.acquire("k", "a", { ...BOUND, ttlMs: 100, session: "one" });
@@ -226,7 +226,7 @@ suite("machine/locks/sessions", (test) => {
     }
   });
 
-  test("a session lives on through each node that has taken it up, until it has left them all [L9]", () => {
+  test("a session lasts until it has ended on every node that resumed it [L9]", () => {
     const rig = new LockRig();
     const attach = { kind: "lock-session-attach", session: "s", boot: 1 } as const;
     rig.acquire("k", "a", BOUND);
@@ -246,7 +246,7 @@ suite("machine/locks/sessions", (test) => {
   });
 
   // The client resumed while its session had no state in this group. Its old node then executed a stale request.
-  test("a session goes on at each node where something is asked in its name [L9]", () => {
+  test("a request attaches its session to the node that sent it [L9]", () => {
     const away = { ...BOUND, node: 3 };
     const here = { ...BOUND, node: 2 };
     for (const ends of ["before", "after"]) {
@@ -268,7 +268,7 @@ suite("machine/locks/sessions", (test) => {
     }
   });
 
-  test("who waits in a session that was about to end has its turn", () => {
+  test("a wait that begins during its session's grace period can be granted after that period", () => {
     const rig = new LockRig();
     rig.acquire("k", "x");
     rig.acquire("late", "a", { ...BOUND, node: 3 });
@@ -280,7 +280,7 @@ suite("machine/locks/sessions", (test) => {
     assert.equal([rig.who("k"), rig.answers()], ["a < ", ["s: granted"]]);
   });
 
-  test("a node that was taken for lost and asks in time keeps its sessions", () => {
+  test("a node that was declared lost keeps a session that sends a request in time", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", BOUND);
     rig.apply({ kind: "lock-node-lost", node: 1, boot: 1, graceMs: 50 });
@@ -291,7 +291,7 @@ suite("machine/locks/sessions", (test) => {
     assert.equal([rig.who("k"), rig.who("l")], ["a < ", "a < "]);
   });
 
-  test("an earlier end stays when a later one is asked for", () => {
+  test("a second, longer grace period does not postpone the end of a session", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", BOUND);
     rig.apply(ending("s", 5), { kind: "lock-node-lost", node: 1, boot: 1, graceMs: 50 });
@@ -301,7 +301,7 @@ suite("machine/locks/sessions", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("a session is known as long as something belongs to it, and no longer", () => {
+  test("a session is stored only while a waiter or bound lock needs it", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     assert.is(rig.machine.inspect.sessionCount, 0, "a lease does not need it");
@@ -313,7 +313,7 @@ suite("machine/locks/sessions", (test) => {
     assert.is(rig.machine.inspect.sessionCount, 0);
   });
 
-  test("what another owner overwrites, or a lease ends, is bound no more", () => {
+  test("an overwritten or expired lock is detached from its session", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", BOUND);
     rig.acquire("l", "a", BOUND);
@@ -324,7 +324,7 @@ suite("machine/locks/sessions", (test) => {
     assert.is(rig.who("k"), "b < ");
   });
 
-  test("what was granted provisionally ends with the session until it is confirmed", () => {
+  test("a provisional grant ends with its session unless it is confirmed", () => {
     const rig = new LockRig();
     const asked = askingAll(["x", "y"], "a", { session: "s", provisional: true });
     assert.equal(rig.apply(asked), [
@@ -343,7 +343,7 @@ suite("machine/locks/sessions", (test) => {
     assert.equal([rig.who("x"), rig.who("y")], ["a < ", " < "]);
   });
 
-  test("what is provisional gets no lease without end by a renewal", () => {
+  test("a provisional grant cannot be renewed with a TTL of 0", () => {
     const rig = new LockRig();
     rig.apply(askingAll(["k"], "a", { session: "s", provisional: true }));
 
@@ -354,7 +354,7 @@ suite("machine/locks/sessions", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("the lease of what is provisional begins when it is confirmed, and only once", () => {
+  test("the lease of a provisional grant starts at its first confirmation", () => {
     for (const mode of [{}, SHARED, permits(1, 2)]) {
       const rig = new LockRig();
       const asked = askingAll(["k", "l"], "a", { ...mode, session: "s", provisional: true });
@@ -374,7 +374,7 @@ suite("machine/locks/sessions", (test) => {
     }
   });
 
-  test("the lease of what is confirmed is no longer than MAXTTL by then", () => {
+  test("a confirmation limits the lease to the current MAXTTL", () => {
     const rig = new LockRig();
     const asked = askingAll(["k", "l"], "a", { provisional: true });
     rig.apply(asked, withOptions("l", { maxTtlMs: 300 }));
@@ -383,7 +383,7 @@ suite("machine/locks/sessions", (test) => {
     assert.equal([remaining(rig, "k"), remaining(rig, "l")], [1_000, 300]);
   });
 
-  test("what is provisional ends with the node that asked, though its session goes on elsewhere", () => {
+  test("a provisional grant ends when its node is lost, even if its session continues elsewhere", () => {
     for (const mode of [{}, SHARED, permits(1, 2)]) {
       const rig = new LockRig();
       const who = { ...mode, session: "s", provisional: true };
@@ -405,7 +405,7 @@ suite("machine/locks/sessions", (test) => {
     }
   });
 
-  test("what is held lives on as it did until all groups have granted theirs", () => {
+  test("an existing hold keeps its lease and binding until the final confirmation", () => {
     const rig = new LockRig();
     rig.acquire("leased", "a", { session: "s" });
     rig.acquire("bound", "a", BOUND);

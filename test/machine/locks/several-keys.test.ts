@@ -6,7 +6,7 @@ import { lock, set } from "../machine-fixture.ts";
 import { askingAll, LockRig, permits, SHARED, stateOf, textOf, WAIT } from "./lock-rig.ts";
 
 suite("machine/locks/several-keys", (test) => {
-  test("all are granted or none is", () => {
+  test("LOCK.ACQUIREALL grants all keys or none", () => {
     const rig = new LockRig();
     rig.acquire("y", "b");
 
@@ -22,7 +22,7 @@ suite("machine/locks/several-keys", (test) => {
     ]);
   });
 
-  test("what is shared and held several times does not become exclusive with others [L5]", () => {
+  test("a multi-key request cannot upgrade a lock with several shared holds [L5]", () => {
     const rig = new LockRig();
     rig.acquire("x", "a", SHARED);
     rig.acquire("x", "a", { ...SHARED, reentrant: true });
@@ -40,7 +40,7 @@ suite("machine/locks/several-keys", (test) => {
     ]);
   });
 
-  test("who holds one of them needs not wait for those who wait for that", () => {
+  test("a multi-key request skips the queue of a key that its owner holds", () => {
     for (const mode of [{}, SHARED]) {
       const rig = new LockRig();
       rig.acquire("x", "a", mode);
@@ -57,7 +57,7 @@ suite("machine/locks/several-keys", (test) => {
     }
   });
 
-  test("who holds one of them waits for the others alone, whoever waits for that one", () => {
+  test("a multi-key request waits only for the keys that its owner does not hold", () => {
     const counted = permits(1, 1);
     const modes = [
       { mode: {}, others: {} },
@@ -83,7 +83,7 @@ suite("machine/locks/several-keys", (test) => {
     }
   });
 
-  test("it does not pass those who wait for the others", () => {
+  test("a multi-key request does not overtake waiters for the keys that its owner lacks", () => {
     const rig = new LockRig();
     rig.acquire("x", "a");
     rig.acquire("x", "c", WAIT);
@@ -97,7 +97,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.equal([rig.who("x"), rig.who("y")], ["a < c", "a < "]);
   });
 
-  test("it holds up nobody who would share with it what it holds", () => {
+  test("a multi-key waiter does not block readers of a key that it already shares", () => {
     const rig = new LockRig();
     rig.acquire("x", "a", SHARED);
     rig.acquire("y", "b");
@@ -112,7 +112,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.is(rig.who("x"), " < a d", "which stands in line again");
   });
 
-  test("who loses meanwhile what it holds stands in line for that, at its place", () => {
+  test("a multi-key waiter that loses a held key queues for it in arrival order", () => {
     const ends = [
       (rig: LockRig) => rig.release("x", "a"),
       (rig: LockRig) => rig.after(1_001),
@@ -135,7 +135,7 @@ suite("machine/locks/several-keys", (test) => {
     }
   });
 
-  test("who comes to hold meanwhile what it lacks has its turn", () => {
+  test("a multi-key waiter is granted when its owner takes the missing key with SET", () => {
     const rig = new LockRig();
     rig.acquire("x", "b");
     rig.acquire("x", "c", WAIT);
@@ -146,7 +146,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.equal([rig.who("x"), rig.who("y")], ["a < c", "a < "]);
   });
 
-  test("so it has by one request what another one waits for", () => {
+  test("a multi-key waiter is granted when another request of its owner gets the missing key", () => {
     for (const mode of [{}, SHARED]) {
       const rig = new LockRig();
       rig.acquire("x", "b");
@@ -160,7 +160,7 @@ suite("machine/locks/several-keys", (test) => {
     }
   });
 
-  test("who reads one of them and would write all stands behind those who wait", () => {
+  test("a multi-key upgrade is queued after existing waiters", () => {
     const rig = new LockRig();
     rig.acquire("x", "a", SHARED);
     rig.acquire("x", "c", WAIT);
@@ -172,7 +172,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.equal([rig.who("x"), rig.who("y")], ["a < c a", " < a"]);
   });
 
-  test("its turn is worth to what it holds what asking again is", () => {
+  test("a reentrant multi-key grant adds a hold to an already held key, and extends its lease", () => {
     const rig = new LockRig();
     rig.acquire("x", "a", { reentrant: true });
     rig.acquire("x", "c", WAIT);
@@ -193,7 +193,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.is(rig.who("x"), "a < c", "it is held once more");
   });
 
-  test("who waits for several holds up each of them, and gets them in one step", () => {
+  test("a multi-key waiter reserves all of its keys, and gets them atomically", () => {
     const rig = new LockRig();
     rig.acquire("x", "b");
     rig.apply(askingAll(["x", "y"], "a", WAIT));
@@ -215,7 +215,7 @@ suite("machine/locks/several-keys", (test) => {
     ]);
   });
 
-  test("it is granted only when it is the first for each of them", () => {
+  test("a multi-key waiter is granted only when it is first in every queue", () => {
     const rig = new LockRig();
     rig.acquire("x", "b");
     rig.acquire("y", "c");
@@ -230,7 +230,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.equal([rig.who("x"), rig.who("y")], ["a < ", "a < "]);
   });
 
-  test("a key that is free but reserved for another one is not for it", () => {
+  test("a multi-key waiter cannot take a free key that an earlier waiter has reserved", () => {
     const rig = new LockRig();
     rig.acquire("x", "b");
     rig.acquire("z", "b");
@@ -243,7 +243,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.equal([rig.who("y"), rig.who("x")], ["first < second", " < second"]);
   });
 
-  test("when its wait is over those behind it are granted, at every key", () => {
+  test("when a multi-key wait times out, the next waiters for its free keys are granted", () => {
     const rig = new LockRig();
     rig.acquire("x", "b");
     rig.apply(askingAll(["x", "y", "z"], "a", { waitMs: 5 }));
@@ -262,7 +262,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.equal([rig.who("x"), rig.who("y")], ["b+a < ", "a < "]);
   });
 
-  test("what the owner holds already is part of it, and is not given back with the request", () => {
+  test("withdrawing a multi-key request releases nothing after the owner has repeated it", () => {
     const rig = new LockRig();
     rig.apply(set("x", "a"));
     const asked = askingAll(["x", "y"], "a");
@@ -274,7 +274,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.equal([rig.who("x"), rig.who("y")], ["a < ", "a < "]);
   });
 
-  test("a withdrawn request gives all of it back", () => {
+  test("withdrawing a multi-key request releases all of its keys", () => {
     const rig = new LockRig();
     const asked = askingAll(["x", "y"], "a");
     rig.apply(asked);
@@ -289,7 +289,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.is(stateOf(rig.machine, asked), "unknown");
   });
 
-  test("one key that does not go with the mode refuses all", () => {
+  test("one key with an incompatible mode fails the whole request", () => {
     const rig = new LockRig();
     rig.acquire("y", "b", permits(1, 2));
 
@@ -297,7 +297,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.is(rig.machine.inspect.waiterCount, 0);
   });
 
-  test("who has one of the keys alone cannot share all: it would wait for itself", () => {
+  test("a shared multi-key request is rejected if its owner holds one key exclusively", () => {
     const rig = new LockRig();
     rig.acquire("y", "a");
 
@@ -309,7 +309,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.equal([rig.who("x"), rig.who("y")], [" < ", "a < "]);
   });
 
-  test("two that wait for each other's place are both edges of the search for deadlocks", () => {
+  test("waiting for a reserved key adds an edge to the wait-for graph", () => {
     const rig = new LockRig();
     rig.acquire("x", "b");
     rig.apply(askingAll(["x", "y"], "a", WAIT));

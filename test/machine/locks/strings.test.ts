@@ -65,7 +65,7 @@ suite("machine/locks/strings", (test) => {
     }
   });
 
-  test("SET NX GET says so when a key that is not there is kept for others: nil would mean it is set", () => {
+  test("SET NX GET on a reserved key returns TRYAGAIN, because nil would mean success", () => {
     const asked = { ...lock("k", "c", 100), answer: "old" } as const;
     const delayed = new LockRig();
     delayed.acquire("k", "a", { ttlMs: 10, delayMs: 30 });
@@ -83,7 +83,7 @@ suite("machine/locks/strings", (test) => {
     assert.is(delayed.who("k"), "c < ");
   });
 
-  test("a script that takes a key if it does not exist, as redlock does, passes nobody it is kept for", () => {
+  test("EXISTS in a script counts reserved keys, so that redlock cannot overtake waiters", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ttlMs: 10, delayMs: 30 });
     rig.after(11);
@@ -110,7 +110,7 @@ suite("machine/locks/strings", (test) => {
     }
   });
 
-  test("the same owner's SET extends its lease, and what LOCK.ACQUIRE noted stays", () => {
+  test("SET by the same owner renews the lease, and keeps the hold count and binding", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { bind: true });
     rig.acquire("k", "a", { bind: true, reentrant: true });
@@ -134,7 +134,7 @@ suite("machine/locks/strings", (test) => {
     assert.equal([rig.who("k"), rig.news().at(-1)], [" < ", "broken 7"]);
   });
 
-  test("a lock that is shared or counts permits is no string", () => {
+  test("a shared lock or semaphore is not treated as a string", () => {
     for (const mode of [SHARED, permits(1, 2)]) {
       const rig = new LockRig();
       rig.acquire("k", "a", { ...mode, ttlMs: 50 });
@@ -184,7 +184,7 @@ suite("machine/locks/strings", (test) => {
     assert.is(rig.info("l", "mode"), "exclusive");
   });
 
-  test("FLUSHDB frees all locks and leaves those who wait, who are granted [L1]", () => {
+  test("FLUSHDB frees all locks and grants them to their waiters [L1]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { bind: true });
     rig.acquire("k", "b", WAIT);
@@ -203,7 +203,7 @@ suite("machine/locks/strings", (test) => {
     assert.is(rig.read({ kind: "dbsize", db: 0, pick: 0 }), 1);
   });
 
-  test("a script that fails takes back all it did to locks, and tells nobody", () => {
+  test("an aborted script rolls back all of its lock changes, and emits no events", () => {
     const attempts: Operation[][] = [
       [many("delete", "k", "read", "alone")],
       [{ kind: "flush", db: 0 }, set("k", "x")],
@@ -267,7 +267,7 @@ suite("machine/locks/strings", (test) => {
     assert.is(rig.who("k"), "b < ");
   });
 
-  test("who waits is answered when a script has ended that asked for the same [L4]", () => {
+  test("a pending upgrade is granted when a script completes the same upgrade [L4]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", SHARED);
     rig.acquire("k", "b", SHARED);
@@ -287,7 +287,7 @@ suite("machine/locks/strings", (test) => {
     );
   });
 
-  test("what a script has freed is free to it, as it is afterwards", () => {
+  test("a lock that a script has freed appears free to the rest of that script", () => {
     const rig = new LockRig();
     const look = { kind: "lock-info", db: 0, key: "k" } as const;
     for (const mode of ["exclusive", "shared", "permits"] as const) {

@@ -53,7 +53,7 @@ suite("machine/locks/tickets", (test) => {
     assert.is(rig.state(ticket), "claimed");
   });
 
-  test("a grant at once is a ticket, too", () => {
+  test("ASYNC returns a ticket even if the lock is granted immediately", () => {
     const rig = new TicketRig();
     const ticket = rig.acquire("k", "a", ASYNC);
 
@@ -62,7 +62,7 @@ suite("machine/locks/tickets", (test) => {
     assert.is(rig.state(rig.acquire("k", "a", ASYNC)), "claimed", "it holds it already");
   });
 
-  test("what nobody claims in time is given back, cleanly [L10]", () => {
+  test("a grant that is not claimed in time is released without a lock delay [L10]", () => {
     const rig = new TicketRig();
     const first = rig.acquire("k", "a", { ...ASYNC, delayMs: 70 });
     const second = rig.acquire("k", "b", { ...ASYNC, ...SHARED });
@@ -76,7 +76,7 @@ suite("machine/locks/tickets", (test) => {
     assert.equal([rig.state(first), rig.state(second)], ["lost", "claimed"]);
   });
 
-  test("a claim whose client is gone is given back, unless somebody was told of it since [L10]", () => {
+  test("withdrawing a claim releases the lock, unless another request has received the grant [L10]", () => {
     const rig = new TicketRig();
     const first = rig.acquire("k", "a", ASYNC);
     assert.is(rig.claim(first, 901), "claimed");
@@ -175,7 +175,7 @@ suite("machine/locks/tickets", (test) => {
     assert.is(rig.state(leased), "lost");
   });
 
-  test("a script that fails takes back the loss of a ticket", () => {
+  test("an aborted script that deleted a lock leaves its ticket intact", () => {
     const rig = new TicketRig();
     const ticket = rig.acquire("k", "a", ASYNC);
     rig.evaluate([many("delete", "k")], { end: "aborted" });

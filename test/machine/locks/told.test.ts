@@ -30,7 +30,7 @@ function withdrawing({ session, node, boot, request }: Asker): Operation {
 }
 
 suite("machine/locks/told", (test) => {
-  test("a grant that its owner was told of needs no claim [L4] [L10]", () => {
+  test("a ticket counts as claimed once its owner has received the grant in another reply [L4] [L10]", () => {
     for (const how of ["acquire", "all", "renew", "again", "share"]) {
       const rig = new LockRig();
       const ticket = rig.acquire("k", "a", ASYNC);
@@ -48,7 +48,7 @@ suite("machine/locks/told", (test) => {
     }
   });
 
-  test("a part of a request for several is its owner's once another one was answered with it [L4]", () => {
+  test("a provisional grant becomes final once another request of its owner receives it [L4]", () => {
     for (const how of ["acquire", "bind", "renew", "share"]) {
       const rig = new LockRig();
       const asked = askingAll(["k"], "a", { provisional: true, session: "old" });
@@ -66,7 +66,7 @@ suite("machine/locks/told", (test) => {
     }
   });
 
-  test("another part of the same request leaves it to the request [L4]", () => {
+  test("a second provisional request leaves the grant provisional [L4]", () => {
     const rig = new LockRig();
     const asked = { provisional: true, session: "s" };
     rig.apply(askingAll(["k"], "a", asked));
@@ -76,7 +76,7 @@ suite("machine/locks/told", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("what was renewed is not given back for the request that it came of [L4] [L7]", () => {
+  test("withdrawing a request does not release a lock that was renewed since [L4] [L7]", () => {
     const rig = new LockRig();
     const asked = asking("k", "a");
     rig.apply(asked, renewing("k", "a", 1_000));
@@ -85,7 +85,7 @@ suite("machine/locks/told", (test) => {
     assert.is(rig.who("k"), "a < ");
   });
 
-  test("to renew without a token keeps no upgrade whose client cannot be told [L5] [L7]", () => {
+  test("an upgrade can still be withdrawn after a renewal without a token [L5] [L7]", () => {
     for (const token of ["", "2"]) {
       const rig = new LockRig();
       rig.acquire("k", "a", SHARED);
@@ -98,7 +98,7 @@ suite("machine/locks/told", (test) => {
     }
   });
 
-  test("a ticket whose owner holds the lock when its turn comes takes nothing back [L10]", () => {
+  test("an unclaimed ticket does not release a lock that its owner took with SET [L10]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     const ticket = rig.acquire("k", "b", ASYNC);
@@ -110,7 +110,7 @@ suite("machine/locks/told", (test) => {
     assert.is(state, "claimed");
   });
 
-  test("what is bound ends with the connection that asked last [L9]", () => {
+  test("repeating a BIND request on a new connection binds the lock to that connection [L9]", () => {
     for (const mode of [{}, SHARED, permits(1, 2)]) {
       const rig = new LockRig();
       rig.acquire("k", "a", { ...BOUND, ...mode, session: "old" });
@@ -125,7 +125,7 @@ suite("machine/locks/told", (test) => {
     }
   });
 
-  test("LOCK.ACQUIREALL binds anew what it is answered with [L9]", () => {
+  test("a repeated LOCK.ACQUIREALL binds all of its keys to the new connection [L9]", () => {
     const rig = new LockRig();
     rig.apply(askingAll(["k", "l"], "a", { ...BOUND, session: "old" }));
     rig.apply(askingAll(["k", "l"], "a", { ...BOUND, session: "new" }));
@@ -136,7 +136,7 @@ suite("machine/locks/told", (test) => {
     assert.equal([rig.who("k"), rig.who("l")], [" < ", " < "]);
   });
 
-  test("who asks for a lease of what is bound to another connection gets one [L9]", () => {
+  test("a request without BIND from another connection turns a bound lock into a lease [L9]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...BOUND, session: "old" });
     assert.equal(rig.acquire("k", "a", { session: "new", ttlMs: 500 }), ["1", 500, 1]);
@@ -159,7 +159,7 @@ suite("machine/locks/told", (test) => {
     }
   });
 
-  test("what is bound lasts though the same connection asks without BIND [L9]", () => {
+  test("a lock stays bound if the same connection repeats its request without BIND [L9]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...BOUND, session: "s" });
     assert.equal(rig.acquire("k", "a", { session: "s" }), ["1", -1, 1]);
@@ -189,7 +189,7 @@ suite("machine/locks/told", (test) => {
     assert.equal([rig.who("k"), rig.who("l")], ["a < ", "a < "]);
   });
 
-  test("what a holder asks for again goes by the options of when it was granted [L4]", () => {
+  test("a holder's repeated request ignores options that changed after its grant [L4]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", permits(2, 5));
     rig.acquire("l", "a", { ttlMs: 1_000 });
@@ -200,7 +200,7 @@ suite("machine/locks/told", (test) => {
     assert.match(textOf(rig.acquire("k", "b", permits(1, 5))), "LIMITDIFFERS ");
   });
 
-  test("who waits for more permits than there are by now is told at its turn [L6]", () => {
+  test("a waiter gets an error if LIMIT drops below the permits that it requested [L6]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", permits(4, 5));
     rig.acquire("k", "b", { ...permits(4, 5), ...WAIT });
@@ -214,7 +214,7 @@ suite("machine/locks/told", (test) => {
     assert.is(rig.who("k"), "c < ");
   });
 
-  test("who asks for several keys and more permits than one of them has by now is told as well [L6]", () => {
+  test("a multi-key waiter gets an error if one key's LIMIT drops below its permits [L6]", () => {
     for (const keys of [["k"], ["j", "k"]]) {
       const rig = new LockRig();
       rig.acquire("k", "a", permits(3, 3));
@@ -228,7 +228,7 @@ suite("machine/locks/told", (test) => {
     }
   });
 
-  test("who watches a lock is told of all that LOCK.INFO shows of its holders", () => {
+  test("every change to a holder in LOCK.INFO notifies the lock's watchers", () => {
     for (const mode of [{}, SHARED, permits(1, 2)]) {
       const rig = new LockRig();
       const asked = { ...mode, session: "s" };

@@ -12,7 +12,7 @@ function groupWithUnboundLock(): Group {
 }
 
 suite("machine/locks/unbound-lock", (test) => {
-  test("a checkpoint with such a lock is restored to the same state", () => {
+  test("a lock that was bound and then unbound is restored unchanged from a checkpoint", () => {
     const { machine, options } = groupWithUnboundLock();
     const disk = new Disk();
     disk.write(machine);
@@ -25,7 +25,7 @@ suite("machine/locks/unbound-lock", (test) => {
     );
   });
 
-  test("such a lock moves to another group, and leaves nothing behind when it is released", () => {
+  test("a lock that was bound and then unbound can move, and its release leaves no state", () => {
     const [from, to] = [groupWithUnboundLock(), new Group(1)];
 
     from.move(to);

@@ -56,7 +56,7 @@ function held(rig: LockRig): string {
 }
 
 suite("machine/locks/upgrades", (test) => {
-  test("a withdrawn upgrade reads on with the token, lease and data that its client was told", () => {
+  test("withdrawing an upgrade restores the shared hold with its token, lease and data", () => {
     const rig = new LockRig();
     const asked = upgraded(rig, { data: "writes" }, { data: "reads" });
     rig.acquire("k", "b", { ...SHARED, ...WAIT });
@@ -74,7 +74,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.equal(rig.news(), ["expired a"]);
   });
 
-  test("an upgrade that waited for its turn is taken back as one that was granted at once", () => {
+  test("an upgrade that was granted from the queue can also be withdrawn", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", SHARED);
     rig.acquire("k", "b", SHARED);
@@ -89,7 +89,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.equal(rig.acquire("k", "a"), ["4", 1_000, 1], "later grants have higher tokens");
   });
 
-  test("RELEASE without a token, DEL, BREAK and another owner's SET end both rights", () => {
+  test("RELEASE without a token, DEL, BREAK and another owner's SET end both holds of an upgrade", () => {
     const ends: readonly ((rig: LockRig) => Reply)[] = [
       (rig) => rig.release("k", "a"),
       (rig) => rig.apply(releasing("k", "a", "2")),
@@ -110,7 +110,7 @@ suite("machine/locks/upgrades", (test) => {
     }
   });
 
-  test("who names the token under which it reads lets go of that alone, and renews that alone", () => {
+  test("after an upgrade, the shared token releases or renews only the shared hold", () => {
     const rig = new LockRig();
     const asked = upgraded(rig);
     assert.equal(rig.apply(renewing("k", "a", 3_000, "1")), ["1", 3_000]);
@@ -128,7 +128,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(other.who("k"), " < ");
   });
 
-  test("RENEW without a token is for both rights: its client may know of either", () => {
+  test("RENEW without a token renews both holds of an upgrade", () => {
     const rig = new LockRig();
     const asked = upgraded(rig);
 
@@ -138,7 +138,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(held(rig), "shared: a 1 9000");
   });
 
-  test("a lease to write that ends before the one to read leaves that, after a delay for others", () => {
+  test("when an upgrade expires, the shared hold remains and the lock delay blocks other owners", () => {
     const rig = new LockRig();
     upgraded(rig, { ttlMs: 100, delayMs: 50 });
     rig.acquire("k", "b", { ...SHARED, ...WAIT });
@@ -151,7 +151,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(rig.who("k"), "a+b < ");
   });
 
-  test("a key whose lease to write is over is there to all who look while its owner reads on [K1]", () => {
+  test("a key stays visible and held if its upgrade has expired but its shared hold has not [K1]", () => {
     const rig = new LockRig({ limits: { expiredPerEntryMax: 0 } });
     upgraded(rig, { ttlMs: 100 });
     rig.pass(101);
@@ -162,7 +162,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(held(rig), "shared: a 1 899");
   });
 
-  test("a lease to read that has run out meanwhile is over", () => {
+  test("a shared hold that expires during an upgrade is not restored", () => {
     const rig = new LockRig();
     const asked = upgraded(rig);
     rig.after(1_001);
@@ -175,7 +175,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("a session that ends takes what is bound to it, and leaves the other right", () => {
+  test("the end of a session ends only the bound holds of an upgraded lock", () => {
     const writes = new LockRig();
     upgraded(writes, { bind: true, ttlMs: 0, session: "s" });
     writes.apply(ending("s", 0));
@@ -195,7 +195,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(both.who("k"), " < ");
   });
 
-  test("LOCK.ACQUIREALL that is given back leaves what its owner reads", () => {
+  test("withdrawing LOCK.ACQUIREALL restores a shared hold that it had upgraded", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", SHARED);
     const asked = askingAll(["k", "l"], "a", { provisional: true });
@@ -209,14 +209,14 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(rig.who("l"), " < ");
   });
 
-  test("an upgrade by a ticket that nobody claims leaves the reader", () => {
+  test("an unclaimed asynchronous upgrade reverts to the shared hold", () => {
     const rig = new LockRig();
     upgraded(rig, { async: true, claimMs: 20 });
     rig.after(21);
     assert.is(held(rig), "shared: a 1 979");
   });
 
-  test("a reader whose own request is withdrawn meanwhile does not read on", () => {
+  test("a shared hold that is withdrawn during an upgrade is not restored", () => {
     const rig = new LockRig();
     const first = asking("k", "a", SHARED);
     const second = asking("k", "a");
@@ -228,7 +228,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("a writer that becomes a reader by asking so has the one token that it kept [L5]", () => {
+  test("after an explicit downgrade, only the upgrade's token is valid [L5]", () => {
     const rig = new LockRig();
     upgraded(rig);
     assert.equal(rig.acquire("k", "a", { ...SHARED, ttlMs: 300 }), ["2", 300, 1]);
@@ -238,7 +238,7 @@ suite("machine/locks/upgrades", (test) => {
   });
 
   // Seeds power-bv-5 and power-k-100 granted shared holds while a client still relied on its exclusive hold.
-  test("a request to read that a silent node carries out late does not end the writing", () => {
+  test("a late shared request from another connection does not downgrade the lock", () => {
     const rig = new LockRig();
     upgraded(rig);
 
@@ -250,7 +250,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(rig.info("k", "mode"), "shared");
   });
 
-  test("as level 0 has it, any request to read ends the writing", () => {
+  test("at feature level 0, a shared request from any connection downgrades the lock", () => {
     const rig = new LockRig({ level: 0 });
     upgraded(rig);
 
@@ -259,7 +259,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(rig.info("k", "mode"), "shared");
   });
 
-  test("scripts that are undone leave both rights as they were", () => {
+  test("an aborted script leaves both holds of an upgrade unchanged", () => {
     const rig = new LockRig();
     upgraded(rig);
     const bytes = rig.machine.inspect.stateBytes;
@@ -279,7 +279,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(held(expired), "shared: a 1 899");
   });
 
-  test("what a writer goes back to is in the checkpoint", () => {
+  test("a checkpoint includes the suspended shared hold of an upgrade", () => {
     const rig = new LockRig();
     const asked = upgraded(rig, {}, { bind: true, session: "s" });
     rig.apply(withOptions("k", { delayMs: 5 }));

@@ -141,7 +141,7 @@ class Run {
 }
 
 suite("machine/moves: twin", (test) => {
-  test("locks that move between groups do what those of a twin do that never move", () => {
+  test("locks that move between groups match a reference model without moves", () => {
     let waitersMoved = 0;
     for (let seed = 1; seed <= RUNS; seed += 1) {
       const run = new Run(seed);
@@ -156,11 +156,11 @@ suite("machine/moves: twin", (test) => {
     assert.ok(waitersMoved > RUNS, `${waitersMoved} waiters have moved`);
   });
 
-  test("a request whose owner came to share its lock while its session was away is granted as in the twin", () => {
+  test("a request whose owner came to share its lock while its session was away is granted as in the reference model", () => {
     new Run(1458).go();
   });
 
-  test("a lock that was bound to two sessions and then unbound moves as in the twin", () => {
+  test("a lock that was bound to two sessions and then unbound moves as in the reference model", () => {
     new Run(2246).go();
   });
 });

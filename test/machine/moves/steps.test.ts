@@ -49,7 +49,7 @@ suite("machine/moves", (test) => {
     assert.equal([from.read(get("a")), from.read(get("b"))], [MOVED, "2"]);
   });
 
-  test("a lease is longer by a move, whatever the time of the new group", () => {
+  test("a move never shortens a lease, whatever the destination's group time", () => {
     const [from, to] = pair();
     const third = new Group(2);
     from.apply(lock("a", "me", 500));
@@ -62,7 +62,7 @@ suite("machine/moves", (test) => {
     assert.is(third.read(pttl("a")), 402);
   });
 
-  test("tokens rise through moves, in both parts, and stay exact as numbers", () => {
+  test("tokens increase across moves, and remain safe integers", () => {
     let [from, to] = pair();
     let last = 0n;
     for (let move = 0; move < 40; move += 1) {
@@ -79,7 +79,7 @@ suite("machine/moves", (test) => {
     assert.ok(last <= BigInt(Number.MAX_SAFE_INTEGER));
   });
 
-  test("the first of enter and refuse counts, and each step may come again", () => {
+  test("the first decision to accept or refuse a packet is final, and every step is idempotent", () => {
     const [from, to] = pair();
     from.apply(set("a", "1"));
     from.leave(to, slotsOf("a"));
@@ -107,7 +107,7 @@ suite("machine/moves", (test) => {
     assert.is(from.read(get("a")), null);
   });
 
-  test("what names no key runs in a guard only, and only where that is met", () => {
+  test("a keyless operation runs only inside a guard whose condition holds", () => {
     const [from, to] = pair();
     from.apply(set("a", "1"));
     from.move(to, slotsOf("a"));
@@ -134,7 +134,7 @@ suite("machine/moves", (test) => {
     assert.match(textOf(old.apply(moveOperation({ step: "pause" }))), "ERR unknown command");
   });
 
-  test("a script cannot answer as if it had not run", () => {
+  test("a script cannot forge the internal reply for a moved slot", () => {
     const scripts: ScriptEngine = {
       compile: () => null,
       run: () => ({ kind: "done", reply: errorReply(MOVED.text) }),
@@ -199,7 +199,7 @@ suite("machine/moves", (test) => {
     assert.equal(to.answers(), ["of waiter: granted", "s: x"]);
   });
 
-  test("a request is asked about where its lock is; its ticket keeps its name", () => {
+  test("after a move, a request is found in the new group, and its ticket stays valid", () => {
     const [from, to] = pair();
     const waiting = asking("a", "waiter", WAIT);
     from.acquire("a", "holder");
@@ -222,7 +222,7 @@ suite("machine/moves", (test) => {
     assert.is(field(to.apply(claim), "state"), "claimed");
   });
 
-  test("of two records of a session, the one that lives longer counts", () => {
+  test("when a move merges two records of a session, the later deadline applies", () => {
     for (const [endsHere, endsThere, livesMs] of [
       [null, 50, Infinity],
       [50, null, Infinity],
@@ -258,7 +258,7 @@ suite("machine/moves", (test) => {
     assert.ok((versionOf(to.read({ kind: "lock-state", db: 0, key: "a" })) ?? 0) > before);
   });
 
-  test("a tenant moves alone, and has its whole limit in the group that has all of it", () => {
+  test("a tenant can move on its own, and a group with all of its slots has its full quota", () => {
     const [from, to] = pair();
     const db = FIRST_TENANT_DATABASE;
     from.apply(command(`tenant set t adopt database ${db} id 1 groups 1 locks 2`, []));
@@ -271,7 +271,7 @@ suite("machine/moves", (test) => {
     assert.match(textOf(to.apply(set("c", "v", { db }))), "QUOTA");
   });
 
-  test("a tenant cannot pass its limit by tying what it has to another group", () => {
+  test("a tenant cannot exceed its quota by tying its keys to another group", () => {
     const [from, to] = pair();
     const db = FIRST_TENANT_DATABASE;
     const slots = (key: string) => KeySlots.of([keySlot(db, key)]);
@@ -297,7 +297,7 @@ suite("machine/moves", (test) => {
     assert.equal([tie("b"), tie("c")], [TAKEN, REFUSED]);
   });
 
-  test("an element that goes back after a move has what was left of its key's time", () => {
+  test("an element that is put back after a move keeps its key's remaining TTL", () => {
     const [from, to] = pair();
     const taking = { db: 0, before: ["lmpop"], after: ["left"] };
     const timeOf = { group: 0, nowMs: from.nowMs };
@@ -347,7 +347,7 @@ suite("machine/moves", (test) => {
     );
   });
 
-  test("packets and the rows of moves are read for ever", () => {
+  test("the golden packet and move rows remain readable", () => {
     const level = FEATURES.compactSlots - 1;
     const [from, to] = [new Group(0, { level }), new Group(1, { level })];
     from.apply(lock("plain", "me", 500), command("hset hash field value", ["hash"]));

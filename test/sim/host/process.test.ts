@@ -18,7 +18,7 @@ function processWith(): { events: EventQueue; process: SimProcess; ran: string[]
 }
 
 suite("sim/process", (test) => {
-  test("what comes while it is paused runs when the pause is over, in its order", () => {
+  test("events that arrive during a pause run in order when it ends", () => {
     const { events, process, ran } = processWith();
     process.pause(1_000);
     process.post(999, () => ran.push(`third at ${events.nowUs}`));
@@ -37,7 +37,7 @@ suite("sim/process", (test) => {
   });
 
   // Regression: events were held until the planned end of the pause, long after healing.
-  test("what came while it was paused runs as soon as it is resumed", () => {
+  test("resuming a process runs its delayed events immediately", () => {
     const { events, process, ran } = processWith();
     process.pause(1_000);
     events.runUntil(150);
@@ -46,7 +46,7 @@ suite("sim/process", (test) => {
     assert.equal(ran, ["first at 150", "second at 200"]);
   });
 
-  test("what came while it was paused never runs once it is killed", () => {
+  test("killing a paused process discards its delayed events", () => {
     const { events, process, ran } = processWith();
     process.pause(1_000);
     events.runUntil(500);
