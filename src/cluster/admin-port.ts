@@ -31,7 +31,7 @@ export interface AdminParts {
   readonly preference: PreferencePolicy;
 }
 
-/** Internal commands are defined in this layer, so they may use more than the port. */
+/** Internal commands are defined in this layer, so they may use more than `AdminPort` offers. */
 export interface Scope extends AdminPort {
   readonly context: NodeContext;
   readonly request: AdminRequest;

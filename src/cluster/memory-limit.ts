@@ -25,7 +25,10 @@ interface HostUsage {
   isIncomplete: boolean;
 }
 
-/** Divides the limit among the groups. The sizes of all groups are added up once per turn instead of once per entry. */
+/**
+ * Divides the limit among the groups. The sizes of all groups are added up once per round of the replica loop instead
+ * of once per entry.
+ */
 export class MemoryShares {
   readonly #context: NodeContext;
   #totalBytes: number | null = null;
@@ -57,7 +60,7 @@ export class MemoryShares {
     return Math.min(share, summary.entryBytesMax);
   }
 
-  /** Discards the sums. Call it after the entries of a turn have been applied. */
+  /** Discards the cached sizes. Call it after each round of applying entries. */
   endTurn(): void {
     this.#totalBytes = null;
     if (this.#hosts.size > 0) this.#hosts.clear();

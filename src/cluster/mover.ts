@@ -42,11 +42,17 @@ const BACKOFF_MS = 2_000;
  */
 const BURST_MS = 200;
 
-/** A burst may also last for this part of the time that the move has run without a tie, up to {@link BURST_MS_MAX}. */
+/**
+ * Sending without a pause may also last for this fraction of the time that the move has run without a multi-key command
+ * needing a slot moved, up to {@link BURST_MS_MAX}.
+ */
 const BURST_PART = 0.25;
 const BURST_MS_MAX = 1_000;
 
-/** A tie can wait for a whole burst, so a burst grows to at most this part of the request timeout. */
+/**
+ * The longest time without a pause, as a fraction of the request timeout, because a multi-key command may have to wait
+ * for the pause.
+ */
 const BURST_TIMEOUT_PART = 0.2;
 
 /** After a multi-key command has needed a slot moved, the group pauses between all batches for this long. */
@@ -54,21 +60,21 @@ const RECENT_TIE_MS = 1_000;
 
 interface Burst {
   readonly startTick: number;
-  /** The tick at which the latest packet was requested. */
+  /** The tick at which the latest batch of slots was requested. */
   readonly packetTick: number;
 }
 
 export class Mover {
   readonly #context: NodeContext;
   readonly #departures: Departures;
-  /** For each source group, the first tick at which its packet may be delivered. Infinity during a delivery. */
+  /** For each source group, the first tick at which its outgoing slots may be delivered. Infinity during a delivery. */
   readonly #nextDeliveryTick = new Map<GroupId, number>();
   readonly #pausedUntilTick = new Map<GroupId, number>();
   readonly #bursts = new Map<GroupId, Burst>();
   readonly #lastTieTick = new Map<GroupId, number>();
-  /** For each group that has slots to send, the tick of its first packet. */
+  /** For each group that has slots to send, the tick of its first batch. */
   readonly #sendingSinceTick = new Map<GroupId, number>();
-  /** For each group, the slots that did not fit in a packet. They are skipped until the group's next backoff. */
+  /** For each group, the slots that were too large to transfer. They are skipped until the group's next backoff. */
   readonly #tooLarge = new Map<GroupId, KeySlots>();
   readonly #pendingFences = new Set<GroupId>();
   #pendingMapChanges = 0;
@@ -177,7 +183,7 @@ export class Mover {
     if (!leads || !this.#isIndexed || summary.ownership.outgoing?.number !== follows) return;
     const burst = this.#bursts.get(from);
     if (burst !== undefined && this.#isOver(from, burst)) {
-      // Ties need the whole pause, so it starts only when no packet is left.
+      // Slot moves for multi-key commands need the whole pause, so it starts only when no slots are in transit.
       if (follows === undefined) this.#pauseAfter(from, burst);
       return;
     }
@@ -223,7 +229,7 @@ export class Mover {
   #pauseAfter(from: GroupId, burst: Burst): void {
     const { tick } = this.#context;
     this.#bursts.delete(from);
-    // Two ticks guarantee one whole tick of pause. On an overloaded node, the pause is as long as the last packet took.
+    // Two ticks guarantee one whole tick of pause. On an overloaded node, the pause is as long as the last batch took.
     const pauseTicks = Math.max(this.#hasTies(from) ? 1 : 2, tick - burst.packetTick);
     const untilTick = tick + Math.min(pauseTicks, this.#ticks(BACKOFF_MS));
     this.#pausedUntilTick.set(from, Math.max(untilTick, this.#pausedUntilTick.get(from) ?? 0));
@@ -274,7 +280,8 @@ export class Mover {
     for (const { id, summary } of groups) {
       const inPlace = leftFor(move, id).intersection(summary.slots);
       if (inPlace.size === 0) continue;
-      // Until the group has logged the fence, a node that does not know of the move can still take these slots away.
+      // Until the group has logged this move's id (its fence), a node that does not know of the move can still take
+      // these slots away.
       if (this.#departures.canFence && (summary.ownership.fence ?? 0) < move.id) {
         this.#fence(id, move.id);
       } else {

@@ -94,7 +94,8 @@ export class AbandonCommand {
       ...members.map(({ id: node }) =>
         collect(reports, askSurvivor(this.#context, this.#ask, { node, group })),
       ),
-      // One group that does not reply must not hide the counters of the others, which may be far above the mark.
+      // One group that does not reply must not hide the counters of the others, which may be far above those last
+      // recorded in group 0.
       ...groups.map((live) => collect(counters, readCounters(live))),
     ];
     yield* all(requests, { scheduler, ms: PATIENCE_SHARE * timings.adminTimeoutMs });
@@ -112,8 +113,9 @@ export class AbandonCommand {
   }
 
   /**
-   * [A5] The slots may have moved, or be in transit, so every group freezes them. The record changes last, so an
-   * interrupted command starts again when it is repeated.
+   * [A5] Lengthens the freeze of an abandoned group's slots. They may have moved, or be in transit, so every group
+   * freezes them. The record in the cluster map changes last, so an interrupted command starts again when it is
+   * repeated.
    */
   *#lengthen(record: AbandonedGroup): Task<ErrorReply | null> {
     const { group, holdMs, slots = KeySlots.ALL.text } = record;

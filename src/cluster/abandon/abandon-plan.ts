@@ -178,7 +178,7 @@ class Planner {
     return forcesFreeze && givenMs !== null ? holdMs : Math.max(holdMs, this.#earlierFreezeMs());
   }
 
-  /** The slots may still be frozen after an earlier abandon, whose operator knew of longer leases. */
+  /** Returns the longest remaining time of any earlier freeze, whose operator may have known of longer leases. */
   #earlierFreezeMs(): Millis {
     const { hosted, routes } = this.#context;
     const ofRecords = (routes.map.abandoned ?? []).map((record) =>
@@ -224,7 +224,10 @@ class Planner {
     return `hash slots of group ${group} have already been loaded with TOKENSABOVE ${token}, which cannot be raised; if it is too low, stop the clients that use those slots`;
   }
 
-  /** The tokens of live groups do not count, because they would have passed any number that an operator types. */
+  /**
+   * Returns an error message if TOKENSABOVE is below a surviving replica's token or an earlier abandon's token floor.
+   * Tokens of live groups are ignored, because they would have passed any number that an operator types.
+   */
   #lowTokenError(): string | null {
     const { tokensAbove } = this.#request;
     const { abandoned = [] } = this.#context.routes.map;
@@ -236,7 +239,10 @@ class Planner {
     return `TOKENSABOVE ${tokensAbove} is below the known tokens, which have reached ${known}; omit it, or give at least that number`;
   }
 
-  /** A survivor may be stale by an unknown time, so the age is always that of the counter mark. */
+  /**
+   * Returns the new token floor, or an error message. A surviving replica may be stale by an unknown time, so the
+   * counters' age is always measured from when group 0 last recorded them.
+   */
   #newFloor(): CounterFloor | string {
     const { catalog, clock } = this.#context;
     const { group, tokensAbove, forcesTokens } = this.#request;

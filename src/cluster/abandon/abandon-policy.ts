@@ -10,18 +10,20 @@ import type { AskNode } from "../admin-request.ts";
 import { run } from "../task.ts";
 import { AbandonRound } from "./abandon-round.ts";
 
-/** A round pauses moves for a moment, so the delay doubles after each failure, up to this limit. */
+/** The longest retry delay. Each attempt briefly pauses slot moves, so the delay doubles after each failure. */
 const RETRY_MAX_MS: Millis = 5_000;
 
 export class AbandonPolicy {
   readonly #context: NodeContext;
   readonly #ask: AskNode;
   #round: AbandonRound | null = null;
-  /** The reason why no round is running. */
+  /** The reason why no attempt to restore the slots is running. */
   #problem = "";
   #retryMs: Millis = 0;
   #retryTick = 0;
-  /** The round of the map after the last failure. A command that changes it ends the delay. */
+  /**
+   * The abandon round number in the cluster map after the last failure. A command that changes it ends the retry delay.
+   */
   #failedRound = 0;
 
   constructor(context: NodeContext, ask: AskNode) {

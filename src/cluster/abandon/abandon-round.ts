@@ -35,7 +35,9 @@ import { packetRecords } from "./packet-records.ts";
 import type { SurvivorReport } from "./survivors.ts";
 import { askSurvivor, readSurvivor } from "./survivors.ts";
 
-/** Packets between live groups arrive within a few passes, unless a group has a problem. */
+/**
+ * The limit on passes over the live groups. Slots in transit arrive within a few passes, unless a group has a problem.
+ */
 const SURVEY_PASSES_MAX = 20;
 
 const READ_PACKET: Operation = { kind: "abandon-read", subject: "packet" };
@@ -46,7 +48,7 @@ interface Load {
   /** The default is the round's target group. */
   readonly into?: GroupId;
   readonly slots: KeySlots;
-  /** The source of the keys, or an empty string for empty slots. */
+  /** The encoded rows from which the keys are loaded, or an empty string for empty slots. */
   readonly packet: string;
   readonly replacesPacket?: number;
 }
@@ -76,7 +78,7 @@ export class AbandonRound {
   #groups: readonly Group[] = [];
   /** The slots that have no owner yet. */
   #lost = KeySlots.NONE;
-  /** The lost slots that a survivor has, but that do not fit in a packet. */
+  /** The lost slots that a surviving replica has, but that are too large to transfer. */
   #tooLarge = KeySlots.NONE;
   #packets = 0;
   #target: GroupId | undefined;
@@ -126,7 +128,10 @@ export class AbandonRound {
     return records.map(({ group, survivor }) => ({ group, node: survivor }));
   }
 
-  /** This comes first, so that a missing survivor does not cause seals, which delay multi-key commands. */
+  /**
+   * Checks that a surviving replica has stopped. This runs before the live groups are sealed, because sealing delays
+   * multi-key commands.
+   */
   *#examine(survivor: Survivor): Task {
     const report = yield* askSurvivor(this.#context, this.#ask, survivor);
     if (report?.replica === "running")
@@ -161,7 +166,7 @@ export class AbandonRound {
       const isSame = [...survey].every(
         ([id, { version }]) => previous?.get(id)?.version === version,
       );
-      // A packet to a group that was created during the round also counts as being at rest. The `load` step fails then.
+      // Slots in transit to a group created during this round also count as at rest. The `load` step then fails.
       if (isAtRest && isSame) return survey;
       if (pass === SURVEY_PASSES_MAX)
         throw new RoundFailed("hash slots are in transit between live groups");
@@ -182,8 +187,9 @@ export class AbandonRound {
   }
 
   /**
-   * The abandoned group may have accepted a packet, granted its locks and even sent its slots on. So the source takes
-   * back only the slots that are lost, as lost slots, and none if a survivor has a later state of them.
+   * Resolves a slot transfer to an abandoned group, which may have accepted the slots, granted their locks and even
+   * sent them on. The source therefore takes back only slots without an owner, treats them as lost, and takes none if a
+   * surviving replica has a later state of them.
    */
   *#settlePacket(from: GroupId, { outgoing }: SurveyReport): Task {
     if (outgoing === null) return;
@@ -244,7 +250,10 @@ export class AbandonRound {
     this.#packets += 1;
   }
 
-  /** A round keeps its target, so that keys that were in one group stay together. */
+  /**
+   * Returns the group that receives the lost slots. It is fixed for the round, so that keys that were in one group stay
+   * together.
+   */
   #chooseTarget(): GroupId | undefined {
     return (this.#target ??= targetAmong(this.#groups, this.#map)?.id);
   }

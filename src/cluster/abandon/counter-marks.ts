@@ -1,4 +1,7 @@
-/** Records the counter mark periodically, on the leader of group 0. See `machine/abandon/counter-mark.ts`. */
+/**
+ * Periodically records the token counters of all groups (the counter mark), on the leader of group 0. See
+ * `machine/abandon/counter-mark.ts`.
+ */
 import type { WallMillis } from "../../base/ids.ts";
 import type { Group } from "../../group/group.ts";
 import { hasLeader } from "../../group/group.ts";
@@ -14,8 +17,8 @@ import { agreedOffset } from "./clocks.ts";
 import { askSurvivor } from "./survivors.ts";
 
 /**
- * A new leader makes its first mark after this fraction of the interval, and then doubles the delay. Groups that are
- * still electing their first leaders are therefore marked soon.
+ * A new leader first records the counters after this fraction of the interval, and then doubles the delay. Groups that
+ * are still electing their first leaders are therefore included soon.
  */
 const FIRST_MARK_FRACTION = 1 / 256;
 
@@ -31,7 +34,10 @@ export function* readCounters(group: Group): Task<CounterFloor | null> {
 export class CounterMarks {
   readonly #context: NodeContext;
   readonly #ask: AskNode;
-  /** The tick of the next mark, and the fraction of the interval before it. Null unless this node makes the marks. */
+  /**
+   * When the counters are next recorded, and the delay as a fraction of the interval. Null unless this node records
+   * them.
+   */
   #next: { readonly tick: number; readonly fraction: number } | null = null;
 
   constructor(context: NodeContext, ask: AskNode) {
@@ -56,7 +62,10 @@ export class CounterMarks {
     run(this.#mark());
   }
 
-  /** If the voters of group 0 disagree, the mark keeps its time. Counters only rise, so an earlier time is safe. */
+  /**
+   * Returns the wall time on which the voters of group 0 agree, or else the previously recorded time. Counters only
+   * rise, so an earlier time is safe.
+   */
   *#readTime(): Task<WallMillis> {
     const { clock, catalog } = this.#context;
     const voters = this.#context.group(0).summary.members.filter(({ voter }) => voter);

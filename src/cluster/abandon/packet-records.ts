@@ -1,4 +1,4 @@
-/** Selects the keys that an abandon loads from a packet. */
+/** Selects the keys that PAXOS.ABANDON loads from the encoded rows of some hash slots (a packet). */
 import { recordsOf } from "../../backup/loaded-records.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { KeySlots } from "../../base/key-slots.ts";

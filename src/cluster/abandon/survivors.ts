@@ -41,7 +41,7 @@ export interface SurvivorReport {
   readonly replica: "none" | "running" | "stopped";
   readonly lastIndex: LogIndex;
   readonly counters: CounterFloor | null;
-  /** By source group, the number of the latest packet, if the replica has accepted it. */
+  /** By source group, the number of the latest slot transfer, if the replica has accepted it. */
   readonly taken: Readonly<Record<GroupId, number>>;
   /** The last token of the replica. */
   readonly token?: string | undefined;
@@ -87,7 +87,10 @@ export function survivorReply(
   return JSON.stringify(report);
 }
 
-/** Keys are spread by their hash, so the lost group may have granted any lease that another group has. */
+/**
+ * Returns the longest lease in the lost group's replica and in the groups that this node leads. Keys are spread by
+ * their hash, so the lost group may have granted any lease that another group has.
+ */
 function longestLeaseAt(
   { hosted, timings }: NodeContext,
   survivors: Survivors,

@@ -70,7 +70,7 @@ export class BeginBackup {
         if (this.#context.isStopping || clock.monotonicMs() > deadlineMs)
           return errors.BACKUP_SLOTS_MOVING;
         pause ??= run(this.#pauseMoves());
-        // The delay lets the packets that are in transit arrive.
+        // The delay lets slots that are in transit arrive.
         yield* sleep(scheduler, RENEW_PAUSE_MS);
       }
     } finally {
@@ -82,7 +82,10 @@ export class BeginBackup {
     return this.#context.groups.filter(({ id }) => !this.#lost.includes(id));
   }
 
-  /** A group that is only electing a leader must not be left out. */
+  /**
+   * Returns the groups that still have no leader after a wait, so that an election does not exclude a group from the
+   * backup.
+   */
   *#findLostGroups(): Task<GroupId[]> {
     const { groups, clock, scheduler, timings } = this.#context;
     const deadlineMs = clock.monotonicMs() + timings.adminTimeoutMs;
@@ -126,7 +129,10 @@ export class BeginBackup {
     return errors.cannotBackUp(group, `node ${self} gets no reply from a leader`);
   }
 
-  /** Slots between two live groups are in no snapshot either, but they arrive while moves are paused. */
+  /**
+   * True if the missing slots belong to lost groups. Slots in transit between live groups are in no snapshot either,
+   * but they arrive while moves are paused.
+   */
   #areLost(missing: KeySlots, missedBefore: KeySlots | null): boolean {
     const hasLoss = this.#lost.length + pendingAbandons(this.#context.routes.map).length > 0;
     const groups = this.#groups;

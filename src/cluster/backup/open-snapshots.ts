@@ -109,7 +109,10 @@ export class OpenSnapshots {
     });
   }
 
-  /** Opening a view reads the index of the state file, so client requests run between two of them. */
+  /**
+   * Completes at most one request, and returns true if it did. Opening a snapshot reads the state file's index, so
+   * client requests must be able to run in between.
+   */
   #finishOneRequest(): boolean {
     for (const request of this.#requests) {
       const reply = this.#reading(() => this.#attempt(request));

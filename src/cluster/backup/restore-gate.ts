@@ -32,7 +32,7 @@ export class RestoreGate {
       this.#hasWarned = true;
       onEvent({ kind: "restore-ignored" });
     }
-    // The record cannot be undone, so adding the option to a node of a running cluster must not write it.
+    // Waiting for a restore cannot be undone, so `--bootstrap restore` must have no effect on a running cluster.
     if (options.awaitsRestore !== true || !isBootstrapping(this.#context)) return;
     const first = this.#context.group(0);
     this.#record(first);

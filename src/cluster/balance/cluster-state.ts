@@ -113,7 +113,9 @@ export function nodesText(nodes: readonly NodeId[]): string {
   return `${nodes.length === 1 ? "node" : "nodes"} ${nodes.join(", ")}`;
 }
 
-/** Every tenant has its own copy of each hash slot, which `slots.size` counts separately. */
+/**
+ * Formats the number of distinct hash slots. Unlike `slots.size`, it counts a slot once, however many tenants use it.
+ */
 export function hashSlotsText(slots: KeySlots): string {
   const { size } = [...new Set(slots.namespaces)].reduce((all, one) => all.union(one));
   return `${size} hash ${size === 1 ? "slot" : "slots"}`;

@@ -31,7 +31,7 @@ export interface Source {
   readonly owned: KeySlots;
   /** The measured weight of owned slots. */
   readonly weights: ReadonlyMap<KeySlot, number>;
-  /** The weight that each slot of {@link inUse} has in addition. */
+  /** The weight that each slot of {@link inUse} has in addition to its measured weight. */
   readonly slotWeight: number;
   /** The slots of the default namespace and of all tenants. */
   readonly inUse: KeySlots;
@@ -55,7 +55,7 @@ interface Lump {
 export interface Picked {
   readonly slots: KeySlots;
   readonly weight: number;
-  /** The heaviest lump of the group, whether or not it was picked. */
+  /** The group's heaviest indivisible set of slots, whether or not it was picked. */
   readonly heaviest: Pick<Lump, "name" | "weight"> | undefined;
 }
 

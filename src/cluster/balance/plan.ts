@@ -85,7 +85,10 @@ function nextStep(state: ClusterState, warnings: Warnings): Step | string | null
   return moveSlots(state, shares, warnings);
 }
 
-/** The cluster does not count as balanced while a node may still return, or start, and take its share. */
+/**
+ * Describes a faulty node that may still return or start, or returns null. The cluster does not count as balanced
+ * meanwhile.
+ */
 function awaitedNode({ map, nodes, timings }: ClusterState): string | null {
   const node = nodes.find(({ fault, faultMs }) => fault !== "" && faultMs < timings.replaceAfterMs);
   return node === undefined || !isBalancing(map) ? null : `node ${node.id} ${node.fault}`;

@@ -15,8 +15,9 @@ export function zoneConflicts(map: ClusterMap, nodes: readonly NodeId[]): number
 }
 
 /**
- * A failure of half the nodes, or of the only nodes in a zone, is more likely a network fault than a loss. Moving their
- * replicas would crowd the remaining nodes or zones, so that is left to the operator.
+ * Plans the replacement of one replica on a lost node. A failure of half the nodes, or of the only nodes in a zone, is
+ * more likely a network fault than a loss. Moving their replicas would crowd the remaining nodes or zones, so that is
+ * left to the operator.
  */
 export function replaceLost(state: ClusterState, warnings: Warnings): Step | null {
   const { map, nodes, timings } = state;
@@ -65,7 +66,10 @@ export function replacementOutlook(state: ClusterState, node: NodeId): Outage {
   return { replaceInMs: Math.max(0, Math.round(replaceAfterMs - faultMs)) };
 }
 
-/** A removal that began just before placement was turned on has no drain, and leaves the node among the hosts. */
+/**
+ * Plans to move one replica off a draining or removed node. A removed node can still be listed as a host if its removal
+ * began just before placement was turned on.
+ */
 export function drain(state: ClusterState, warnings: Warnings): Step | null {
   const { map, groups, nodes } = state;
   const hosts = groups.flatMap(({ id }) => hostsOf(map, id));

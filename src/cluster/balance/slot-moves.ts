@@ -69,7 +69,8 @@ export function moveSlots(
   const planner = new SlotPlanner(state, shares, warnings);
   const step = planner.emptySurplusGroup() ?? planner.evenOutNodes(measuredMs);
   if (step === null || typeof step === "string") return step;
-  // The map would forget a move whose slots are still cooling down.
+  // The cluster map keeps a limited number of moves. Another one would evict a move whose slots must not move again
+  // yet.
   return coolingMoves(state).length >= MOVES_KEPT_MAX ? "too many moves have run recently" : step;
 }
 
@@ -78,7 +79,7 @@ function currentMoves({ map }: ClusterState): readonly Move[] {
   const actions = recentActions(map);
   const change = actions.findLastIndex(({ move }) => move === 0);
   const changedMs = actions[change]?.wallMs ?? -Infinity;
-  // The order of the actions is exact. Only an operator's moves have to be placed by the wall clock.
+  // The balancer's own moves are ordered by its action list. Only an operator's moves must be ordered by wall time.
   return map.moves.filter(({ id, beganMs }) => {
     const index = actions.findIndex(({ move }) => move === id);
     return index === -1 ? beganMs > changedMs : index > change;
@@ -145,7 +146,7 @@ class SlotPlanner {
   }
 
   evenOutNodes(measuredMs: number): Step | string | null {
-    // A quiet period must not undo what was done for the load, or by an operator.
+    // While traffic is low, do not undo moves that balanced requests or that an operator made.
     const last = currentMoves(this.#state).at(-1)?.subject ?? subjectOf("hash slots");
     const wasQuiet = last === subjectOf("hash slots") || last === subjectOf("stored data");
     if (this.#basis !== "requests" && !wasQuiet && !this.#isMemoryShort) return null;

@@ -137,7 +137,7 @@ export class Exporter {
     return candidates.find((node) => node === self || outbound.isConnected(node)) ?? 0;
   }
 
-  /** The numbers cover the groups that this node hosts, whichever node exports them. */
+  /** Returns the history status of the groups that this node hosts, whichever node exports them. */
   status(): HistoryStatus {
     const { hosted } = this.#context;
     const { sinks } = this.#policy.cluster.settings;

@@ -70,7 +70,10 @@ export class LossWatch {
     return [...next.values()];
   }
 
-  /** A removed sink has no counter, so the log is the only place for the events that it never received. */
+  /**
+   * Logs how many events were discarded because their sink was removed. A removed sink has no loss counter to show
+   * them.
+   */
   #logDiscarded(): void {
     const { hosted, onEvent } = this.#context;
     let events = 0;

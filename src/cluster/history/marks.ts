@@ -30,7 +30,7 @@ export function marksOf(hosted: HostedGroup): StreamMark[] {
   ];
 }
 
-/** Asks the leaders of all groups for their marks. */
+/** Asks the leader of each group for the positions of its newest and its oldest unconfirmed history events. */
 export function* collectMarks({ groups, scheduler }: NodeContext, ask: AskNode): Task<GroupMarks> {
   const marks = new Map<GroupId, readonly StreamMark[]>(groups.map(({ id }) => [id, []]));
   function* collect(node: NodeId): Task {

@@ -126,7 +126,10 @@ export class SettingsPolicy {
     });
   }
 
-  /** An idle group needs an entry to raise its feature level, which works only once all nodes support it. */
+  /**
+   * Sends a history write to a group. A group below the required feature level first gets an entry that raises it, once
+   * all nodes support that level.
+   */
   #write(id: GroupId, subject: string, nowMs: Millis, build: () => Operation): void {
     const group = this.#context.group(id);
     const isSupported = group.summary.level >= FEATURES.history;

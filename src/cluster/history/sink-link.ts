@@ -52,7 +52,10 @@ export class SinkLink {
     this.#context.onEvent({ kind: "history-sink", sink: this.name, error: "" });
   }
 
-  /** Another node has taken over the task. A failure is checked again, because nothing else may use the sink here. */
+  /**
+   * Call this when another node takes over the task. If the task had failed, the sink is checked again, because nothing
+   * else on this node may use it.
+   */
   abandoned(task: Task): void {
     const error = this.#errors.get(task);
     if (error === undefined) return;
@@ -61,7 +64,10 @@ export class SinkLink {
     this.#expireAtMs = 0;
   }
 
-  /** Runs on every node that has the sink, so a wrong password shows before that node has to export. */
+  /**
+   * Deletes old events. This runs on every node that has the sink, so a wrong password shows before that node has to
+   * export.
+   */
   expire(cluster: string, keepMs: Millis, nowMs: Millis): void {
     const settings = `${cluster} ${keepMs}`;
     if (this.#isExpiring || (nowMs < this.#expireAtMs && settings === this.#expiredWith)) return;

@@ -167,7 +167,10 @@ export class StreamExport {
     this.run();
   }
 
-  /** A confirmation creates no event, so an idle group stops writing after one. */
+  /**
+   * Logs how far the sink has stored the events. That entry creates no event itself, so an idle group stops writing
+   * afterwards.
+   */
   #confirm(outbox: OutboxView, { confirmed }: SinkProgress, nowMs: Millis): void {
     const sequence = this.#stored;
     if (sequence <= confirmed || sequence > outbox.sequence) return;

@@ -208,7 +208,10 @@ export class LeadershipPolicy {
       : [first, ...rotated(others, Math.floor(group.id / named.length))];
   }
 
-  /** With placement, rotating by the group id would give some nodes several busy groups and others none. */
+  /**
+   * Returns each busy group's preferred leader, or null if placement is off or this node leads no group. With
+   * placement, rotating by group id would give some nodes several busy groups and others none.
+   */
   #spreadLeaders(): ReadonlyMap<GroupId, NodeId> | null {
     const { routes, groups } = this.#context;
     if (routes.map.placement === undefined || this.#leaderSince.size === 0) return null;

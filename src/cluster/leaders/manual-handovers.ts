@@ -44,7 +44,7 @@ export class ManualHandovers {
     return isLeader && handover?.ballot === summary.ballot && handover.version >= this.#version;
   }
 
-  /** Ends a handover that has brought the group to where it belongs anyway. */
+  /** Forgets a manual handover because it gave the group to its preferred leader anyway. */
   settle(id: GroupId): void {
     if (this.#handovers.get(id)?.version === this.#version) this.#handovers.delete(id);
   }

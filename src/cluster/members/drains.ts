@@ -43,7 +43,7 @@ export class Drains {
     return error;
   }
 
-  /** Tries to clear the mark, unless it is too late. Call it until the mark is gone. */
+  /** Tries to stop draining a node, unless it is too late. Call it until the node is no longer marked as draining. */
   cancel(node: NodeId, context: RequestContext): void {
     if (node === this.#removing) return;
     this.#mark([node], false, context);
@@ -78,8 +78,9 @@ export class Drains {
   }
 
   /**
-   * The compare-and-set fails if another operator was faster. The caller then checks its conditions again. Several marks
-   * take consecutive versions, so the balancer cannot act between them.
+   * Sets or clears the nodes' draining marks in the cluster map. The compare-and-set fails if another operator was
+   * faster. The caller then checks its conditions again. Several marks take consecutive versions, so the balancer
+   * cannot act between them.
    */
   #mark(nodes: readonly NodeId[], draining: boolean, context: RequestContext): void {
     if (this.#guard.isBusy(0)) return;

@@ -33,8 +33,8 @@ export class LostNodes {
   /** Ends the sessions of lost nodes. Call this several times per session timeout. */
   run(): void {
     const { tick, groups, catalog } = this.#context;
-    // A removed node is cut off before its verdict stops it. Until then, its clients stay connected and rely on their
-    // bound locks, so its timeout starts only when the removal is recorded.
+    // A removed node is cut off before it learns of its removal and exits. Until then, its clients stay connected and
+    // rely on their bound locks, so its timeout starts only when the removal is recorded.
     for (const [node, { isRemoved }] of catalog.roster.directories) {
       if (!isRemoved && isFormerMember(this.#context, node)) this.heard(node);
     }

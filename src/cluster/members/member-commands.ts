@@ -94,7 +94,10 @@ export class MemberCommands {
     return yield* this.#awaitDurable(request, () => isMember(context, node));
   }
 
-  /** `AddressPolicy` has probed the address already, and appends the address that it expects to replace. */
+  /**
+   * Runs PAXOS.UPDATENODE. When `AddressPolicy` sends the command, it has already probed the new address, and appends
+   * the address that it expects to replace.
+   */
   *updateNode(request: AdminRequest, node: NodeId, address: string): Task<Reply> {
     const context = this.#context;
     const { outbound, routes } = context;
@@ -145,8 +148,8 @@ export class MemberCommands {
   }
 
   /**
-   * Operators take `notAMember` as proof that a node may be stopped. A deposed leader may have missed PAXOS.ADDNODE, so
-   * that error must be confirmed like a read.
+   * Runs PAXOS.REMOVENODE. Operators take `notAMember` as proof that a node may be stopped. A deposed leader may have
+   * missed PAXOS.ADDNODE, so that error must be confirmed like a read.
    */
   *removeNode(request: AdminRequest, node: NodeId): Task<Reply> {
     const context = this.#context;
@@ -251,19 +254,22 @@ export class MemberCommands {
 }
 
 /**
- * The cluster transfers leadership and promotes learners on its own at any time. Either takes about one round trip, so
- * a command waits for it instead of failing.
+ * True during a leadership transfer or membership change. The cluster starts these on its own, and each takes about one
+ * round trip, so a command waits instead of failing.
  */
 function isBusy({ progress }: HostedGroup): boolean {
   return progress.isReconfiguring;
 }
 
-/** Until a group has logged the new node list, it still runs a removed node's requests [G3]. */
+/** True if a group with a leader still has `node` in its node list, and so still runs that node's requests [G3]. */
 function isListed(groups: readonly Group[], node: NodeId): boolean {
   return groups.some(({ summary }) => !summary.leaderless && summary.clusterNodes.includes(node));
 }
 
-/** A command replies only once its change is checkpointed, because this node may be the only one that knows of it. */
+/**
+ * True once the latest membership change is checkpointed. A command replies only then, because this node may be the
+ * only one that knows of the change.
+ */
 function isDurable({ hosted }: Group): boolean {
   return hosted?.membersAreDurable ?? true;
 }

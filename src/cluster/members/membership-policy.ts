@@ -78,9 +78,10 @@ function nextChange(
 }
 
 /**
- * No step reduces the number of failures that the group survives, even if this node's map is out of date. A learner
- * counts for no majority, and is promoted only while it works. A voter leaves only if more than the desired number
- * remain, and only if it is unreachable or all desired hosts are working voters.
+ * Returns the next membership change toward the group's desired hosts, or null. No step reduces the number of failures
+ * that the group survives, even if this node's map is out of date. A learner counts for no majority, and is promoted
+ * only while it works. A voter leaves only if more than the desired number remain, and only if it is unreachable or all
+ * desired hosts are working voters.
  */
 function towardHosts(
   context: NodeContext,
@@ -107,7 +108,8 @@ function towardHosts(
   const missing = context.members.find(
     ({ id }) => hosts.includes(id) && !desired.some((member) => member.id === id),
   );
-  // A member may become the leader, whose own writes bypass admission. So the vote fence must come first [G3].
+  // A member may become the leader, whose own writes bypass admission. So the node list that fences Redlock votes must
+  // be logged first [G3].
   if (missing !== undefined && clusterNodes.includes(missing.id)) {
     return { kind: "add", id: missing.id, address: missing.address };
   }

@@ -44,7 +44,10 @@ export class RosterPolicy {
     }
   }
 
-  /** A removed node gets one request timeout to answer its clients, which may be waiting for this very removal. */
+  /**
+   * Returns the removals that are due to be recorded. A removed node first gets one request timeout to answer its
+   * clients, which may be waiting for this removal.
+   */
   #removals(): Change[] {
     const { catalog, tick, requestTicks } = this.#context;
     const removals: Change[] = [];
@@ -60,7 +63,10 @@ export class RosterPolicy {
     return removals;
   }
 
-  /** A voter that restarts uses the members of its last checkpoint, so the change must be in a majority of those. */
+  /**
+   * True if no group needs a former member's vote. A restarted voter uses the members of its last checkpoint, so a
+   * majority must have checkpointed the removal.
+   */
   #isUnneeded(node: NodeId): boolean {
     if (!isFormerMember(this.#context, node)) return false;
     return this.#context.groups.every(
@@ -81,8 +87,8 @@ function unrecordedMembers({ members, catalog, outbound }: NodeContext): Change[
 }
 
 /**
- * True while this node knows a member's directory that the roster lacks. Membership changes wait meanwhile, so that every later
- * leader knows the directories of all earlier members.
+ * True while this node knows a member's data directory id that group 0 has not recorded. Membership changes wait
+ * meanwhile, so that every later leader knows the directories of all earlier members.
  */
 export function isRosterBehind(context: NodeContext): boolean {
   if (context.group(0).summary.level < FEATURES.memberDirectories) return false;

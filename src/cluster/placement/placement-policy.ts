@@ -93,7 +93,9 @@ export class PlacementPolicy {
     return `${count} replicas need at least ${count} nodes, but the cluster has ${nodes}${draining}; add nodes with PAXOS.ADDNODE first`;
   }
 
-  /** Placement starts from a cluster in which every node supports it, and votes in every group. */
+  /**
+   * Returns the reason why placement cannot be turned on, or null. Every node must support it and vote in every group.
+   */
   #firstUseError(): string | null {
     const { self, members, groups, routes, outbound, catalog } = this.#context;
     if (routes.map.placement !== undefined) return null;

@@ -100,7 +100,10 @@ class SplitCommand {
     return kind === "start" ? OK : this.#report("done", request);
   }
 
-  /** Either cluster recognises a finished split, so the command may be repeated at any node. */
+  /**
+   * True if the requested split has finished. Both resulting clusters recognise it, so the command may be repeated at
+   * any node.
+   */
   #isDone({ nodes, tenants }: SplitRequest): boolean {
     const isChild = this.#map.origin?.founders.join() === nodes.join();
     if (isChild && tenants.every((name) => this.#context.catalog.tenant(name) !== null))
@@ -154,7 +157,7 @@ class SplitCommand {
     return `too few of ${nodesText(split.nodes)} are healthy to form a majority`;
   }
 
-  /** The voters of the new group 0 are healthy nodes, as far as there are enough. */
+  /** Builds the map edit that commits the split. It prefers healthy nodes as voters of the new cluster's group 0. */
   #commitEdit(): SplitEdit {
     const map = this.#map;
     const count = replicaCount(this.#cluster);
@@ -204,7 +207,7 @@ class SplitCommand {
   }
 }
 
-/** Both lists are sorted. */
+/** True if both requests name the same nodes and tenants. Their lists must be sorted. */
 function isSame(one: SplitRequest, other: SplitRequest): boolean {
   return describe(one) === describe(other);
 }

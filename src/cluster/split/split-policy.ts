@@ -38,7 +38,10 @@ export class SplitPolicy {
     }
   }
 
-  /** A leaving node that is no longer a member has either switched, or been removed by an operator. */
+  /**
+   * Removes the leaving nodes from group 0, and then finishes the split. A leaving node that is no longer a member has
+   * either switched, or been removed by an operator.
+   */
   #release(group: HostedGroup, { nodes, voters }: Split): void {
     const { members, outbound, reports, routes } = this.#context;
     const waiting = nodes.filter((node) => members.some(({ id }) => id === node));

@@ -10,7 +10,10 @@ import type { Group } from "../../group/group.ts";
 import { hasLeader } from "../../group/group.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 
-/** Nodes notice the loss of a leader at different times. A peer's report counts only if it is this much later. */
+/**
+ * A peer's claim to reach a group's leader counts only if it arrives this many lease periods after this node lost that
+ * leader, because nodes notice the loss at different times.
+ */
 const REPORT_DELAY_LEASES = 3;
 
 export class Outages {
@@ -67,7 +70,10 @@ export class Outages {
     return new Set(failed.map(({ id }) => id));
   }
 
-  /** Exactly half of the nodes is enough: three of six nodes must keep serving when the other three fail. */
+  /**
+   * True if this node reaches fewer than half of the members. Exactly half is enough: three of six nodes must keep
+   * serving when the other three fail.
+   */
   #isInMinority(): boolean {
     const { members, self, outbound } = this.#context;
     const reached = members.filter(({ id }) => id === self || outbound.isConnected(id));

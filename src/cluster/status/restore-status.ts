@@ -25,7 +25,10 @@ export function ignoresRestoreOption(context: NodeContext): boolean {
   );
 }
 
-/** A first start often fails, for example on a wrong certificate, so the boot counter alone does not show this. */
+/**
+ * True if this node has not taken part in a cluster before. The boot counter alone does not show this, because a first
+ * start often fails, for example on a wrong certificate.
+ */
 export function isBootstrapping({ options, boot }: NodeContext): boolean {
   return boot === 1 || options.startedEmpty === true;
 }
