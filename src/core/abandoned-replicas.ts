@@ -82,8 +82,8 @@ export class AbandonedReplicas {
   }
 
   /**
-   * The replica may have accepted entries without learning that they were committed, and after a restart that is its
-   * whole log. It applies them now. An entry that was not committed does no harm, because the slots are frozen [R1].
+   * Stops a replica and applies the entries that it accepted without learning of their commit, which after a restart is
+   * its whole log. An uncommitted entry does no harm, because the slots are frozen [R1].
    */
   #stop(group: GroupReplica): void {
     const { id, paxos, machine } = group;

@@ -39,7 +39,7 @@ export class Hosting {
   readonly #context: NodeContext;
   readonly #replica: Replica;
   readonly #hooks: HostingHooks;
-  /** The groups that this node may join. A group is not listed until its mark is durable. */
+  /** The groups that this node may join. A group is not listed until the deletion of its earlier replica is durable. */
   readonly #absent = new Map<GroupId, DropMark>();
 
   constructor(context: NodeContext, replica: Replica, hooks: HostingHooks) {
@@ -114,7 +114,9 @@ export class Hosting {
     return members.some(({ id }) => id === this.#context.self);
   }
 
-  /** A crash before the mark is durable restores the whole replica, which is then dropped again. */
+  /**
+   * Deletes a replica. A crash before the deletion is durable restores the whole replica, which is then deleted again.
+   */
   #drop(group: GroupReplica): void {
     const { id, paxos } = group;
     const mark = { group: id, promised: paxos.promised, through: paxos.nextIndex - 1 };

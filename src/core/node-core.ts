@@ -144,7 +144,7 @@ export class NodeCore implements NodeContext {
   readonly #mover: Mover;
   readonly #founder: GroupFounder;
   readonly #startedAtMs: number;
-  /** The roster that the transport has. */
+  /** The list of members' data directories that was last passed to the transport. */
   #roster = EMPTY_ROSTER;
   #stopTicks: (() => void) | null = null;
   #stopHousekeeping: (() => void) | null = null;

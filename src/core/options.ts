@@ -20,7 +20,7 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   readonly stateBytesMax?: number;
   /** The number of Redlock votes that make a lock. Absent or 0 for a majority of the nodes. */
   readonly redlockQuorum?: number;
-  /** The value of `--hold-feature-level`. Absent or 0 for no level pin. */
+  /** The value of `--hold-feature-level`. Absent or 0 if the option is not set. */
   readonly pinnedLevel?: number;
   /** Absent if this node names no history sink. */
   readonly history?: NodeHistory | undefined;

@@ -45,7 +45,10 @@ export class RestartGate {
     });
   }
 
-  /** Groups are checkpointed independently, so either one may be the only one that shows placement. */
+  /**
+   * True if group 0 or the given group shows that placement is on. They are checkpointed independently, so either may
+   * be behind.
+   */
   #isPlaced(group: GroupId): boolean {
     if (this.#context.routes.map.placement !== undefined) return true;
     return (this.#replica.find(group)?.summary.clusterNodes.length ?? 0) > 0;

@@ -63,7 +63,10 @@ export class Separation {
     this.#hooks.separate(parts, lineage, hasSwitched);
   }
 
-  /** Installs the seed on a leaving node. Call this periodically: a failed write is repeated. */
+  /**
+   * Installs the initial state of the new group 0 on a leaving node. Call this periodically: a failed write is
+   * repeated.
+   */
   run(): void {
     const { self } = this.#context;
     const group = this.#replica.group(0);
