@@ -63,7 +63,7 @@ const MEMBER_NODE = record({
   /** The highest feature level that the member supports; 0 without a link, and in replies of version 0.1.0. */
   featureLevel: integer,
   zone: optional(text),
-  /** The lower level at which the member keeps the cluster until an upgrade is confirmed. */
+  /** The lower feature level at which the member keeps the cluster until an upgrade is confirmed. */
   pinnedLevel: named("held-level", optional(integer)),
   /** Why there is no link. Absent while there is one, and in replies of versions before 0.5.0. */
   problem: inline({ rejected: required(flag), code: named("rejection-code", text), reason: text }),
