@@ -36,7 +36,7 @@ export interface CopySource {
   readonly snapshots: readonly GroupSnapshot[];
 }
 
-/** Slots as one group or packet has them, and the tenants that their rows belong to. */
+/** The slots that one group owns or is sending, and the tenants that their rows belong to. */
 interface Claim extends CopyPart {
   readonly tenants: ReadonlyMap<string, ClusterRecord>;
   /** The rest of the longest freeze that an earlier restore has placed on the slots. */
@@ -109,7 +109,10 @@ export function clusterIdOf({ clusterId, foundingGroups, snapshots }: CopySource
   return decodeMap(documents.get("cluster-map") ?? "", foundingGroups).origin?.cluster ?? clusterId;
 }
 
-/** Such a copy would look complete, although it lacks keys and may lack the token floor. */
+/**
+ * Throws if the data comes from an unfinished restore. It would look complete, although it lacks keys and may lack the
+ * token floor.
+ */
 function checkRestoreComplete(groups: readonly GroupContents[]): void {
   const states = groups.map(({ documents }) => decodeRestoreState(documents.get("recovery") ?? ""));
   const wasBegun = states.some(({ isAwaited, loading }) => isAwaited === true || loading !== null);
@@ -119,7 +122,10 @@ function checkRestoreComplete(groups: readonly GroupContents[]): void {
   );
 }
 
-/** The copy of group 0 may be older than the newest groups. An abandoned group counts until its slots are restored. */
+/**
+ * True if the group is part of the cluster. The copy of group 0 may be older than the newest groups. An abandoned group
+ * counts until its slots are restored.
+ */
 function belongsTo(map: ClusterMap, group: GroupId): boolean {
   const isAbandonPending = pendingAbandons(map).some((record) => record.group === group);
   return isAbandonPending || group >= foundedGroups(map) || ownGroups(map).includes(group);

@@ -38,7 +38,7 @@ export interface CopiedGroup {
   readonly lockVersion: number;
 }
 
-/** The slots of one group, or of one packet that was in transit. Row ids and times are comparable only within a part. */
+/** The slots of one group, or of one transfer between groups. Row ids and times are comparable only within a part. */
 export interface CopyPart extends Pick<
   PacketHead,
   "nowMs" | "nextRow" | "tokenEpoch" | "tokenCounter" | "lockVersion" | "redlockQuorum"

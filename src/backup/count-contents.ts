@@ -49,7 +49,7 @@ export function countContents(
 
 function isLock(row: ItemRow, level: number): boolean {
   if (row.kind === "string") return row.tokenEpoch !== NO_TOKEN_EPOCH;
-  // Lower levels do not mark the collections that are locks.
+  // Lower feature levels do not mark the collections that are locks.
   return row.kind === "collection-lock" || (level < FEATURES.lockView && row.deadlineMs !== 0);
 }
 

@@ -13,10 +13,13 @@ import { clockFloor, ORIGIN_COUNTER, TOKENS_PER_MS } from "../machine/restore/cl
 import type { CounterFloor } from "../machine/restore/fields.ts";
 import { FLOOR_MAX } from "../machine/restore/fields.ts";
 
-/** Clocks that differ by more than this are not trusted with a floor. */
+/** Clocks that differ by more than this are not trusted for computing the lowest safe token. */
 export const CLOCK_TOLERANCE_MS = 60_000;
 
-/** Row ids have 42 bits, so they advance more slowly. They only need to miss the tickets that clients still poll. */
+/**
+ * A restore skips one row id per this many tokens, because row ids have only 42 bits. New row ids only need to differ
+ * from the tickets that clients still poll.
+ */
 const TOKENS_PER_ROW = 2 ** 7;
 const ROWS_SKIPPED_MIN = 2 ** 24;
 

@@ -18,7 +18,7 @@ import type { CopyPart } from "./copy.ts";
 
 type Part = Pick<CopyPart, "nowMs" | "rows">;
 
-/** The lock state of a key that its item does not hold. */
+/** The lock state that is stored outside the key's own row. */
 interface LockState {
   /** The limit of a semaphore. */
   limit: number;

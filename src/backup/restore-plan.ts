@@ -57,7 +57,7 @@ export interface Refusal {
 
 export interface LoadPlan extends RestoreTerms {
   readonly kind: "load";
-  /** The time from which the floor was computed. */
+  /** The time from which the token floor was computed. */
   readonly nowMs: WallMillis;
   /** `drill` means that the old cluster may keep running, so it is not recorded as replaced. */
   readonly oldCluster: "stopped" | "confirmed" | "unchecked" | "drill";
@@ -125,7 +125,10 @@ function wrongTargetError(
   return `could not confirm that cluster "${cluster}" is not in service, because it runs below feature level 9. Start a new cluster with --bootstrap restore`;
 }
 
-/** A freeze counts from the end of the restore, so repeating the same command never closes the keys again. */
+/**
+ * Plans a restore of a copy that has already been restored. A freeze counts from the end of the restore, so repeating
+ * the same command never closes the keys again.
+ */
 function planRepeat(holdMs: Millis, { reports }: RestoreTarget): RestorePlan {
   const first = reports.find(({ group }) => group === 0);
   if (first?.elapsedMs === undefined) return { kind: "already-restored", canLengthen: false };

@@ -145,7 +145,10 @@ export function* cancelSteps(
   return { kind: "cancelled", ids };
 }
 
-/** Group 0 is first, so that the restore cannot complete once any group has dropped its keys. */
+/**
+ * Cancels one restore in all groups. Group 0 is first, so that the restore cannot complete once any group has dropped
+ * its keys.
+ */
 function* cancelOne(id: string, groups: Reports): Steps<void> {
   // Once group 0 has dropped its keys, the restore could be neither cancelled nor completed.
   if (groups.some(({ finished, hasChanged }) => finished === id && hasChanged === true)) {
@@ -239,7 +242,7 @@ function* catalogRecords(
   copy: ClusterCopy,
   groups: readonly RestoreReport[],
 ): Generator<RoutedRecord> {
-  // Until slots move, the limits of a tenant are divided by this field.
+  // Until slots move, a tenant's limits are divided by this number of groups.
   const owners = String(groups.filter(({ slots }) => slots !== "").length);
   for (const { group } of groups) {
     for (const [name, fields] of copy.tenants) {

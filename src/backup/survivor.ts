@@ -97,7 +97,10 @@ function readCheckpoint(recovery: Recovery, id: GroupId): Checkpoint | null {
   return { appliedIndex: checkpoint.appliedIndex, meta: Uint8Array.from(checkpoint.meta), rows };
 }
 
-/** A leader proposes an entry only after its own entry one window earlier has been committed. */
+/**
+ * Returns the highest log index that is known to be committed. A leader proposes an entry only after its own entry one
+ * window earlier has been committed.
+ */
 function committedThrough(log: Log, storedIndex: LogIndex, last: LogIndex): LogIndex {
   for (let index = last - WINDOW_ENTRIES; index > storedIndex; index -= 1) {
     if (log.get(index)?.ballot === log.get(index + WINDOW_ENTRIES)?.ballot) return index;
