@@ -21,7 +21,7 @@ export class AcquireTimer {
   }
 }
 
-/** Many lock libraries acquire with a script, so every script counts. */
+/** True if the operation may acquire a lock. Every script counts, because many lock libraries use one. */
 function mayAcquire(operation: Operation): boolean {
   const { kind } = operation;
   if (kind === "set") return operation.when === "nx";

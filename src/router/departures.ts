@@ -22,7 +22,7 @@ export interface SlotTransfer {
   readonly tiedFor?: number | undefined;
   /** If a multi-key command needs the transfer: the command's other slots, which are already in the target group. */
   readonly partners?: KeySlots;
-  /** The number of the source's outgoing packet, if the caller has already written the `forget` step for it. */
+  /** The number of the source's outgoing slot transfer, if the caller has already written the `forget` step for it. */
   readonly follows?: number | undefined;
 }
 
@@ -86,7 +86,7 @@ export class Departures {
       ({ id }) => id !== self && !members.some((member) => member.id === id),
     );
     if (leavers.length === 0) return false;
-    // A packet can pass on rows that its source received from any other group.
+    // A slot transfer can pass on rows that its source received from any other group.
     const needed = Math.max(FEATURES.moveFence, ...groups.map((each) => each.summary.level));
     return summary.level < needed && leavers.some(({ id }) => outbound.featureLevelOf(id) < needed);
   }

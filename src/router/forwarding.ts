@@ -128,7 +128,7 @@ export class ForwardQueue implements ForwardPort {
   readonly #context: PeerContext;
   readonly #load: InFlightLimit;
   readonly #sent = new SequenceMap<PendingForward>();
-  /** The lowest sequence number without a reply, or the next number if all have one. */
+  /** The lowest sequence number without a reply, or the next unused number if every request has a reply. */
   #floor = 1;
   #unsent: PendingForward[] = [];
   /**
@@ -421,7 +421,10 @@ export class ForwardQueue implements ForwardPort {
     if (this.#context.traces) item.context?.trace?.reached("forwarded", { node: leader });
   }
 
-  /** The state machine stores replies for a limited window of sequence numbers, starting at the floor. */
+  /**
+   * True if another request may be sent. The state machine stores replies for a limited window of sequence numbers,
+   * starting at the oldest unanswered one.
+   */
   get #windowHasRoom(): boolean {
     return this.#nextSequence - this.#floor < FORWARDED_OPERATIONS_MAX;
   }

@@ -81,7 +81,8 @@ export class GroupClient implements Group {
     const cursor = remote.feed.cursor ?? 0;
     const { appliedIndex } = replica.summary;
     events.skipThrough(this.id, cursor);
-    // The feed has covered only the locks that were watched, while LOCK.WATCH relies on a replica to cover all.
+    // Other nodes sent events only for watched locks, but LOCK.WATCH assumes that a local replica has seen changes to
+    // all locks.
     const missed = appliedIndex > cursor ? null : (["lock-changed"] as const);
     events.deliverRemoteGap(this.id, Math.max(cursor, appliedIndex), missed);
   }
@@ -132,8 +133,8 @@ export class GroupClient implements Group {
   }
 
   /**
-   * Rejects an operation that a member's release cannot decode, or that a level pin forbids, whatever its command has
-   * checked. Operations of lower levels have older forms, and checks of their own.
+   * Rejects an operation that a member's release cannot decode, or that `--hold-feature-level` forbids, whatever its
+   * command has checked. Operations of lower levels have older forms, and checks of their own.
    */
   #levelError(operation: Operation): ErrorReply | null {
     const { self, members, catalog, outbound } = this.#context;

@@ -164,7 +164,7 @@ export class Lane {
     this.#lastRanEarly = Math.max(this.#lastRanEarly, number);
   }
 
-  /** True if any later request of the lane has run. */
+  /** True if any later request of the same connection has run. */
   hasAnyRunAfter({ number }: RoutedRequest): boolean {
     return this.#lastRanEarly > number;
   }

@@ -12,10 +12,13 @@ import type { LockService } from "./lock-service.ts";
 import type { NxAttempt } from "./nx-wait.ts";
 import { groupOfAttempt, NxWait } from "./nx-wait.ts";
 
-/** A connection counts as shared for this long after the last sign of it. Its workers all retry within this time. */
+/**
+ * A connection counts as shared by several workers for this long after the last sign of sharing. They all retry within
+ * this time.
+ */
 const SHARED_FOR_MS: Millis = 2_000;
 
-/** The longest time for which the update of a place waits for another write. */
+/** The longest time for which an update of a client's queue position waits to share a log entry with another write. */
 const PLACE_DELAY_MS: Millis = 10;
 
 /** What the earlier attempts on one connection show about its use. */
@@ -64,7 +67,7 @@ export class NxShortWaits {
   }
 
   /**
-   * Keeps the place of an attempt that does not block. The update is delayed until {@link flush}, because the
+   * Keeps the queue position of an attempt that does not block. The update is delayed until {@link flush}, because the
    * connection's next command would otherwise wait for two fsyncs in a row.
    */
   keepPlace(attempt: NxAttempt, sink: RoutedSink, address: string): void {

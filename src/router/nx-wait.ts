@@ -40,7 +40,10 @@ export interface NxAttempt {
 /** A client cannot see how much of its lease is left, so a grant with less than this part of it is not delivered. */
 const LEASE_LEFT_LEAST = 1 / 2;
 
-/** If a call arrives this long after the end of the wait, as after a pause, the client may have timed out. */
+/**
+ * If the notification that the lock is available arrives this long after the wait's deadline, as after a pause, the
+ * client may have timed out.
+ */
 const CALL_LATE_MS: Millis = 25;
 
 export class NxWait {
@@ -63,8 +66,8 @@ export class NxWait {
   }
 
   /**
-   * Joins the queue. A `waitMs` of 0 only keeps the client's place, and needs the feature level `nxPlaces`. The sink may
-   * receive its reply before this returns.
+   * Joins the queue. A `waitMs` of 0 only keeps the client's queue position, and needs the feature level `nxPlaces`.
+   * The sink may receive its reply before this returns.
    */
   start(waitMs: Millis, address: string): void {
     const { context, sessions } = this.#locks;
@@ -106,7 +109,10 @@ export class NxWait {
     this.#request = waitMs > 0 ? request : null;
   }
 
-  /** A request that has left the queue without a notification has probably missed its call. */
+  /**
+   * True if the group has invited the request to take the lock. A request that left the queue without a notification
+   * has probably missed that invitation.
+   */
   #wasCalled(reply: Reply): boolean {
     if (reply !== errors.WAIT_LOST) return isCall(reply);
     return levelOf(this.#locks.context, this.#attempt) >= FEATURES.nxPlaces;
@@ -137,7 +143,10 @@ export class NxWait {
     else this.#release(reply[0] as Reply);
   }
 
-  /** Errors about the lock or the queue, such as QUEUEFULL, are unknown to the client's library and mean "busy". */
+  /**
+   * Returns the client's reply for a failed wait. Errors about the lock or the queue, such as QUEUEFULL, are unknown to
+   * the client's library and mean "busy".
+   */
   #failure(reply: Reply): Reply {
     // WAIT_STOPPED is sent at the end of a shutdown, if the request could not be withdrawn.
     if (isUnknown(reply) || reply === errors.WAIT_STOPPED) return errors.NX_WAIT_UNKNOWN;

@@ -140,7 +140,10 @@ export class Router {
     return reservedSlots === null || !request.slots.some((slot) => reservedSlots.has(slot));
   }
 
-  /** A group runs requests in order, so a script of any reach can be pipelined if one group has all keys. */
+  /**
+   * True if the request may access keys of any group, and so cannot be pipelined. If one group owns the whole database,
+   * that group keeps the requests in order.
+   */
   #mustRunAlone({ reach, operation }: RoutedRequest): boolean {
     const { groups, routes } = this.#context;
     if (reach !== "any" || groups.length === 1) return false;
@@ -208,7 +211,7 @@ export class Router {
     this.#park(request, lane.parked.findLastIndex(({ number }) => number <= request.number) + 1);
   }
 
-  /** A script needs one more slot. Only slots of other groups count against its limit of reruns. */
+  /** Adds a slot that a script turned out to need. Only slots of other groups count against its limit of reruns. */
   #addSlot(request: RoutedRequest, slot: KeySlot): void {
     const { routes } = this.#context;
     const group = routes.groupOfSlots(request.slots, databaseOf(request.operation));

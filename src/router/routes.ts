@@ -126,7 +126,7 @@ export class Routes {
     return part === undefined ? null : wrongCluster(`user ${name}`, part);
   }
 
-  /** Returns an error as a TLS client should get it. */
+  /** Rewrites an error that points to another cluster, so that it names that cluster's TLS addresses. */
   tlsError(error: ErrorReply): ErrorReply {
     return withTlsAddresses(error, foreignParts(this.map));
   }

@@ -35,7 +35,8 @@ export class ScriptReach {
     const kind = this.#kindOf(operation);
     if (kind === "native") return "declared";
     if (!this.#canConfine() || request.isUnconfinable) return "any";
-    // If later requests have run, only confinement can show that the script does not conflict with them.
+    // If later requests have run, only restricting the script to its known slots ensures that it does not conflict with
+    // them.
     return kind === "lua" || lane.hasAnyRunAfter(request) ? "confined" : "any";
   }
 
@@ -63,7 +64,10 @@ export class ScriptReach {
     this.#kinds.set(sha, kind);
   }
 
-  /** A group reaches a feature level only when all nodes support it, so one group is proof for all. */
+  /**
+   * True if there are several groups and they can restrict a script to given slots. A group reaches a feature level
+   * only when all nodes support it, so checking one group is enough.
+   */
   #canConfine(): boolean {
     const { groups } = this.#context;
     if (groups.length === 1) return false;

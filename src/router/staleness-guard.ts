@@ -59,7 +59,8 @@ export class StalenessGuard {
     const silence = this.#silences.get(leader);
     if (silence === undefined) return;
     const isRecent = this.#ranMs - silence.untilMs <= this.#context.timings.requestTimeoutMs;
-    // Below this level a late grant cannot be confirmed, so every leader change would fail the waits.
+    // Below the feature level `leaderAnswers`, a late grant cannot be confirmed, so every leader change would fail the
+    // waits.
     const level = findGroup(this.#context.groups, group)?.summary.level ?? 0;
     if (isRecent && level >= FEATURES.leaderAnswers) this.#onDelay(group, silence.sinceMs);
   }

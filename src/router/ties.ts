@@ -39,7 +39,7 @@ export class Ties {
   readonly #onRefused: (slots: KeySlots, reply: ErrorReply) => void;
   /** By source group, the slots to move. Only the first requested destination and namespace are kept. */
   readonly #wanted = new Map<GroupId, WantedSlots>();
-  /** By source group, the latest packet that this node has requested. */
+  /** By source group, the latest slot transfer that this node has requested. */
   readonly #packets = new Map<GroupId, { readonly number: number; readonly slots: KeySlots }>();
   /** The open moves of this version of the map, newest first. */
   #openMoves: { readonly map: ClusterMap; readonly moves: readonly OpenMove[] } | null = null;

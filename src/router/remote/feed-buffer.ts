@@ -21,7 +21,7 @@ interface BufferedEntry {
   readonly origins: Entry["origins"];
   readonly ownership: FeedOwnership | null;
   readonly bytes: number;
-  /** The buckets of each event. They are computed for the first subscriber. */
+  /** The name hashes by which each event is filtered. They are computed for the first subscriber. */
   buckets: readonly (readonly number[] | null)[] | null;
 }
 

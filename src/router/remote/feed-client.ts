@@ -27,7 +27,7 @@ import type { FeedInterest } from "./feed-interest.ts";
 import { hostsOf, isReachable } from "./peers.ts";
 import { feedOwnershipOf } from "./feed-buffer.ts";
 
-/** A filter with more buckets is sent at most once per tick. */
+/** A filter with more name hashes than this is sent at most once per tick. */
 const SMALL_FILTER_BUCKETS = 64;
 
 /** A host answers every poll within one lease period. */
@@ -46,7 +46,7 @@ export interface FeedParts {
 export class FeedClient {
   /** The last log index whose events were delivered. Null until a host has replied. */
   cursor: LogIndex | null = null;
-  /** The latest filter version whose kinds a host is known to buffer from the cursor on. */
+  /** The latest version of the event filter for which a host is known to buffer all wanted kinds from the cursor on. */
   confirmedVersion = 0;
   readonly #group: GroupId;
   readonly #context: PeerContext;
@@ -94,7 +94,7 @@ export class FeedClient {
     this.#limits.set(this.#sentVersion, this.#parts.summary.appliedIndex);
   }
 
-  /** Sends a poll if none is open or if the filter has changed. Called in each turn. */
+  /** Sends a poll if none is open or if the filter has changed. Called in each round of the replica loop. */
   flush(): void {
     const { interest } = this.#parts;
     const { version } = interest;
@@ -244,7 +244,7 @@ export class FeedClient {
   }
 
   #useHost(host: NodeId): void {
-    // The limit of the filter that the last host had stays in effect.
+    // The filter that was sent to the previous host stays valid only up to its recorded log index.
     this.filterChanged();
     this.#host = host;
     this.#hostSinceTick = this.#context.tick;

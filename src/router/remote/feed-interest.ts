@@ -14,7 +14,7 @@ import { bucketOf, nameOf } from "./feed-filter.ts";
 
 const REBUILD_INTERVAL_MS: Millis = 10_000;
 
-/** A clause with more buckets would exclude too little to be worth its size. */
+/** A filter clause with more name hashes than this would exclude too few events to be worth its size. */
 const CLAUSE_BUCKETS_MAX = FEED_BUCKETS / 2;
 
 interface Clause {
@@ -25,7 +25,7 @@ interface Clause {
 export class FeedInterest {
   /** Increases with each change of the filter. */
   version = 1;
-  /** While true, a new name makes its clause select all events. */
+  /** While true, adding a key or channel makes its filter clause select all events of its kinds. */
   widens = false;
   readonly #context: PeerContext;
   readonly #onChange: (hasNewKind: boolean) => void;

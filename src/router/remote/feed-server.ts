@@ -48,7 +48,7 @@ interface Feed {
 export class FeedServer {
   readonly #context: NodeContext;
   readonly #feeds = new Map<GroupId, Feed>();
-  /** The feeds that have applied entries in this turn. */
+  /** The event feeds whose groups have applied entries since the last flush. */
   readonly #advanced = new Set<Feed>();
   /** The buffered kinds, with the last tick in which a node wanted each. */
   readonly #kinds = new Map<EventKind, { wantedTick: number; readonly release: () => void }>();
@@ -123,7 +123,7 @@ export class FeedServer {
     this.#answer(feed, subscriber, poll.filter !== null);
   }
 
-  /** Answers the polls that the entries of this turn have matched. */
+  /** Answers the open polls that match newly applied entries. */
   flush(): void {
     if (this.#advanced.size === 0) return;
     for (const feed of this.#advanced) {

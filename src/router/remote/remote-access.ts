@@ -24,7 +24,10 @@ import { SummarySender } from "./summary-sender.ts";
 
 const DEMAND_INTERVAL_MS: Millis = 1_000;
 
-/** The longest time that a task waits for the feeds. It covers the replacement of one silent host. */
+/**
+ * The longest time that a task waits for the event feeds of remote groups. It covers the replacement of one silent
+ * host.
+ */
 const FEED_WAIT_MS: Millis = 2_000;
 
 export interface RemoteHooks {
@@ -40,7 +43,7 @@ interface Context extends NodeContext {
   readonly groups: readonly GroupClient[];
 }
 
-/** A task that waits for the feeds. */
+/** A task that waits for the event feeds of remote groups. */
 interface Waiter {
   readonly isReady: () => boolean;
   readonly sinceTick: number;
@@ -197,7 +200,7 @@ export class RemoteAccess {
     this.#context.wake();
   }
 
-  /** Queues the messages that are due. Called at the end of each turn. */
+  /** Queues the messages that are due. Called at the end of each round of the replica loop. */
   flush(): void {
     if (!this.#isEnabled) return;
     if (this.#waiters.length > 0) this.#releaseWaiters();
@@ -231,7 +234,10 @@ export class RemoteAccess {
     this.#context.outbound.add(from, { kind: "summary-ack", group: message.group, needsSlots });
   }
 
-  /** A group without a leader commits nothing, so it is not waited for. */
+  /**
+   * True if every remote group has confirmed this version of the event filter. Leaderless groups commit nothing, so
+   * they are skipped.
+   */
   #isConfirmed(version: number): boolean {
     return this.#context.groups.every(
       ({ hosted, remote }) =>
@@ -250,7 +256,10 @@ export class RemoteAccess {
     }
   }
 
-  /** Fellow hosts receive the demand too, so that a feed can take over without a gap if the local replica is dropped. */
+  /**
+   * Tells the peers which event kinds to buffer. That includes hosts of this node's own groups, so that they can supply
+   * events without a gap if the local replica is dropped.
+   */
   #sendDemandIfDue(): void {
     const { tick, timings, outbound } = this.#context;
     if ((tick - this.#demandTick) * timings.tickMs < DEMAND_INTERVAL_MS) return;

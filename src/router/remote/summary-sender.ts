@@ -49,7 +49,7 @@ export class SummarySender {
     this.#context = context;
   }
 
-  /** Sends the summaries that are due. Called in each turn. */
+  /** Sends the summaries that are due. Called in each round of the replica loop. */
   flush(): void {
     for (const group of this.#context.hosted) {
       if (group.isLeader) this.#sendIfDue(group);
@@ -83,7 +83,10 @@ export class SummarySender {
     for (const peer of peersOf(this.#context)) outbound.add(peer, message);
   }
 
-  /** A leader that is cut off from its followers stays silent, so that the other nodes see the group as leaderless. */
+  /**
+   * True if a majority has recently confirmed this leader. Otherwise it sends no summaries, so that other nodes see the
+   * group as leaderless.
+   */
   #hasMajority({ alone, progress }: HostedGroup): boolean {
     if (progress.role !== "leader") return false;
     return alone || this.#context.clock.monotonicMs() < progress.confirmedUntil;
