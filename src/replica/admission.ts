@@ -34,8 +34,9 @@ export class Admission {
     const { nodes } = machine.inspect.clusterNodes;
     if (nodes.length > 0) return nodes.includes(node);
     if (members.some(({ id }) => id === node)) return true;
-    // The first list may be older than another node, and would then discard that node's stored replies. This node may
-    // not know yet that placement is on. A former member is let through, because the state machine runs none of its writes.
+    // The group's first node list may predate a node's addition, and would then discard that node's stored replies.
+    // This node may not know yet that placement is on. A former member is let through, because the state machine runs
+    // none of its writes.
     return this.#hooks.placedLevel() === 0 && machine.inspect.isRetired(node);
   }
 }

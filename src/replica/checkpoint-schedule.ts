@@ -7,7 +7,10 @@ import type { GroupReplica } from "./group-replica.ts";
 export class CheckpointSchedule {
   readonly #disk: DiskQueue;
   readonly #groups: readonly GroupReplica[];
-  /** The groups that may be due, in round-robin order. This avoids checking every group in every turn. */
+  /**
+   * The groups that may be due, in round-robin order. This avoids checking every group in every round of the replica
+   * loop.
+   */
   readonly #changed = new Set<GroupReplica>();
   #stopping = false;
   /** The groups for which a checkpoint was requested. */

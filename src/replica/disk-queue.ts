@@ -56,7 +56,7 @@ export class DiskQueue {
   #commitFailure: Error | null = null;
   /** The error from the last attempt of the checkpoint in flight, or null. */
   #checkpointFailure: Error | null = null;
-  /** The error from the last attempt of each drop in flight that has failed. */
+  /** The last error of each replica deletion that is being retried. */
   readonly #dropFailures = new Map<DropMark, Error>();
   #isClosed = false;
 

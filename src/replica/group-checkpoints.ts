@@ -14,8 +14,8 @@ import type { GroupState } from "./group-state.ts";
 import type { ReplicaOptions } from "./options.ts";
 
 /**
- * The part of the catch-up window's bytes that stays on disk. Peers catch up only from the Paxos log, which a restart
- * does not refill, and the storage keeps a second copy in memory of all that it retains.
+ * The fraction of the log bytes kept for lagging followers that also stays on disk. Peers catch up only from the Paxos
+ * log, which a restart does not refill, and the storage keeps a second copy in memory of all that it retains.
  */
 const STORED_PART = 1 / 8;
 
@@ -30,7 +30,7 @@ export class GroupCheckpoints {
   readonly #storedWindow: CatchUpWindow;
   /** The log index of the last checkpoint, which may still be on its way to the disk. */
   #takenIndex: LogIndex;
-  /** The group time of that checkpoint. */
+  /** The group time of the last checkpoint. */
   #takenMs: Millis;
   #logBytes = 0;
   /** Rows from this number on are in no checkpoint yet. 0 until the first checkpoint after the start. */

@@ -82,7 +82,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   readonly peerRequests: ForwardedOperations;
   readonly checkpoints: GroupCheckpoints;
   diskRefusal: ErrorReply | null = null;
-  /** True while the group is queued for the next turn. */
+  /** True while the group is queued for the next round of the replica loop. */
   listed = false;
   /** True once the replica is being deleted. Its remaining effects must be ignored. */
   isClosed = false;
@@ -491,8 +491,9 @@ export class GroupReplica implements ReplicaPort, GroupState {
   }
 
   /**
-   * A joining node that replays the whole log does not know the initial members. They are the voters of the
-   * first change, which adds a learner: `CatchUp` fetches a snapshot instead of replaying a removal.
+   * Returns the members before a membership change. A joining node that replays the whole log does not know the initial
+   * members. They are the voters of the first change, which adds a learner: `CatchUp` fetches a snapshot instead of
+   * replaying a removal.
    */
   #membersBefore(after: readonly Member[]): readonly Member[] {
     return this.#members.length > 0 ? this.#members : after.filter(({ voter }) => voter);

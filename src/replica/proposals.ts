@@ -54,7 +54,10 @@ const BATCH_AGE_PARTS = 5;
 /** Added to the lowest observed commit latency after each entry, so that the estimate can rise again. */
 const LATENCY_DECAY_MS = 0.005;
 
-/** Copies the fields one by one, because a spread costs a microsecond. */
+/**
+ * Returns the operation without its script body. The fields are copied one by one, because a spread costs a
+ * microsecond.
+ */
 function withoutBody(operation: EvalOperation): EvalOperation {
   const { db, sha, keys, args, readOnly, access, confinedTo } = operation;
   return evalOperation({ db, sha, body: null, keys, args, readOnly, access, confinedTo });
@@ -197,7 +200,8 @@ export class Proposals {
         level >= FEATURES.binaryInternalOperations
           ? batch.operations
           : batch.operations.map((operation) => downgrade(operation, level)),
-      // A leader that has not heard from every member since it started stamps a lower level than the one in force.
+      // A leader that has not heard from every member since it started stamps a lower feature level than the one in
+      // force.
       clients:
         Math.max(level, machine.level) >= FEATURES.clientIdentity ? batch.clients : undefined,
       proposal,

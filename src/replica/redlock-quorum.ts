@@ -14,7 +14,7 @@ export function quorumToLog(
   operations: readonly Operation[],
   leader: { readonly level: number; readonly members: number; readonly redlockQuorum: number },
 ): number {
-  // A leader that has not heard from every member since it started stamps a lower level than the one in force.
+  // A leader that has not heard from every member since it started stamps a lower feature level than the one in force.
   if (Math.max(level, leader.level) < FEATURES.redlockLocks) return 0;
   if (!inspect.hasVotes && !operations.some((each) => isRedlockDatabase(databaseOf(each))))
     return 0;

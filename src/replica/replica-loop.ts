@@ -50,7 +50,7 @@ export class ReplicaLoop {
     this.#parts = parts;
   }
 
-  /** Schedules a turn that processes the group. */
+  /** Schedules a round of the loop that processes the group. */
   list(group: GroupReplica): void {
     this.#listNow(group);
     this.schedule();

@@ -220,7 +220,7 @@ export class Replica implements GroupHost {
     if (this.disk.failure !== null) this.#abortStop(this.disk.failure);
   }
 
-  /** Schedules a turn, which also processes `id` if that group is hosted here. */
+  /** Schedules a round of the replica loop, which also processes `id` if that group is hosted here. */
   wake(id?: GroupId): void {
     const group = id === undefined ? undefined : this.#byId[id];
     if (group === undefined) this.#loop.schedule();
@@ -334,7 +334,8 @@ export class Replica implements GroupHost {
 
   #step(group: GroupReplica, from: NodeId, message: PaxosMessage): void {
     if (NEEDS_DISK[message.kind] && this.disk.isBlocked(group)) return;
-    // The level can rise while a removed node of an older release still has its link. It cannot apply those entries.
+    // The feature level can rise while a removed node of an older release is still connected. That node could not apply
+    // the newer entries.
     if (
       message.kind === "learn" &&
       this.context.outbound.releaseLevelOf(from) < group.machine.level
