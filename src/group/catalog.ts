@@ -6,7 +6,7 @@ import type { UserRecord } from "../machine/users.ts";
 export interface Catalog {
   /** Records are immutable: a change replaces the record, so callers can compare by identity. */
   user(name: string): UserRecord | null;
-  /** The names of the users that have a record, sorted. */
+  /** The names of the users stored in group 0, sorted. */
   userNames(): readonly string[];
   tenant(name: string): TenantRecord | null;
   tenantNames(): readonly string[];
@@ -16,9 +16,9 @@ export interface Catalog {
   readonly historyOptions: string;
   /** The wall time of the last completed backup, or 0. */
   readonly lastBackupMs: number;
-  /** The encoded counter mark, see `machine/abandon/counter-mark.ts`. */
+  /** The encoded token counters of all groups, as last recorded; see `machine/abandon/counter-mark.ts`. */
   readonly counterMark: string;
-  /** The same object until the roster changes. */
+  /** The members' data directory ids. It is the same object until the roster changes. */
   readonly roster: Roster;
   /** This object is replaced whenever SCRIPT FLUSH is applied, or may have been applied. */
   readonly scriptGeneration: object;

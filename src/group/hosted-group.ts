@@ -14,9 +14,9 @@ export interface HostedGroup {
   /** Runs queries synchronously. Use `Group.query` instead if the answer is also needed without a local replica. */
   readonly queries: GroupQueries;
   readonly progress: LogProgress;
-  /** A snapshot replaces the outbox, so do not keep it. */
+  /** The history events that await export. A snapshot replaces this object, so do not keep it. */
   readonly outbox: OutboxView;
-  /** The places of polling clients. A snapshot replaces them too. */
+  /** The queue positions of polling clients. A snapshot replaces this object, so do not keep it. */
   readonly places: PlaceViews;
   /** True if this node has won the election. It may still be applying the entries that it recovered. */
   readonly isLeader: boolean;

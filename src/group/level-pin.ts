@@ -12,26 +12,29 @@
 import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 
 export class LevelPin {
-  /** This node's option, or Infinity. */
+  /** This node's `--hold-feature-level`, or Infinity. */
   readonly level: number;
   readonly #startedEmpty: boolean;
   readonly #levelInUse: () => number;
-  /** The highest level that is known to be in use or confirmed. */
+  /** The highest feature level that is known to be in use or confirmed. */
   #released = 0;
 
-  /** `option` is 0 for no pin. `levelInUse` returns the highest level of any group. */
+  /** `option` is `--hold-feature-level`, or 0 if unset. `levelInUse` returns the highest feature level of any group. */
   constructor(option: number, startedEmpty: boolean, levelInUse: () => number) {
     this.#startedEmpty = startedEmpty;
     this.level = option === 0 ? Infinity : option;
     this.#levelInUse = levelInUse;
   }
 
-  /** Returns the level that may be used, given what a release supports, this node's pin and that of a peer. */
+  /**
+   * Returns the usable feature level, given what a release supports and the `--hold-feature-level` of this node and a
+   * peer.
+   */
   limit(releaseLevel: number, peerPin = Infinity): number {
     return this.levelUnder(Math.min(this.level, peerPin), releaseLevel);
   }
 
-  /** Returns the level that one pin allows. */
+  /** Returns the feature level that one node's `--hold-feature-level` allows. */
   levelUnder(pin: number, releaseLevel: number): number {
     if (pin === Infinity || releaseLevel <= this.#released) return releaseLevel;
     this.release(this.#levelInUse());
@@ -40,7 +43,7 @@ export class LevelPin {
     return Math.min(releaseLevel, isNew ? pin : Math.max(LEAST_FEATURE_LEVEL, this.#released));
   }
 
-  /** Lets this node's next log entries carry `level`, whatever any node has pinned. */
+  /** Lets this node's next log entries use this feature level, regardless of any node's `--hold-feature-level`. */
   release(level: number): void {
     this.#released = Math.max(this.#released, level);
   }

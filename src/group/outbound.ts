@@ -147,7 +147,7 @@ export class Outbound {
     this.#stored[group] = 0;
   }
 
-  /** Queues a message for the end of the turn. Drops it if the peer is not connected. */
+  /** Queues a message for the next {@link flush}. Drops it if the peer is not connected. */
   add(to: NodeId, message: PeerMessage): void {
     if (!this.isConnected(to)) {
       this.#onDropped(to, [message]);
@@ -165,7 +165,7 @@ export class Outbound {
     }
   }
 
-  /** Sends all queued messages. Called at the end of a turn. */
+  /** Sends all queued messages. Called at the end of each round of the replica loop. */
   flush(): void {
     for (const [to, outbox] of this.#outboxes) {
       if (outbox.messages.length > 0) this.#send(to, outbox);
@@ -177,7 +177,7 @@ export class Outbound {
     outbox.messages = [];
     outbox.bytes = 0;
     const { logEnd } = this.#storage;
-    // An older release ignores what the receiver stores about it, so a level pin need not delay this message.
+    // An older release ignores the stored log ends of peers, so this message is safe despite `--hold-feature-level`.
     if (logEnd > 0 && this.releaseLevelOf(to) >= FEATURES.memberDirectories)
       messages.unshift({ kind: "log-end", logEnd });
     const writer = this.#writer;

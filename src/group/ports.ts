@@ -63,7 +63,7 @@ export interface ForwardPort {
    * log indexes are committed, which might never happen in an idle group.
    */
   proposeNoOp(): void;
-  /** Sends the requests that are ready. Called in each turn that processes the group. */
+  /** Sends the requests that are ready. Called whenever the replica loop processes the group. */
   flush(): void;
   /** Handles timeouts and retries. Called once per tick. */
   expire(): void;

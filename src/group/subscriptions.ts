@@ -144,7 +144,9 @@ export class Subscriptions {
     this.onWanted?.({ ...filter, names: () => (name === null ? null : [name]) });
   }
 
-  /** Makes the local replicas build these kinds without a subscription, until the returned function is called. */
+  /**
+   * Makes the local replicas build these kinds of events without a subscription, until the returned function is called.
+   */
   retain(kinds: readonly EventKind[]): () => void {
     addDemand(this.demand, kinds, 1);
     return () => addDemand(this.demand, kinds, -1);
