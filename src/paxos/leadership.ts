@@ -45,8 +45,8 @@ interface Handover {
 }
 
 /**
- * The ticks between races, and the proposals in each race. Only the last proposal selects the fastest followers,
- * because spared followers are still catching up during the earlier ones.
+ * A race sends proposals to all followers to find the fastest. These are the ticks between races, and the proposals per
+ * race. Only the last proposal counts, because skipped followers are still catching up during the earlier ones.
  */
 const RACE_TICKS = 4;
 const RACE_ENTRIES = 3;
@@ -63,23 +63,23 @@ export class Leadership {
   readonly #lease: LeaseRounds;
   /** The commit index that each member last reported. */
   readonly #chosenAt = new Map<NodeId, LogIndex>();
-  /** The spared members, each with the last log index that was sent to it. */
+  /** The members that receive proposals in delayed batches, each with the last log index that was sent to it. */
   readonly #spared = new Map<NodeId, LogIndex>();
   /**
    * The last log index proposed before the previous {@link relay}, and the last one that was relayed to all members.
    */
   #seenIndex: LogIndex = 0;
   #relayedIndex: LogIndex = 0;
-  /** No member is spared until the entry at this log index is chosen. */
+  /** All members receive proposals immediately until the entry at this log index is chosen. */
   #raceIndex: LogIndex = 0;
   #nextIndex: LogIndex;
   #tick: number;
   #round = 0;
-  /** When the last round was sent to all members. */
+  /** When the last heartbeat round was sent to all members. */
   #roundTick: number;
-  /** When the newest round was sent. */
+  /** When the newest heartbeat round was sent. */
   #roundMs: Millis = -Infinity;
-  /** The newest round that was sent to only a majority. */
+  /** The newest heartbeat round that was sent to only a majority. */
   #narrowRound = 0;
   /** The other voters that were the first to confirm the latest round. Empty until then. */
   #confirmers: readonly NodeId[] = [];
@@ -160,7 +160,7 @@ export class Leadership {
     for (const member of this.#spared.keys()) this.#sendThrough(member, this.#relayedIndex);
   }
 
-  /** Sends the spared members their outstanding entries, and stops sparing them. */
+  /** Sends all delayed entries, and stops delaying proposals for any member. */
   spareNobody(): void {
     for (const member of this.#spared.keys()) this.#spareNoMore(member);
   }
@@ -389,7 +389,10 @@ export class Leadership {
     return this.#settings.thrifty && this.#membership.quorum > 1;
   }
 
-  /** Spares the followers that are not in `votes`, except during a membership change or leadership transfer. */
+  /**
+   * Delays further proposals to the followers that are not in `votes`, except during a membership change or leadership
+   * transfer.
+   */
   #spareAllBut(votes: VoterSet): void {
     const { self } = this.#settings;
     if (!this.#isThrifty || this.#change !== null || this.#handover !== null) return;
@@ -405,7 +408,7 @@ export class Leadership {
     this.#spared.delete(member);
   }
 
-  /** Sends a spared member its entries up to `through`. The member recovers truncated entries through catch-up. */
+  /** Sends a member its delayed entries up to `through`. The member recovers truncated entries through catch-up. */
   #sendThrough(member: NodeId, through: LogIndex): void {
     const sent = this.#spared.get(member);
     if (sent === undefined || sent >= through) return;

@@ -63,14 +63,15 @@ export class LeaseBond {
     return this.#isLease;
   }
 
-  /** Ends the bond if it is to `leader` and is not a lease [P8]. */
+  /** Lets this node vote for others again if it is bound to `leader` without having granted a lease [P8]. */
   release(leader: NodeId): void {
     if (!this.#isLease && nodeOf(this.#ballot) === leader) this.#untilMs = -Infinity;
   }
 
   /**
-   * True if a promise of `ballot` would break the bond. The leader itself may take a higher ballot. So may a
-   * candidate to which the leader of this or a later ballot has transferred the leadership (`released`).
+   * True if a promise of `ballot` would break this node's commitment to its leader. The leader itself may take a higher
+   * ballot. So may a candidate to which the leader of this or a later ballot has transferred the leadership
+   * (`released`).
    */
   forbids(ballot: Ballot, released: Ballot, nowMs: Millis): boolean {
     if (nowMs < this.#restartUntilMs) return true;

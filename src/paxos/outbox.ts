@@ -19,7 +19,7 @@ export class Outbox {
   #open: PaxosRecord[] | null = null;
   #lastMark = 0;
   #storedMark = 0;
-  /** The highest mark that a message has waited for. */
+  /** The number of the latest disk write that a message has waited for. */
   #awaitedMark = 0;
   /** This node's messages to itself that wait for a disk write, ordered by mark. The queue starts at `#head`. */
   #ownMessages: PaxosMessage[] = [];
@@ -33,8 +33,8 @@ export class Outbox {
   }
 
   /**
-   * The mark that covers all records so far, or 0 if they are already durable. A reply that reports durable state must
-   * wait for it.
+   * The number of the disk write that covers all records so far, or 0 if they are already durable. A reply that reports
+   * durable state must wait for it.
    */
   get barrier(): number {
     return this.#lastMark > this.#storedMark ? this.#lastMark : 0;

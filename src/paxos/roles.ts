@@ -16,7 +16,7 @@ export interface Campaigning {
   readonly candidacy: Candidacy;
   /** The tick in which the election started or last made progress. */
   progressTick: number;
-  /** When its prepares were last sent. */
+  /** When the candidate's prepare messages were last sent. */
   sentTick: number;
   /**
    * Set if phase 1 found a membership change. The candidate commits the log up to that change without becoming the
