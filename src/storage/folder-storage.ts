@@ -160,7 +160,7 @@ export class FolderStorage implements Storage {
   #committing = false;
   #checkpointing = false;
   #commits = 0;
-  /** True while a log head that excludes obsolete segments is being written. */
+  /** True while the log's new extent, without its obsolete segments, is being written. */
   #trimming = false;
 
   constructor(folder: OpenFolder, read: Scan, files: SegmentFiles, options: StorageOptions) {
@@ -238,7 +238,7 @@ export class FolderStorage implements Storage {
     assert(!this.#installing.has(group), "a group gets one new state at a time");
     this.#installing.add(group);
     const old = this.#sides[group] ?? 0;
-    // Write the snapshot to the inactive side, so that the current checkpoint stays intact.
+    // Write the snapshot to the group's inactive row table, so that the current checkpoint stays intact.
     const place = { group, side: otherSide(old) };
     let isCleared = false;
     let isInFlight = false;
@@ -356,7 +356,10 @@ export class FolderStorage implements Storage {
     }, head);
   }
 
-  /** Deletes the rows of one side. After a failure, the next start or snapshot installation deletes them. */
+  /**
+   * Deletes the rows in one of a group's two row tables. After a failure, the next start or snapshot installation
+   * deletes them.
+   */
   #clear(group: GroupId, side: Side): void {
     this.#state.run((writer) => {
       listClear(writer, { group, side });

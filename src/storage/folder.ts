@@ -176,7 +176,7 @@ function openState({ directory, create }: StorageOptions): StateFile {
         "restore it from a backup)",
     );
   }
-  // Also if the directory existed: an operator or an interrupted start may have just created it.
+  // Sync even if the directory existed: an operator or an interrupted start may have just created it.
   syncAncestors(directory);
   return StateFile.create(`${path}.new`, frameSeed(create.incarnation), (transaction) => {
     if (isOld) {

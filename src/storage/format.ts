@@ -38,7 +38,7 @@ import type { DropMark } from "../base/ports.ts";
 /** The newest format that this version reads and writes. */
 export const FOLDER_FORMAT = 5;
 
-/** The format of a directory that has no drop mark. */
+/** The format of a directory from which no replica has been deleted. */
 const PLAIN_FORMAT = 4;
 
 /** The oldest format that is read. */
@@ -214,7 +214,7 @@ export interface PeerStart {
   readonly boot: number;
   /** The random ID of the peer's process, or an empty string if it is unknown. */
   readonly session: string;
-  /** A log end that the node has reached, see `Storage.logEnd`. It has a row of its own. */
+  /** A log position that the peer is known to have reached, see `Storage.logEnd`. It is stored in a separate row. */
   readonly logEnd?: number;
 }
 

@@ -65,7 +65,10 @@ function stoppedFolder(directory: string, state: StateFile): StoppedFolder {
   };
 }
 
-/** The file is deleted at once, and remains readable until it is closed. */
+/**
+ * Converts an LMDB file to a temporary state file. The temporary file is unlinked at once, and stays readable until it
+ * is closed.
+ */
 function convertToTemporaryFile(path: string): StateFile {
   const place = mkdtempSync(join(tmpdir(), "paxlock-"));
   try {
