@@ -47,12 +47,12 @@ interface Remembering {
 interface SeenLogEnd {
   readonly session: string;
   logEnd: number;
-  /** A lower log end that the same process has reported later. */
+  /** Set if the same process later reported a lower log position, which indicates a rollback. */
   revertedTo?: number;
 }
 
 export class Admission {
-  /** The replicated roster. It overrules what this node has stored about a peer. */
+  /** The replicated list of the members' data directories. It overrules what this node has stored about a peer. */
   roster = EMPTY_ROSTER;
   readonly #host: AdmissionHost;
   readonly #rivals: Rivals;
@@ -61,7 +61,10 @@ export class Admission {
   readonly #unwritten = new Set<NodeId>();
   /** The highest log end that each peer's last process has reported. {@link saveLogEnds} makes them durable. */
   readonly #logEnds = new Map<NodeId, SeenLogEnd>();
-  /** The nodes that have yet to be asked for a verdict (see `verdict.ts`), and the handshakes waiting for them. */
+  /**
+   * The nodes that have yet to be asked whether this node may still serve (see `verdict.ts`), and the handshakes
+   * waiting for them.
+   */
   #asking: { readonly nodes: Set<NodeId>; readonly held: (() => void)[] } | null = null;
 
   constructor(host: AdmissionHost, timing: TransportTiming) {
@@ -80,7 +83,10 @@ export class Admission {
     if (unasked.size > 0) this.#asking = { nodes: unasked, held: [] };
   }
 
-  /** Reports what `node` has answered at all of its addresses. After a verdict, this node never makes a link. */
+  /**
+   * Reports what `node` has answered at all of its addresses. After a permanent rejection, this node never makes a
+   * link.
+   */
   asked(node: NodeId, answers: readonly PeerAnswer[]): void {
     const asking = this.#asking;
     if (asking === null || answers.some((answer) => verdictOf(node, answer) !== null)) return;

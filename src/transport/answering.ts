@@ -57,7 +57,9 @@ export class Answer {
   readonly #deadline: NodeJS.Timeout;
   #caller: Identity | null = null;
   #heard = false;
-  /** The call was answered as a knock. The caller may still send a refusal before it closes. */
+  /**
+   * True if the handshake was accepted without creating a link. The caller may still send a refusal before it closes.
+   */
   #isKnock = false;
   #over = false;
 

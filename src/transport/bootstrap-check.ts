@@ -21,7 +21,7 @@ import type { PeerAnswer, Verdict } from "./verdict.ts";
 import { verdictOf } from "./verdict.ts";
 
 export interface BootstrapCheckOptions {
-  /** See {@link isEmptyDirectory}. A node with data can still receive a verdict. */
+  /** See {@link isEmptyDirectory}. A node with data can still be rejected permanently. */
   readonly isEmpty: boolean;
   /** True for a node that waits to be added. It cannot bootstrap, so it only asks its peers. */
   readonly joins: boolean;
@@ -122,7 +122,10 @@ export class BootstrapCheck {
     this.#decide();
   }
 
-  /** These refusals can come from a peer that lags, so they prove nothing to a node that has data or joins. */
+  /**
+   * Detects a lost disk: a peer says that this bootstrapping node is no longer a member. A lagging peer can say that
+   * too, so it proves nothing to a node that has data or is joining.
+   */
   #lossOf(peer: NodeId, answer: PeerAnswer): Verdict | null {
     if (this.#state !== "checking" || this.#options.joins || answer.kind !== "refused") return null;
     const { code, reason } = answer;

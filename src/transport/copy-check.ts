@@ -24,7 +24,10 @@ export class Rivals {
     this.#silentTicks = silentTicks;
   }
 
-  /** An open link may be left over from a crashed machine. Only a link that outlasts its timeout proves a copy. */
+  /**
+   * Returns a refusal if another process with the same data directory is already linked, or else null. An open link may
+   * be left over from a crashed machine. Only a link that outlasts its timeout proves a copy.
+   */
   refusalOf(self: NodeId, other: Identity, link: Link | null): Refusal | null {
     if (link === null) return null;
     const { session, site, address, incarnation } = link.other;

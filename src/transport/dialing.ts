@@ -170,7 +170,7 @@ export class Dial {
         this.#say("refusal", refusal);
         this.#end({ kind: "refused-here", refusal });
       } else if (kind === "knock" || this.#options.self.isEmpty === true) {
-        // An older release offers a link even to an empty node.
+        // An older release offers a link even to a node with an empty data directory.
         this.#end({ kind: "knocked" });
       } else {
         this.#say("confirm");

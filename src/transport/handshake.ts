@@ -299,11 +299,11 @@ export interface Acquaintance {
   readonly member: boolean;
   /** True if the node is a former peer. */
   readonly removed: boolean;
-  /** True if the roster says that it was removed for good. Unlike `removed`, this is replicated and final. */
+  /** True if the roster says that the node was removed for good. Unlike `removed`, this is replicated and final. */
   readonly isRetired?: boolean;
-  /** True if a restore has replaced its cluster with this one. */
+  /** True if a restore has replaced the node's cluster with this one. */
   readonly isReplaced?: boolean;
-  /** Set if a split has made it one of the first nodes of this cluster, or a node of another one. */
+  /** Set if a split has made the node one of the first nodes of this cluster, or a node of another one. */
   readonly split?: "founder" | "foreign" | undefined;
   /** The recorded ID of the node's data directory. */
   readonly incarnation: string | null;
@@ -311,9 +311,9 @@ export interface Acquaintance {
   readonly boot: number;
   /** The session ID of that boot, or empty if unknown. */
   readonly session: string;
-  /** The highest log end that it has reported. */
+  /** The highest log position that the node has reported. */
   readonly logEnd?: number;
-  /** A lower log end that its present process has reported since. */
+  /** Set if the node's current process later reported a lower log position, which indicates a rollback. */
   readonly revertedTo?: number | undefined;
 }
 

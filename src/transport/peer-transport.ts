@@ -167,7 +167,7 @@ export class PeerTransport implements Transport {
     for (const peer of this.#peers.values()) this.#dialNow(peer);
   }
 
-  /** Resolves when the peers have had their chance to deliver a verdict after {@link start}. */
+  /** Resolves when the peers have had their chance to reject this node permanently after {@link start}. */
   get asked(): Promise<void> {
     return this.#asked;
   }
@@ -220,7 +220,7 @@ export class PeerTransport implements Transport {
     const check = this.#admission.probeCheck(this.#self, node);
     this.#probe({ expected: node, address, check, nudges: true }, (outcome) => {
       const result = probeResult(node, outcome);
-      // A node that was started under a used id has exited by now.
+      // A node that was started with an already used id has exited by now, so report its earlier rejection.
       const earlier = this.#peers.has(node) ? null : this.#rejections.of(node);
       const isUsedId = result.kind === "unreachable" && earlier?.code === "incarnation";
       done(isUsedId ? { kind: "rejected", reason: earlier.reason } : result);
@@ -528,7 +528,7 @@ export class PeerTransport implements Transport {
     }
     logDial(this.#problems, { peer, route, outcome }, this.#timing.quietMs);
     if (peer.address === null) {
-      // A node outside the member list is dialled only once per knock.
+      // A node outside the member list is dialled only once each time it asks to be dialled back.
       peer.stopDialing();
       if (peer.link === null) this.#peers.delete(peer.id);
       return;
@@ -573,9 +573,9 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Makes no links until every peer has accepted this node, has refused it without a verdict, or could not be reached
-   * [D4]. The member list of a rolled-back node is outdated, so the nodes in `--peers` are asked too. A node that has moved
-   * also checks that it is not a copy, see `copy-check.ts`.
+   * Makes no links until every peer has accepted this node, has refused it only temporarily, or could not be reached
+   * [D4]. The member list of a rolled-back node is outdated, so the nodes in `--peers` are asked too. A node that has
+   * moved also checks that it is not a copy, see `copy-check.ts`.
    */
   async #askForVerdict(hasMoved: boolean): Promise<void> {
     const self = this.#self.node;
@@ -587,7 +587,8 @@ export class PeerTransport implements Transport {
         id !== self && !listed.some((each) => each.id === id && each.address === address),
     );
     const former = hasMoved ? [{ id: self, address: this.#recordedAddress }] : [];
-    // The original answers first, because "duplicate" is more helpful than the "older-state" of its peers.
+    // Ask this node's former address first. If the original still runs there, its "duplicate" is more helpful than the
+    // peers' "older-state".
     const targets = [...former, ...listed, ...configured];
     const nodes = new Set(targets.map(({ id }) => id));
     this.#admission.askFirst(nodes);
@@ -680,7 +681,7 @@ export class PeerTransport implements Transport {
 
   /** Handles a knock: a request to dial back, from a node that cannot create the link itself. */
   #knocked(other: Identity): void {
-    // Calling back would produce another knock, for as long as either node is empty.
+    // While either node's data directory is empty, dialling back would only produce another dial-back request.
     if (this.#admission.eitherIsEmpty(other)) return;
     // A node that joins may not know the leader's address, and learns the member list only from the leader.
     const isWanted =
@@ -691,7 +692,7 @@ export class PeerTransport implements Transport {
     peer.announced = other.address;
     const { link } = peer;
     if (link !== null) {
-      // A knock from the linked process may predate the link. A knock from a new process means the link is
+      // A dial-back request from the linked process may predate the link. One from a new process means the link is
       // stale.
       if (link.other.session === other.session) return;
       peer.link = null;

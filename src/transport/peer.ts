@@ -15,7 +15,7 @@ export interface PeerHost {
 
 export class Peer {
   readonly id: NodeId;
-  /** Null for a node that is not among the peers yet. It is dialled only in reply to its knock. */
+  /** Null for a node that is not among the peers yet. It is dialled only when it asks to be dialled back. */
   address: string | null;
   link: Link | null = null;
   /** The address that the peer listed for itself in its last accepted handshake. */

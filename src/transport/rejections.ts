@@ -56,7 +56,10 @@ export class Rejections {
     if (last !== undefined) this.#last.set(node, { ...last, atMs: -Infinity });
   }
 
-  /** A node exits when it receives a verdict, so that cause does not expire. */
+  /**
+   * Returns the node's recent rejection, or null. A permanent rejection does not expire, because the node exits on
+   * receiving it.
+   */
   of(node: NodeId): Rejection | null {
     const last = this.#last.get(node);
     if (last === undefined) return null;

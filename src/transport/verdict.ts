@@ -9,7 +9,7 @@ export type VerdictKind = "removed" | "emptied" | "rolled-back" | "replaced" | "
 
 export interface Verdict {
   readonly kind: VerdictKind;
-  /** The node that delivered it. */
+  /** The peer that rejected this node. */
   readonly peer: NodeId;
   /** The text of the refusal. */
   readonly reason: string;
@@ -38,7 +38,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<RefusalCode, Rule>([
   ["replaced", { kind: "replaced", identifiesSender: false }],
 ]);
 
-/** Returns null if the answer is not a verdict. */
+/** Returns the permanent rejection that a peer's answer contains, or null. */
 export function verdictOf(peer: NodeId, answer: PeerAnswer): Verdict | null {
   if (answer.kind !== "refused") return null;
   const kind = RULES.get(answer.code)?.kind;
@@ -69,7 +69,10 @@ export interface Listener {
   readonly isInRoster: boolean;
 }
 
-/** False for an answer that may come from another cluster with the same ID, because a false verdict is an outage. */
+/**
+ * False for an answer that may come from another cluster with the same ID, because a mistaken permanent rejection
+ * causes an outage.
+ */
 export function isCredible(answer: PeerAnswer, sender: Sender, self: Listener): boolean {
   const code = answer.kind === "refused" ? answer.code : "";
   if (RULES.get(code)?.identifiesSender === true) return true;
