@@ -67,7 +67,10 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
 
 type Token = NonNullable<ReturnType<typeof parseArgs>["tokens"]>[number];
 
-/** Strict mode is off, because it rejects values such as `-1`, and its errors may quote a password. */
+/**
+ * Splits the arguments into tokens. Strict mode is off, because it rejects values such as `-1`, and its errors may
+ * quote a password.
+ */
 function tokenize(args: readonly string[], command: OwnCommand): readonly Token[] {
   const options: ParseArgsConfig["options"] = {};
   for (const { name } of OPTIONS) options[name] = { type: "string" };

@@ -7,7 +7,7 @@
  * | a second signal | exits immediately with 128 plus the signal number |
  * | the parent `paxlock local` exits | stops gracefully; exit code 0 |
  * | startup fails | prints one line on standard error; exit code 1 or 2 |
- * | the node has or receives a verdict | prints one line on standard error; exit code 78 |
+ * | a peer bars the node from serving, now or in an earlier run | prints one line on standard error; exit code 78 |
  * | an internal error | logs it and exits with 70, without cleanup; acknowledged data is already on disk |
  */
 import type { Logger } from "pino";

@@ -54,7 +54,7 @@ function requestOf(group: string, own: ReadonlyMap<string, string>): readonly st
   if (!/^\d{1,20}$/.test(above)) {
     throw new UsageError(`--tokens-above: ${quote(above)} is not a fencing token`);
   }
-  // A plain number would mean milliseconds, and a freeze that is a thousand times too short is unsafe.
+  // --hold needs a unit. A plain number would mean milliseconds, and a freeze that is 1,000 times too short is unsafe.
   const hold = own.get("hold") ?? "";
   if (/^\d+$/.test(hold)) throw new UsageError(`--hold needs a unit, as in --hold ${hold}s`);
   const holdMs = ownDuration(own, { name: "hold", min: 1, max: FREEZE_MS_MAX, otherwise: 0 });
@@ -89,7 +89,7 @@ function errorText(text: string): string {
   );
 }
 
-/** The command is idempotent, so it is repeated after transient failures. */
+/** Sends PAXOS.ABANDON. The command is idempotent, so it is retried after transient failures. */
 function request(cluster: ClusterClient, words: readonly string[]): Promise<ClientReply> {
   return follow(async () => {
     const reply = await cluster.attempt("PAXOS.ABANDON", ...words);
@@ -111,7 +111,7 @@ function followAbandon(cluster: ClusterClient, group: number): Promise<number> {
       throw new Unavailable(`the cluster does not report on group ${group}`);
     const { state, detail, holdMs } = progress;
     if (state !== "recovering") return holdMs;
-    // An abandon that is stuck alternates between its first step and the problem.
+    // Print each detail only once, because a stuck recovery alternates between reporting its first step and its error.
     if (detail !== "" && !shown.includes(`${detail}\n`)) {
       print(`Recovering: ${detail}`);
       shown = `${shown.slice(-1_000)}${detail}\n`;

@@ -3,7 +3,7 @@ import type { Balance } from "./layout.ts";
 
 const ACTIONS_SHOWN = 5;
 
-/** Returns the state and the latest actions, followed by an empty line. */
+/** Returns lines with the balancer's state and its latest actions, followed by an empty line. */
 export function balanceLines({ state, desiredNodes, actions }: Balance): string[] {
   const desired = desiredNodes === null ? "" : `; the load needs ${desiredNodes} nodes`;
   const recent = actions

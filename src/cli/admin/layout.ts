@@ -36,7 +36,7 @@ export interface Layout {
   /** By ascending group id. */
   readonly groups: readonly GroupSlots[];
   readonly moves: readonly MoveProgress[];
-  /** Absent without placement. */
+  /** The balancer's state. Absent unless replica placement is on. */
   readonly balance?: Balance;
   /** Absent unless a split is in progress or has taken place. */
   readonly split?: SplitProgress;
@@ -87,7 +87,7 @@ export function readDraining(reply: ClientReply): number[] {
   return read(BALANCE, reply).nodes.flatMap(({ node, draining }) => (draining ? [node] : []));
 }
 
-/** An error yields the stage `none`. */
+/** Parses the progress of a cluster split. An error reply yields the stage `none`. */
 export function readSplit(reply: ClientReply): SplitProgress {
   return read(SPLIT, reply);
 }
@@ -101,7 +101,7 @@ export function readAbandoned(reply: ClientReply): readonly AbandonProgress[] {
   return groups.map(({ group, state, holdMs, detail }) => ({ group, state, holdMs, detail }));
 }
 
-/** An error yields no moves. */
+/** Parses the list of slot moves. An error reply yields an empty list. */
 export function readMoves(reply: ClientReply): readonly MoveProgress[] {
   return read(MOVES, reply);
 }

@@ -15,7 +15,7 @@ export type MemberOrder =
   | { readonly kind: "add" | "update"; readonly node: NodeId; readonly address: string }
   | {
       readonly kind: "remove";
-      /** A string is the peer address of a member, or its host. */
+      /** Members, each named by its ID, or by a string with its peer address or host. */
       readonly nodes: readonly (NodeId | string)[];
       readonly isDryRun: boolean;
     }

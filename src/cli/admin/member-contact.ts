@@ -43,7 +43,7 @@ export class MemberContact {
     return { view, draining: isBalanced ? readDraining(await client.call("PAXOS.BALANCE")) : [] };
   }
 
-  /** Uses a connection of its own, so that {@link membership} can report progress meanwhile. */
+  /** Sends a command once, on a connection of its own, so that {@link membership} can report progress meanwhile. */
   async attempt(words: readonly string[]): Promise<ClientReply | Unavailable> {
     try {
       const client = await this.#cluster.connectTo(
@@ -56,7 +56,7 @@ export class MemberContact {
     }
   }
 
-  /** Prefers a member that knows a leader, because a removed node may still list itself as a member. */
+  /** Connects to a member, preferably one that knows a leader, because a removed node may still list itself as a member. */
   async #contact(): Promise<Contact> {
     const failures = new Set<string>();
     let best: Contact | null = null;

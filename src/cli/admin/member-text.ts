@@ -65,7 +65,7 @@ function roleOf({ node, voter }: ViewNode, { view, draining }: Membership): Memb
   return hosts.includes(node) ? "joining" : "learner";
 }
 
-/** With placement, the replica count decides the number of voters, and it is always odd. */
+/** Warns about an even number of voters. With placement, that number is the replica count, which is always odd. */
 export function warningsOf({ nodes, groups }: ClusterView): string[] {
   const voters = nodes.length;
   if (voters % 2 === 1 || groups[0]?.hosts !== undefined) return [];

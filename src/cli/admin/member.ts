@@ -71,7 +71,7 @@ class MemberChange {
   readonly #progress = new Progress();
   /** The latest progress, even if it was not printed. */
   #state = "";
-  /** Reset whenever a member reports a leader of group 0. */
+  /** Limits the time without a leader of group 0. It is reset whenever a member reports one. */
   readonly #outageLimit = timeSinceProgress();
   #addedMs = -Infinity;
 
@@ -166,7 +166,7 @@ class MemberChange {
     if (this.#isConfirmed || nodes.length === 0) return true;
     const question = `Remove ${nodesText(nodes)} for good?`;
     const isConfirmed = await mayProceed(question);
-    // An answer that comes after the timeout must not start the removal.
+    // If the operator confirms after the timeout, the removal must not start.
     this.#ended.signal.throwIfAborted();
     // The time that the operator takes to answer must not count as an outage.
     this.#outageLimit.reset();

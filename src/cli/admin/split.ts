@@ -110,7 +110,7 @@ class SplitDriver {
     return readSplit(await this.#cluster.request("PAXOS.SPLIT", "CHECK", ...words));
   }
 
-  /** Only the next check can tell the outcome: after the commit, this node may belong to the new cluster. */
+  /** Sends PAXOS.SPLIT COMMIT. Only the next poll shows the outcome, because the node may then belong to the new cluster. */
   async #commit(words: readonly string[], progress: SplitProgress): Promise<void> {
     const force = this.#isForced ? ["FORCE"] : [];
     const reply = await this.#cluster.attempt("PAXOS.SPLIT", "COMMIT", ...force);

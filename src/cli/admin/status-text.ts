@@ -118,7 +118,7 @@ function layoutChanges({ groups, moves, balance, split }: Layout): string[] {
   ];
 }
 
-/** The slots of an abandoned group are unavailable until they have been recovered and their freeze has ended. */
+/** Lists the abandoned groups whose hash slots are unavailable, because they are still being recovered or are frozen. */
 export function abandonProblems(layout: Layout | null): string[] {
   const describe = ({ group, state, holdMs, detail }: AbandonProgress): string => {
     const start = `the hash slots of abandoned group ${group}`;

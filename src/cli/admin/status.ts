@@ -120,7 +120,10 @@ async function beforeStop(asked: Asked): Promise<void> {
   await repeat(step, { pauseMs: () => WATCH_INTERVAL_MS * (0.5 + Math.random()) });
 }
 
-/** A preStop hook that fails lets the pod stop, so only a node that is down or rejects the login ends the wait. */
+/**
+ * Returns why the node must keep running, or null. Kubernetes stops a pod whose preStop hook fails, so a connection
+ * error is thrown only if the node is down or rejects the login.
+ */
 async function tryToStop({ address, timeoutMs }: Asked): Promise<string | null> {
   try {
     return await withNode(address, askToStop, timeoutMs);
@@ -198,7 +201,10 @@ async function askView(client: NodeClient): Promise<ClusterView> {
   };
 }
 
-/** A healthy cluster transfers leadership on its own, and a view from that moment would show a group without a leader. */
+/**
+ * Fetches the cluster's status, and retries briefly while a group is changing its leader. Healthy clusters also
+ * transfer leadership, which must not be reported as a group without a leader.
+ */
 export async function settledView(ask: () => Promise<ClusterView>): Promise<ClusterView> {
   const wait = timeSinceFailure(LEADER_WAIT_MS);
   const step = async (): Promise<ClusterView | Pending> => {
@@ -213,7 +219,7 @@ function isChangingLeader({ nodes, groups }: ClusterView): boolean {
   const working = nodes.filter(({ diskFailure }) => diskFailure === "").map(({ node }) => node);
   return groups.some(({ leaseMs, members }) => {
     const voters = members.filter(({ voter }) => voter);
-    // A sole voter needs no confirmation.
+    // The leader of a group with one voter needs no other node to confirm its leadership.
     if ((leaseMs ?? 0) > 0 || voters.length === 1) return false;
     return voters.filter(({ node }) => working.includes(node)).length > voters.length / 2;
   });

@@ -29,13 +29,13 @@ const REPLY_TIMEOUT_MS = 30_000;
 
 const RETRY_DELAY_MS = 250;
 
-/** Recording the time is retried for the length of a failover. */
+/** Retries for recording the backup's time in the cluster. They last as long as a failover. */
 const RECORD_RETRIES = 8;
 
 const PARTIAL_HINT = "If that group is lost, --partial backs up the others";
 
 interface Downloaded extends Progress {
-  /** The addresses in the order that succeeded. */
+  /** The node addresses, in the order that the successful attempt used. */
   readonly address: NodeAddress;
 }
 
@@ -134,7 +134,7 @@ async function downloadWithRetries(
   return repeat(attempt, { pauseMs: RETRY_DELAY_MS, limit: timeSinceFailure(), onRetry, signal });
 }
 
-/** The backup is valid even if this fails. */
+/** Records the time of the backup in the cluster. The backup is valid even if this fails. */
 async function recordTime(
   address: NodeAddress,
   wallMs: number,

@@ -22,7 +22,7 @@ export interface Progress {
   readonly wallMs: WallMillis;
   readonly clusterId: string;
   readonly totalRows: number;
-  /** Null for a complete backup. */
+  /** The groups and hash slots that a partial backup lacks. Null for a complete backup. */
   readonly missing: Missing | null;
   rows: number;
   bytes: number;
@@ -125,7 +125,7 @@ async function readBlock(
   const reply: ClientReply = await client.call("PAXOS.BACKUP", "READ", snapshot, String(block));
   if (isErrorReply(reply)) {
     const message = `reading group ${group} failed: ${reply.text}`;
-    // A new attempt opens new snapshots, which cures any other error.
+    // Any error except a denied permission is retried, because a new attempt opens new snapshots.
     const isDenied = classify(reply).kind === "no-permission";
     throw isDenied ? new CommandFailed(message) : new Unavailable(message);
   }

@@ -53,7 +53,8 @@ export async function readDirectories(
         `${path} belongs to cluster ${source.clusterId}, but ${paths[0]} to ${first.clusterId}`,
       );
     }
-    // Many clusters have the default ID. A node that has joined later does not know the initial members.
+    // Compare the initial members too, because many clusters have the default ID. A node that joined later has none
+    // stored.
     founders ||= source.meta.initialMembers;
     if (
       source.foundingGroups !== first.foundingGroups ||
@@ -76,7 +77,7 @@ export async function readDirectories(
   }
   const combined = { ...present(first, "a path is given"), snapshots: [...newest.values()] };
   const copy = await naming(paths.join(", "), () => buildCopy(combined));
-  // Only a checkpoint or a membership change lists the members.
+  // Fall back to the initial members, because only a checkpoint or a membership change records the current ones.
   if (copy.members.length > 0 || founders === "") return copy;
   return { ...copy, members: founders.split(",").map(foundingMember) };
 }

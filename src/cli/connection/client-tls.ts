@@ -42,7 +42,10 @@ export function clientTls(
   }
 }
 
-/** A certificate that the node would reject is left out, because the node may accept clients without one. */
+/**
+ * Loads the TLS client certificate. A certificate that the node would reject is left out, because the node may accept
+ * clients without one.
+ */
 function clientCertificate(configuration: Configuration): ConnectionOptions {
   const { tlsFiles, tlsKeyPassphrase, tlsAuthClients } = configuration;
   if (tlsFiles.cert === "" && tlsFiles.key === "") return {};

@@ -54,7 +54,7 @@ export async function withClient(
   }
 }
 
-/** The client library's messages mention its own options, so they are reworded for the command line. */
+/** Rewords a client library error for the command line, because the original mentions the library's options. */
 export function messageOf(error: PaxlockError): string {
   if (error instanceof NotAcquiredError) {
     const [key = ""] = error.keys;

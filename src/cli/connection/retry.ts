@@ -18,7 +18,7 @@ export interface RetryLimit {
   reset(): void;
 }
 
-/** Counts from now, and from each reset. */
+/** Allows retries for `ms`, counted from now and again from each reset. */
 export function timeSinceProgress(ms = RETRY_LIMIT_MS): RetryLimit {
   let startMs = performance.now();
   return {
@@ -27,7 +27,7 @@ export function timeSinceProgress(ms = RETRY_LIMIT_MS): RetryLimit {
   };
 }
 
-/** Counts from the first failure, for steps that may themselves outlast the limit. */
+/** Allows retries for `ms` after the first failure. Use it for steps that may themselves take longer than that. */
 export function timeSinceFailure(ms = RETRY_LIMIT_MS): RetryLimit {
   let startMs: number | null = null;
   return {

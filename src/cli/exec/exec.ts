@@ -116,12 +116,12 @@ function readMode(own: ReadonlyMap<string, string>): LockMode {
   throw new UsageError(`--permits: ${quote(text)} is not n/m with n up to m, such as 1/3`);
 }
 
-/** The arguments are never stored, because they may contain secrets. */
+/** Returns the program's name without its arguments, which may contain secrets and must not be stored. */
 function programOf([program = ""]: readonly string[]): string {
   return basename(program);
 }
 
-/** The lock history records a client's name, but not the lock's data. A name allows only printable ASCII. */
+/** Builds a printable ASCII client name that identifies the job. The lock history records this name, but not DATA. */
 function clientName(command: readonly string[]): string {
   const name = `paxlock-exec:${hostname()}:${process.pid}:${programOf(command)}`;
   return name.replace(/[^!-~]/g, "_").slice(0, IDENTITY_NAME_BYTES_MAX);

@@ -23,7 +23,10 @@ export function machineMs(): number {
   return process.platform === "linux" ? uptime() * 1000 : Number(process.hrtime.bigint()) / 1e6;
 }
 
-/** Finds a job by the oldest process that has its mark. Returns null if there is none, or without /proc. */
+/**
+ * Finds a job by the oldest process that has the environment entry `mark`. Returns null if there is none, or without
+ * /proc.
+ */
 export function findJob(mark: string, sessionOfPaxlock: number): Job | null {
   const [oldest] = (process.platform === "linux" ? readdirSync("/proc") : [])
     .filter((name) => isMarked(Number(name), mark))
@@ -128,8 +131,9 @@ function members(job: Job): Member[] {
 const found = new WeakMap<Job, Set<string>>();
 
 /**
- * Selects the job's processes in a shared session, by their mark or by their ancestors, because `env -i` removes the
- * mark. A parent may exit before its child, so a process that was found once stays part of the job.
+ * Selects the job's processes in a shared session, by the environment entry that marks them or by their ancestors,
+ * because `env -i` removes the mark. A parent may exit before its child, so a process that was found once stays part of
+ * the job.
  */
 function ownMembers(job: Job, all: readonly Candidate[]): Member[] {
   const before = found.get(job);

@@ -116,7 +116,10 @@ class Import {
     return this.#parts.block?.wasInForce === false;
   }
 
-  /** This also applies to a repeated import, because unselected locks may have stopped the first one. */
+  /**
+   * True if blocking writes would affect unselected keys, and `--block-other-data` was not given. A repeated import
+   * checks this too, because unselected locks may have stopped the first one.
+   */
   #hasUnconfirmedData({ other }: Tally): boolean {
     const { block, options } = this.#parts;
     return other > 0 && block !== null && !options.has("block-other-data");
@@ -193,7 +196,7 @@ class Import {
     } else throw new ImportStopped(`${keyCount(missing)} could not be copied`);
   }
 
-  /** The operator's block cannot be tested, so this looks for keys that were written during the copy. */
+  /** Ends the import if Redis keys changed during the copy. A write block set by the operator cannot be tested directly. */
   async #requireUnchanged(copy: Tally): Promise<void> {
     await this.#parts.redis.requireMaster();
     const failed = new Set(copy.failures.map(({ db, key }) => `${db} ${key}`));

@@ -75,7 +75,8 @@ async function runBatch(
     tally.failures.push({ db, key, reason });
     return [];
   };
-  // Receipts are read first. If one has expired by now, so has its key in Redis, which is then not copied again.
+  // Read the receipts, which mark imported keys, before the keys. If a receipt has expired by now, so has its key in
+  // Redis, which is then not copied again.
   const receipts = await destination.run(keys.map((key) => ["SMEMBERS", receiptKey(key)]));
   const sources = await readKeys(redis, keys);
   const wanted = keys.flatMap((key, index) => {

@@ -12,7 +12,10 @@ import { ImportStopped } from "./stopped.ts";
 
 const REPLY_TIMEOUT_MS = 30_000;
 
-/** Redis's `timeout` closes idle connections after as little as one second, for example during the confirmation. */
+/**
+ * Redis's `timeout` closes idle connections after as little as one second, for example while the operator is being
+ * asked to confirm.
+ */
 const KEEP_ALIVE_MS = 500;
 
 /** INFO lists these modules although they are part of the server. */

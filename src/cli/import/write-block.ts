@@ -34,7 +34,7 @@ interface Server {
   readonly replicas: number;
   readonly lag: number;
   readonly wasBlocked: boolean;
-  /** The reason why the block cannot be saved in the configuration file, or null. */
+  /** The reason why the write block cannot be saved in the configuration file, or null. */
   readonly rewriteProblem: string | null;
 }
 
@@ -83,7 +83,7 @@ export class WriteBlock {
     return textOf(reply).startsWith("NOREPLICAS") ? "blocked" : "unknown";
   }
 
-  /** A warning for each server that is known in advance to lose the block in a restart. */
+  /** A warning for each server that is known in advance to lose the write block in a restart. */
   get restartWarnings(): readonly string[] {
     return this.#servers.flatMap((server) =>
       server.rewriteProblem === null ? [] : restartWarning(server, server.rewriteProblem),
@@ -118,7 +118,7 @@ export class WriteBlock {
   /** Blocks writes and verifies the block. If that fails, the settings that this call changed are restored. */
   async apply(): Promise<void> {
     const master = this.#master.redis;
-    // The confirmation can take any time.
+    // Check again, because Redis may have failed over while the operator was being asked to confirm.
     await master.requireMaster();
     try {
       const accepted = await unblockedWrites(master, async () => {
@@ -139,7 +139,7 @@ export class WriteBlock {
     }
   }
 
-  /** Writes the block to the configuration files. Returns a warning for each server where that fails. */
+  /** Saves the write block in the Redis configuration files. Returns a warning for each server where that fails. */
   async persist(): Promise<readonly string[]> {
     const warnings: string[] = [];
     for (const server of this.#servers) {

@@ -58,7 +58,7 @@ export async function local(argv: readonly string[]): Promise<void> {
     max: LOCAL_NODES.max,
     otherwise: LOCAL_NODES.default,
   });
-  // The option of `serve` cannot be checked here, because it needs the peers.
+  // Parse --replicas here, because `serve` can validate it only together with the peers.
   const replicas = split.own.has("replicas")
     ? ownNumber(split.own, { name: "replicas", min: 0, max: LOCAL_NODES.max, otherwise: 0 })
     : null;
@@ -216,7 +216,7 @@ class Supervisor {
 
   #start(node: LocalNode): void {
     node.start(() => {
-      // The other nodes can serve without one that has a verdict, for example because it was removed.
+      // A node that its peers have barred, for example after its removal, does not keep the others from serving.
       const hasVerdict = node.exitCode === VERDICT_EXIT_CODE && this.#nodes.length > 1;
       if (!this.#answered.has(node) && !hasVerdict) this.#unstarted ??= node;
       this.#wake.now();

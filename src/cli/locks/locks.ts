@@ -152,7 +152,7 @@ async function fetchLocks({
   return { locks: shown, more, coverage: await searchRest(covered) };
 }
 
-/** Always includes database 0. A user who may not run INFO sees only that one. */
+/** Lists database 0 and the others that have keys. A user who may not run INFO gets only database 0. */
 async function databasesInUse(namespaces: Namespaces): Promise<number[]> {
   try {
     return await namespaces.databases();

@@ -22,7 +22,7 @@ export async function searchOthers(
   let isUnavailable = false;
   const attempt = async <T>(kind: string, request: () => Promise<T>): Promise<T | undefined> => {
     try {
-      // Each further request would wait for its own timeout.
+      // Skip the remaining requests once the cluster is unavailable, because each would wait for its own timeout.
       return isUnavailable ? undefined : await request();
     } catch (thrown) {
       if (!(thrown instanceof PaxlockError)) throw thrown;

@@ -11,7 +11,7 @@ export const EXIT = {
   notAcquired: 73,
   /** The lock was lost while the command ran. */
   lost: 75,
-  /** The work continues in the cluster. timeout(1) uses the same code. */
+  /** The command stopped waiting, but the work continues in the cluster. timeout(1) uses the same code. */
   timedOut: 124,
   notExecutable: 126,
   notFound: 127,

@@ -70,7 +70,10 @@ export class ClusterPort implements RestorePort {
     this.client.close();
   }
 
-  /** The driver repeats a step while its error is marked as transient. */
+  /**
+   * Converts an outcome to a reply. While retries remain, an outage is marked as transient, so that its step is
+   * repeated.
+   */
   #toReply(outcome: ClientReply | Unavailable): Reply {
     this.isUnavailable = outcome instanceof Unavailable;
     if (outcome instanceof Unavailable) {
@@ -82,7 +85,7 @@ export class ClusterPort implements RestorePort {
     return isErrorReply(outcome) ? errorReply(outcome.text) : (outcome as Reply);
   }
 
-  /** Asks PAXOS.HEALTH, which needs no login. */
+  /** True if the restore has completed according to PAXOS.HEALTH, which needs no login. */
   async #isComplete(): Promise<boolean> {
     const probe = new ClusterClient({ ...this.#address, user: undefined, password: "" });
     const health = await probe.attempt("PAXOS.HEALTH").finally(() => probe.close());

@@ -1,4 +1,4 @@
-/** Contacts the addresses in a copy, to find out whether the cluster that it came from has stopped. */
+/** Contacts the node addresses stored in a backup, to find out whether the original cluster has stopped. */
 import { connect } from "node:net";
 import type { ClusterCopy } from "../../backup/copy.ts";
 import type { Probe } from "../../backup/restore-plan.ts";
@@ -25,7 +25,7 @@ export interface NewCluster {
   readonly tls: NodeAddress["tls"];
 }
 
-/** Skips the addresses that the new cluster uses, because no old node can listen there. */
+/** Checks whether the old cluster's nodes still run. Skips the new cluster's addresses, where no old node can listen. */
 export async function probeOldCluster(
   copy: Pick<ClusterCopy, "clusterId" | "members" | "address">,
   target: NewCluster,
@@ -50,7 +50,7 @@ export async function probeOldCluster(
   return Promise.all(addresses.map(probe));
 }
 
-/** Only a refused connection shows that the machine is reachable, and that nothing listens. */
+/** Probes a port. The node counts as stopped only if the connection is refused, which proves that nothing listens. */
 async function tryConnect(endpoint: Endpoint): Promise<Finding> {
   const socket = connect({ ...endpoint, timeout: PROBE_MS });
   try {
@@ -67,7 +67,10 @@ async function tryConnect(endpoint: Endpoint): Promise<Finding> {
   }
 }
 
-/** A client address may belong to a load balancer, which may now lead to the new cluster. No password is sent there. */
+/**
+ * Finds out, without sending a password, which cluster answers at an old client address. The address may belong to a
+ * load balancer that now leads to the new cluster.
+ */
 async function identify(endpoint: Endpoint, old: string, target: NewCluster): Promise<Finding> {
   let client: NodeClient | null = null;
   try {
@@ -78,7 +81,7 @@ async function identify(endpoint: Endpoint, old: string, target: NewCluster): Pr
     const cluster = readStatus(await client.call("PAXOS.STATUS"))?.cluster;
     if (cluster === old) return { state: "running", detail: "is a node of that cluster" };
     if (cluster === target.status.cluster) return STOPPED;
-    // That cluster may have been restored from the old one, and serve its clients.
+    // A third cluster may have been restored from the old one, and may now serve the old cluster's clients.
     if (cluster !== undefined) return { state: "unknown", detail: `leads to cluster ${cluster}` };
     if (health === "OK" && target.status.recovery !== undefined) {
       return { state: "running", detail: "is a node in service" };

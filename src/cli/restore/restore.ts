@@ -64,7 +64,7 @@ function orderOf(own: ReadonlyMap<string, string>): RestoreOrder {
   if (above !== undefined && !/^\d{1,20}$/.test(above)) {
     throw new UsageError(`--tokens-above: ${quote(above)} is not a fencing token`);
   }
-  // A plain number would mean milliseconds, and a freeze that is a thousand times too short is unsafe.
+  // --hold needs a unit. A plain number would mean milliseconds, and a freeze that is 1,000 times too short is unsafe.
   const hold = own.get("hold") ?? "";
   if (/^\d+$/.test(hold)) throw new UsageError(`--hold needs a unit, as in --hold ${hold}s`);
   const holdMs = ownDuration(own, { name: "hold", min: 1, max: FREEZE_MS_MAX, otherwise: 0 });
@@ -111,7 +111,7 @@ class RestoreCommand {
       const { endpoint } = await this.#port.client.connect();
       const target = { ...facts.target, address: formatEndpoint(endpoint) };
       if (!(await this.#approve(planText(copy, plan, target)))) return;
-      // The floor must also cover the time for which the question was open.
+      // Plan again, because the old cluster may have issued fencing tokens while the operator was being asked.
       if (this.#asks) plan = planRestore(copy, order, await this.#facts(copy));
     }
     if (plan.kind === "refused") throw new CommandFailed(plan.reason);
@@ -182,7 +182,8 @@ class RestoreCommand {
     const status = await this.#status();
     const { endpoint } = await this.#port.client.connect();
     const probes = await probeOldCluster(copy, { status, endpoint, tls: this.#tls });
-    // The clocks are read last, so that the floor covers all the time in which the old cluster may have run.
+    // Read the clocks last, so that the minimum fencing token covers all the time in which the old cluster may have
+    // run.
     const reports = await this.#run(readAllSlots());
     const time = await (await this.#port.client.connect()).call("TIME");
     const contactedMs = Array.isArray(time) ? [Number(time[0]) * 1e3 + Number(time[1]) / 1e3] : [];
@@ -232,7 +233,10 @@ function isFailure(outcome: object): outcome is Failure {
   return "kind" in outcome && outcome.kind === "failed";
 }
 
-/** The level in use rises only with a write, which a new cluster may not have had since its last node connected. */
+/**
+ * True if the cluster uses the feature level `guardedRestore`, or if all nodes allow it. The level in use rises only
+ * with a write, which a new cluster may not have had since its last node connected.
+ */
 function isGuarded({ groups, nodes }: NodeStatus): boolean {
   const level = FEATURES.guardedRestore;
   return (
