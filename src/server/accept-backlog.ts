@@ -11,7 +11,7 @@ import type { Clock, Scheduler } from "../base/ports.ts";
 /** The waiting commands run after this many iterations, so that a flood of connections cannot starve them. */
 export const YIELD_ITERATIONS_MAX = 128;
 
-/** They also run after this time, because replication and TLS handshakes can keep the iterations long. */
+/** The waiting commands also run after this time, because replication and TLS handshakes can keep the iterations long. */
 export const YIELD_MS_MAX = 100;
 
 /** A backlog that lasts this long is reported, because many clients time out after it. */

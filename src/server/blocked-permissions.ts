@@ -16,7 +16,7 @@ export function recheckBlockedCommand(
   const command = present(lookup(args), "a blocked command is in the table");
   const denial = denialOf(command, args, { session, server, byExec: false });
   if (denial === null) {
-    // A ticket stands for a key that only its group knows.
+    // Only a ticket's group knows its key, so the permission for that key is checked separately.
     if (blocker instanceof TicketWait) blocker.recheck(ticketCheck(args, session, server));
   } else if (blocker.deny === undefined) blocker.interrupt(denial);
   else blocker.deny(denial);

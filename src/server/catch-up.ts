@@ -36,7 +36,7 @@ export class CatchUp {
     gather(groups, waitFor, () => done(firstFailure));
   }
 
-  /** Wraps the sink of a change to users or tenants: it gets a successful reply once the change is in force here. */
+  /** Wraps `sink`, so that it receives the success of a user or tenant change only once this node enforces the change. */
   onceInForce(sink: RoutedSink): RoutedSink {
     const cluster = clusterIdOf(this.#node);
     return wrapSink(sink, (reply) => {
@@ -45,7 +45,7 @@ export class CatchUp {
         return;
       }
       this.wait([0], (failure) => {
-        // A change that follows the point of no return of a split is missing from the new cluster.
+        // A user or tenant change that was made after a split was committed is missing from the new cluster.
         const hasLeft = this.#node.separation.isSeceding || clusterIdOf(this.#node) !== cluster;
         if (hasLeft) sink.resolve(SPLIT_UNDECIDED);
         else sink.resolve(failure === null ? reply : errors.NOT_IN_FORCE_YET);

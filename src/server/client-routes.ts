@@ -78,7 +78,10 @@ export class ClientRoutes implements ClientRoutesPort {
     return this.#nodes.length < 2 ? null : this.#table(db).own;
   }
 
-  /** Redirects cannot loop: only a node without a replica sends one, and only to a node that has a replica. */
+  /**
+   * Returns the node to name in a MOVED reply, or null. Redirects cannot loop: only a node without a replica sends one,
+   * and only to a node that has a replica.
+   */
   redirectTarget(db: number, slot: HashSlot): ClientNode | null {
     if (!this.#redirects) return null;
     const { routes, groups, clock, self } = this.#context;

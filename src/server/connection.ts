@@ -99,7 +99,7 @@ export interface ConnectionHost {
   inputCame(connection: Connection, bytes: number): void;
   /** The client has closed its side. */
   inputEnded(connection: Connection): void;
-  /** Requests a flush of the connection's output at the end of the current turn. */
+  /** Requests a flush of the connection's output at the end of the current event loop iteration. */
   wantsFlush(connection: Connection): void;
   closed(connection: Connection): void;
 }
@@ -267,7 +267,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     else this.#runLater();
   }
 
-  /** True if the command being dispatched has waited too long for its turn, see `Intake`. */
+  /** True if the command being dispatched has waited too long to start on an overloaded node; see `Intake`. */
   get isOverdue(): boolean {
     return this.#host.intake.rejects(this);
   }
@@ -327,7 +327,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     }
     this.#writer.copy(message.bytes(protocol));
     this.#wantFlush();
-    // Flush early, so that a burst of messages in one turn cannot bypass the output limits.
+    // Flush early, so that a burst of messages in one event loop iteration cannot bypass the output limits.
     if (this.#writer.length >= OUTPUT_PAUSE_BYTES) this.flush();
   }
 
@@ -413,7 +413,10 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     return true;
   }
 
-  /** A client that closes at once does not wait for replies, but still wants its commands done. */
+  /**
+   * True if the client has stopped waiting for this reply and may have moved to another node. A client that closes
+   * right after sending does not count: it still wants its commands to run.
+   */
   hasGivenUp({ startedAtMs }: PendingReply): boolean {
     const waitedMs = (this.#endedAtMs ?? startedAtMs) - startedAtMs;
     return this.#hasLeft || waitedMs > this.#host.patienceMs;
@@ -438,7 +441,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     else this.#resume();
   }
 
-  /** Writes the buffered output to the socket. Called once per turn. */
+  /** Writes the buffered output to the socket. Called once per event loop iteration. */
   flush(): void {
     this.#flushWanted = false;
     if (this.#closed) return;
@@ -448,7 +451,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
       this.#host.counters.outputBytes += bytes.length;
       this.#socket.write(bytes);
       if (this.closeIfOverLimit()) return;
-      // The write may have made room for queued replies. They are sent in the next turn.
+      // The write may have made room for queued replies. They are sent in the next event loop iteration.
       this.#writeReady();
       this.#resume();
     }
@@ -603,7 +606,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     if (this.#running) return;
     this.#running = true;
     const decoder = this.#decoder;
-    // A client that waits for each reply cannot flood the node, so it never waits for a turn.
+    // A client that waits for each reply cannot flood the node, so admission control never delays it.
     let isExempt = this.#queue.length === 0 && !this.#host.intake.isWaiting(this);
     while (!this.#ending && !this.#held && !this.#mustPause()) {
       if (!isExempt && this.#mustWaitForTurn()) break;
@@ -645,7 +648,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
 
   #mustPause(): boolean {
     if (this.#closed) return true;
-    // A client that has sent more than that does not wait for one reply, so its commands are not held back.
+    // Delay commands only up to the input limit. A client that has sent more is not waiting for a single reply.
     if (this.#isReadFirst && this.#decoder.bufferedBytes < BLOCKED_INPUT_BYTES_MAX) return true;
     if (this.#blocked !== null || this.#postponed !== null) {
       // Keep reading the socket while the buffer has room, to detect a disconnect.

@@ -159,7 +159,7 @@ export class Dispatcher {
     if (tracking !== null) connection.tracked = tracking.command(this.#tracking);
     let plan = connection.hasLeft ? CLIENT_LEFT : this.#plan(args, connection);
     if (connection.isOverdue) plan = this.#shed(plan, connection);
-    // The check for an operation keeps lock commands from paying for the lookup.
+    // Plain operations are never audited. Excluding them first saves lock commands a lookup.
     const mayAdminister = plan.kind !== "operation" && plan !== CLIENT_LEFT && plan !== OVERLOADED;
     if (mayAdminister) plan = this.#audited(plan, args, connection);
     if (this.#node.history.gate.isClosed && RECORDED_PLANS.has(plan.kind))
@@ -170,7 +170,7 @@ export class Dispatcher {
     tracking.commandEnds(session);
   }
 
-  /** Returns the plan of a command that has waited too long for its turn. */
+  /** Returns the plan of a command that has waited too long to start because the node is overloaded. */
   #shed(plan: Plan, connection: Connection): Plan {
     // EXEC is planned behind a pipeline barrier.
     if (plan.kind === "alone") return { ...plan, plan: () => this.#shed(plan.plan(), connection) };
@@ -462,7 +462,10 @@ export class Dispatcher {
     this.#read(group, { operation, finish, fresh: true }, { args, connection });
   }
 
-  /** EVAL caches a script in one group only, so EVALSHA must also search the groups that have no replica here. */
+  /**
+   * Fetches a script's source and runs it. EVAL caches a script in one group only, so EVALSHA must also search the
+   * groups that have no replica here.
+   */
   #fetchAndRunScript(plan: ScriptPlan, { session }: Connection, sink: RoutedSink): void {
     this.#node.scripts.fetch(plan.sha, (body) => {
       const operation = scriptOperation(plan, session.db, body);

@@ -16,10 +16,10 @@ import { FORWARDED_OPERATIONS_MAX } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import { AcceptBacklog } from "./accept-backlog.ts";
 
-/** The budget of one iteration, and of one connection's turn. It fills one log entry. */
+/** The most commands that start per event loop iteration, or in a row from one connection. They fill one log entry. */
 export const INTAKE_COMMANDS_MAX = 4_096;
 
-/** Rejections per iteration. A rejection costs a fraction of a replicated write. */
+/** The most commands that are rejected per event loop iteration. A rejection costs a fraction of a replicated write. */
 const REJECTIONS_MAX = 4 * INTAKE_COMMANDS_MAX;
 
 /**
@@ -28,10 +28,10 @@ const REJECTIONS_MAX = 4 * INTAKE_COMMANDS_MAX;
  */
 export const INTAKE_WRITES_MAX = 3 * FORWARDED_OPERATIONS_MAX;
 
-/** The part of the request timeout that a connection may wait for its turn. The rest is left for replication. */
+/** The fraction of the request timeout for which a command may wait to start. The rest is left for replication. */
 const WAIT_PART = 0.4;
 
-/** The most that one iteration adds to a waiting time. A longer one is a pause of the process, not overload. */
+/** The most that one event loop iteration adds to a waiting time. A longer iteration is a process pause, not overload. */
 const ITERATION_MS_MAX = 1_000;
 
 /** The input that all waiting connections together may buffer. Each can buffer at least one read. */
@@ -40,7 +40,7 @@ const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
 /** How often the queue is checked while uncommitted writes prevent any progress. */
 const POLL_MS = 5;
 
-/** A connection that can wait for its turn. */
+/** A connection whose commands can be delayed while the node is overloaded. */
 export interface IntakeClient {
   /** True while `StaleInput` holds the connection's commands. The connection keeps its place in the queue. */
   readonly isReadFirst: boolean;
@@ -63,7 +63,7 @@ export class Intake {
   #started = 0;
   #isScheduled = false;
   #servedMs: Millis = -Infinity;
-  /** The connection that has its turn, and how many more commands it may run or reject. */
+  /** The connection that is being served, and how many more commands it may run or reject. */
   #current: IntakeClient | null = null;
   #left = 0;
   #isRejecting = false;
@@ -151,7 +151,7 @@ export class Intake {
     if (this.#waiting.size > 0 || this.#started >= INTAKE_COMMANDS_MAX / 2) this.#schedule();
   };
 
-  /** Renews the budget and spends it on the waiting connections. */
+  /** Renews the budget of commands for this event loop iteration, and spends it on the waiting connections. */
   #giveTurns(): void {
     this.#started = 0;
     const nowMs = this.#clock.monotonicMs();

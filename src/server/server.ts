@@ -317,7 +317,7 @@ export class Server {
     this.#staleInput.look();
     this.#flushScheduled = false;
     const dirty = this.#dirty;
-    // A connection that cannot write everything now adds itself to the list again, for a later turn.
+    // A connection that cannot write everything now adds itself to the list again, for a later event loop iteration.
     const count = dirty.length;
     for (let index = 0; index < count; index += 1) dirty[index]?.flush();
     if (dirty.length === count) dirty.length = 0;

@@ -79,7 +79,7 @@ export class ClientSession implements Session {
     this.authenticated = options.authenticated;
   }
 
-  /** It is encoded again only after the name or the user has changed. */
+  /** The client's encoded identity, which is cached until its name or user changes. */
   get identity(): ClientIdentity {
     const { name, user } = this;
     if (this.#encoded?.name !== name || this.#encoded.user !== user) {

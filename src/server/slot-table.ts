@@ -15,7 +15,7 @@ import type { NodeId } from "../base/ids.ts";
  */
 const BLOCK_SLOTS = 64;
 
-/** A share goes to a particular leader only if that node leads this fraction of its slots. */
+/** A share of the hash slots is assigned to a leader only if that node leads at least this fraction of them. */
 const LED_FRACTION_MIN = 0.75;
 
 export interface GroupRoute {

@@ -1,6 +1,6 @@
 /**
  * Recognises the commands that subscribe to events which other nodes build only on demand. Such a command runs only
- * once those nodes have started to, so that no event after its reply is missed.
+ * once those nodes have started to build the events, so that no event after its reply is missed.
  */
 import type { EventKind } from "../machine/events.ts";
 import { LOCK_KINDS } from "../machine/events.ts";
@@ -8,7 +8,7 @@ import { notificationKinds } from "../machine/keyspace/key-events.ts";
 import { mayMatchLocks } from "./locks/lock-channels.ts";
 import { TRACKED_KINDS } from "./tracking.ts";
 
-/** Returns the kinds that the command may subscribe to, or null for any other command. */
+/** Returns the event kinds that the command may subscribe to, or null for any other command. */
 export function kindsToPrepare(args: readonly string[]): readonly EventKind[] | null {
   const [name = "", subcommand = ""] = args;
   // This runs for every command, and most are excluded by the length of their name.
@@ -16,7 +16,8 @@ export function kindsToPrepare(args: readonly string[]): readonly EventKind[] | 
   switch (name.toLowerCase()) {
     case "subscribe":
     case "psubscribe":
-      // Any subscription waits for the kinds that are already wanted, in case the node has just started.
+      // Even other subscriptions wait until peers build the events already requested, in case this node has just
+      // started.
       return args.slice(1).some(mayMatchLocks) ? LOCK_KINDS : [];
     case "client":
       return subcommand.toLowerCase() === "tracking" && args[2]?.toLowerCase() === "on"

@@ -39,7 +39,10 @@ export class UserWatch {
     this.#doubt = null;
   }
 
-  /** The rescued user does not depend on the stored users, so it is never restricted. */
+  /**
+   * Returns whether a user's permissions can be trusted yet. With `--rescue-default-user`, the default user does not
+   * depend on stored records, so it is never restricted.
+   */
   stateFor(name: string): UsersState {
     return this.#doubt === null || name === this.#rescued ? "confirmed" : this.#doubt();
   }

@@ -58,7 +58,7 @@ function filterFor(kind: SubscriptionKind, name: string): EventFilter<LockEvent[
   return { kinds: LOCK_KINDS, about: { db: ownerOf(name) || Number(db), key } };
 }
 
-/** Permissions are checked for each event, so that a change applies to open subscriptions. */
+/** True if the viewer may see the event. Each event is checked, so that ACL changes apply to open subscriptions. */
 function maySee(viewer: Viewer, { db, key }: LockEvent): boolean {
   return maySeeLock(viewer, db, key);
 }

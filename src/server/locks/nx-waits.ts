@@ -146,7 +146,8 @@ export class NxWaits {
       return;
     }
     if (hasPlaces) {
-      // The reply does not wait for the place, because that would halve the throughput of a busy connection.
+      // Reply without waiting for the client's queue position to be stored, which would halve a busy connection's
+      // throughput.
       const sink = { context: { client: pending.client }, resolve: () => undefined };
       this.#shortWaits.keepPlace(attempt, sink, connection.session.address);
       if (isLong) this.#shortWaits.flush();
@@ -190,7 +191,7 @@ export class NxWaits {
   }
 }
 
-/** A script that finds the lock taken returns before it calls SET, so that call has not been authorised yet. */
+/** True if the user may SET the keys. A script that finds the lock taken returns before its SET is authorised. */
 function maySet({ keys, value, ttlMs }: NxAttempt, { session: { access } }: Connection): boolean {
   if (access === null) return true;
   return keys.every(

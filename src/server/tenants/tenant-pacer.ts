@@ -9,7 +9,7 @@ import type { Millis } from "../../base/ids.ts";
 import { TENANT_PACE_EXTRA, TENANT_PACE_FACTOR } from "../../base/limits.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
 
-/** The burst that a tenant can save up, as time at its pace. */
+/** A tenant can save up the read allowance of this much time for a burst. */
 const BURST_MS: Millis = 100;
 
 /** How often throttled connections are resumed. */
@@ -26,7 +26,7 @@ export interface Throttled {
 }
 
 interface Pace {
-  /** Requests that may be read now; negative when the tenant is ahead of its pace. */
+  /** Requests that may be read now; negative when the tenant has exceeded its read rate. */
   tokens: number;
   filledMs: Millis;
   /** In the order in which they are resumed. */
@@ -51,7 +51,7 @@ export class TenantPacer {
     this.#rateOf = rateOf;
   }
 
-  /** Counts input of a connection, in requests, and throttles the connection if its tenant is ahead of its pace. */
+  /** Counts input of a connection, in requests, and throttles the connection if its tenant has exceeded its read rate. */
   spend(db: number, connection: Throttled, requests: number): void {
     if (this.#rateOf(db) === Infinity) return;
     let pace = this.#paces.get(db);

@@ -22,10 +22,10 @@ const SHARED_MS: Millis = 10;
 /** The approximate period over which demand is averaged. */
 const AVERAGED_MS: Millis = 250;
 
-/** How much unused rate a node may save up, as time. It allows a short burst that barely affects a ten-second average. */
+/** A node may save up the unused allowance of this much time. The resulting burst barely affects a ten-second average. */
 const SAVED_MS: Millis = 250;
 
-/** The initial savings of a tenant on a node. They cover the time until the other nodes learn of its requests. */
+/** A tenant starts on a node with the allowance of this much time, which lasts until other nodes learn of its requests. */
 const SAVED_FIRST_MS: Millis = 50;
 
 /**
@@ -37,13 +37,13 @@ const BURST = 10;
 /** A node discards a tenant's counters after this long without requests. */
 const KEPT_MS: Millis = 10_000;
 
-/** The maximum credit if the nodes together have admitted less than the limit, as time at the limit. */
+/** The most unused allowance that all nodes together carry forward, in milliseconds' worth of the rate limit. */
 const CREDIT_MS: Millis = 300;
 
 /** The maximum credit while demand is below the limit. It is lower, because unrequested capacity only allows a burst. */
 const UNASKED_CREDIT_MS: Millis = 100;
 
-/** The maximum debt if the nodes have admitted too much, as time at the limit. One burst per node is added to it. */
+/** The most excess requests that must be made up for, in milliseconds' worth of the rate limit, plus one burst per node. */
 const DEBT_MS: Millis = 500;
 
 /** The fraction of the limit that is reserved for idle nodes, so that a first request there need not wait. */
