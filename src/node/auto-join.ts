@@ -83,7 +83,7 @@ export class AutoJoin {
   /** Returns the configuration with which to start the node. Call it before the node contacts a peer. */
   afterOpen({ nodeId, initialMembers }: DataFolder["meta"]): Configuration {
     const { directory, peers, peerAddress: address } = this.#configuration;
-    // If the request outlived the data, it would obtain the same ID again.
+    // Delete the stored PAXOS.NEWID request. If it survived a loss of the data, it would obtain the same node ID again.
     if (existsSync(join(directory, JOIN_FILE))) {
       rmSync(join(directory, JOIN_FILE));
       syncFolder(directory);
@@ -130,7 +130,8 @@ export class AutoJoin {
     if (lost?.connected === true) {
       throw new Obstacle(`node ${lost.node} is still running at ${peerAddress}`);
     }
-    // Removing first keeps the majority small. With placement, the replicas need this node to move to.
+    // Remove the lost node before adding this one, to keep the majority small. With placement, this node is added
+    // first, because the lost node's replicas must move to it.
     if (lost !== undefined && (own !== undefined || status.replicas === undefined)) {
       await call(cluster, "PAXOS.REMOVENODE", String(lost.node));
       this.#log.warn(`removed node ${lost.node}, which this node replaces at ${peerAddress}`);
@@ -207,7 +208,10 @@ function requestId({ directory, peerAddress }: Configuration): string {
   }
 }
 
-/** A removed node may still list itself, but leaders contact only members. */
+/**
+ * True if this node is a member and hears from a leader. A removed node may still list itself, but no leader contacts
+ * it.
+ */
 function isConnected(core: NodeCore): boolean {
   return core.membership === "member" && hearsLeader(core.group(0));
 }

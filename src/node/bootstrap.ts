@@ -1,6 +1,6 @@
 /**
- * Keeps a node that has lost its data from bootstrapping a second cluster: enforces `--bootstrap no`,
- * and runs the {@link BootstrapCheck}, which also receives the verdicts of peers.
+ * Keeps a node that has lost its data from bootstrapping a second cluster: enforces `--bootstrap no`, and runs the
+ * {@link BootstrapCheck}, which also learns from peers if this node must never serve again.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -37,7 +37,7 @@ export interface Bootstrap {
   readonly check: BootstrapCheck;
   /** Resolves when an empty node may take part in its cluster. */
   readonly passed: Promise<void>;
-  /** Resolves when a verdict has been stored. The caller must stop serving at once. */
+  /** Resolves when a peer has barred this node from serving, and that is stored. The caller must stop serving at once. */
   readonly verdict: Promise<StartError>;
 }
 
@@ -86,8 +86,8 @@ export function prepareBootstrap(
 }
 
 /**
- * Starts the groups and the transport of a cluster node. Rejects with a {@link StartError} if a verdict
- * arrives before the groups have started.
+ * Starts the groups and the transport of a cluster node. Rejects with a {@link StartError} if a peer bars this node
+ * from serving before the groups have started.
  */
 export async function startPeers(
   { isEmpty, check, passed, verdict }: Bootstrap,
@@ -114,9 +114,9 @@ export async function startPeers(
 }
 
 /**
- * Resolves when a restarted node may serve clients, and rejects with the {@link StartError} of a verdict [D4]. A sole voter
- * needs no link to grant locks, and may be a snapshot from before its cluster grew. It therefore also gives members that
- * it does not know the time to dial it.
+ * Resolves when a restarted node may serve clients, and rejects with a {@link StartError} if a peer bars it from
+ * serving [D4]. A sole voter needs no link to grant locks, and may be a snapshot from before its cluster grew. It
+ * therefore also gives members that it does not know the time to dial it.
  */
 export async function awaitVerdict(
   bootstrap: Bootstrap,

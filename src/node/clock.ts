@@ -14,7 +14,7 @@ export const systemClock: Clock = new SuspendAwareClock({
 /** The longest delay of a Node timer, 24.8 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** `defer` runs in the check phase, when all sockets that had input in this turn have been read. */
+/** `defer` runs in the check phase, when all sockets that had input in this event loop iteration have been read. */
 export const systemScheduler: Scheduler = {
   defer: (task) => {
     setImmediate(task);

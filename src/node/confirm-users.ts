@@ -40,7 +40,10 @@ export function hearsLeader({ summary }: Group): boolean {
   return summary.leader !== 0 && !summary.leaderless;
 }
 
-/** A group whose disks are full rejects the write of `readLatestVersion`, but still serves reads. */
+/**
+ * Returns the group's latest log index, or null. A group whose disks are full rejects the write of `readLatestVersion`,
+ * but still serves reads.
+ */
 async function latestVersion(group: Group): Promise<LogIndex | null> {
   return new Promise((resolve) => {
     readLatestVersion(group, (version) => {

@@ -25,7 +25,10 @@ export function openHistoryQueries(
   });
 }
 
-/** Concurrent queries share a round of requests to the leaders. Each gets a round that starts after its call. */
+/**
+ * Returns a function that asks the leaders for the progress of the history export. Concurrent calls share one round of
+ * requests, which always starts after each of those calls.
+ */
 function sharedProgress(core: NodeCore): () => Promise<ExportProgress> {
   let last: Promise<unknown> = Promise.resolve();
   let next: Promise<ExportProgress> | null = null;

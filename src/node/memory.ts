@@ -21,7 +21,10 @@ const MB = 1024 * 1024;
  */
 const YOUNG_BYTES_COUNTED = 48 * MB;
 
-/** V8 does not report this limit. Without flags, the young generation is a small part of the heap and is ignored. */
+/**
+ * Estimates the size limit of the old generation, which V8 does not report. Without flags, the young generation is a
+ * small part of the heap and is ignored.
+ */
 function oldGenerationBytes(limitBytes: number, memoryBytes: number): number {
   const percentage = flagValue("max-old-space-size-percentage");
   if (percentage > 0) return Math.floor((memoryBytes * percentage) / 100);

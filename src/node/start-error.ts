@@ -5,7 +5,10 @@
  */
 import { formatEndpoint } from "../base/address.ts";
 
-/** `bad-option` is for invalid values that can only be detected at startup. `verdict-file.ts` describes `verdict`. */
+/**
+ * `bad-option` is for invalid values that can only be detected at startup. `verdict` means that a peer has barred this
+ * node from serving; see `verdict-file.ts`.
+ */
 export type StartErrorCode =
   | "bad-option"
   | "port-taken"

@@ -1,4 +1,7 @@
-/** Stores a verdict in the data directory, and refuses every later start on that directory [D1]. */
+/**
+ * Stores a verdict: a peer's report that this node must never serve again, for example because it was removed or has
+ * lost data. Every later start on the same data directory is refused [D1].
+ */
 import { existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Configuration } from "../config/configuration.ts";
@@ -7,13 +10,13 @@ import type { Verdict } from "../transport/verdict.ts";
 import type { Logger } from "./log.ts";
 import { StartError } from "./start-error.ts";
 
-/** Its presence is the verdict, so it works even if a full disk leaves it empty. Its text is for people only. */
+/** The node refuses to start while this file exists, even if a full disk has left it empty. Its text is only for people. */
 const VERDICT_FILE = "verdict.txt";
 
-/** Releases before 0.6.0 wrote the other two. */
+/** All files that prevent a start. Releases before 0.6.0 wrote `emptied.txt` and `duplicate.txt`. */
 const VERDICT_FILES = [VERDICT_FILE, "emptied.txt", "duplicate.txt"];
 
-/** Throws a {@link StartError} if the data directory has a verdict. */
+/** Throws a {@link StartError} if an earlier run has marked the data directory as unsafe to serve from. */
 export function checkNoVerdict(configuration: Configuration): void {
   const path = VERDICT_FILES.map((name) => join(configuration.directory, name)).find(existsSync);
   if (path === undefined) return;
@@ -24,7 +27,10 @@ export function checkNoVerdict(configuration: Configuration): void {
   );
 }
 
-/** Returns the error with which the node must exit. The write is synchronous, so no request is served meanwhile. */
+/**
+ * Marks the data directory as unsafe to serve from, and returns the error with which the node must exit. The write is
+ * synchronous, so no request is served meanwhile.
+ */
 export function storeVerdict(
   configuration: Configuration,
   verdict: Verdict,
@@ -46,7 +52,10 @@ export function storeVerdict(
   return new StartError("verdict", message);
 }
 
-/** Uses a link to the verdict file, so that deleting that file is enough to undo a false verdict. */
+/**
+ * Creates the file that keeps older releases from starting. It is a symbolic link to `verdict.txt`, so deleting that
+ * one file undoes a mistaken ban.
+ */
 function protectFromOlderReleases(directory: string): void {
   const path = join(directory, "emptied.txt");
   rmSync(path, { force: true });
@@ -67,7 +76,7 @@ function explain(configuration: Configuration, { kind, peer, reason }: Verdict):
       return `node ${nodeId} has lost its data: node ${peer} belongs to an existing cluster that knew node ${nodeId} before the data directory ${directory} was created.${reuse} Serving could grant a lock twice. If this is the original directory of this node, keep it: the other node belongs to a second or an earlier cluster, so stop that node and delete ${VERDICT_FILE}. If the original directory is elsewhere, mount it or correct --dir. If it is lost, ${replace}`;
     }
     case "rolled-back": {
-      // The rest of the refusal is a remedy that does not know this node's options.
+      // Keep only the evidence. The rest of the peer's message is advice that ignores this node's options.
       const [evidence] = reason.split(": ");
       return `the data directory ${directory} is an old copy or snapshot: node ${peer} reports that ${evidence}. Serving could grant a lock twice. If the current directory is elsewhere, use that one. Otherwise ${replace}`;
     }
