@@ -30,7 +30,7 @@ const DIRECT = ALL.filter(({ name }) =>
 /** This object is stateless, so all groups share it. */
 export const machineCommands: MachineCommands = {
   execute: (keyspace, { args, db }) => {
-    // A write must behave as at the group's level. A read runs only on this node, so it can use every feature.
+    // A write must behave as at the group's feature level. A read runs only on this node, so it can use every feature.
     const level = keyspace.reading ? FEATURE_LEVEL : keyspace.level;
     const run = atLevel(lookup(args), level)?.spec.run;
     return run === undefined ? errors.unknownCommand(args) : run(keyspace, args, db);
@@ -57,7 +57,7 @@ export const machineCommands: MachineCommands = {
   mayCallDirectly: (access, keys) => accessOf(access).allowsAll(DIRECT, keys),
 };
 
-/** Returns null if the command did not exist at this level, so that old entries replay identically. */
+/** Returns null if the command did not exist at this feature level, so that old entries replay identically. */
 function atLevel(command: Command | null, level: number): Command | null {
   return command !== null && level >= (command.spec.level ?? 0) ? command : null;
 }

@@ -14,7 +14,7 @@ export interface Session {
   /** Monotonic time of the last command, for the `idle` field of CLIENT LIST. */
   lastCommandAtMs: number;
   lastCommand: string;
-  /** True once the connection has used keys or channels. A split leaves other connections without a tenant alone. */
+  /** True once the connection has used keys or channels. Until then, a cluster split affects it only if it has a tenant. */
   usesData: boolean;
   protocol: 2 | 3;
   db: number;

@@ -318,7 +318,7 @@ function admissionError(
   }
   if (command.usesData && session.listener !== "sentinel") {
     const foreign = server.foreign.databaseError(session.db);
-    // An administrator stays in the default databases while it reads the history of tenants.
+    // LOCK.HISTORY is exempt, because an administrator reads the tenants' history from a default database.
     if (foreign !== null && (spec.name !== "lock.history" || isTenantDatabase(session.db)))
       return foreign;
     const restore = spec.group === "pubsub" ? null : server.incompleteRestore();

@@ -14,7 +14,7 @@ const COMMANDS = ["LOCK.INFO", "LOCK.QUEUE", "LOCK.LIST", "LOCK.REVOKE", "LOCK.B
 
 type Planner = (args: readonly string[], session: Session, server: ServerPort) => Plan;
 
-/** `planCommand` checks the user's permissions for the inner command and its key. */
+/** Returns the definition of TENANT CALL. `planCommand` checks the user's permissions for the inner command and its key. */
 export function tenantCallSpec(catalog: Catalog, planCommand: Planner): CommandSpec {
   const plan: Planner = ([, , tenant = "", ...args], session, server) => {
     const inner = catalog.called(args);

@@ -120,7 +120,7 @@ export function apply<T extends Content>(
     if (refusal !== null) return refusal;
   }
   const target = item ?? keyspace.createContent(db, key, value);
-  // Lock scripts remove the members whose lease has ended by their score.
+  // Lock scripts use ZREMRANGEBYSCORE to remove the members whose lease has expired.
   const isPurge = event === "zremrangebyscore";
   for (const change of changes()) keyspace.changeContent(target, change, isPurge);
   if (event !== null) notifyKeyEvent(place, event);

@@ -15,7 +15,10 @@ interface Form {
   readonly mode: "after" | "at";
 }
 
-/** As in Redis, the options are parsed before the time, and both before the key is looked up. */
+/**
+ * Parses EXPIRE and its variants. As in Redis, the options are parsed before the time, and both before the key is
+ * looked up.
+ */
 function parseExpire(
   args: readonly string[],
   db: number,

@@ -7,7 +7,7 @@ import { answer, inScript, mergeOk } from "../plans.ts";
 import type { CommandSpec } from "../spec.ts";
 import { oneOf, token } from "../spec.ts";
 
-/** ASYNC and SYNC behave the same, because a flush never waits for memory to be freed. */
+/** Plans FLUSHDB or FLUSHALL. ASYNC and SYNC behave the same, because a flush never waits for memory to be freed. */
 function planFlush(args: readonly string[], db: number | null): Plan {
   const option = args[1];
   if (option !== undefined) {

@@ -34,7 +34,7 @@ function planBreak(args: readonly string[], session: Session, kind: Kind): Plan 
   return operation.kind === "error" ? answer(operation) : { kind: "operation", operation };
 }
 
-/** A script does not know its client, so the operation has no address. */
+/** Parses LOCK.BREAK or LOCK.REVOKE in a script. A script does not know its client, so the client address is empty. */
 function inScript(args: readonly string[], db: number, level: number, kind: Kind): ScriptCommand {
   const operation = parseBreak(args, { db, address: "" }, kind, level >= FEATURES.numberedRequests);
   if (operation.kind === "error") return { kind: "reply", reply: operation };

@@ -213,7 +213,7 @@ export function lockHistorySpec(catalog: Catalog): CommandSpec {
   return {
     ...METADATA,
     level: FEATURES.history,
-    // The barrier limits a connection to one query at a time.
+    // Running behind a pipeline barrier limits a connection to one history query at a time.
     plan: (args, session, server) => ({
       kind: "alone",
       plan: () => planHistory(args, { session, server, catalog }),

@@ -24,8 +24,8 @@ const shape = {
 } as const;
 
 /**
- * With OWNER the token is taken from the reply of LOCK.INFO. That is one atomic read, and a leader of any release can
- * serve it.
+ * Plans LOCK.TOKEN. With OWNER the token is taken from the reply of LOCK.INFO. That is one atomic read, and a leader of
+ * any release can serve it.
  */
 function parseToken(
   args: readonly string[],

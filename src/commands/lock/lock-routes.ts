@@ -8,8 +8,9 @@ import { isCutOff } from "../redis/server-state.ts";
 import type { CommandSpec } from "../spec.ts";
 
 /**
- * Names nodes by id, not by address: only the client knows how it reaches them through proxies and NAT. The fingerprint
- * reveals a configured address that leads to another cluster. The name alone would not, because it has a default.
+ * Builds the reply to LOCK.ROUTES. It names nodes by ID, because only the client knows their addresses behind proxies
+ * and NAT. A cluster fingerprint lets the client detect an address that leads to another cluster. The cluster name
+ * alone would not, because it has a default.
  */
 function routesReply(db: number, server: ServerPort): Reply {
   if (isCutOff(server)) return errors.NO_LEADER_HEARD;

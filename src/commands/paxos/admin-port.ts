@@ -1,4 +1,4 @@
-/** The view of a node that one call of an administrative command has. `cluster/admin-port.ts` implements it. */
+/** The interface through which an administrative command uses its node. `cluster/admin-port.ts` implements it. */
 import type { BalanceStatus } from "../../admin/replies.ts";
 import type { NodeStatus } from "../../admin/status.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
@@ -16,7 +16,7 @@ export interface AdminPort {
   isMember(node: NodeId): boolean;
   isConnected(node: NodeId): boolean;
   status(): NodeStatus;
-  /** On the leader of group 0. Returns null until the balancer knows the state of the cluster. */
+  /** Returns the balancer's status, or null until it knows the cluster's state. Call it on the leader of group 0. */
   balance(): BalanceStatus | null;
   /** A linearizable read. The group must exist. */
   read(group: GroupId, operation: Operation): Task<Reply>;

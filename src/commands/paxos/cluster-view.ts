@@ -74,7 +74,10 @@ export interface ViewGroup {
   readonly handedOver?: boolean;
 }
 
-/** The backup job of the old cluster keeps succeeding, so nothing else shows that it no longer covers these tenants. */
+/**
+ * The warning for a split-off cluster without a backup. The original cluster's backup job keeps succeeding, so nothing
+ * else shows that it no longer covers the tenants that left.
+ */
 const NO_BACKUP_SINCE_SPLIT =
   "a split has created this cluster, and it has no backup of its own; run paxlock backup";
 
@@ -203,7 +206,7 @@ function upgradeWarning(
   const isReady = nodes.every(({ featureLevel }) => featureLevel === supportedLevel);
   const held = `held by ${heldBy.length === 1 ? "node" : "nodes"} ${heldBy.join(", ")}`;
   const when = isReady ? "" : " once all nodes run the new release";
-  // One group at a higher level is enough for an older release to refuse the data directory.
+  // One group at a higher feature level is enough for an older release to refuse the data directory.
   const levels = statuses.flatMap(({ groups }) => groups.map(({ featureLevel }) => featureLevel));
   const level = Math.max(...levels);
   const newest = Math.max(...nodes.map(({ featureLevel }) => featureLevel ?? 0));
@@ -214,14 +217,17 @@ function upgradeWarning(
   return `an upgrade awaits confirmation (${held}); run PAXOS.UPGRADE CONFIRM${when}${rollback}`;
 }
 
-/** A follower may not have applied the latest change yet. */
+/** Returns the newest leader preference that any node reports, because a follower's copy may be outdated. */
 function preferredLeaders(statuses: readonly NodeStatus[]): Pick<ClusterView, "preferredLeaders"> {
   const known = statuses.flatMap(({ preference }) => preference ?? []);
   const { nodes = [], zones = [] } = known.sort((a, b) => b.version - a.version)[0] ?? {};
   return nodes.length + zones.length === 0 ? {} : { preferredLeaders: { nodes, zones } };
 }
 
-/** An expired certificate is not a problem by itself: open connections stay, and a file may list an unused authority. */
+/**
+ * Warns about expiring and expired certificates. Expiry alone is not an outage: open connections stay open, and a CA
+ * file may list an unused authority.
+ */
 function certificateWarnings(nodes: readonly ViewNode[]): string[] {
   return nodes.flatMap(({ node, certificates = [] }) =>
     certificates
@@ -235,7 +241,10 @@ function certificateWarnings(nodes: readonly ViewNode[]): string[] {
   );
 }
 
-/** Prefers a rejection, because a rejected node may have contacted only some of its peers. */
+/**
+ * Returns why a node is down, according to its peers. A rejected handshake takes precedence over other causes, because
+ * the node may have contacted only some of its peers.
+ */
 function causeOfOutage(
   node: NodeId,
   statuses: readonly NodeStatus[],
@@ -247,7 +256,7 @@ function causeOfOutage(
   return problem === undefined ? {} : { rejected: problem.rejected, reason: problem.reason };
 }
 
-/** Takes the longest time, because a node that has restarted counts only from its own start. */
+/** Describes a node's outage. Uses the longest reported downtime, because a restarted peer counts from its own start. */
 function outageOf(node: NodeId, statuses: readonly NodeStatus[]): Outage {
   const reports = statuses.flatMap(({ nodes }) => nodes.filter((each) => each.node === node));
   const times = reports.flatMap(({ downMs }) => downMs ?? []);
@@ -260,7 +269,7 @@ function outageOf(node: NodeId, statuses: readonly NodeStatus[]): Outage {
   };
 }
 
-/** Null if no report has a level. */
+/** Returns the highest reported feature level, or null if none is reported. */
 function highestLevel(
   reports: readonly ({ readonly featureLevel: number } | undefined)[],
 ): number | null {
@@ -268,7 +277,7 @@ function highestLevel(
   return level > 0 ? level : null;
 }
 
-/** A group's level never falls, so the highest report is the newest. */
+/** Returns the lowest feature level of any group. Levels never fall, so each group's highest reported level is current. */
 function levelInUse(statuses: readonly NodeStatus[], groups: readonly ViewGroup[]): number | null {
   const levels = groups
     .map(({ group }) =>
@@ -363,7 +372,7 @@ function groupProblems(groups: readonly ViewGroup[], nodes: readonly ViewNode[])
   const unheard = groups.filter(({ leader }) => {
     return leader !== 0 && nodes.find(({ node }) => node === leader)?.state !== "up";
   });
-  // A sole voter needs no confirmation from other nodes.
+  // Find the leaders that no majority has confirmed. A group with one voter needs no confirmation.
   const without = groups.filter(({ leaseMs, members }) => {
     return leaseMs === 0 && members.filter(({ voter }) => voter).length > 1;
   });

@@ -3,7 +3,7 @@ import type { NodeStatus } from "../../admin/status.ts";
 import { groupBy } from "../../base/group-by.ts";
 import type { NodeId } from "../../base/ids.ts";
 
-/** Lost events never return, so a warning without an end would hide later ones. */
+/** How long lost history events are reported. A permanent warning would hide later losses. */
 const LOSS_WARNING_MS = 86_400_000;
 
 type Report = Pick<NodeStatus, "node" | "history" | "sinkErrors">;

@@ -11,7 +11,10 @@ import { parseBounded, readOptions } from "../lock/lock-arguments.ts";
 import { token } from "../spec.ts";
 import { adminCommand, hasArguments } from "./definition.ts";
 
-/** A freeze cannot be shortened, so a value above this limit is rejected as a probable mistake in the unit. */
+/**
+ * The longest time for which recovered slots may be frozen. A freeze cannot be shortened, so a higher value is rejected
+ * as a probable mistake in the unit.
+ */
 export const FREEZE_MS_MAX = 30 * 24 * 3_600_000;
 
 export interface AbandonRequest {
@@ -21,9 +24,9 @@ export interface AbandonRequest {
   readonly isEmpty: boolean;
   readonly holdMs: Millis | null;
   readonly tokensAbove: bigint | null;
-  /** Accepts a freeze that is known to be too short. */
+  /** True to accept a freeze of the recovered slots that is known to be too short. */
   readonly forcesFreeze: boolean;
-  /** Accepts a token that is ahead of the clock. */
+  /** True to accept a minimum fencing token that is higher than the current time would give. */
   readonly forcesTokens: boolean;
   readonly isDryRun: boolean;
 }
@@ -35,7 +38,7 @@ export interface AbandonPlan {
   readonly record: AbandonedGroup;
   /** False if the group has been abandoned before. */
   readonly isNew: boolean;
-  /** True if slots that have been loaded get a longer freeze. */
+  /** True if the command extends the time for which already recovered hash slots stay closed. */
   readonly lengthens: boolean;
   /** The voters of the group. Empty unless {@link isNew}. */
   readonly hosts: readonly NodeId[];

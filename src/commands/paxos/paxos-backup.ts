@@ -71,7 +71,7 @@ export const backupSpec = adminCommand({
     { name: "snapshot", type: "string", optional: true },
     { name: "block-or-time", type: "integer", optional: true },
   ],
-  // Such a backup would look complete, although it lacks keys and may lack the token floor.
+  // A backup during a restore would look complete, although it lacks keys and may lack the minimum fencing token.
   intercept: (_args, server) =>
     server.incompleteRestore() === null ? null : answer(errors.NO_BACKUP_BEFORE_RESTORE),
   parse: parseBackup,

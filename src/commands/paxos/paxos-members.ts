@@ -59,7 +59,7 @@ export const memberSpecs: readonly AdminSpec[] = [
     since: "0.5.0",
     level: FEATURES.addressChanges,
     arguments: [NODE_ID, { name: "host:port", type: "string" }],
-    // The leader records the address as it arrives.
+    // Normalize the address here, because the leader stores it unchanged.
     intercept: (args) => {
       const member = parseMember(args);
       return isInvalid(member)

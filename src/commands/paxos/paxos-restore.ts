@@ -20,7 +20,8 @@ import type { AdminSpec } from "./definition.ts";
 const STEP_BYTES_MAX = 2 * OPERATION_BYTES_MAX;
 
 function planRestore([, groupText, step, ...rest]: readonly string[], server: ServerPort): Plan {
-  // The level in use rises only with a write, which a new cluster may not have had since its last node connected.
+  // Also accept a feature level that all nodes allow. The level in use rises only with a write, which a new cluster may
+  // not have had since its last node connected.
   const supports = (level: number): boolean =>
     server.featureLevel() >= level ||
     server
@@ -46,8 +47,9 @@ function planRestore([, groupText, step, ...rest]: readonly string[], server: Se
 }
 
 /**
- * [R2] Raises a floor that release 0.5 has computed, which is below the tokens of any restore by a later release. A
- * higher floor is kept, because its sender has compared several clocks, and this node's may be fast.
+ * [R2] Raises a restore's minimum fencing token according to this node's clock if release 0.5 computed it, because such
+ * a minimum is below the tokens of any restore by a later release. A higher minimum is kept: its sender has compared
+ * several clocks, and this node's may be fast.
  */
 function withClockFloor(
   operation: OperationOf<"recovery-step">,

@@ -19,6 +19,6 @@ export const upgradeSpec = adminCommand({
     isWord(word, "confirm") && rest.length === 0 ? null : errors.UPGRADE_USAGE,
   isAudited: () => true,
   run: ({ workflows }) => workflows.confirmUpgrade(),
-  // The client may use a new feature at once, so its node must have applied the confirmation too.
+  // The client may use a new feature at once, so its node must have applied PAXOS.UPGRADE CONFIRM too.
   afterForwarding: (reply) => (isError(reply) ? reply : RETRY),
 });

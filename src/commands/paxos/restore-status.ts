@@ -3,7 +3,7 @@ import type { RestoreStatus } from "../../admin/status.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK, status } from "../../base/reply.ts";
 
-/** A restore does not fail the health check, because the operator must be able to reach the cluster. */
+/** Returns the OK reply of PAXOS.HEALTH. A node counts as healthy during a restore, so that the operator can reach it. */
 export function healthyReply(recovery: RestoreStatus | null): Reply {
   if (recovery === null) return OK;
   const { state, holdMs } = recovery;

@@ -87,7 +87,7 @@ export function lostGroupProblems(
   });
 }
 
-/** A node without a replica may know only the hosts of a group. */
+/** Returns a group's voters, or else its assigned hosts, which may be all that a node without a replica knows. */
 function votersOf({ members, hosts = [] }: GroupHealth): readonly Member[] {
   if (members.length > 0) return members.filter(({ voter }) => voter);
   return hosts.map((node) => ({ node, voter: true, behind: null }));
@@ -99,7 +99,10 @@ function downVoters(group: GroupHealth, nodes: readonly NodeHealth[]): NodeId[] 
     .filter((id) => nodes.find(({ node }) => node === id)?.state !== "up");
 }
 
-/** A confirmed leader has a majority, even if the node that was asked cannot reach those voters. */
+/**
+ * True if at least half of a group's voters are down and its leader has no lease. A lease proves a majority, even if
+ * the node that was asked cannot reach those voters.
+ */
 function isLost(group: GroupHealth, nodes: readonly NodeHealth[]): boolean {
   const down = downVoters(group, nodes).length;
   return down > 0 && 2 * down >= votersOf(group).length && (group.leaseMs ?? 0) === 0;

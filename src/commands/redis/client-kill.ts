@@ -112,7 +112,7 @@ function ageSeconds(session: Session, server: ServerPort): number {
   return Math.floor((server.monotonicMs() - session.connectedAtMs) / 1000);
 }
 
-/** A connection that kills itself still receives the reply. */
+/** Closes the connections. A connection that kills itself still receives the reply. */
 function killAll(
   sessions: readonly Session[],
   me: Session,

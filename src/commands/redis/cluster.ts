@@ -142,7 +142,8 @@ function planCluster(args: readonly string[], { listener, db }: Session, server:
     merge: (nodes) => {
       const masters = mastersOf(nodes, server.routes.table(db), idOf);
       if (!isCutOff(server)) return tell(masters, server.nodeId);
-      // The error makes clients ask another node. A slot map from this node would send them back here.
+      // A node that is cut off returns an error, so that clients ask another node. Its slot map would send them back
+      // here.
       return tell === facts ? facts(masters, server.nodeId, "fail") : errors.NO_LEADER_HEARD;
     },
   };

@@ -21,7 +21,7 @@ function planLoad(args: readonly string[], db: number, server: ServerPort): Plan
   };
 }
 
-/** A script exists if any group has cached it, because EVAL caches it in only one group. */
+/** Plans SCRIPT EXISTS. A script exists if any group has cached it, because EVAL caches it in only one group. */
 function planExists(args: readonly string[], server: ServerPort): Plan {
   const shas = args.slice(2).map((sha) => sha.toLowerCase());
   const localReply = (): Reply => shas.map((sha) => Number(server.script(sha) !== null));

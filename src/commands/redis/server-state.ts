@@ -72,7 +72,7 @@ export function isCutOff(server: ServerPort): boolean {
   return requiredGroups(server).some(({ leaderless }) => leaderless);
 }
 
-/** A node reports itself as a master unless it is cut off, because it then serves as much as any other node. */
+/** Plans ROLE. Any node can serve any request, so a node reports itself as a master unless it is cut off. */
 function planRole(server: ServerPort): Plan {
   return answer(isCutOff(server) ? ["slave", "", 0, "connect", -1] : ["master", 0, []]);
 }

@@ -178,7 +178,7 @@ function partOf(plan: Plan, db: number, server: ServerPort): Part {
     const sha = server.sha1(body);
     return { operation: { kind: "eval", db, sha, body, keys: [], args, readOnly: false } };
   }
-  // The records of numbered requests cannot be rolled back.
+  // A transaction cannot use SEQ, because the stored sequence numbers cannot be rolled back.
   if ("operation" in plan && "sequence" in plan.operation)
     return { reply: errors.NOT_INSIDE_MULTI };
   if (plan.kind === "lock-wait") {
