@@ -106,7 +106,7 @@ export interface Configuration extends RuntimeValues {
   readonly join: boolean;
   /** A byte string that may contain a password. If it is not empty, `AutoJoin` determines `nodeId` and `join`. */
   readonly autoJoin: string;
-  /** Canonical. Empty without `autoJoin`. */
+  /** This node's peer address in canonical form. Empty without `autoJoin`. */
   readonly peerAddress: string;
   /** False: an empty data directory is an error, unless the node joins. */
   readonly bootstrap: boolean;
@@ -117,7 +117,7 @@ export interface Configuration extends RuntimeValues {
   /** 0 if the option is not set. */
   readonly replicas: number;
   readonly zone: string;
-  /** 0 if upgrades need no confirmation. */
+  /** The value of `--hold-feature-level`, or 0 if upgrades do not wait for PAXOS.UPGRADE CONFIRM. */
   readonly pinnedLevel: number;
   /** The address to listen on for peers; the host `*` means all addresses. Null for a single node. */
   readonly peerBind: Endpoint | null;
@@ -301,7 +301,10 @@ function ticks(
   };
 }
 
-/** The lease period of a node without `--leader-lease`. It is the default of releases before 0.5.0, which compare it. */
+/**
+ * The lease period of a node without `--leader-lease`. It is the default of releases before 0.5.0, which compare their
+ * period with that of their peers.
+ */
 const LEASE_PERIOD_MS = 600;
 
 function leases(values: Values): Pick<Configuration, "takesLeases" | "leaderLeaseMs" | "stickyMs"> {

@@ -35,7 +35,10 @@ export function parseHistoryTarget(text: string, directory: string): HistoryTarg
   return { kind: "file", name: `file:${asciiOnly(location)}`, location };
 }
 
-/** `paxlock local` adds the percent-encoded directory of its socket. The name stays the same if that directory changes. */
+/**
+ * Returns the sink for the embedded database. `paxlock local` supplies the percent-encoded socket directory, which is
+ * not part of the sink's name.
+ */
 function embeddedTarget(socketDirectory: string): HistoryTarget {
   // PGlite cannot interrupt a statement. The empty parameters override the PG… variables, which are for other servers.
   const unset =

@@ -15,10 +15,13 @@ const URL_PARTS =
   /^postgres(?:ql)?:\/\/(?:([^:@/?]*)(?::([^@/]*))?@)?([^@/?]*)(\/[^@?]*)?(?:\?(.*))?$/is;
 const HOST = /^(?:\[([\da-f:.]+(?:%\w+)?)\]|([^:#]*))(?::(\d{0,5}))?$/i;
 
-/** Elsewhere, an `@` is probably the end of a password that contains `/` or `@`. */
+/** The URL parameters that may contain `@`. In any other, it probably ends a password that contains `/` or `@`. */
 const MAY_CONTAIN_AT = /^(?:user|password|passfile|options|application_name|ssl\w+)=/;
 
-/** These are part of a sink's name. A release that adds one renames sinks, which then lose their position in the buffer. */
+/**
+ * The URL parameters that are part of a history sink's name. Adding one would rename existing sinks, which would then
+ * lose their position in the event buffer.
+ */
 const PLACE = /^(?:host|port)=/;
 
 /** Returns null if the URL is malformed, or if part of a password could be taken for a host or a database. */

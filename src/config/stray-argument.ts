@@ -3,7 +3,10 @@ import { withoutLogin } from "../base/hide-login.ts";
 import { findOption } from "./options.ts";
 import { quote } from "./values.ts";
 
-/** The shell splits an unquoted password at its spaces, so an argument after a URL or a secret may be a part of it. */
+/**
+ * Returns the error text for an unexpected argument. An argument after a URL or a secret is not quoted, because it may
+ * be part of a password that the shell has split at a space.
+ */
 export function strayArgument(argv: readonly string[], index: number): string {
   const [before = "", previous = "", argument = ""] = [2, 1, 0].map((back) => argv[index - back]);
   const name = /^--([^=]+)/.exec(previous.startsWith("--") ? previous : before)?.[1] ?? "";
