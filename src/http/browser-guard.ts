@@ -8,8 +8,9 @@ import { declaresJson } from "./json-body.ts";
 import type { Problem } from "./problem.ts";
 
 /**
- * Cross-site request forgery: any page may send a POST without a body, and the browser adds cached credentials to it.
- * Other methods and JSON bodies need a CORS preflight, which this server never approves.
+ * Returns an error for a possible cross-site request forgery, or null. Any page may send a POST without a body, and the
+ * browser adds cached credentials to it. Other methods and JSON bodies need a CORS preflight, which this server never
+ * approves.
  */
 export function crossSiteProblem(request: FastifyRequest): Problem | null {
   const { origin, host } = request.headers;
@@ -20,7 +21,8 @@ export function crossSiteProblem(request: FastifyRequest): Problem | null {
 }
 
 /**
- * DNS rebinding: a page can point its own host name at this node. The check is for users who need no password.
+ * Returns an error for a host name that is not allowed, or null. With DNS rebinding, a page can point its own host name
+ * at this node. The check is for users who need no password.
  *
  * With protected mode off and no allowed hosts, programs may use any name for the node. Then only requests with an
  * Origin header are checked. Browsers send that header with every method except GET and HEAD.

@@ -122,7 +122,7 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
       if (db !== 0) await call("SELECT", String(db));
       const found = await body(call, node, visits ?? own?.db ?? db, visit);
       if (isProblem(found)) return await sendProblem(reply, found);
-      // A body that has set its own media type returns the text to send.
+      // If the `body` callback has set a media type, its result is sent as it is.
       if (reply.hasHeader("content-type")) return await reply.send(found);
       return await reply.type("application/json").send(JSON.stringify(found));
     } catch (thrown) {
@@ -159,7 +159,7 @@ function visitedDatabase(
   return server.tenants.database(tenant) ?? { status: 404, code: "NOTENANT", detail };
 }
 
-/** Changing the locks of another tenant needs the permission to change that tenant. */
+/** Returns an error if the command would change another tenant's locks and the user may not run TENANT SET. */
 function visitorProblem(
   request: FastifyRequest,
   [command = ""]: readonly string[],

@@ -73,7 +73,7 @@ export function historyRoutes(routes: FastifyInstance, answer: Answer): void {
   });
 }
 
-/** If an ISO time is pasted into a URL, the plus sign of its offset arrives as a space. */
+/** Restores the plus sign in the offset of an ISO time, which arrives as a space if the time was pasted into a URL. */
 function withPlusSign(time: string | undefined): string | undefined {
   return time?.replace(/^([\d-]{10}T[\d:.]+) (\d\d:?\d\d)$/, "$1+$2");
 }

@@ -290,7 +290,10 @@ function problemOfError(error: FastifyError, request: FastifyRequest): Problem {
   return { status, code: "ERR", detail: `the request body exceeds ${HTTP_BODY_BYTES_MAX} bytes` };
 }
 
-/** Early Node 20 releases accept unescaped bytes in a URL as latin-1: `ü` and `%C3%BC` would name different locks. */
+/**
+ * Percent-encodes non-ASCII bytes. Early Node 20 releases accept unescaped bytes in a URL as latin-1: `ü` and `%C3%BC`
+ * would name different locks.
+ */
 function escapeBytes(url: string): string {
   return url.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`);
 }

@@ -30,7 +30,8 @@ export function scopeOf(
   const hasTenants = !isOne && query.allTenants === true && seesAllTenants(request, server);
   const foreign = isTenantDatabase(db) ? null : server.foreign.databaseError(db);
   if (foreign !== null && !hasTenants) {
-    // An administrator of a cluster that has left in a split has reached the right cluster, but must name a tenant.
+    // A cluster that was split off has only tenants. Its administrator has reached the right cluster, but must name
+    // one.
     const problem = problemOf(foreign);
     const advice = "all locks of this cluster belong to tenants, so choose a tenant (?tenant=name)";
     throw new ProblemError({ ...problem, detail: `${advice}; ${problem.detail}` });

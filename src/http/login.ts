@@ -86,7 +86,10 @@ export function historyFor(request: FastifyRequest, server: ServerPort): History
   return visibleHistory(server.history(), findUser(userOf(request), server)?.bounds ?? null);
 }
 
-/** The request has no session yet, so this writes the CLIENT INFO fields that client libraries parse. */
+/**
+ * Adds an entry to ACL LOG. The request has no session yet, so this writes the CLIENT INFO fields that client libraries
+ * parse.
+ */
 function logDenial(
   request: FastifyRequest,
   denial: Omit<Refusal, "context">,

@@ -56,7 +56,7 @@ export function trendRoutes(routes: FastifyInstance, serving: () => Serving | nu
   routes.get<Route>("/v1/trends/:tenant", { schema: OF_TENANT }, handler);
 }
 
-/** Reading past values requires the permission for the command that returns the current values. */
+/** Returns the requested time series. The user needs the permission for the command that returns its current values. */
 function pointsFor(
   request: FastifyRequest<Route>,
   { server, trends }: Serving,

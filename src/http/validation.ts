@@ -46,7 +46,10 @@ export function convertFields(routes: FastifyInstance): void {
   });
 }
 
-/** The query parser leaves such escapes undecoded, so the owner `%FF` would equal the owner `%25FF`. */
+/**
+ * Rejects a query whose percent-escapes are not valid UTF-8. The query parser leaves those undecoded, so the owner
+ * `%FF` would equal the owner `%25FF`.
+ */
 function requireUtf8(url: string): void {
   const query = /\?(.*)/.exec(url)?.[1] ?? "";
   for (const parameter of query.split("&")) {

@@ -4,7 +4,7 @@ import { pathSegment } from "./model/search.ts";
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
 
-/** A frozen or isolated node closes no connection, and a browser opens only six at a time. */
+/** Requests need a timeout, because a frozen or isolated node keeps connections open, and a browser allows only six. */
 const TIMEOUT_MS = 15_000;
 
 /** An error response, or with status 0, a request that received no response. */
@@ -89,7 +89,7 @@ export async function intervene(
     await send({ token });
   } catch (thrown) {
     if (!(thrown instanceof ApiError) || !thrown.message.startsWith("syntax error")) throw thrown;
-    // During an upgrade, the cluster cannot check the token.
+    // During an upgrade, the cluster may not support the token precondition yet, so check the token here.
     const holders = (await getLock(name, AbortSignal.timeout(TIMEOUT_MS)))?.holders ?? [];
     if (!holders.some((holder) => holder.token === token)) {
       throw new ApiError(409, "NOTHELD", "the lock has been released or has changed hands");

@@ -20,7 +20,7 @@ export function useRecentProblems(
   return memory.seen;
 }
 
-/** A browser that blocks cookies also blocks storage. Problems are then forgotten on a reload. */
+/** Returns null if the browser blocks storage, as it does with cookies disabled. A reload then forgets recent problems. */
 function ifPermitted<T>(useStorage: () => T): T | null {
   try {
     return useStorage();

@@ -1,6 +1,9 @@
 /** Determines whether a failed request may have taken effect. */
 
-/** A response without a code is a proxy's, and CLOSED means that the node stopped waiting for the result. */
+/**
+ * True if a failed request may still have been executed. A response without a code comes from a proxy, and CLOSED means
+ * that the node stopped waiting for the result.
+ */
 export function mayHaveTakenEffect(failure: {
   readonly status: number;
   readonly code: string;

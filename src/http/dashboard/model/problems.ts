@@ -74,7 +74,7 @@ export function clusterProblems(cluster: ClusterView, atMs = Date.now()): Proble
   ];
 }
 
-/** Any node may be the one that exports, so a sink can fail on some nodes only. */
+/** Reports each failing history sink with the affected nodes. Any node may export, so a sink can fail on only some. */
 function failingSinks({ nodes }: ClusterView): Problem[] {
   const errors = nodes.flatMap(({ node, sinkErrors = [] }) =>
     sinkErrors.map((one) => ({ ...one, node })),
@@ -143,7 +143,7 @@ function sinkProblems({ problem, sinks }: HistoryStatus): Problem[] {
       problems.push({ id: `lag ${name}`, severity: "warning", text, advice: BUFFER_ADVICE });
     }
     if (dropped === 0) continue;
-    // The count never falls, so as a warning it would never clear.
+    // The count of lost events never falls, so a warning about it would never clear.
     const text = `History sink ${name} has lost ${plural(dropped, "event")} since it was added`;
     problems.push({ severity: "notice", text });
   }

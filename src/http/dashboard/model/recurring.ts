@@ -9,7 +9,7 @@ export interface SeenProblem extends Problem {
   readonly criticalMs: number;
 }
 
-/** Measurements in a text change while its problem lasts. The numbers of nodes and groups do not. */
+/** Returns a stable ID for a problem. Measurements in its text are ignored, but node and group numbers are kept. */
 function identity({ id, text }: Problem): string {
   return id ?? text.replace(/\b((?:node|group)s? \d+(?:, \d+)*)|\d+/gi, "$1");
 }

@@ -16,12 +16,12 @@ export function globOf(search: string): string {
   return `*${escaped(search).replaceAll("\\\\", "\\\\\\\\")}*`;
 }
 
-/** Browsers remove the path segments `.` and `..`, even if they are percent-encoded. */
+/** Encodes a key for a URL path. Browsers remove the path segments `.` and `..`, even if they are percent-encoded. */
 export function pathSegment(key: string): string {
   return encodeURIComponent(/^\.\.?$/.test(key) ? key.replaceAll(".", "\\x2e") : key);
 }
 
-/** The history keeps only the beginning and a hash of a long key, which cannot be looked up. */
+/** True if the history has shortened this key to its beginning and a hash. Such a key cannot be looked up. */
 export function isShortened(key: string): boolean {
   return key.replaceAll("\\\\", "").includes("\\#");
 }

@@ -169,7 +169,7 @@ function requestItems(
   }
   for (const [request, event] of queued) {
     const { timeMs } = event;
-    // The outcome may be among the missing events, unless those are from before the history.
+    // The request may have ended during a gap in the history. The time before the history began does not count.
     const doubts = blanks.filter(
       ({ label, fromMs, toMs }) =>
         label !== BLANKS["before-start"] && toMs > timeMs && fromMs <= period.toMs,

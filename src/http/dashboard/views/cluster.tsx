@@ -297,7 +297,8 @@ function Moves({ moves }: { readonly moves: readonly Move[] }): VNode {
         },
         {
           title: "Progress",
-          // The server counts a slot once for each tenant, so its numbers do not match the subject.
+          // Show only a percentage. The server counts a slot once per tenant, so its counts differ from the move's slot
+          // range.
           cell: ({ arrived, slots }) => {
             const share = slots === 0 ? 1 : arrived / slots;
             return <Meter text={`${Math.floor(100 * share)}%`} share={share} />;

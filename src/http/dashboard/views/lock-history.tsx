@@ -141,7 +141,7 @@ export function LockHistory({
   );
 }
 
-/** The key is added separately, because it may be empty. */
+/** Returns the URL of a lock's history. The key is added separately, because `queryString` would drop an empty key. */
 function historyPath({ tenant, db, key }: LockName): string {
   return `v1/history?key=${encodeURIComponent(key)}&${queryString({ tenant, db, escaped: true })}`;
 }
@@ -184,7 +184,7 @@ function iso(ms: number): string {
   return new Date(ms).toISOString();
 }
 
-/** Exact times in the URL show the same period to everybody who opens it. */
+/** Navigates to a period. The URL gets absolute times, so that it shows the same period to everybody who opens it. */
 function showPeriod({ fromMs, toMs }: Period): void {
   changeParams({ range: "", from: Math.round(fromMs), to: Math.round(toMs) });
 }
@@ -262,7 +262,10 @@ function periodText({ fromMs, toMs }: Period): string {
   return `${day(fromMs)} ${clock(fromMs)} to ${day(toMs) === day(fromMs) ? "" : `${day(toMs)} `}${clock(toMs)}`;
 }
 
-/** The start of the history needs no note, because the timeline shades the time before it. */
+/**
+ * True if a warning should be shown as a note. The start of the history needs no note, because the timeline shades the
+ * time before it.
+ */
 function needsNote({ code, fromMs }: HistoryWarning, { toMs }: Period): boolean {
   return code === "not-exported" ? toMs - (fromMs ?? 0) > EXPORT_DELAY_MS : code !== "before-start";
 }
