@@ -38,13 +38,13 @@ export interface ExportProgress {
   readonly nowMs: WallMillis;
   /** False if history is off, or the cluster is another one. Nothing after the newest stored event is known then. */
   readonly isRecording: boolean;
-  /** Collected after `nowMs`. Empty for another cluster. */
+  /** Each group's position in its event stream, collected after `nowMs`. Empty if another cluster is queried. */
   readonly groups: GroupMarks;
 }
 
 /** The cluster and tenant whose history is queried. */
 export interface Scope extends Pick<Period, "cluster" | "tenantId"> {
-  /** The key patterns that the cluster is known to have now. Their event may be in a gap, or not exported yet. */
+  /** The key patterns that the cluster is known to record now. The event that set them may be lost or not exported yet. */
   readonly keys: readonly string[];
   /** True if a split is known to have created the cluster. */
   readonly isSplitOff?: boolean;
@@ -68,7 +68,8 @@ export async function answerQuestion(
   const held = wants === "events" || before !== undefined ? null : await readHolds(asked);
   const queue = wants === "state" ? await readWaiters(asked) : null;
 
-  // A request only seems to be waiting if its outcome was lost at any time since it was queued.
+  // Look for gaps back to when the oldest waiter was queued, because a request whose outcome was lost seems to be
+  // waiting.
   const queuedMs = (queue?.waiters ?? []).map(({ timeMs }) => timeMs);
   const relevant = { ...period, fromMs: Math.min(period.fromMs, ...queuedMs) };
   const warnings = (await reader.gaps(relevant)).map((gap) => warning("gap", gap.fromMs, gap.toMs));
@@ -113,11 +114,11 @@ function exportedUntil(
   const newestMs = Math.max(0, ...streams.map(({ lastMs }) => lastMs ?? 0)) || startMs;
   const times = [...groups].map(([group, marks]) => {
     const name = marks[0]?.stream;
-    // Without marks, the stream is known only by the group in its ID. After a split, several may match.
+    // If the group has not reported its stream, match stream IDs by group number. After a split, several may match.
     const own = streams.filter(({ id }) =>
       name === undefined ? id.split("-")[1] === String(group) : id === name,
     );
-    // More events may have the time of the last stored one.
+    // Events that are not stored yet may have the same timestamp as the last stored one, so subtract 1 ms below.
     const storedMs =
       own.length === 0 ? startMs : Math.min(...own.map(({ lastMs }) => lastMs ?? startMs));
     const reached = marks.filter(({ sequence }) => sequence <= (own[0]?.sequence ?? 0));
@@ -158,7 +159,10 @@ async function unrecordedWarnings(
   );
 }
 
-/** A grant in an earlier gap leaves no trace until its hold ends, so an empty list of holds proves nothing. */
+/**
+ * Warns about the latest gap in the history, unless the lock has changed since. A grant that was lost in the gap leaves
+ * no trace until its hold ends, so an empty list of holds proves nothing.
+ */
 async function lostGrantWarnings(asked: Asked): Promise<HistoryWarning[]> {
   const { reader, period, predecessors } = asked;
   for (const cluster of [period.cluster, ...predecessors.toReversed()]) {
@@ -245,8 +249,9 @@ async function readHolds(asked: Asked): Promise<Part<"holds">> {
 }
 
 /**
- * A stored hold has the mode of its grant, so a downgraded one seems to conflict with later shared holds. Only such a
- * conflict is worth a search, which reads all events of the lock since the grant.
+ * Corrects the holds that were downgraded. A stored hold has the mode of its grant, so a downgraded one seems to
+ * conflict with later shared holds. Only such a conflict is worth a search, which reads all events of the lock since
+ * the grant.
  */
 async function withDowngrades(
   { reader, period, question: { tenant, db, key } }: Asked,

@@ -11,7 +11,7 @@ function byVersion(one: StoredEvent, other: StoredEvent): number {
   return one.stream === other.stream ? one.sequence - other.sequence : byTime(one, other);
 }
 
-/** Administrative actions have no version, so each stream of them counts as one lock. */
+/** Returns an ID for the event's lock. Administrative actions have no lock version, so they are grouped by stream. */
 function lockOf({ kind, stream, tenant, db, key }: StoredEvent): string {
   return kind === "admin" ? String(stream) : JSON.stringify([tenant, db, key]);
 }

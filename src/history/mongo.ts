@@ -82,7 +82,10 @@ export class MongoSink implements HistorySink {
     return last;
   }
 
-  /** MongoDB deletes each document at its `expiresAt`, so a new setting applies only to new events. */
+  /**
+   * Sets the retention period. MongoDB deletes each document at its `expiresAt`, so a new setting applies only to new
+   * events.
+   */
   async expire(_cluster: string, keepMs: Millis | null): Promise<void> {
     this.#keepMs = keepMs;
     await this.#database();
@@ -149,15 +152,15 @@ function insertOnce(_id: string, document: Document): Write {
   return { updateOne: { filter: { _id }, update: { $setOnInsert: document }, upsert: true } };
 }
 
-/** If the cursor was not written after an earlier attempt, the gap exists already and may have grown since. */
+/** Builds an upsert for a gap in the history. An interrupted attempt may already have stored the gap with a smaller size. */
 function gapWrite(_id: string, { kind, cluster, stream, ...extent }: Document): Write {
   const update = { $setOnInsert: { kind, cluster, stream }, $max: extent };
   return { updateOne: { filter: { _id }, update, upsert: true } };
 }
 
 /**
- * A request that waits has two events, which share a document. If its slot moved meanwhile, they are in different
- * streams and may arrive in either order.
+ * Builds the write for an event of a lock request. A request that waits has two events, which share a document. If its
+ * slot moved meanwhile, they are in different streams and may arrive in either order.
  */
 function requestWrite(event: HistoryEvent, { kind, ...document }: Document): Write {
   const { stream, tenant, db, key, request, time } = document;

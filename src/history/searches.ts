@@ -23,7 +23,7 @@ export async function findHolds(
     forBothForms({ ...query, ...changes }, async (one) => reader.holds(one));
   const inherited = new Map<string, StoredHold>();
   for (const cluster of [...predecessors, query.cluster]) {
-    // Only holds without a recorded grant overlap the time 0.
+    // Find the ends of holds granted before a split. Searching at time 0 returns only holds without a recorded grant.
     for (const end of inherited.size === 0 ? [] : await search({ cluster, fromMs: 0, toMs: 0 })) {
       const hold = inherited.get(idOf(end));
       if (hold !== undefined)
@@ -45,7 +45,7 @@ function idOf({ db, token }: StoredHold): string {
   return `${db} ${token}`;
 }
 
-/** Separate statements can each read an index in order, which one statement for both forms could not. */
+/** Searches for the owner both as text and as a digest. Two statements can each read an index in order; one could not. */
 async function forBothForms<Query extends EventQuery | HoldQuery, Row>(
   query: Query,
   search: (query: Query) => Promise<Row[]>,

@@ -75,13 +75,13 @@ export function portOf(
   };
 }
 
-/** A failed connection to a host with several addresses is an `AggregateError` without a message. */
+/** Returns an error's message. Unwraps the empty `AggregateError` that a host with several addresses causes. */
 export function causeOf(thrown: unknown): string {
   if (thrown instanceof AggregateError && thrown.message === "") return causeOf(thrown.errors[0]);
   return (thrown instanceof Error ? thrown.message : String(thrown)) || "unknown error";
 }
 
-/** A driver may quote a URL that it cannot parse. */
+/** Removes the sink's URL and passwords from an error message, because a driver may quote a URL that it cannot parse. */
 export function withoutSecrets(message: string, { kind, name, location }: HistoryTarget): string {
   if (kind === "file" || kind === "stdout") return message;
   const found = [...location.matchAll(/\/\/[^:@]*:([^@]+)@|password=([^&]+)/gi)];

@@ -260,13 +260,13 @@ function indexOfName(names: readonly string[], word: string): number {
   return names.findIndex((name) => word.length >= 3 && name.startsWith(word));
 }
 
-/** `Date.parse` alone would accept the 30th of February. */
+/** Parses an ISO date, or returns null. `Date.parse` alone would accept the 30th of February. */
 function parseDate(date: string): number | null {
   const dayMs = Date.parse(date);
   return !Number.isNaN(dayMs) && new Date(dayMs).toISOString().startsWith(date) ? dayMs : null;
 }
 
-/** A weekday is the latest one before today. */
+/** Parses `today`, `yesterday` or a weekday, which means the latest such day before today. */
 function parseDayName(word: string, todayMs: number): number | null {
   if (word === "today") return todayMs;
   if (word === "yesterday") return todayMs - DAY_MS;

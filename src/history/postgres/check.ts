@@ -15,7 +15,7 @@ export interface Finding {
 const LOGIN = `SELECT format('as %I, database %I, PostgreSQL %s',
   current_user, current_database(), split_part(current_setting('server_version'), ' ', 1)) AS text`;
 
-/** Each row is a {@link Finding}. The owner of a schema may drop any of its tables. */
+/** Finds maintenance problems, one {@link Finding} per row. The owner of a schema may drop any of its tables. */
 const MAINTENANCE = `
   SELECT 'error' AS level, format('retention cannot drop the partitions of %1$s; run GRANT %1$s TO %2$I, or reassign them',
     relowner::regrole, current_user) AS text

@@ -35,7 +35,7 @@ export function hostsOf(parameters: ConnectionParameters): Host[] {
   return balanced(hosts, parameters);
 }
 
-/** One name can have the addresses of a primary and of its standbys. */
+/** Resolves a host to all of its addresses, because one name can cover a primary and its standbys. */
 export async function addressesOf(
   { address }: Host,
   parameters: ConnectionParameters,

@@ -28,7 +28,7 @@ interface Authentication {
   awaitsProof: boolean;
 }
 
-/** A node never waits without a limit, so 0 selects the default. */
+/** Returns the connection timeout in ms. A node never waits without a limit, so 0 selects the default. */
 export function connectMsOf({ connect_timeout: seconds }: ConnectionParameters): number {
   return Number(seconds) > 0 ? Math.min(Number(seconds), 3_600) * 1_000 : POSTGRES_CONNECT_MS;
 }
@@ -91,7 +91,7 @@ export async function logIn(
   }
 }
 
-/** The driver throws from a socket listener if the server asks for Kerberos, for example. That would crash the node. */
+/** Keeps the driver from crashing the node by throwing in a socket listener, as it does if the server asks for Kerberos. */
 function catchParserErrors(client: Client): void {
   const connection = client.connection as unknown as { attachListeners(stream: object): void };
   const attach = connection.attachListeners.bind(connection);

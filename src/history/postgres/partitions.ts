@@ -4,7 +4,7 @@ import { BECOME_OWNER, SCHEMA_LOCK } from "./migrations.ts";
 
 export const DAY_MS = 86_400_000;
 
-/** Attaching a new table, unlike creating it as a partition, does not wait for running queries. */
+/** Returns the SQL that adds a day's partitions. It uses ATTACH PARTITION, which does not wait for running queries. */
 export function createPartitionsStatement(dayStartMs: WallMillis): string {
   const from = new Date(dayStartMs).toISOString();
   const to = new Date(dayStartMs + DAY_MS).toISOString();

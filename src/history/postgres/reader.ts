@@ -54,7 +54,7 @@ export interface Coverage {
 
 interface StoredStream {
   readonly id: string;
-  /** The cursor. */
+  /** The sequence number up to which the stream has been exported. */
   readonly sequence: number;
   /** The time of the last stored event. Null if there is none. */
   readonly lastMs: WallMillis | null;
@@ -95,8 +95,9 @@ const OTHER_EXCLUSIVE_EVENT = `SELECT FROM paxlock.lock_events AS e
     AND e.mode = 'exclusive'`;
 
 /**
- * A hold that overlaps the period ended at most 16^span ms after it. Searching each span separately therefore reads
- * few rows, however many holds the key has and however long they lasted.
+ * Selects the holds that overlap a period. `span` classifies holds by duration: such a hold ended at most
+ * 16^span ms after the period. Searching each span separately reads few rows, however many holds the key has and
+ * however long they lasted.
  *
  * A hold whose grant or end is missing is left out if the tokens of other holds prove that it lies outside the period.
  */
@@ -131,7 +132,7 @@ const GAPS = `
     AND (from_time IS NULL OR least(from_time, to_time) <= ${TO})
   ORDER BY to_time DESC LIMIT 100`;
 
-/** The IDs of a cluster's streams start with the random part of its history ID. */
+/** Selects the start of a cluster's history, and its streams. Their IDs start with the random part of its history ID. */
 const COVERAGE = `
   SELECT round(${toMs("greatest(first_seen, now() - keep)")}) AS "startMs",
     (SELECT coalesce(json_agg(json_build_object('id', streams.id, 'sequence', sequence, 'lastMs', ${toMs("last_time")})), '[]')
@@ -146,12 +147,12 @@ const SETTINGS = `
 const HISTORY_IDS = `
   SELECT id FROM paxlock.clusters WHERE $1 IN (id, regexp_replace(id, '@[^@]*$', '')) ORDER BY number`;
 
-/** A split keeps the random part of the history ID. */
+/** Selects the clusters from which this one may have been split: older ones whose history ID has the same random part. */
 const PREDECESSORS = `
   SELECT id FROM paxlock.clusters
   WHERE substring(id FROM '@[^@]*$') = substring($1::text FROM '@[^@]*$') AND number < ${CLUSTER} ORDER BY number`;
 
-/** As in LOCK.LIST, the locks that Redlock votes form are listed with database 0. */
+/** Returns the databases to search. As in LOCK.LIST, database 0 includes the locks acquired through the Redlock ports. */
 function databasesOf(db: number): number[] {
   return db === 0 ? [db, REDLOCK_LOCKS_DATABASE] : [db];
 }

@@ -95,7 +95,7 @@ export class PostgresSink implements HistorySink {
     await this.#connection.close();
   }
 
-  /** Also forgets what was prepared, because the database may have been replaced or a partition dropped. */
+  /** Migrates the schema. Also clears `#prepared`, because the database may have been replaced or a partition dropped. */
   async #migrate(): Promise<void> {
     this.#prepared.clear();
     const found = await this.#connection.schemaVersion();

@@ -37,8 +37,8 @@ export async function withinDeadline<Result>(
 }
 
 /**
- * Each statement takes the advisory lock `marker`, if it is free, and holds it until the statement
- * commits or fails.
+ * Returns a function that runs statements on `client`. Each statement takes the advisory lock `marker`, if it is free,
+ * and holds it until the statement commits or fails.
  */
 export async function statementRunner(
   client: Client,
@@ -73,7 +73,7 @@ export async function statementRunner(
   };
 }
 
-/** The statement returns no row. It keeps a lower timeout that an administrator has set. */
+/** Returns the SQL that configures each transaction. It yields no row, and keeps a lower timeout set by an administrator. */
 function preambleOf(
   parameters: ConnectionParameters,
   limitMs: number,

@@ -19,7 +19,10 @@ const fromMs = (ms: string): string => `timestamptz 'epoch' + (${ms})::bigint * 
 /** Leases can exceed the range of a timestamp. Any lease above this is stored as not expiring. */
 const LEASE_MS_MAX = 16 ** SPAN_MAX;
 
-/** $1 is the cluster, $2 the stream, $3 the expected cursor, $4 the new cursor and $5 its time. */
+/**
+ * Advances a stream's cursor. $1 is the cluster, $2 the stream, $3 the expected cursor, $4 the new cursor and $5 its
+ * time.
+ */
 const ADVANCE = `
   UPDATE paxlock.streams SET sequence = $4, last_time = ${fromMs("$5")}
   FROM paxlock.clusters
@@ -27,12 +30,15 @@ const ADVANCE = `
     AND (SELECT max(version) FROM paxlock.migrations) = ${SCHEMA_VERSION}
   RETURNING clusters.number AS cluster, streams.number AS stream`;
 
-/** The outbox discards what this transaction has stored, so the commit must be durable whatever the server's default. */
+/** Forces a durable commit whatever the server's default, because the cluster discards events once they are stored. */
 const COMMIT_DURABLY = `
   SELECT CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END
   FROM advanced`;
 
-/** The end of any current hold may be among the lost events, because slots move between streams. */
+/**
+ * Records a gap of lost events, and marks all current holds as unknown. The end of any hold may be among those events,
+ * because hash slots move between streams.
+ */
 export const STORE_GAP = `
   WITH advanced AS (${ADVANCE}),
   gap AS (
@@ -73,7 +79,10 @@ export const STORE_LOSS = `
   WHERE clusters.id = $1 AND streams.id = $2 AND (SELECT max(version) FROM paxlock.migrations) = ${SCHEMA_VERSION}
   ON CONFLICT DO NOTHING`;
 
-/** $1 is the cluster, $2 the event's sequence number, $3 its time, and $4 and $5 its `recording`. It may be repeated. */
+/**
+ * Stores a change of the history settings, and is idempotent. $1 is the cluster, $2 the event's sequence number, $3 its
+ * time, and $4 and $5 its `recording`.
+ */
 export const STORE_SETTINGS = `
   INSERT INTO paxlock.settings (cluster, sequence, time, off_since, keys)
   SELECT number, $2, ${fromMs("$3")}, ${fromMs("$4")}, ARRAY(SELECT jsonb_array_elements_text($5::jsonb))
@@ -82,7 +91,7 @@ export const STORE_SETTINGS = `
   ON CONFLICT DO NOTHING`;
 
 /**
- * $6 and $7 are the results of {@link encodeBatch}.
+ * Stores a batch of events. $6 and $7 are the results of {@link encodeBatch}.
  *
  * A hold's grant and end can arrive in either order, because a slot move puts them in different streams. The first to
  * arrive waits in `locks`, and the second moves the hold to `lock_holds`. If both arrive at once, one transaction

@@ -32,7 +32,7 @@ export interface TlsPlan {
   readonly options: ConnectionOptions;
 }
 
-/** An unknown mode gets the strictest one, as in earlier releases. */
+/** Returns the effective `sslmode`. An unknown value counts as `verify-full`, as in earlier releases. */
 function modeOf(parameters: ConnectionParameters): string {
   const { sslmode, ssl, sslrootcert, sslnegotiation, requiressl } = parameters;
   if (sslrootcert === "system") return "verify-full";
@@ -102,21 +102,27 @@ export function planTls(parameters: ConnectionParameters, host: string): TlsPlan
   return { verification, options };
 }
 
-/** Anyone can get a certificate from a public authority, so those authorities count only with the host name. */
+/**
+ * Returns what to verify in the server's certificate. Anyone can get a certificate from a public authority, so a check
+ * against public authorities always includes the host name.
+ */
 function verificationOf(mode: string, hasOwnAuthority: boolean): Verification {
   if (mode === "verify-full") return "authority and host name";
   if (hasOwnAuthority) return "authority";
   return mode === "verify-ca" ? "authority and host name" : "nothing";
 }
 
-/** The files have the names that `openssl rehash` gives them. */
+/** Reads the certificate revocation lists in a directory, under the names that `openssl rehash` gives them. */
 function revocationsIn(directory: string | undefined): string[] {
   if (directory === undefined) return [];
   const names = readdirSync(directory).filter((name) => /\.r\d+$/.test(name));
   return names.map((name) => readFileSync(join(directory, name), "utf8"));
 }
 
-/** Unlike Node.js, libpq also finds an IP address among a certificate's DNS names and in its common name. */
+/**
+ * Checks the server's identity. Unlike Node.js, libpq also finds an IP address among a certificate's DNS names and in
+ * its common name.
+ */
 function checkHost(host: string, certificate: PeerCertificate): Error | undefined {
   const names = certificate.subjectaltname?.split(", ") ?? [];
   const listsAddresses = names.some((name) => name.startsWith("IP Address:"));
