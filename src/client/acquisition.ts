@@ -11,7 +11,7 @@ import type { AcquireSettings } from "./options.ts";
 import type { Command } from "./requester.ts";
 import type { Tools } from "./tools.ts";
 
-/** How long the client omits numbers after a server has rejected them. */
+/** How long the client omits request numbers (SEQ) after a server has rejected them. */
 const UNNUMBERED_MS = 60_000;
 
 export class Acquisition {
@@ -27,14 +27,14 @@ export class Acquisition {
   suspendedToken: bigint | null = null;
   /** True while an upgrade may have given the owner a token that is not in {@link tokens}. */
   isUpgrading = false;
-  /** Never changes after the lock is granted. */
+  /** True if requests carry sequence numbers (SEQ). Never changes after the lock is granted. */
   isNumbered: boolean;
   /** The number of attempts that are in flight, or that failed but may still take effect. */
   unanswered = 0;
   /** The number of attempts that have failed but may have taken effect. It never decreases. */
   doubts = 0;
   #id = "";
-  /** The last number that was sent for each key. */
+  /** The last sequence number that was sent for each key. */
   readonly #numbers = new Map<string, number>();
 
   constructor(tools: Tools, keys: readonly string[], settings: AcquireSettings, together: boolean) {
@@ -50,7 +50,7 @@ export class Acquisition {
     return this.tokens[this.keys.indexOf(key)] ?? 0n;
   }
 
-  /** Returns null while a pending request may have received any token. */
+  /** Returns the key's fencing token, or null while a pending request may have received an unknown token. */
   knownToken(key: string): bigint | null {
     return this.tokens.length === 0 || this.isUpgrading ? null : this.token(key);
   }
@@ -75,7 +75,8 @@ export class Acquisition {
           return await this.#counted(call([...args, ...this.#nextNumber(keys)]));
         } catch (thrown) {
           if (!isUnsupported(thrown)) throw thrown;
-          // The cluster has granted a numbered request, so only this node is behind.
+          // The cluster has already granted a request with SEQ, so only this node lacks support for it. Try another
+          // node.
           if (this.tokens.length > 0) throw new NoAnswer(thrown.message, false);
           this.#stopNumbering();
         }
@@ -88,7 +89,7 @@ export class Acquisition {
     if (this.#numbers.size === 0) {
       const { settings, randomId } = this.tools;
       const prefix = settings.endpoints.length > 1 ? FAILOVER_ID_PREFIX : "";
-      // The ID is stored with every lock, so the prefix does not lengthen it. 92 random bits remain.
+      // The prefix replaces random digits, to keep the ID short: it is stored with every lock. 92 random bits remain.
       this.#id = prefix + randomId().slice(prefix.length);
     }
     const number = 1 + keys.reduce((max, key) => Math.max(max, this.#numbers.get(key) ?? 0), 0);

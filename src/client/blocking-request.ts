@@ -21,7 +21,7 @@ export interface BlockingRequest {
 
 /**
  * Returns the first reply, or nil if the wait ends during a failover. Throws `UnavailableError` if no node has accepted
- * the line's session for `requestTimeoutMs`. Time spent waiting at a node does not count towards that limit.
+ * the connection's lock session for `requestTimeoutMs`. Time spent waiting at a node does not count towards that limit.
  */
 export async function sendBlocking(
   { clock, dialer, nodes, settings }: Tools,

@@ -137,7 +137,7 @@ export class EventSubscription {
     }
     if (this.#connection !== connection) return;
     if (this.#topics.get(channel) !== topic) {
-      // The last subscriber left in the meantime. A newer topic sends its own SUBSCRIBE.
+      // The last subscriber left in the meantime. A newer subscription to the channel sends its own SUBSCRIBE.
       if (!this.#topics.has(channel)) this.#unsubscribe(channel);
       return;
     }

@@ -89,7 +89,8 @@ export class HoldWatch {
       this.#state !== "listening" || acquisition.isUpgrading || acquisition.token(key) !== token;
     if (isOutdated()) return;
     if (!isExclusive()) {
-      // LOCK.INFO could list thousands of holders, so a missed revocation goes unnoticed.
+      // Use LOCK.CHECK, although it cannot reveal a missed revocation, because LOCK.INFO could list thousands of
+      // holders.
       const { reply } = await requester.send("inspecting", ["LOCK.CHECK", key, String(token)]);
       if (readNumber("LOCK.CHECK", reply) === 0 && !isOutdated()) lost("not-holder", "");
       return;

@@ -53,7 +53,8 @@ export class Holding implements Releasable {
     const repeats = request.openAttempts - 1;
     if (!acquisition.isNumbered && settings.reentrant && repeats > 0) {
       const [key = ""] = keys;
-      // Each attempt may have added a hold. The lock is in use, so a release is never repeated.
+      // Release the extra reentrant holds that retries may have added. Never retry a release, because the lock is in
+      // use.
       const surplus = async () => releaseSurplus(acquisition, key, repeats, { retries: false });
       await waitAtMost(
         tools.clock,
@@ -184,14 +185,15 @@ export class Holding implements Releasable {
       const { doubts } = acquisition;
       const span = await renewAll(acquisition, { tokens, ttlMs, withinMs, signal }).catch(
         (thrown: unknown) => {
-          // A refusal promises that nothing has changed, but an earlier attempt may have shortened the lease.
+          // RefusedError promises that nothing has changed, so replace it if an earlier attempt may have shortened the
+          // lease.
           if (!(thrown instanceof RefusedError) || acquisition.doubts === doubts) throw thrown;
           throw new UnavailableError(`renewing ${quoted(acquisition.keys)}`, {
             said: thrown.message,
           });
         },
       );
-      // If an upgrade has begun since, the token may have matched only the suspended shared hold.
+      // Renew again if an upgrade has begun meanwhile, because the old token may have renewed only the shared hold.
       if (tokens === null || tokens === current()) return span;
     }
   }

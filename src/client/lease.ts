@@ -143,7 +143,10 @@ export class Lease {
     if (this.#options.renews) this.#renewal.set(granted.sentMs + remainingMs / 3);
   }
 
-  /** Returns a function that starts the lease of an upgrade, or limits a renewal that has succeeded in the meantime. */
+  /**
+   * Returns a function that switches to the lease that an upgrade was granted. If a renewal has succeeded in the
+   * meantime, the renewal's lease is used instead, capped at the length of the upgrade's lease.
+   */
   replaceLater(granted: LeaseSpan): () => void {
     const before = this.#span;
     return () => {

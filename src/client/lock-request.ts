@@ -26,7 +26,7 @@ import type { WaitLine } from "./wait-line.ts";
 export interface Granted extends LeaseSpan {
   /** In the order of the keys. */
   readonly tokens: readonly bigint[];
-  /** The line whose session holds a bound lock, or null. */
+  /** The dedicated connection whose session holds a bound lock, or null. */
   readonly line: WaitLine | null;
 }
 
@@ -101,7 +101,7 @@ export class LockRequest {
     try {
       await unlessAborted(requester.send("acquiring", args, options), signal);
     } catch (thrown) {
-      // If the refusal also applies to the lock request, that request reports it.
+      // Ignore a rejected probe. If the error also applies to the lock request, that request reports it.
       if (!(thrown instanceof RefusedError)) throw thrown;
     }
   }
@@ -116,7 +116,7 @@ export class LockRequest {
     return granted;
   }
 
-  /** Waits for a free line, and meanwhile polls the lock. A poll never overtakes a queued request. */
+  /** Waits for a free dedicated connection, and meanwhile polls the lock. A poll never overtakes a queued request. */
   async #pollUntilLine(): Promise<WaitLine | Granted> {
     const { clock, lines, holdings, settings } = this.#tools;
     const { keys, owner } = this.#acquisition;
@@ -131,7 +131,7 @@ export class LockRequest {
           ? null
           : await this.#ask(Math.min(timeoutMs, settings.requestTimeoutMs));
         if (granted !== null) return granted;
-        // The requests that use the lines may be waiting for a lock of this owner.
+        // The requests that occupy the dedicated connections may be waiting for a lock of this owner.
         if ([...holdings].some((holding) => holding.owner === owner)) return lines.extra(key);
         const leftMs = this.#endMs - clock.nowMs();
         if (leftMs <= 0 && bind) throw new TooManyWaitsError(lines.used);
@@ -149,7 +149,7 @@ export class LockRequest {
     }
   }
 
-  /** Waits in the lock's queue. Returns the line to the pool, unless its session holds the lock. */
+  /** Waits in the lock's queue. Returns the connection to the pool, unless its session holds the lock. */
   async #wait(line: WaitLine): Promise<Granted> {
     const { clock, dialer, lines } = this.#tools;
     const { waitMs, bind } = this.#settings;

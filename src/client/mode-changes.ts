@@ -97,7 +97,7 @@ export class ModeChanges {
     const request = new LockRequest(acquisition, settings, verify);
     const { ledger } = acquisition.tools;
     const { isUpgrading: wasUpgrading, owner } = acquisition;
-    // A request that is still in flight can join the exclusive hold too.
+    // Leave out the owner's requests that are still in flight, because they may yet join the exclusive hold.
     const usersBefore = ledger
       .users(owner, this.#key)
       .filter((user) => user === acquisition || user.knownToken(this.#key) !== null);

@@ -1,4 +1,7 @@
-/** Parses node addresses: `host:port`, or a URL such as `redis://user:password@host:6379/0`. No problem text repeats the input. */
+/**
+ * Parses node addresses: `host:port`, or a URL such as `redis://user:password@host:6379/0`. Error messages never quote
+ * the input.
+ */
 import type { ParsedEndpoint } from "../base/address.ts";
 import { parseEndpoint } from "../base/address.ts";
 

@@ -29,7 +29,7 @@ export class NodeWatch {
     this.#requester = requester;
   }
 
-  /** Waits for `reply`. Disconnects the line if its node is frozen, down or partitioned. */
+  /** Waits for `reply`. Closes the waiting connection if its node is frozen, down or partitioned. */
   async during<T>(line: WaitLine, reply: Promise<T>): Promise<T> {
     const { endpoint } = line;
     if (endpoint === null) return reply;
@@ -66,7 +66,7 @@ export class NodeWatch {
     }
   }
 
-  /** Stops watching the node, and disconnects the lines that still wait there. */
+  /** Stops watching the node, and closes the connections that still wait there. */
   #leave(endpoint: Endpoint, reason: string): void {
     const watched = this.#nodes.get(endpoint);
     if (watched === undefined) return;

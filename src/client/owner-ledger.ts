@@ -11,7 +11,7 @@ import { unlessAborted } from "./signals.ts";
 interface Acquisition {
   readonly owner: string;
   readonly keys: readonly string[];
-  /** Returns null while a pending request may have received any token. */
+  /** Returns the key's fencing token, or null while a pending request may have received an unknown token. */
   knownToken(key: string): bigint | null;
 }
 

@@ -60,7 +60,7 @@ export function abandon(acquisition: Acquisition, request: LockRequest): void {
 
 /**
  * Invalidates all attempts so far, cancels a queued one, and releases any grant whose token the acquisition does not
- * have. Does nothing if the server does not support numbers.
+ * have. Does nothing if the server does not support request numbers (SEQ).
  */
 export async function withdraw(acquisition: Acquisition): Promise<void> {
   const { tools, keys, owner, tokens } = acquisition;

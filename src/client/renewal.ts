@@ -6,7 +6,7 @@ import type { RequestOptions } from "./requester.ts";
 import type { Tools } from "./tools.ts";
 
 interface Renewal {
-  /** Null renews the owner's hold whatever its token. */
+  /** The fencing tokens of the holds to renew. With null, the owner's hold is renewed whatever its token is. */
   readonly tokens: readonly bigint[] | null;
   readonly ttlMs: number;
   readonly withinMs: number;

@@ -67,7 +67,7 @@ export class SessionKeeper {
     if (this.remainingMs() === 0) this.#lose("session-over");
   }
 
-  /** Returns the line to the pool. Call it only after the release of the lock is confirmed. */
+  /** Returns the session's connection to the pool. Call it only after the release of the lock is confirmed. */
   stop(): void {
     if (this.#stop.signal.aborted) return;
     this.#stop.abort();
@@ -75,7 +75,7 @@ export class SessionKeeper {
     this.#tools.lines.give(this.#session.line);
   }
 
-  /** Closes the line, so that the cluster frees the lock after the grace period. */
+  /** Closes the session's connection, so that the cluster frees the lock after the grace period. */
   endSession(): void {
     if (!this.#stop.signal.aborted) this.#session.line.close();
     this.stop();
@@ -130,7 +130,10 @@ export class SessionKeeper {
     this.#end.set(this.#endMs);
   }
 
-  /** Uses the shared connection, because a slow reply must not delay the keep-alive. */
+  /**
+   * Checks that the node reaches a majority. Uses the shared connection, so that a slow reply cannot delay the
+   * keep-alive.
+   */
   async #checkMajority(): Promise<void> {
     const { clock, requester } = this.#tools;
     const { line } = this.#session;
@@ -149,7 +152,7 @@ export class SessionKeeper {
     if (this.#suspect === endpoint && !isSuspect) this.#suspect = null;
   }
 
-  /** A lock without a lease has no renewal that would reveal a missed break. */
+  /** Checks that the keys are still held. A lock without a lease has no renewal that would reveal a missed break. */
   async #checkTokens(call: (args: readonly string[]) => Promise<RawReply>): Promise<void> {
     const acquisition = this.#acquisition;
     const replies = await Promise.all(

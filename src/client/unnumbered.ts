@@ -20,7 +20,7 @@ export function untilAnswered({ settings }: Tools, keys: readonly string[]): Req
   return { keys, timeoutMs: Infinity, attemptMs: settings.attemptTimeoutMs / 2 };
 }
 
-/** An unanswered release may still be committing. If the client counted the holds now, it would release one too many. */
+/** Pauses so that an unanswered release can commit. Counting the holds any earlier would lead to one release too many. */
 export async function letReleaseCommit({ clock, settings, dialer }: Tools): Promise<void> {
   await pause(clock, settings.attemptTimeoutMs / 2, dialer.closed);
 }

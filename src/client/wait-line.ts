@@ -13,18 +13,18 @@ import { classify, NoAnswer } from "./failures.ts";
 import type { RawReply } from "./link.ts";
 import { whenAborted } from "./signals.ts";
 
-/** The maximum number of idle lines in the pool. */
+/** The maximum number of idle connections in the pool. */
 const IDLE_MAX = 8;
 
 /** A line is a session together with its current connection. */
 export class WaitLine {
-  /** The key that the line is used for. A new connection goes to one of its hosts. */
+  /** The key that is being waited for. A new connection goes to a node that hosts this key. */
   key = "";
   readonly #dialer: Dialer;
   readonly #end = new AbortController();
   #connection: Connection | null = null;
   #session: string | null = null;
-  /** The number of calls that are in flight, or that may still run on a node that the line has left. */
+  /** The number of calls that are in flight, or that may still run on a previously connected node. */
   #unanswered = 0;
 
   constructor(dialer: Dialer) {
@@ -41,7 +41,7 @@ export class WaitLine {
     return this.endpoint === null ? undefined : this.#connection?.ended;
   }
 
-  /** True if the line is connected, and no earlier request can block it or bind a lock to its session. */
+  /** True if the connection is open, and no earlier request can block it or bind a lock to its session. */
   get isReusable(): boolean {
     return this.endpoint !== null && this.#unanswered === 0;
   }
@@ -123,7 +123,7 @@ interface Waiting {
   readonly reject: (reason: Error) => void;
 }
 
-/** The pool of lines. Requests queue for a line when all are in use. */
+/** The pool of dedicated connections for waiting requests. Requests queue when all connections are in use. */
 export class WaitLines {
   readonly #dialer: Dialer;
   readonly #idle: WaitLine[] = [];
@@ -135,23 +135,23 @@ export class WaitLines {
     this.#dialer = dialer;
   }
 
-  /** Returns a line, or null if `maxWaitConnections` are in use. */
+  /** Returns a dedicated connection, or null if `maxWaitConnections` are in use. */
   free(key: string): WaitLine | null {
     return this.#used.size < this.#dialer.settings.maxWaitConnections ? this.extra(key) : null;
   }
 
-  /** Returns a line even if `maxWaitConnections` are in use. */
+  /** Returns a dedicated connection even if `maxWaitConnections` are in use. */
   extra(key: string): WaitLine {
     if (this.#isClosed) throw new ClientClosedError();
     const idle = this.#takeIdle(key);
-    // A disconnected line would needlessly resume its old session.
+    // Do not reuse a connection that has closed, because it would needlessly resume its old session.
     const line = idle?.endpoint ? idle : new WaitLine(this.#dialer);
     line.key = key;
     this.#used.add(line);
     return line;
   }
 
-  /** Waits for a line. Rejects with `TooManyWaitsError`, `ClientClosedError` or the signal's reason. */
+  /** Waits for a dedicated connection. Rejects with `TooManyWaitsError`, `ClientClosedError` or the signal's reason. */
   async take(key: string, signal: AbortSignal | undefined): Promise<WaitLine> {
     signal?.throwIfAborted();
     const line = this.free(key);
@@ -177,7 +177,7 @@ export class WaitLines {
     return this.#waiting.size;
   }
 
-  /** Returns a line to the pool, or closes it if it cannot be reused. */
+  /** Returns a connection to the pool, or closes it if it cannot be reused. */
   give(line: WaitLine): void {
     if (!this.#used.delete(line)) return;
     const [next] = this.#used.size < this.#dialer.settings.maxWaitConnections ? this.#waiting : [];
@@ -197,8 +197,8 @@ export class WaitLines {
   }
 
   /**
-   * Prefers an idle line to a host of the key. If there is none, a new line is worth its cost only while the pool has
-   * room to keep it.
+   * Takes an idle connection, preferably to a node that hosts the key. If there is no such connection, opening a new
+   * one is worthwhile only while the pool has room to keep it.
    */
   #takeIdle(key: string): WaitLine | undefined {
     const { routes, settings } = this.#dialer;
