@@ -39,7 +39,7 @@ export async function endHolds(redis: Redis, { action, key, db }: LossMessage): 
 async function expire(redis: Redis, key: string): Promise<boolean> {
   const highest = await redis.eval(SHORTEN, 1, key, Number.MAX_SAFE_INTEGER);
   if (typeof highest !== "number") return false;
-  // A holder may renew its lease within that millisecond.
+  // Repeat, because a holder may renew its lease before the shortened lease of 1 ms expires.
   do await sleep(5);
   while ((await redis.eval(SHORTEN, 1, key, highest)) !== null);
   return true;
