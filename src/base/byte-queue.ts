@@ -16,7 +16,7 @@ const SPARE_CHUNKS_MAX = 1024;
 
 const spareChunks: Uint8Array[] = [];
 
-/** A position is the number of bytes that were appended before it. */
+/** A FIFO store of bytes, addressed by position: the number of bytes that were appended before a given byte. */
 export class ByteQueue {
   readonly #chunks: Uint8Array[] = [];
   /** The position of the first chunk. */

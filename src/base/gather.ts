@@ -12,7 +12,7 @@ export function gather<Item, Result = void>(
   const results = new Array<Result>(items.length);
   let pending = items.length;
   if (pending === 0) return done(results);
-  // A request may change the caller's list.
+  // Iterate over a copy, because `start` may change the caller's list.
   for (const [index, item] of [...items].entries()) {
     start(item, (result) => {
       results[index] = result;

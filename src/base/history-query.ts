@@ -1,8 +1,8 @@
 /**
- * The question that LOCK.HISTORY asks the history database, and its answer.
+ * The query that LOCK.HISTORY sends to the history database, and its result.
  *
- * Questions contain byte strings. Answers contain stored text (see `history/stored-text.ts`), and are sent to clients
- * as JSON, so their fields are a public interface.
+ * Queries contain byte strings. Results contain stored text (see `history/stored-text.ts`), and are sent to clients as
+ * JSON, so their fields are a public interface.
  */
 import type { HistoryClient, HistoryKind } from "./history-sink.ts";
 import type { Millis, WallMillis } from "./ids.ts";
@@ -38,10 +38,10 @@ export interface StoredEvent extends StoredLock {
 
 export interface StoredHold extends StoredLock {
   readonly token: string;
-  /** Null if the grant was not recorded, so the hold may have begun after the period. */
+  /** The time of the grant. Null if it was not recorded, so the hold may have begun after the queried period. */
   readonly acquiredMs: WallMillis | null;
   readonly endedMs: WallMillis | null;
-  /** `held`, `revoked`, the kind of the event that ended the hold, or `unknown` if its end may be in a gap. */
+  /** `held`, `revoked`, the kind of the event that ended the hold, or `unknown` if its end may be among lost events. */
   readonly status: string;
 }
 
@@ -54,14 +54,14 @@ export function excludes(one: StoredHold, other: StoredHold | undefined): boolea
 export interface HistoryQuestion {
   /** A history ID or a cluster ID. Undefined for this cluster. */
   readonly cluster: string | undefined;
-  /** An undefined filter matches everything. A question with a key also has a tenant and a database. */
+  /** An undefined filter matches everything. A query with a key also has a tenant and a database. */
   readonly tenant: string | undefined;
   readonly db: number | undefined;
   readonly key: string | undefined;
   readonly owner: string | undefined;
-  /** Selects among the events that the other filters return. */
+  /** Keeps only these kinds among the events that the other filters return. */
   readonly kinds?: readonly HistoryKind[] | undefined;
-  /** Both ends are included. Null for no limit. */
+  /** The queried period, including both ends. Null for no limit. */
   readonly fromMs: WallMillis | null;
   readonly toMs: WallMillis | null;
   /** `state` asks for the holds and waiters at `toMs`. All but `events` need a key. */
@@ -71,10 +71,10 @@ export interface HistoryQuestion {
   readonly count: number;
   /** The user's own tenant, or an empty string. Queries in progress are limited per tenant. */
   readonly askedBy: string;
-  /** True if a split has given the tenant or the default databases of the question to another cluster. */
+  /** True if a cluster split has given the queried tenant or default databases to another cluster. */
   readonly isForeign?: boolean;
   readonly mayReadAdmin: boolean;
-  /** `key` is null if it was too long to be stored in full. */
+  /** True if the user may read the key's history. `key` is null if it was too long to be stored in full. */
   readonly mayRead: (db: number, key: string | null) => boolean;
 }
 

@@ -72,15 +72,17 @@ export interface HistoryEvent {
   readonly untracked?: "tenant" | "cluster";
   /** Set on the `admin` event of group 0 that reports new settings. */
   readonly recording?: Recording;
-  /** Set on an `untracked` event that reports lost events without sequence numbers. A sink records it as a gap. */
+  /**
+   * Set on an `untracked` event that reports lost events that never had sequence numbers. A sink records it as a gap.
+   */
   readonly loss?: UnnumberedLoss;
 }
 
-/** A gap that ends at the time of the event that reports it. */
+/** Lost events that never had sequence numbers. The gap ends at the time of the event that reports the loss. */
 export interface UnnumberedLoss {
-  /** Absent if unknown. Counters then count one event. */
+  /** The number of lost events. Absent if unknown; the loss then counts as one event. */
   readonly missing?: number;
-  /** Absent if unknown. */
+  /** The time at which the gap starts. Absent if unknown. */
   readonly fromMs?: WallMillis;
   /** An abandoned group. The gap starts at its last stored event. */
   readonly group?: GroupId;
@@ -99,7 +101,7 @@ export interface HistoryBatch {
   readonly cluster: string;
   /** Unique among all streams of all clusters. It stays the same when the cluster is split. */
   readonly stream: string;
-  /** The cursor that the exporter last received from the sink. */
+  /** The sequence number of the last stored event, as the sink last reported it to the exporter. */
   readonly after: number;
   /** At least one event, numbered consecutively. Any events between `after` and the first one are lost. */
   readonly events: readonly HistoryEvent[];
@@ -122,7 +124,10 @@ export interface StreamProgress {
  * `test/history/conformance.e2e.ts` checks this for each sink.
  */
 export interface HistorySink {
-  /** Returns less than `progress.confirmed` if the database has lost events, for example in a failover. */
+  /**
+   * Returns the sequence number that the sink has reached in a stream. It is below `progress.confirmed` if the database
+   * has lost events, for example in a failover.
+   */
   cursor(progress: StreamProgress): Promise<number>;
   /**
    * Durably stores a batch and records any gap before it, provided that the cursor is still `batch.after`. Returns the
@@ -144,7 +149,7 @@ export interface HistoryPort {
 /** The state of one sink, as recorded in a group's log. */
 export interface SinkProgress extends Omit<StreamProgress, "stream"> {
   readonly name: string;
-  /** The lost events. It may include some that the sink had stored but not confirmed. */
+  /** The number of lost events. It may include some that the sink had stored but not confirmed. */
   readonly dropped: number;
   /** The time at which `dropped` last rose. Absent below the feature level `historyLosses`. */
   readonly lostMs?: WallMillis;
@@ -163,7 +168,10 @@ export interface OutboxView {
   read(after: number, eventsMax: number): HistoryBatch | null;
 }
 
-/** A database whose cursor for the stream has reached `sequence` has all events of the group up to `untilMs`. */
+/**
+ * A completeness marker: a history database that has stored the stream up to `sequence` has all of the group's events
+ * up to `untilMs`.
+ */
 export interface StreamMark {
   readonly stream: string;
   readonly sequence: number;
@@ -171,7 +179,10 @@ export interface StreamMark {
   readonly untilMs?: WallMillis;
 }
 
-/** The marks of every group of a cluster. A group whose leader has not reported any has an empty list. */
+/**
+ * The history completeness markers of every group of a cluster. A group whose leader has not reported any has an empty
+ * list.
+ */
 export type GroupMarks = ReadonlyMap<GroupId, readonly StreamMark[]>;
 
 export interface HistoryStatus {

@@ -110,10 +110,13 @@ export const BYTES_IN_FLIGHT_MAX = 256 * 1024 * 1024;
  */
 export const GROUPS_MAX = 1024;
 
-/** Rows at which a packet of moving hash slots is closed. Requests for these slots wait while it is in transit. */
+/**
+ * Rows at which a batch of hash slots that moves between groups is full. Requests for these slots wait while it is in
+ * transit.
+ */
 export const PACKET_ROWS = 1_000;
 
-/** Size at which a packet takes no more slots. */
+/** Size at which a batch of hash slots that moves between groups is full. */
 export const PACKET_BYTES = 512 * 1024;
 
 /**
@@ -130,7 +133,7 @@ export const CLUSTER_ID_LENGTH_MAX = 64;
 /** Size of a hash slot that can still move. Its packet is a single log operation. */
 export const PACKET_BYTES_MAX = 7 * 1024 * 1024;
 
-/** How long a group sends no hash slots after a cluster-wide command has found a packet in transit. */
+/** How long a group sends no hash slots after a cluster-wide command has found slots in transit. */
 export const MOVES_PAUSE_MS = 100;
 
 /**
@@ -175,8 +178,9 @@ export const NODE_ID_MAX = 255;
 export const CLUSTER_NODES_MAX = 16;
 
 /**
- * Size of one body between nodes. The largest operation, or a page of entries plus one more entry, is much smaller. A
- * sender with more data sends several bodies. The receiver buffers one body per link before decoding it.
+ * Size of one body (a batch of messages) between nodes. The largest operation, or a page of entries plus one more
+ * entry, is much smaller. A sender with more data sends several bodies. The receiver buffers one body per link before
+ * decoding it.
  */
 export const PEER_BODY_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -217,8 +221,8 @@ export const REPLY_WINDOW_BYTES_MAX = 1024 * 1024;
 export const PEER_BODY_MESSAGES_MAX = 65_536;
 
 /**
- * Size at which the messages of one turn continue in a new body. The receiver processes one body at a time and does
- * nothing else meanwhile.
+ * Size at which one event loop iteration's messages to a peer continue in a new body (batch). The receiver processes
+ * one body at a time and does nothing else meanwhile.
  */
 export const PEER_BODY_SPLIT_BYTES = 4 * 1024 * 1024;
 
@@ -336,7 +340,10 @@ export const CHECKPOINT_LOG_BYTES = 4 * 1024 * 1024;
  */
 export const CHECKPOINT_NODE_LOG_BYTES = 8 * CHECKPOINT_LOG_BYTES;
 
-/** Runs of changed rows that trigger a merge. A reader of a group's rows buffers 16 KB per run. */
+/**
+ * The number of sorted runs of checkpoint rows on disk that triggers a merge. A reader of a group's rows buffers 16 KB
+ * per run.
+ */
 export const STATE_RUNS_MAX = 1024;
 
 // --- time ----------------------------------------------------------------------------------------
@@ -464,8 +471,8 @@ export const TENANT_BURST_STEPS = 500_000;
 export const TENANT_DEBTOR_STEPS = 5_000;
 
 /**
- * A request longer than {@link TENANT_BURST_STEPS} is paid off at this RATE at most. Such requests then take less than
- * one percent of the time, and stay out of the other tenants' p99.
+ * A request with more steps than {@link TENANT_BURST_STEPS} throttles its tenant as if RATE were at most this value.
+ * Such requests then take less than one percent of the time, and stay out of the other tenants' p99.
  */
 export const TENANT_LONG_RATE_MAX = 500;
 
@@ -714,7 +721,7 @@ export const LOCK_HOLDERS_MAX = 10_000;
  */
 export const LOCK_TOGETHER_MAX = 16;
 
-/** A request that would time out this much sooner than an older one in the same position replaces it. */
+/** An owner's repeated lock request replaces its queued one if it would time out this much sooner. */
 export const LOCK_TOGETHER_MARGIN_MS = 1_000;
 
 /** Holds of a reentrant lock. A higher count indicates a program that never releases the lock. */
@@ -770,8 +777,8 @@ export const LOCK_TICKETS_KEPT_MAX = 100_000;
 export const SEQUENCE_ID_BYTES_MAX = 64;
 
 /**
- * How long a finished acquisition still rejects a numbered request that was overtaken. The time starts when the newer
- * request is applied.
+ * How long a finished acquisition still rejects a delayed request with an older `SEQ` number. The time starts when the
+ * newer request is applied.
  */
 export const SEQUENCE_KEPT_MS = 600_000;
 

@@ -94,7 +94,10 @@ export interface DropMark {
   readonly group: GroupId;
   /** The highest ballot that the replica had promised. */
   readonly promised: Ballot;
-  /** The replica had accepted nothing after this log index. A new replica must start from a snapshot that includes it. */
+  /**
+   * The deleted replica had accepted nothing after this log index. A new replica must start from a snapshot that
+   * includes it.
+   */
   readonly through: LogIndex;
 }
 
@@ -134,9 +137,9 @@ export interface Storage {
    */
   install(group: GroupId): SnapshotInstall;
   /**
-   * Atomically stores the mark and deletes the group's checkpoint, its rows and its log records up to `mark.through`,
-   * including those of commits in flight. No checkpoint or install of the group may be in progress. A failed drop has
-   * changed nothing and may be retried.
+   * Atomically stores `mark`, the record of a deleted replica, and deletes the group's checkpoint, its rows and its log
+   * records up to `mark.through`, including those of commits in flight. No checkpoint or install of the group may be in
+   * progress. A failed drop has changed nothing and may be retried.
    */
   drop(mark: DropMark, done: Stored): void;
 }
@@ -270,7 +273,10 @@ export interface Transport {
   hasSeceded?(node: NodeId): boolean;
   /** Returns the data directory ID of this node, or the one recorded for a member. Returns null if unknown. */
   directoryOf?(node: NodeId): string | null;
-  /** Rejects the nodes that contradict the roster from now on, and closes their links. */
+  /**
+   * Rejects from now on the nodes that `roster` shows as removed, replaced or having another data directory, and closes
+   * their links.
+   */
   setRoster?(roster: Roster): void;
   /**
    * Notes that a linked node has reported its {@link Storage.logEnd}. Returns false if the node was rolled back: its link

@@ -22,7 +22,10 @@ export function replacedEntries(cluster: string, directories: Roster["directorie
   return [cluster, ...[...directories].map(([node, { id }]) => `${cluster} ${node} ${id}`)];
 }
 
-/** Unrelated clusters often share the default ID, so a node whose directory contradicts the copy is not replaced. */
+/**
+ * True if a peer belongs to a cluster that this one has replaced through a restore. Unrelated clusters often share the
+ * default ID, so the peer's data directory must also match, if one was recorded.
+ */
 export function isReplaced(
   { replaces }: Roster,
   other: { readonly clusterId: string; readonly node: NodeId; readonly incarnation: string },
