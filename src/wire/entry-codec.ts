@@ -48,7 +48,7 @@ const SINGLE_NODE_VERSION = 1;
 /** Limits the work of applying one entry. Batches are closed long before they reach this size. */
 export const MAXIMUM_OPERATIONS = 65_536;
 
-/** No operation may have this code. */
+/** Marks a client identity among an entry's operations, so no operation may have this code. */
 export const CLIENT_CODE = 89;
 
 const HAS_PROPOSAL = 1;

@@ -17,7 +17,7 @@ import { ByteReader } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { AcceptedRecord, PromiseRecord } from "../base/ports.ts";
 
-/** The format version of turns and promises that this release writes and reads. */
+/** The format version of commit records (turns) and promises that this release writes and reads. */
 export const LOG_VERSION = 1;
 
 /** The minimum size of a record: its checksum and four varints. */
@@ -32,7 +32,10 @@ export interface Turn {
   readonly records: readonly AcceptedRecord[];
 }
 
-/** Appends a turn to the writer, copying each value once. All numbers must be integers from 0 to 2^53 - 1. */
+/**
+ * Appends the log records of one commit to the writer, copying each value once. All numbers must be integers from 0 to
+ * 2^53 - 1.
+ */
 export function writeTurn(
   writer: ByteWriter,
   sequence: number,
@@ -55,7 +58,7 @@ export function writeTurn(
   }
 }
 
-/** Decodes a turn. Returns an error message for invalid input. */
+/** Decodes the log records of one commit. Returns an error message for invalid input. */
 export function decodeTurn(bytes: Uint8Array): Turn | string {
   const reader = new ByteReader(bytes);
   const version = reader.u8();

@@ -61,7 +61,7 @@ import type { PeerMessage, PublishMessage, SnapshotRow } from "./peer-messages.t
 import { REMOTE_ROWS } from "./remote-codec.ts";
 import { readReply, writeReply } from "./reply-codec.ts";
 
-/** The format of bodies that this version writes and reads. */
+/** The format version of the message batches (bodies) that nodes exchange. */
 export const PEER_VERSION = 1;
 
 const PURPOSES = ["write", "read", "client-write"] as const;

@@ -175,8 +175,8 @@ export interface SubscriptionsReplyMessage {
 }
 
 /**
- * The sender's `Storage.logEnd`, which covers every vote in the same body [D3]. It is the first message of its body, and
- * needs the feature `memberDirectories`.
+ * The sender's count of durable commits (`Storage.logEnd`), which covers every Paxos vote in the same batch of messages
+ * [D3]. It comes first in its batch, and needs the feature `memberDirectories`.
  */
 export interface LogEndMessage {
   readonly kind: "log-end";

@@ -11,7 +11,9 @@ export interface SummaryMessage {
   readonly group: GroupId;
   readonly figures: SummaryFigures;
   readonly ownership: OwnershipFacts;
-  /** See `KeySlots.text`. Null if the receiver should already have the slots of `ownership.version`. */
+  /**
+   * The group's slots, see `KeySlots.text`. Null if the receiver should already have the slots of `ownership.version`.
+   */
   readonly slots: string | null;
   /** The databases that are not empty. Null if they were sent less than a second ago. */
   readonly counts: readonly DatabaseCounts[] | null;
@@ -29,7 +31,7 @@ interface Exchange {
   readonly group: GroupId;
   /** The boot counter of the requesting node. */
   readonly boot: number;
-  /** Increases within that boot. */
+  /** The request's number, which increases within one boot of the requesting node. */
   readonly id: number;
 }
 
@@ -51,7 +53,10 @@ export interface FeedClause {
   readonly buckets: readonly number[] | null;
 }
 
-/** Asks a node to buffer these kinds of events in all its groups, so that the sender can resume there [F2]. */
+/**
+ * Asks a node to buffer these kinds of events in all its groups, so that the sender can resume its event feed at that
+ * node [F2].
+ */
 export interface FeedDemandMessage {
   readonly kind: "feed-demand";
   readonly kinds: readonly EventKind[];

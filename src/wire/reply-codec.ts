@@ -184,7 +184,8 @@ function read(reader: ByteReader, depth: number): Reply {
     case BULK:
       return reader.text();
     case STATUS:
-      // A nested status is data, for example from a script.
+      // Only a top-level status can be an internal result such as QUEUED. A nested one is data, for example from a
+      // script.
       return depth === REPLY_DEPTH_MAX ? decodeStatus(reader.text()) : status(reader.text());
     case ERROR:
       return decodeError(reader.text());
