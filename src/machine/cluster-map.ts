@@ -91,11 +91,11 @@ export interface Split {
   readonly stage: "moving" | "sealed" | "committed";
   readonly nodes: readonly NodeId[];
   readonly tenants: readonly string[];
-  /** The namespaces of the tenants, and a share of the unused ones. */
+  /** The slot namespaces that go to the new cluster: those of the leaving tenants, and a share of the unused ones. */
   readonly namespaces: readonly number[];
   /** The client address of every node, on both sides. */
   readonly addresses: readonly ClientAddress[];
-  /** Empty while the stage is `moving`. */
+  /** The groups that go to the new cluster. Empty while the stage is `moving`. */
   readonly groups: readonly GroupId[];
   /** The voters of the new cluster's group 0. Empty until the split is committed. */
   readonly voters: readonly NodeId[];
@@ -108,18 +108,20 @@ export interface ClientAddress {
   readonly tlsAddress?: string;
 }
 
-/** Everything that was on the other side of a completed split. It is kept for ever [X1]. */
+/**
+ * The nodes, groups and tenants that a completed split gave to the other cluster. This record is kept for ever [X1].
+ */
 export interface ForeignPart {
   readonly cluster: string;
   readonly nodes: readonly NodeId[];
-  /** The client addresses that the nodes had at the time. */
+  /** The client addresses of the other cluster's nodes at the time of the split. */
   readonly addresses: readonly string[];
-  /** The addresses of their TLS ports. Absent if none was recorded. */
+  /** The TLS addresses of the other cluster's nodes. Absent if none was recorded. */
   readonly tlsAddresses?: readonly string[];
   readonly groups: readonly GroupId[];
   readonly namespaces: readonly number[];
   readonly tenants: readonly string[];
-  /** The users of those tenants. */
+  /** The users of the other cluster's tenants. */
   readonly users: readonly string[];
 }
 
@@ -129,7 +131,7 @@ export interface LeaderPreference {
   readonly version: number;
   /** In ascending order. Empty if all nodes are equally preferred. */
   readonly nodes: readonly NodeId[];
-  /** If there are any, `nodes` follows the nodes of these zones. */
+  /** The zones whose nodes should lead. If any are listed, `nodes` is kept up to date with their nodes. */
   readonly zones: readonly string[];
 }
 
@@ -144,7 +146,7 @@ export interface AbandonedGroup {
   readonly knownIndex: number;
   /** How long the restored slots stay closed [R1]. */
   readonly holdMs: Millis;
-  /** The counters with which the restored slots continue [R2]. */
+  /** The minimum token, row ID and lock version counters for the restored slots [R2]. */
   readonly floor: {
     readonly tokenCounter: number;
     readonly nextRow: number;
@@ -152,7 +154,9 @@ export interface AbandonedGroup {
   };
   /** 0 until the stage is `done`. Lengthening the freeze updates this time. */
   readonly endedMs: WallMillis;
-  /** The slots that were lost, see `KeySlots.text`. Absent until loading begins, and if it began below level 9. */
+  /**
+   * The slots that were lost, see `KeySlots.text`. Absent until loading begins, and if it began below feature level 9.
+   */
   readonly slots?: string;
 }
 
@@ -175,9 +179,12 @@ export interface ClusterMap {
   readonly placement?: Placement;
   readonly leaders?: LeaderPreference;
   readonly split?: Split;
-  /** The placement version at which the groups were last sealed or unsealed, see `split/seal.ts`. */
+  /**
+   * The placement version at which slot moves between the sides of a split were last blocked or unblocked, see
+   * `split/seal.ts`.
+   */
   readonly sealVersion?: number;
-  /** One part for each split, oldest first. */
+  /** What each completed split gave to the other cluster, oldest first. */
   readonly foreign?: readonly ForeignPart[];
   readonly abandoned?: readonly AbandonedGroup[];
   /** Increases with each attempt to restore the slots of abandoned groups [A3]. */
@@ -209,7 +216,7 @@ interface ChangeContext {
   readonly level: number;
 }
 
-/** `text` is empty if the cluster's map has never been changed. */
+/** Parses the stored cluster map. `text` is empty if the cluster's map has never been changed. */
 export function decodeMap(text: string, foundingGroups: number): ClusterMap {
   if (text !== "") return JSON.parse(text) as ClusterMap;
   const foundings = [{ groups: foundingGroups, members: [] }];

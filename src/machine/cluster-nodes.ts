@@ -23,7 +23,10 @@ export interface ClusterNodes {
 
 const NONE: ClusterNodes = { asOf: 0, nodes: [] };
 
-/** The stored form is `asOf` followed by the node ids, separated by spaces. */
+/**
+ * Returns the group's copy of the cluster's node list. Its stored form is `asOf` followed by the node ids, separated by
+ * spaces.
+ */
 export function clusterNodesOf(documents: Documents): ClusterNodes {
   const text = documents.get("cluster-nodes");
   if (text === "") return NONE;
@@ -48,8 +51,8 @@ export function setClusterNodes(
     if (!nodes.includes(id)) windows.retire(id);
   }
   for (const id of nodes) windows.admit(id);
-  // The first list is fenced too, because the group may have missed a change. Placement needs at least three nodes, so
-  // the cluster was not a single node before it.
+  // Restrict Redlock votes after the first node list too, because the group may have missed a membership change.
+  // Placement needs at least three nodes, so the cluster was not a single node before it.
   fenceVotes(keyspace, before.nodes.length || nodes.length, nodes.length);
   return 1;
 }

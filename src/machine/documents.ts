@@ -72,8 +72,9 @@ export class Documents {
   }
 
   /**
-   * A rollback does not undo this, so a caller inside a script must. Pass a function to serialise a document only when a
-   * checkpoint or digest needs it. The function must return the same text whenever it is called.
+   * Replaces a document. A rollback does not undo this, so a caller inside a script must undo it itself. Pass a
+   * function to serialise a document only when a checkpoint or digest needs it. The function must return the same text
+   * whenever it is called.
    */
   set(name: DocumentName, content: KeptDocument["content"]): void {
     let document = this.#byName.get(name);

@@ -63,7 +63,7 @@ export function tenantHasBytes({ name, bytes, groups }: Bound<"bytes">): ErrorRe
   );
 }
 
-/** With several groups, the reported number is only one group's share of the configured limit. */
+/** Describes a tenant's limit for an error message. With several groups, each enforces only its share of the limit. */
 function allowedBy(limit: string, groups: number): string {
   return groups === 1
     ? `all that its limit ${limit} allows`
@@ -254,12 +254,17 @@ export const WRONG_TYPE = errorReply(
   "WRONGTYPE Operation against a key holding the wrong kind of value",
 );
 
-/** See `redlock-votes.ts`. */
+/**
+ * Rejects a key on a Redlock port that could give a lock two holders after a membership change, see `redlock-votes.ts`.
+ */
 export const VOTE_FENCED = errorReply(
   "TRYAGAIN the key is held at the Redlock ports of other nodes, which may include a removed node; it was not set",
 );
 
-/** Ends the wait of an NX request whose turn has come. Only nodes see it, see `locks/polling/places.ts`. */
+/**
+ * Tells a node to repeat its queued `SET NX`, because the lock is now reserved for it. Clients never see this reply,
+ * see `locks/polling/places.ts`.
+ */
 export const CALLED = errorReply("ERR the lock is free for this request; repeat it");
 
 /** The reply to SET NX GET for a free key that is reserved for queued waiters. Nil would wrongly mean success. */

@@ -70,7 +70,7 @@ export class Executor implements OperationHost {
   /** Executes an operation as a node has sent it, unless this group does not own its keys [M2]. */
   execute(sent: Operation): Reply {
     const { ownership, reading, level } = this.keyspace;
-    // Only this node runs a read, so the group's level does not restrict it.
+    // Only this node runs a read, so the group's feature level does not restrict it.
     const operation = upgrade(sent, reading ? FEATURE_LEVEL : level);
     if (operation.kind === "guard") {
       if (!isAsExpected(ownership, operation.expected)) return MOVED;
@@ -140,7 +140,10 @@ export class Executor implements OperationHost {
     });
   }
 
-  /** A transaction is never retried, so a command in it that needs keys of another group is rejected. */
+  /**
+   * Runs one command of a transaction. A transaction is never retried, so a command that needs keys of another group is
+   * rejected.
+   */
   #executePart(part: Operation): Reply {
     const { ownership } = this.keyspace;
     if (ownership.hasMoved && isOverAllKeys(part) && ownership.partOf(databaseOf(part)) < 1) {

@@ -110,7 +110,9 @@ export const FEATURES = {
   placement: 6,
   /** Internal operations, such as the steps of a move, have a binary encoding instead of being JSON commands. */
   binaryInternalOperations: 6,
-  /** Slot ownership, packets and the cluster map store sets of slots as compact text instead of lists of bounds. */
+  /**
+   * Slot ownership, slot transfers and the cluster map store sets of slots as compact text instead of lists of bounds.
+   */
   compactSlots: 6,
   /**
    * A group records the newest move into it, and rejects requests for those slots from nodes that do not know of
@@ -134,7 +136,10 @@ export const FEATURES = {
   lockView: 7,
   /** A failed `SET … NX` can wait in the lock's queue, see `locks/polling/nx-request.ts`. */
   nxWait: 7,
-  /** A cluster can split in two. Groups then log seals, and the cluster map lists what the other cluster has. */
+  /**
+   * A cluster can split in two. Groups then log which groups they may not send slots to, and the cluster map lists what
+   * the other cluster has.
+   */
   split: 7,
   /** Groups may store their lock events in an outbox, see `history/outbox.ts`. */
   history: 7,
@@ -146,7 +151,10 @@ export const FEATURES = {
   newNodeIds: 8,
   /** A copy of a lost cluster can be loaded, with a token floor and a freeze on the restored slots. */
   restore: 8,
-  /** PAXOS.UPGRADE exists. The level pin that it ends works at any level, see `group/level-pin.ts`. */
+  /**
+   * PAXOS.UPGRADE exists. `--hold-feature-level`, which its CONFIRM ends, works at any feature level, see
+   * `group/level-pin.ts`.
+   */
   upgradeCommand: 8,
   /** The cluster map may name preferred leaders, and a group stays where PAXOS.HANDOVER has put it. */
   leaderPreference: 8,
@@ -189,10 +197,13 @@ export const FEATURES = {
 /** The highest feature level that this build supports. */
 export const FEATURE_LEVEL: number = Math.max(...Object.values(FEATURES));
 
-/** The level that every connected peer supports, because the handshake rejects older nodes. */
+/** The feature level that every connected peer supports, because the handshake rejects older nodes. */
 export const LEAST_FEATURE_LEVEL = 1;
 
-/** The level of version 0.4.0. An upgrade with a level pin cannot be rolled back to an earlier release. */
+/**
+ * The feature level of version 0.4.0. Even with `--hold-feature-level`, an upgrade cannot be rolled back to an earlier
+ * release.
+ */
 export const ROLLBACK_LEVEL_MIN = 7;
 
 /**

@@ -53,7 +53,9 @@ export class Inspector {
     this.#keyspace = state.keyspace;
   }
 
-  /** Counts from the start of this replica, so replicas differ. The same holds for hits and misses. */
+  /**
+   * The number of keys that have expired since this replica started. Like hits and misses, it differs between replicas.
+   */
   get expiredKeys(): number {
     return this.#keyspace.expired;
   }
@@ -140,7 +142,7 @@ export class Inspector {
     return this.#keyspace.restoreState;
   }
 
-  /** True if the group has served writes without a restore, and so accepts none [R3]. */
+  /** True if the group has served writes without a restore, and so cannot be the target of one [R3]. */
   get isInService(): boolean {
     return this.restoreState.restoreStage === "none" && !isUnused(this.#keyspace);
   }
@@ -149,7 +151,7 @@ export class Inspector {
     return countersOf(this.#keyspace);
   }
 
-  /** No token of this group is higher. */
+  /** An upper limit on the fencing tokens that this group has issued. */
   get lastToken(): string {
     const { tokenEpoch, tokenCounter } = this.#keyspace;
     return tokenCounter === 0 ? "0" : formatToken(tokenEpoch, tokenCounter);

@@ -15,7 +15,10 @@ export function decodeDirectories(text: string): Map<NodeId, MemberDirectory> {
   return new Map(text === "" ? [] : (JSON.parse(text) as readonly StoredDirectory[]));
 }
 
-/** The first directory of a node is final, and so is its removal. A late or repeated request therefore changes nothing. */
+/**
+ * Records a node's data directory ID or its removal. Both are final once recorded. A late or repeated request therefore
+ * changes nothing.
+ */
 export function recordDirectory(
   documents: Documents,
   { node, id, isRemoved }: MemberDirectory & { readonly node: NodeId },

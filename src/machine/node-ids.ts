@@ -37,7 +37,10 @@ export function assignNodeId(
   return id;
 }
 
-/** Two Redlock ports that share a database give a client only one vote, so such IDs are skipped while others remain. */
+/**
+ * Returns the lowest ID from `first` on that shares no member's Redlock database, or null. Two Redlock ports that share
+ * a database give a client only one vote.
+ */
 function withOwnRedlockDatabase(first: NodeId, members: readonly NodeId[]): NodeId | null {
   for (let id = first; id <= NODE_ID_MAX; id += 1) {
     if (members.every((member) => (id - member) % REDLOCK_DATABASES !== 0)) return id;

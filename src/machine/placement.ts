@@ -26,7 +26,7 @@ export type PlacementEdit =
   | { readonly kind: "zone"; readonly node: NodeId; readonly zone: string }
   /** Starts a move, like the map change of the same name. */
   | ({ readonly kind: "move" } & MoveRequest)
-  /** Only records the note. */
+  /** Changes no placement; it just adds the change's `note` to the recent actions. */
   | { readonly kind: "note" };
 
 export interface PlacementChange {

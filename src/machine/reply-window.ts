@@ -257,7 +257,7 @@ function sorted({ replies }: Window): StoredReply[] {
   return stored.sort((left, right) => left.sequence - right.sequence);
 }
 
-/** No two versions of a row have the same boot, floor and count. */
+/** Returns the fingerprint of a reply window's row. No two versions of the row have the same boot, floor and count. */
 function windowMark(window: Pick<Window, "row" | "boot" | "floor" | "executed">): number {
   const { row, boot, floor, executed } = window;
   return markOf({ row, tokenCounter: boot, deadlineMs: floor, writtenMs: executed });

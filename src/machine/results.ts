@@ -19,7 +19,7 @@ export function isQueued(reply: Reply): boolean {
   return typeof reply === "object" && reply !== null && "isQueued" in reply;
 }
 
-/** True if the node must repeat its NX request to take the lock. */
+/** True if the node must repeat its queued `SET NX` to take the lock, which is now reserved for it. */
 export function isCall(reply: Reply): boolean {
   return reply === CALLED;
 }

@@ -6,7 +6,7 @@
  * which per-row checksums cannot reveal.
  */
 
-/** The mark of a row that is not stored. */
+/** The fingerprint (mark) of a row that is not stored. */
 export const NOT_STORED = 0;
 
 /** The fields that identify one stored version of a row. */
@@ -44,7 +44,7 @@ export class RowLedger {
   #storedRows = 0;
   #storedDigest = 0;
   #removed: number[] = [];
-  /** The marks of the removed rows, in the same order. */
+  /** The fingerprints of the removed rows, in the same order. */
   #removedMarks: number[] = [];
 
   /** The number of rows on disk once all checkpoints taken so far have been written. */
@@ -52,7 +52,7 @@ export class RowLedger {
     return this.#storedRows;
   }
 
-  /** The sum of the stored rows' marks, modulo 2^32. It is independent of the write order. */
+  /** The sum of the stored rows' fingerprints, modulo 2^32. It is independent of the write order. */
   get storedDigest(): number {
     return this.#storedDigest;
   }
@@ -69,9 +69,7 @@ export class RowLedger {
     return row;
   }
 
-  /**
-   * Records that a checkpoint writes a row. `before` is the mark of the version that it replaces.
-   */
+  /** Records that a checkpoint writes a row. `before` is the fingerprint of the version that it replaces. */
   store(before: number, mark: number): void {
     if (before === NOT_STORED) this.#storedRows += 1;
     this.#storedDigest = (this.#storedDigest - before + mark) >>> 0;

@@ -25,7 +25,7 @@ import { COPY, rowFormat } from "./row-fields.ts";
 import type { RowLedger } from "./row-ledger.ts";
 import { markOf, NOT_STORED } from "./row-ledger.ts";
 
-/** The owner of the scripts of clients without a tenant. */
+/** The cache partition for clients without a tenant. */
 export const COMMON = 0;
 
 export interface Script {
@@ -261,7 +261,7 @@ export class ScriptCache {
   }
 }
 
-/** A script's row is written once and never changed. */
+/** Returns the fingerprint of a script's row. The ID suffices, because the row never changes. */
 function scriptMark(row: number): number {
   return markOf({ row, tokenCounter: 0, deadlineMs: 0, writtenMs: 0 });
 }

@@ -76,7 +76,7 @@ export interface MachineMeta {
   readonly scriptsFlushedBelow: number;
   /** The memory limit that the last entry set. 0 below the feature `keptStateBytesMax`. */
   readonly stateBytesMax: number;
-  /** The tenants' debts (see `tenant-work.ts`), by ascending database. Absent if there are none. */
+  /** The tenants' rate-limit debts (see `tenant-work.ts`), by ascending database. Absent if there are none. */
   readonly tenantDebts?: readonly TenantDebt[];
   /** The last deadlocks that were broken, oldest first. */
   readonly deadlocks: readonly DeadlockRecord[];
@@ -87,9 +87,7 @@ export interface MachineMeta {
    * yet.
    */
   readonly storedRows: number;
-  /**
-   * The 32-bit sum of the stored rows' marks (see `row-ledger.ts`), which is verified at startup.
-   */
+  /** The 32-bit sum of the stored rows' fingerprints (see `row-ledger.ts`), which is verified at startup. */
   readonly storedDigest: number;
 }
 
@@ -101,7 +99,7 @@ export interface Checkpoint {
   readonly removed: readonly number[];
 }
 
-/** The steps that a tenant owed at a point of group time. */
+/** The script steps that a tenant had used beyond its RATE at a point of group time. */
 export interface TenantDebt {
   readonly db: number;
   readonly steps: number;

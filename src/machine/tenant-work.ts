@@ -48,18 +48,21 @@ const COSTLY_BY_NUMBER: ReadonlySet<string> = new Set([
 
 export class TenantWork {
   readonly #keyspace: Keyspace;
-  /** The debts caused by writes, by database. They are replicated. */
+  /** The tenants' rate-limit debts caused by writes, by database. They are replicated. */
   readonly #writeDebts = new Map<number, TenantDebt>();
-  /** The debts caused by reads. Only the leader runs reads, so these debts are not replicated. */
+  /** The tenants' rate-limit debts caused by reads. Only the leader runs reads, so these debts are not replicated. */
   readonly #readDebts = new Map<number, TenantDebt>();
-  /** A read may run again before it is answered. It must not be rejected for its own debt. */
+  /**
+   * The reads that have been charged. A read may run again before it is answered, and its own charge must not get it
+   * rejected.
+   */
   readonly #paidReads = new WeakSet<Operation>();
 
   constructor(keyspace: Keyspace) {
     this.#keyspace = keyspace;
   }
 
-  /** The replicated debts, by ascending database. */
+  /** The replicated rate-limit debts of the tenants, by ascending database. */
   get debts(): readonly TenantDebt[] {
     return [...this.#writeDebts.values()].sort((one, other) => one.db - other.db);
   }
@@ -120,7 +123,8 @@ export class TenantWork {
       debts.set(db, { db, steps: Math.min(owed + priceOf(steps, bounds), most), atMs: nowMs });
       if (reading) this.#paidReads.add(sent);
     }
-    // A read has no effect, and most of its cost is still to come: encoding and sending the reply.
+    // An oversized read can still be rejected: it has no effect, and most of its cost is in encoding and sending the
+    // reply.
     const isTooLarge = stepsOfBytes(returned) > stepsMax;
     return reading && (isCutShort || isTooLarge) ? TOO_MUCH_WORK : reply;
   }
@@ -161,7 +165,7 @@ function debtError(owed: number, bounds: TenantBounds): Reply {
   return tenantInDebt(bounds, Math.min(retryMs, TENANT_DEBT_MS_MAX));
 }
 
-/** How fast a debt is paid off in this group, which has its share of the rate. */
+/** Returns how fast a tenant's rate-limit debt shrinks in this group, which has its share of the RATE. */
 function stepsPerMs({ rate, groups }: TenantBounds): number {
   return (rate * TENANT_REQUEST_STEPS) / groups / 1000;
 }
@@ -178,7 +182,10 @@ function owedAt(nowMs: Millis, debt: TenantDebt | undefined, bounds: TenantBound
   return Math.max(0, debt.steps - Math.floor(elapsedMs * stepsPerMs(bounds)));
 }
 
-/** An operation that is long enough for other tenants to notice does not get cheaper with a high RATE. */
+/**
+ * Returns the steps to charge. An operation that is long enough for other tenants to notice does not get cheaper with a
+ * high RATE.
+ */
 function priceOf(steps: number, { rate }: TenantBounds): number {
   const factor = steps > TENANT_BURST_STEPS ? Math.max(1, rate / TENANT_LONG_RATE_MAX) : 1;
   return Math.floor((steps - TENANT_FREE_STEPS) * factor);

@@ -48,7 +48,7 @@ export function databaseOf(record: TenantRecord): number {
 export function freeDatabase(keyspace: Keyspace, reserved: readonly number[]): number | null {
   const taken = new Set(recordsOf(keyspace).map(([, record]) => databaseOf(record)));
   for (let index = 0; index < TENANTS_MAX; index += 1) {
-    // Each record that is written takes a token.
+    // Start the search at the token counter, which changes whenever a tenant record is written.
     const db = FIRST_TENANT_DATABASE + ((keyspace.tokenCounter + index) % TENANTS_MAX);
     if (!taken.has(db) && !reserved.includes(namespaceOf(db))) return db;
   }

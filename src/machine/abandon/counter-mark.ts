@@ -11,7 +11,9 @@ import type { CounterFloor } from "../restore/fields.ts";
 
 interface CounterMark {
   readonly counters: CounterFloor;
-  /** No group had higher counters at this time, except for the silent ones. It is 0 before the first mark. */
+  /**
+   * No group exceeded the recorded counters at this time, except for those in `silent`. It is 0 before the first mark.
+   */
   readonly wallMs: WallMillis;
   /** The groups that did not report their counters, each with the time of the last mark that includes them. */
   readonly silent: readonly { readonly group: GroupId; readonly wallMs: WallMillis }[];
@@ -23,7 +25,9 @@ export function decodeCounterMark(text: string): CounterMark {
   return text === "" ? NO_MARK : (JSON.parse(text) as CounterMark);
 }
 
-/** Returns a time at which the group's counters were not above the mark, or 0 if none is known. */
+/**
+ * Returns a time at which the group's counters were not above the maximum recorded in group 0, or 0 if none is known.
+ */
 export function markedTimeOf({ wallMs, silent }: CounterMark, group: GroupId): WallMillis {
   return silent.find((one) => one.group === group)?.wallMs ?? wallMs;
 }
@@ -49,7 +53,7 @@ export function setCounterMark(keyspace: Keyspace, wanted: OperationOf<"counter-
   return OK;
 }
 
-/** Records a jump of the counters, which the next periodic mark would be too late for. */
+/** Raises the highest counters that group 0 has recorded. After a jump, the next periodic update would be too late. */
 export function raiseCounterMark(keyspace: Keyspace, counters: CounterFloor): void {
   const mark = decodeCounterMark(keyspace.documents.get("counter-mark"));
   store(keyspace, { ...mark, counters: highestCounters([mark.counters, counters]) });

@@ -5,7 +5,10 @@ import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { lockOf } from "../locks/lock-facts.ts";
 
-/** Includes the lock's delay. A BIND lock without a TTL counts as `boundMs`. It visits every key. */
+/**
+ * Returns the longest lease of any lock, including its DELAY. A BIND lock without a TTL counts as `boundMs`. It visits
+ * every key.
+ */
 export function longestLease(keyspace: Keyspace, boundMs: Millis): Millis {
   let longestMs = 0;
   for (let db = 0; db < STATE_DATABASES; db += 1) {

@@ -50,7 +50,9 @@ export function abandonError(map: ClusterMap, group: GroupId): string | null {
   return isAbandonPending || ownGroups(map).includes(group) ? null : `there is no group ${group}`;
 }
 
-/** Applies an edit in group 0. Returns the current round, or an error. */
+/**
+ * Changes the records of abandoned groups in group 0. Returns the number of the current recovery attempt, or an error.
+ */
 export function changeAbandoned(keyspace: Keyspace, edit: AbandonEdit): Reply {
   const map = storedMap(keyspace);
   const next = edited(keyspace, map, edit);
@@ -69,9 +71,10 @@ function edited(keyspace: Keyspace, map: ClusterMap, edit: AbandonEdit): Cluster
     return { ...map, abandoned: abandoned.map((record) => lengthened(record, edit, keyspace)) };
   }
   if (edit.round !== recoveryRound) return "another round of the recovery has begun";
-  // A group that the survey has missed may own some of the slots that seem to be lost.
+  // A group created after the search for lost slots began may own some of the slots that seem to be lost.
   if (edit.kind !== "finish" && edit.groups !== foundedGroups(map)) return GROUP_CREATED;
-  // Not earlier: the floor of a second group that was lost at the same time would then jump twice as far [R2].
+  // Raise the recorded counters now, and not when the abandon starts. Otherwise the token floor of a second group that
+  // was lost at the same time would jump twice as far [R2].
   if (edit.kind !== "finish") {
     raiseCounterMark(keyspace, highestCounters(pendingAbandons(map).map(({ floor }) => floor)));
   }
@@ -85,8 +88,8 @@ function edited(keyspace: Keyspace, map: ClusterMap, edit: AbandonEdit): Cluster
 }
 
 /**
- * A later round finds only the slots that are still lost. If earlier rounds recorded no list, none
- * is started, because it would be incomplete.
+ * Returns the record with `lost` added to its slots, because a later recovery attempt finds only those that are still
+ * lost. If earlier attempts recorded no list, none is started, because it would be incomplete.
  */
 function withSlots(record: AbandonedGroup, lost: string): AbandonedGroup {
   const known = record.stage === "surveying" ? "" : record.slots;
@@ -107,7 +110,10 @@ export function isStricter({ holdMs, floor }: Terms, before: Terms): boolean {
   return holdMs > before.holdMs || floor.tokenCounter > before.floor.tokenCounter;
 }
 
-/** A repeated start changes the survivor, but never lowers the freeze or the floor. It also ends the current round. */
+/**
+ * Returns the map with a group marked as abandoned, or an error. Repeating this step changes the surviving node and
+ * ends the current recovery attempt, but never shortens the write freeze or lowers the token floor.
+ */
 function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap | string {
   const { group, survivor, survivorIndex, knownIndex } = edit;
   const { wallMs, history } = keyspace;
@@ -116,7 +122,7 @@ function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap |
   const noted = changedPlacement(map, { expected: null, edit: { kind: "note" }, note }, wallMs);
   if (typeof noted === "string" || noted.placement === undefined) return noted;
   const before = abandonedRecord(map, group);
-  // Slots keep the terms that they were loaded with, so the record must not claim stricter ones.
+  // Slots keep the write freeze and token floor that they were loaded with, so the record must not claim stricter ones.
   const isTooLate = before?.stage === "loading" && isStricter(edit, before);
   if (isTooLate && keyspace.level >= FEATURES.longerAbandonFreeze) {
     return "another command has begun to load the hash slots; repeat this one";
@@ -142,7 +148,10 @@ function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap |
   };
 }
 
-/** A move into the abandoned group fails. A move out of it continues from the group that restores the slots. */
+/**
+ * Returns the move, marked as failed if it targets the abandoned group. A move out of that group continues from the
+ * group that restores the slots.
+ */
 function withoutDestination(move: Move, group: GroupId, wallMs: WallMillis): Move {
   const { state, to } = move;
   if (state !== "moving" || ("group" in to ? to.group !== group : to.spread <= group)) return move;

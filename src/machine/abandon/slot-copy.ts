@@ -7,14 +7,17 @@ import { findTenant, tenantNames } from "../tenants.ts";
 import { countersOf } from "./counter-mark.ts";
 
 export interface SlotCopy {
-  /** The slots to load from the packet. If this and {@link tooLarge} are empty, the replica has none of those wanted. */
+  /**
+   * The slots to load from {@link packet}. If this and {@link tooLarge} are empty, the replica has none of the
+   * requested slots.
+   */
   readonly slots: KeySlots;
   readonly tooLarge: KeySlots;
-  /** The packet may also contain rows of other slots. */
+  /** The encoded rows of the copied slots. Rows of other slots may be included. */
   readonly packet: string;
 }
 
-/** Copies as many of the `wanted` slots as fit in one packet. Slots that the group was sending away come last. */
+/** Copies as many of the `wanted` slots as fit in one batch. Slots that the group was sending away come last. */
 export function copySlots(keyspace: Keyspace, wanted: KeySlots): SlotCopy {
   const { ownership, documents } = keyspace;
   const owned = ownership.slots.intersection(wanted);

@@ -20,12 +20,15 @@ import { bytesOf } from "../state-bytes.ts";
 /** A load must not run out of memory halfway, and the size of a record is only an estimate of the memory it takes. */
 const MEMORY_MARGIN = 2;
 
-/** A seal keeps slots from leaving for this long, so that the driver can see all groups at rest. */
+/**
+ * How long no slots leave a group after `abandon-seal`, so that the coordinating node sees stable ownership in all
+ * groups.
+ */
 const SEAL_PAUSE_MS = 500;
 
 type Load = OperationOf<"abandon-load">;
 
-/** The state of a group right after a seal. */
+/** A live group's reply to `abandon-seal`, the step that stops its slot transfers with abandoned groups. */
 export interface SurveyReport {
   readonly level: number;
   /** See `OwnershipFacts.version`. */
@@ -38,7 +41,10 @@ export interface SurveyReport {
   } | null;
 }
 
-/** Returns a {@link SurveyReport}, or nil if a later round has begun. */
+/**
+ * Stops slot transfers with the abandoned groups. Returns a {@link SurveyReport}, or nil if a later recovery attempt
+ * has begun.
+ */
 export function sealAgainst(keyspace: Keyspace, seal: OperationOf<"abandon-seal">): Reply {
   const { ownership, level, nowMs, locks, limits } = keyspace;
   const { round, groups } = seal;
@@ -56,7 +62,7 @@ export function sealAgainst(keyspace: Keyspace, seal: OperationOf<"abandon-seal"
   return [level, version, ownership.slots.text, ...packet];
 }
 
-/** Returns null for an error, or if a later round has begun. */
+/** Parses the reply to `abandon-seal`. Returns null for an error, or if a later recovery attempt has begun. */
 export function surveyReportOf(reply: Reply): SurveyReport | null {
   if (!Array.isArray(reply)) return null;
   const [level, version, slots, ...packet] = reply as [number, number, string, ...Reply[]];
@@ -65,7 +71,10 @@ export function surveyReportOf(reply: Reply): SurveyReport | null {
   return { level, version, slots: new KeySlots(slots), outgoing };
 }
 
-/** Returns OK, or an error after which the driver must begin a new round. */
+/**
+ * Takes over slots of an abandoned group. Returns OK, or an error after which the caller must begin a new recovery
+ * attempt.
+ */
 export function loadLostSlots(keyspace: Keyspace, load: Load, host: OperationHost): Reply {
   const { ownership, documents, level, limits, nowMs } = keyspace;
   const { round, records, replacesPacket, groups } = load;
@@ -86,7 +95,7 @@ export function loadLostSlots(keyspace: Keyspace, load: Load, host: OperationHos
     ownership.change(level, { outgoing: null });
   }
   keyspace.raiseCounters(load.floor);
-  // The slots arrive like those of a move, in a packet that has a freeze instead of rows.
+  // Import the slots as a slot move would, but with a write freeze and no rows.
   importPacket(keyspace, {
     ...{ slots: load.slots, groups, nowMs, bytes: 0, rows: [] },
     ...{ nextRow: 0, tokenEpoch: 0, tokenCounter: 0, lockVersion: 0 },

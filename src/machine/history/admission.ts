@@ -8,7 +8,7 @@ import { HISTORY_FREE_EVENTS, HISTORY_OVERFLOW_BYTES } from "../../base/limits.t
 
 export interface Omitted {
   readonly count: number;
-  /** Null if the events belong to several databases. */
+  /** The database of the omitted events, or null if they belong to several. */
   readonly db: number | null;
 }
 
@@ -18,7 +18,10 @@ export class Admission {
   /** The consecutive events of one operation about the members of one key. */
   readonly #run = { operation: 0, key: "", length: 0 };
 
-  /** Counts an event about a member of a collection. Returns true if the operation has exceeded ordinary use. */
+  /**
+   * Counts an event about a member of a collection. Returns true if the operation has caused more than
+   * `HISTORY_FREE_EVENTS` for this key.
+   */
   isBulk(operation: number, key: string): boolean {
     const run = this.#run;
     run.length = run.operation === operation && run.key === key ? run.length + 1 : 1;

@@ -32,7 +32,7 @@ export const HISTORY_ROW = rowFormat((fields, from: ChunkFields & { events: stri
 export type HistoryRow = ReturnType<typeof HISTORY_ROW>;
 
 export interface Chunk extends Omit<ChunkFields, "row" | "last" | "isClosed"> {
-  /** 0 until the entry ends. */
+  /** The chunk's row ID. It is 0 until the log entry that created the chunk has been applied. */
   row: number;
   last: number;
   /** Null for the open chunk, whose bytes are in the writer. */
@@ -49,7 +49,7 @@ export class Chunks {
   #open: Chunk | null = null;
   readonly #writer = new ByteWriter();
   #closedBytes = 0;
-  /** The chunks at the end of the list that have changed since the last checkpoint start at this sequence number. */
+  /** The sequence number from which chunks have changed since the last checkpoint. */
   #dirtyFrom = Infinity;
   #undo = { sequence: 0, chunks: 0, length: 0, open: null as Chunk | null };
 
@@ -65,7 +65,7 @@ export class Chunks {
     return this.#closedBytes + this.#writer.length;
   }
 
-  /** The result is valid until the next change. */
+  /** Returns a chunk's encoded events. The result is valid until the chunks next change. */
   bytesOf(chunk: Chunk): Uint8Array {
     return chunk.bytes ?? this.#writer.written();
   }
@@ -117,7 +117,7 @@ export class Chunks {
     this.sequence = sequence;
   }
 
-  /** Gives the new chunks their rows. */
+  /** Assigns row IDs to the chunks that the current log entry has created. */
   endEntry(): void {
     const list = this.#list;
     let index = list.length;

@@ -125,7 +125,7 @@ export function shortened(text: string): string {
   return `${text.slice(0, HISTORY_TEXT_BYTES_MAX)}... (${text.length} bytes)`;
 }
 
-/** Events that share `clients` get the same object for the same client. */
+/** Decodes one event. `clients` is a cache, so that the events of one client share an object. */
 export function readEvent(
   reader: ByteReader,
   sequence: number,

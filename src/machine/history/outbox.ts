@@ -38,18 +38,24 @@ interface OutboxHost {
   ownsPartOf(db: number): boolean;
 }
 
-/** The document `history`. It is replaced on every change, because the document is serialised later. */
+/**
+ * The outbox's metadata, stored as the document `history`. Replace it instead of modifying it, because it is serialised
+ * later.
+ */
 interface OutboxState extends Progress {
   readonly settings: HistorySettings;
-  /** Empty until history is first switched on. */
+  /** The ID of the group's event stream. Empty until history is first switched on. */
   readonly stream: string;
-  /** Null unless history has been on and is off now. */
+  /** The time at which history was switched off. Null if it is on or has never been on. */
   readonly offSinceMs: number | null;
 }
 
 export class Outbox implements OutboxView {
   isOn = false;
-  /** The lock events that this replica has selected, even if omitted or rolled back. Only differences are deterministic. */
+  /**
+   * Counts the lock events that matched the history settings, even if omitted or rolled back. Replicas agree on its
+   * increase, but not on its value.
+   */
   selected = 0;
   readonly chunks: Chunks;
   readonly #admission = new Admission();
@@ -123,7 +129,7 @@ export class Outbox implements OutboxView {
     return keys.length === 0 || keys.some((pattern) => matchesGlob(pattern, key));
   }
 
-  /** Returns null if the key is not selected. */
+  /** Returns the shortened form of a long key, or null if the key matches none of the history's patterns. */
   #recordedLongKey(key: string): string | null {
     const last = this.#longKey;
     const recorded =
@@ -139,8 +145,8 @@ export class Outbox implements OutboxView {
   }
 
   /**
-   * Records that the ends of the current holds may not be recorded: those of the database's tenant, or with null all. The event
-   * starts a chunk, and so a batch.
+   * Records that the history may miss the ends of the current holds: those of the tenant that owns `db`, or all holds
+   * if `db` is null. The event starts a new chunk, and therefore a new batch.
    */
   recordUntracked(db: number | null, reason: string, loss?: UnnumberedLoss): void {
     if (!this.isOn) return;
@@ -272,7 +278,10 @@ export class Outbox implements OutboxView {
     }
   }
 
-  /** The group's holds continue under the id of a new cluster, so the old cluster's history never sees them end. */
+  /**
+   * Records that a split has moved the group's locks to a new cluster, because the old cluster's history never sees
+   * them end.
+   */
   #leaveCluster(cluster: string): void {
     for (const db of [0, ...this.#host.tenantsByDatabase().keys()]) {
       if (this.#host.ownsPartOf(db)) this.recordUntracked(db, `moved to cluster ${cluster}`);

@@ -13,7 +13,7 @@ export interface Progress {
   readonly resumeAfter?: number;
 }
 
-/** `lostMs` is null at feature levels that do not store it. */
+/** Returns a sink's progress with `count` more lost events. `lostMs` is null at feature levels that do not store it. */
 export function withLoss(
   sink: SinkProgress,
   count: number,

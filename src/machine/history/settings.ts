@@ -11,12 +11,14 @@ import { selectingPatterns } from "../keyspace/pattern-list.ts";
 
 /** The history options of one node. */
 export interface HistoryOptions {
-  /** Sorted names without credentials. The other fields do not count if this is empty. */
+  /**
+   * The sorted names of the history databases, without credentials. If there are none, the other options are ignored.
+   */
   readonly sinks: readonly string[];
   /** A list of glob patterns, or empty for all keys. */
   readonly keys: string;
   readonly renewals: boolean;
-  /** 0 for forever. */
+  /** How long events are retained; 0 means forever. */
   readonly keepMs: Millis;
   /** The limit of each group's outbox. */
   readonly bytesMax: number;
@@ -96,7 +98,7 @@ export function setNodeOptions(
   documents.set("history-options", JSON.stringify({ nodes, settings }));
 }
 
-/** Returns the document for the new cluster of a split, whose log starts at `index`. */
+/** Returns the `history-options` document for the new cluster of a split, whose log starts at `index`. */
 export function historyAfterSplit(text: string, clusterId: string, index: number): string {
   const { nodes, settings } = decodeClusterHistory(text);
   const cluster = historyIdOf(clusterId, settings.id);

@@ -46,9 +46,9 @@ export function countPresent(keyspace: Keyspace, operation: KeysOperation): Repl
 }
 
 /**
- * True if the key exists. In a script that can write, a key that is reserved for waiters also counts as
- * existing [L2]. Redlock scripts check EXISTS before a plain SET, and must not overtake the queue. Their first
- * argument is the value, which may have a place in that queue.
+ * True if the key exists. In a script that can write, a key that is reserved for waiters also counts as existing [L2].
+ * Redlock scripts check EXISTS before a plain SET, and must not overtake the queue. Their first argument is the lock
+ * value, which identifies a polling client's own queue position.
  */
 export function exists(keyspace: Keyspace, db: number, key: string): boolean {
   if (keyspace.lookupForRead(db, key) !== null) return true;

@@ -311,7 +311,7 @@ export class Keyspace implements KeyspacePort {
       this.#markAsData(item);
       return;
     }
-    // A Redlock vote must leave room for the lock that it may complete.
+    // A key on a Redlock port may complete a quorum, so reserve memory for the resulting lock.
     const reserved = this.votes.counts(item.db) ? bytesOf(item.key.length, item.value.length) : 0;
     this.database(item.db).setClient(item, this.limits.clientToStore(item.db, client, reserved));
     this.locks.notifier.notifyOfItem("acquired", item, null);
@@ -585,7 +585,7 @@ export class Keyspace implements KeyspacePort {
     const item = this.#addRow(row);
     if (item === null) return false;
     this.database(item.db).touch(item);
-    // A group at a lower level sends a hash or sorted set without its holders.
+    // A group at a lower feature level sends a hash or sorted set without its holders.
     if (row.kind === "content" && !isDue(item, this.nowMs)) this.collections.created(item);
     return true;
   }
@@ -747,7 +747,8 @@ export class Keyspace implements KeyspacePort {
     item.tokenCounter = row.tokenCounter;
     item.sinceMs = row.sinceMs;
     item.writtenMs = row.writtenMs;
-    // A packet may come from a group with a higher level. Older replicas of this group would ignore its clients.
+    // Moved keys may come from a group with a higher feature level. If so, drop their clients, as older replicas of
+    // this group would.
     if (row.kind === "string" && this.level >= FEATURES.clientIdentity) item.client = row.client;
     database.append(item);
     return item;

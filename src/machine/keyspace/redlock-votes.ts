@@ -24,7 +24,7 @@ import type { Database } from "./database.ts";
 import type { Item } from "./item.ts";
 import { isDue } from "./item.ts";
 
-/** The part of the keyspace that the rules need. */
+/** The part of the keyspace that the Redlock vote checks need. */
 export interface VoteStore {
   readonly level: number;
   readonly nowMs: Millis;
@@ -34,17 +34,20 @@ export interface VoteStore {
   database(db: number): Database;
 }
 
-/** Row ids are assigned in ascending order, so a row id marks a point in the history of the group. */
+/** Identifies the Redlock votes that predate a membership change. Row IDs ascend, so they show the age of a vote. */
 interface VoteFence {
   /** Votes with a lower row id are older than the latest membership change. */
   readonly oldBelowRow: number;
   /** Votes with a lower row id may have been cast in a single-node cluster. */
   readonly soleBelowRow: number;
-  /** The limit of [V2]. */
+  /** The maximum number of Redlock votes that one key may have [V2]. */
   readonly votesMax: number;
 }
 
-/** The stored form is the three numbers in this order, separated by spaces. It is empty until the first change. */
+/**
+ * Parses a stored {@link VoteFence}: three numbers separated by spaces, or an empty string before the first membership
+ * change.
+ */
 function parseFence(text: string): VoteFence {
   const numbers = text === "" ? [] : text.split(" ").map(Number);
   const [oldBelowRow = 0, soleBelowRow = 0, votesMax = REDLOCK_DATABASES] = numbers;
@@ -70,15 +73,18 @@ export function fenceVotes(keyspace: VoteStore, membersBefore: number, members: 
   updateFence(keyspace, { oldBelowRow: nextRow, votesMax, ...sole });
 }
 
-/** The fence for a packet that leaves this group; undefined if the group has none. */
+/**
+ * Returns the encoded {@link VoteFence} to send with slots that leave this group, or undefined if the group has none.
+ */
 export function fenceForPacket({ documents }: VoteStore): string | undefined {
   const text = documents.get("vote-fence");
   return text === "" ? undefined : text;
 }
 
 /**
- * Call after a packet has arrived. `sent` is the sender's {@link fenceForPacket}, and `firstRow` is the lowest id that
- * a vote in the packet had at the sender, or Infinity.
+ * Applies the membership change rules to Redlock votes that have moved here; call it after importing slots. `sent` is
+ * the sender's {@link fenceForPacket}, and `firstRow` is the lowest row ID that a moved vote had at the sender, or
+ * Infinity.
  */
 export function fenceMovedVotes(
   keyspace: VoteStore,
@@ -87,7 +93,7 @@ export function fenceMovedVotes(
 ): void {
   const theirs = parseFence(sent ?? "");
   const ours = readFence(keyspace);
-  // A group that was created after the latest change has not seen that change.
+  // A group that was created after the latest membership change has not seen that change.
   if (sent !== undefined && ours.votesMax === REDLOCK_DATABASES) {
     updateFence(keyspace, { votesMax: theirs.votesMax });
   }

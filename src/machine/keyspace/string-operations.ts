@@ -126,7 +126,7 @@ export function multiSet(keyspace: Keyspace, operation: OperationOf<"mset">): Re
   return onlyIfNone ? 1 : OK;
 }
 
-/** Reports the first taken key of an MSETNX as a rejected attempt to lock it. */
+/** True if any key of an MSETNX exists or is reserved. The first such key is reported as a rejected lock attempt. */
 function isAnyTaken(keyspace: Keyspace, { db, keys, values }: OperationOf<"mset">): boolean {
   const index = keys.findIndex((key) => isTaken(keyspace, db, key));
   if (index >= 0 && keyspace.level >= FEATURES.lockView) {

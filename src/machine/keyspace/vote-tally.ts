@@ -47,9 +47,9 @@ interface Change {
 
 export class VoteTally {
   readonly #keyspace: TallyHost;
-  /** The keys to count again. Empty between operations. */
+  /** The keys whose Redlock votes must be recounted. Empty between operations. */
   readonly #changed = new Map<string, Change>();
-  /** The keys that the running operation may have locked through both kinds of port. */
+  /** The keys that the running operation may have locked through both the main port and the Redlock ports. */
   readonly #created = new Set<string>();
 
   constructor(keyspace: TallyHost) {
@@ -73,7 +73,7 @@ export class VoteTally {
     return false;
   }
 
-  /** True if Redis commands cast votes in this database, instead of taking locks. */
+  /** True if keys in this database count as votes towards a Redlock quorum, instead of being locks themselves. */
   counts(db: number): boolean {
     return isRedlockDatabase(db) && this.quorum > 0;
   }
@@ -174,7 +174,8 @@ export class VoteTally {
     const vote = leading[quorum - 1];
     if (vote === undefined) return;
     const { value: owner, client } = vote;
-    // A new vote leaves room for its lock (`write-limits.ts`). Otherwise the next write to a vote tries again [K5].
+    // Create no lock if memory is full; the next write to a vote tries again [K5]. A new vote has already been checked
+    // for this space (`write-limits.ts`).
     if (keyspace.limits.checkValue(REDLOCK_LOCKS_DATABASE, key, null, owner.length) !== null)
       return;
     const deadlineMs = nthLatest(leading, "deadlineMs", quorum);
@@ -201,7 +202,10 @@ export class VoteTally {
     keyspace.locks.notifier.changed(lock.db, lock.key);
   }
 
-  /** The two kinds of port do not exclude each other, so a name that is locked through both can have two holders. */
+  /**
+   * Reports a name that is locked through both the main port and the Redlock ports. They do not exclude each other, so
+   * the lock can have two holders.
+   */
   #reportConflict(key: string): void {
     if (this.#isInUse(0, key) && this.#isInUse(REDLOCK_LOCKS_DATABASE, key)) {
       this.#keyspace.events.redlockConflict(key);

@@ -18,12 +18,15 @@ export class WorkCounter {
   #isCutShort = false;
   #isForDebtor = false;
 
-  /** True while a script of a tenant in debt runs. Its work must be small, because no further charge deters it. */
+  /** True while a script of a throttled tenant runs. Its work must be small, because no further charge deters it. */
   get isForDebtor(): boolean {
     return this.#isForDebtor;
   }
 
-  /** True if some work was left out, so the result of the operation is incomplete and must not be used. */
+  /**
+   * True if work was skipped because of the tenant's limits, so the result of the operation is incomplete and must not be
+   * used.
+   */
   get isCutShort(): boolean {
     return this.#isCutShort;
   }
@@ -47,7 +50,7 @@ export class WorkCounter {
     return this.#steps;
   }
 
-  /** Notes that work was left out. */
+  /** Records that work was skipped because of the tenant's limits. */
   cutShort(): void {
     this.#isCutShort = true;
   }

@@ -202,8 +202,9 @@ export class WriteLimits {
   }
 
   /**
-   * A script or transaction may reuse the space that it has freed, even above a limit. Otherwise a release that leaves
-   * a marker key, as Redisson's does, would be rolled back for as long as the limit is exceeded.
+   * The usage when the script or transaction began. It may reuse the space that it has freed, even above a limit.
+   * Otherwise a release that leaves a marker key, as Redisson's does, would be rolled back for as long as the limit is
+   * exceeded.
    */
   get #reusable(): UndoJournal["before"] {
     const { journal, level } = this.#state;

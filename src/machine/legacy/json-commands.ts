@@ -67,7 +67,8 @@ export function downgrade(operation: Operation, level: number): Operation {
     case "map-read":
       return command(["cluster.map"]);
     default:
-      // Any other operation of this level has no older form, and its sender waits for the level.
+      // The other operations of this feature level have no older form, so they are sent only once the level is
+      // supported.
       return operation;
   }
 }

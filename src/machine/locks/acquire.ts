@@ -65,8 +65,8 @@ export function acquire(keyspace: Keyspace, sent: LockAcquireOperation): Reply {
 }
 
 /**
- * An NX request that returns nil keeps a queue position. The command that it repeats was already
- * reported as rejected.
+ * True if the reply must be reported as a `rejected` event. A nil reply to a queued `SET NX` is not: it keeps a queue
+ * position, and the original command was already reported.
  */
 function isRejection(request: AcquireRequest, reply: Reply): boolean {
   return reply === null ? !isNxRequest(request) : isError(reply);
@@ -106,7 +106,10 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
   return grantOrEnqueue(keyspace, operation, [key]);
 }
 
-/** A numbered request downgrades a lock only if it names the hold, because it may be older than that hold [L17]. */
+/**
+ * True if a shared request may downgrade the owner's exclusive hold. A request with SEQ must name the hold's token,
+ * because it may be older than that hold [L17].
+ */
 function mayDowngrade(
   keyspace: Keyspace,
   lock: Lock | null,
@@ -187,14 +190,15 @@ function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): 
 }
 
 /**
- * Grants an NX request if SET NX would succeed on all of its keys, and otherwise queues it [L16]. A request without a
- * wait only keeps its client's place, and is never granted.
+ * Grants a queued form of `SET NX` (`--nx-wait`) if the command would succeed on all of its keys, and otherwise queues
+ * it [L16]. A request without a wait is never granted; it just keeps its client's queue position.
  */
 function tryAcquireNx(keyspace: Keyspace, request: AcquireRequest, keys: readonly string[]): Reply {
   const { locks } = keyspace;
   const { db } = request;
   const terms = termsOf(request);
-  // A slot move can bring places, and requests without a wait, to a group below their level. Older logs have neither.
+  // A slot move can bring polling clients' queue entries, and requests without a wait, to a group below the feature
+  // `nxPlaces`. Older logs have neither.
   const place = placeOf(keyspace, request, keys);
   const hasPlaces = place !== null || keyspace.level >= FEATURES.nxPlaces;
   if (!hasPlaces && request.waitMs === 0) return null;
@@ -494,7 +498,8 @@ function enqueue(
     const waitersMax = option === 0 ? LOCK_WAITERS_MAX : Math.min(option, LOCK_WAITERS_MAX);
     const size = lock?.queue?.size ?? 0;
     if (size < waitersMax) continue;
-    // An idle place may belong to a client that tried only once, so it must not keep others out of the queue.
+    // An idle queue entry may belong to a polling client that tried only once, so it must not keep others out of the
+    // queue.
     const last = lock?.queue?.last();
     if (size > waitersMax || last?.isIdle !== true) return queueFull(waitersMax);
     endWaitUngranted(keyspace, last, null, "cancelled");

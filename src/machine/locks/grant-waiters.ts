@@ -157,7 +157,10 @@ function isFree(keyspace: Keyspace, lock: Lock, waiter: Waiter): boolean {
   return fits(item, lock, { owner, mode, permits, limit: limitOf(lock) });
 }
 
-/** [R1] A waiter may have been queued in restored slots before their freeze, which had ended, was lengthened. */
+/**
+ * [R1] Returns an error if a key is under a write freeze. A waiter may have been queued after a restore's freeze ended
+ * and before it was lengthened.
+ */
 function freezeError({ restoreState, level }: Keyspace, locks: readonly Lock[]): ErrorReply | null {
   if (!restoreState.isActive || level < FEATURES.guardedRestore) return null;
   return restoreState.slotsError(locks.map(({ db, key }) => keySlot(db, key)));

@@ -142,7 +142,7 @@ function initialDeadline(keyspace: Keyspace, lock: Lock | null, terms: Terms): M
   return keyspace.locks.leaseEnd(isNxRequest(terms) ? null : lock, terms.ttlMs);
 }
 
-/** A `ttlMs` of 0 means no expiry, which exceeds any MAXTTL. */
+/** True if the lease is longer than the lock's MAXTTL. A `ttlMs` of 0 means no expiry, which exceeds any MAXTTL. */
 export function exceedsMaxTtl(lock: Lock | null, ttlMs: Millis): boolean {
   const max = lock?.options.maxTtlMs ?? 0;
   return max !== 0 && (ttlMs === 0 || ttlMs > max);
@@ -309,7 +309,7 @@ export function acknowledgeHold(keyspace: Keyspace, held: Grant, terms: RepeatTe
   const lock = locks.lockFor(grant.item.db, grant.key);
   const holder = grant.holder ?? attachAnonymousHolder(keyspace, grant.item);
   locks.holders.change(holder);
-  // A numbered acquisition counts once, however often it is retried [L17].
+  // An acquisition with SEQ adds to the hold count once, however often it is retried [L17].
   if (!isGrantOfRunning(keyspace, grant)) holder.holds += 1;
   holder.delayMs = longerDelay(lock, holder.delayMs, terms.delayMs);
   const counted = { ...grant, holder };
@@ -325,7 +325,7 @@ function ownerOf(grant: Grant): string {
   return sharedHolderOf(grant)?.owner ?? grant.item.value;
 }
 
-/** True if the running request is numbered, and its acquisition has been given this grant before. */
+/** True if the running request has a SEQ number, and its acquisition has been given this grant before. */
 export function isGrantOfRunning({ locks: { sequences } }: Keyspace, grant: Grant): boolean {
   const { running: id } = sequences;
   if (id === "") return false;
@@ -343,7 +343,7 @@ export function markReliedOn({ locks }: Keyspace, grant: Grant): void {
 export function recordGrant(keyspace: Keyspace, record: SequenceRecord, terms: Terms): void {
   const { db, key, owner } = record;
   const grant = present(findGrant(keyspace, { db, key, owner, token: "" }), "the lock is granted");
-  // Only a new hold carries the number of its request.
+  // The request numbers match only if this request created the hold.
   const isOwn = terms.reentrant || grant.holder?.request === terms.request;
   keyspace.locks.sequences.granted(record, tokenOf(grant), isOwn);
 }

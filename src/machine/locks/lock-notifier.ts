@@ -140,7 +140,7 @@ export class LockNotifier {
     this.#recordOnly(kind, holder, holder, reason);
   }
 
-  /** Gives a wait its outcome in the history if its owner already holds the lock, so that nothing is granted. */
+  /** Records the end of a wait in the history when the owner already holds the lock, so that no new grant occurs. */
   recordRegrant(item: Item, holder: Holder | null): void {
     if (this.granting === null) return;
     const hold = holder !== null && holder.tokenCounter !== 0 ? holder : item;
@@ -222,7 +222,10 @@ export class LockNotifier {
     this.rejectedAttempt(operation, { owner, mode: "exclusive", ttlMs }, reply);
   }
 
-  /** Like {@link rejected}, for a Redis command or script. Setting a counter only if it is missing is no such attempt. */
+  /**
+   * Like {@link rejected}, for a Redis command or script. A failed `SET NX` on a counter is not reported, because it is
+   * no lock attempt.
+   */
   rejectedAttempt(key: Key, request: Request, reply: Reply): void {
     if (this.#host.database(key.db).get(key.key)?.tokenEpoch === NO_TOKEN_EPOCH) return;
     if (this.#host.votes.counts(key.db) || !this.#next("rejected")) return;

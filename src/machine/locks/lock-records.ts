@@ -254,7 +254,7 @@ export type WaiterFields = Pick<
   Waiter,
   "place" | "arrivedMs" | "deadlineMs" | "upgrade" | "owner" | "session" | "request" | "address"
 > & {
-  /** Present for a {@link Place}. */
+  /** Present only for a client that polls with `SET NX`, see {@link Place}. */
   readonly polling?: Polling | undefined;
 };
 
@@ -317,12 +317,15 @@ export class Waiter extends LockRecord {
     return !this.async || this.bind;
   }
 
-  /** True for a {@link Place} that other requests may overtake. */
+  /** True for a polling client that may have given up, so that other requests may overtake it. */
   get isIdle(): boolean {
     return false;
   }
 
-  /** Identifies the wait in the history. A move keeps these three numbers, and a node never uses them twice. */
+  /**
+   * Identifies the wait in the history. Its node, boot and request numbers survive a slot move, and never recur
+   * together.
+   */
   get waitId(): string {
     return `${this.node}.${this.boot}.${this.request}`;
   }
@@ -399,21 +402,26 @@ export class MovedWaiter extends Waiter {
   }
 }
 
-/** The phases of a place, see `places.ts`. They are stored by index, so add new phases at the end. */
+/**
+ * The phases of a polling client's queue entry, see `places.ts`. They are stored by index, so add new phases at the
+ * end.
+ */
 export const PLACE_PHASES = ["blocked", "called", "expected", "offered", "idle"] as const;
 
-/** What a place records about its client. All times are durations, so a slot move need not convert them. */
+/**
+ * The retry state of a client that polls with `SET NX`. All times are durations, so a slot move need not convert them.
+ */
 export interface Polling {
   readonly phase: (typeof PLACE_PHASES)[number];
   /** The {@link Waiter.waitId} of the first attempt. */
   readonly waitId: string;
   /** The longest time between two attempts, or 0 if the client has not retried. */
   readonly retryMs: Millis;
-  /** The total time that the client's attempts will have been blocked at the place's deadline. */
+  /** The total time that the client's attempts will have been blocked when the current phase ends. */
   readonly blockedMs: Millis;
-  /** The time from the end of the last attempt to the place's deadline. */
+  /** The time from the end of the last attempt to the end of the current phase. */
   readonly absentMs: Millis;
-  /** The length of the turn of a place that is called or offered, and otherwise 0. */
+  /** How long the free lock is reserved for this client. It is 0 outside the phases `called` and `offered`. */
   readonly turnMs: Millis;
 }
 
@@ -546,7 +554,7 @@ export class Ticket extends LockRecord {
   }
 }
 
-/** Identifies a numbered acquisition of one key. */
+/** Identifies an acquisition of one key whose requests have SEQ numbers. */
 export type SequenceName = Pick<SequenceRecord, "db" | "key" | "owner" | "id">;
 
 /** The state of one numbered acquisition for one key. See `numbered-requests.ts`. */

@@ -1,6 +1,6 @@
 /**
- * Rebuilds lock records from the rows of a checkpoint or a packet. Rows arrive in order of row id, so a row can precede
- * the rows that it refers to. The records are therefore created first, and linked when all rows have been read.
+ * Rebuilds lock records from the rows of a checkpoint or a slot move. Rows arrive in order of row id, so a row can
+ * precede the rows that it refers to. The records are therefore created first, and linked when all rows have been read.
  */
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { RowLedger } from "../row-ledger.ts";

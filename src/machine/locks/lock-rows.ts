@@ -126,7 +126,7 @@ export const MOVED_WAITER_ROW = rowFormat((fields, from: Waiter) => ({
   ticket: fields.varint(from.ticket),
 }));
 
-/** The place of a client that polls. */
+/** The row for the queue entry of a client that polls with `SET NX`. */
 export const POLLING_WAITER_ROW = rowFormat((fields, from: Place) => ({
   ...WAITER_ROW(fields, from),
   kind: "polling-waiter" as const,
@@ -203,7 +203,7 @@ export const TICKET_ROW = rowFormat((fields, from: Ticket) => ({
   deadlineMs: fields.number(from.deadlineMs),
 }));
 
-/** A numbered acquisition of one key. */
+/** The row for an acquisition of one key whose requests have SEQ numbers. */
 export const SEQUENCE_ROW = rowFormat((fields, from: SequenceRecord) => ({
   kind: "sequence" as const,
   row: fields.varint(from.row),

@@ -54,9 +54,12 @@ export class LockTable {
   #touched: Lock[] = [];
   /** The waiters to recheck when the current operation ends, in queue order. */
   readonly deferred = new SortedList<Waiter>((a, b) => a.place < b.place);
-  /** The places whose clients have set a key in the current operation. They leave their queues when it ends. */
+  /**
+   * The queue entries of polling clients that have set a key in the current operation. They leave their queues when it
+   * ends.
+   */
   readonly usedPlaces = new Map<Place, readonly Lock[]>();
-  /** For each lock, the length of the turn that a place has missed in the current operation. */
+  /** For each lock, the length of a polling client's reservation that has expired unused in the current operation. */
   readonly missedTurns = new Map<Lock, Millis>();
   #deadlocks: DeadlockRecord[] = [];
   /** The number of the latest deadlock search that reached this group, see `LockLookOperation`. */
@@ -185,7 +188,7 @@ export class LockTable {
 
   /**
    * True if the key is free but has waiters or a delay, so that SET NX must not take it [L2]. The waiters do not count
-   * if `value` has a place ahead of them.
+   * if the polling client with this `value` is queued ahead of them.
    */
   isReserved(db: number, key: string, value?: string): boolean {
     const lock = this.findAbsent(db, key);
@@ -196,7 +199,10 @@ export class LockTable {
     return place === null || !isFirst(lock, place);
   }
 
-  /** Call this when a Redis command has created a key. Returns the place whose wait this ends, or null. */
+  /**
+   * Call this when a Redis command has created a key. Returns the queue entry of the polling client whose wait this
+   * ends, or null.
+   */
   usePlace(item: Item): Place | null {
     const lock = lockOf(item);
     const place = findPlace(lock, item.value, isVacant);
@@ -276,7 +282,7 @@ export class LockTable {
   renewed({ db, key, item, exclusiveHolder }: Lock): void {
     if (item === null || exclusiveHolder === null || exclusiveHolder.provisional) return;
     if (exclusiveHolder.holds === 1) this.sequences.reliedOn(db, key, item.value);
-    // Cancelling an NX request releases nothing, and its node may still have to look the grant up.
+    // Cancelling a queued `SET NX` releases nothing, and its node may still have to look the grant up.
     if (isNxRequest(exclusiveHolder)) return;
     this.claimTicket(exclusiveHolder);
     this.holders.clearRequest(exclusiveHolder);

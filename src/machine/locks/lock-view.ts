@@ -34,7 +34,7 @@ export function lockToken(keyspace: Keyspace, { db, key }: LockKeyOperation): Re
 export function checkToken(keyspace: Keyspace, { db, key, token }: LockCheckOperation): Reply {
   const item = lookupLock(keyspace, db, key);
   if (item === null) return 0;
-  // Older levels took the version of any collection for a token.
+  // Below the feature `lockView`, the version of any collection counts as a fencing token.
   const isLegacy = isDataCollection(item) && keyspace.level < FEATURES.lockView;
   const lock = lockOf(item);
   const suspended = lock === null ? null : keyspace.locks.holders.suspendedSharedHoldOf(lock);
@@ -83,8 +83,8 @@ function modeOf(holders: readonly HolderView[]): string | undefined {
 }
 
 /**
- * A free lock shows the mode of the waiter for which it is reserved. An idle place reserves nothing, but it still counts
- * inside a log entry, where a script could store the reply and all releases must agree on it.
+ * Returns the mode of the waiter for which a free lock is reserved. An idle polling client reserves nothing, but it
+ * still counts inside a log entry, where a script could store the reply and all releases must agree on it.
  */
 function modeOfFreeLock({ reading }: Keyspace, lock: Lock | null): string {
   const first = lock?.queue?.first() ?? null;

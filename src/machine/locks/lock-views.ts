@@ -32,11 +32,11 @@ export interface AttemptView {
   readonly request: number;
 }
 
-/** The places of polling clients in one replica. Its state may be stale, so use the results only as hints. */
+/** The queue entries of polling clients in one replica. Its state may be stale, so use the results only as hints. */
 export interface PlaceViews {
   isHeldBy(db: number, key: string, value: string): boolean;
-  /** Estimates whether the turn of the client with this value can come within `waitMs`. */
+  /** Estimates whether the polling client with this lock value can get the lock within `waitMs`. */
   isTurnNear(db: number, key: string, value: string, waitMs: Millis): boolean;
-  /** Lists a node's blocked attempts for several keys. */
+  /** Lists the multi-key lock attempts of a node's polling clients that are waiting for a reply. */
   multiKeyAttempts(node: NodeId): readonly AttemptView[];
 }

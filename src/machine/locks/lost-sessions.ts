@@ -44,8 +44,8 @@ export class LostSessions {
   }
 
   /**
-   * Replaces an earlier tombstone of the session, so that each loss has its own row id. `groupBytesMax` is the memory
-   * limit of the group.
+   * Records that a session has lost its locks. This replaces an earlier record, so that each loss has its own row id.
+   * `groupBytesMax` is the memory limit of the group.
    */
   record(session: string, nowMs: Millis, groupBytesMax: number): void {
     const earlier = this.find(session);
@@ -104,7 +104,9 @@ export interface Attachment {
   readonly lossRow: number;
 }
 
-/** The reply is 0 or 1; with a tombstone it is that number and the row id. */
+/**
+ * Builds the reply to `lock-session-attach`: `isKept` as 0 or 1, paired with `lossRow` if the session has lost locks.
+ */
 export function attachmentReply({ isKept, lossRow }: Attachment): Reply {
   return lossRow === 0 ? Number(isKept) : [Number(isKept), lossRow];
 }

@@ -98,7 +98,9 @@ function request(
   });
 }
 
-/** Checks that there is room for the records that a grant or a wait would keep. The group has already counted them. */
+/**
+ * Checks that there is room for the SEQ records that a grant or a wait would keep. The group has already counted them.
+ */
 function checkMemory(
   { limits, locks }: Keyspace,
   db: number,

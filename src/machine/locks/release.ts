@@ -173,8 +173,8 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
 }
 
 /**
- * Cancels a request whose client has given up or disconnected: removes it from the queue, or releases its grant. The
- * grant of an NX request is returned instead of released [L16].
+ * Cancels a request whose client has given up or disconnected: removes it from the queue, or releases its grant. A
+ * queued `SET NX` keeps its grant, which is then the reply [L16].
  */
 export function withdraw(
   keyspace: Keyspace,

@@ -157,7 +157,7 @@ export class SequenceTable {
     }
   }
 
-  /** Ends the time for which a skipped request is expected. */
+  /** Stops expecting a delayed request whose SEQ number was skipped. */
   deadlinePassed(record: SequenceRecord): void {
     this.change(record);
     this.#ledger.setDeadline(record, 0);
@@ -189,7 +189,7 @@ export class SequenceTable {
     this.#ledger.removeRow(record);
   }
 
-  /** Adds a record from a checkpoint or a packet. Returns false for a duplicate. */
+  /** Adds a record from a checkpoint or a slot move. Returns false for a duplicate. */
   restore(record: SequenceRecord, deadlineMs: number): boolean {
     if (this.find(record) !== null) return false;
     this.#insert(record);
@@ -198,7 +198,7 @@ export class SequenceTable {
     return true;
   }
 
-  /** The caller must pass the new record to {@link advance}. */
+  /** Creates the record of an acquisition with SEQ. The caller must pass it to {@link advance}. */
   create(name: SequenceName): SequenceRecord {
     const record = new SequenceRecord(this.#ledger.nextRowId(), name);
     this.#insert(record);
@@ -270,7 +270,10 @@ export class SequenceTable {
     }
   }
 
-  /** An owner that keeps requesting a lock that it holds would otherwise add a record each time. */
+  /**
+   * Limits the acquisitions that share one hold, by detaching the oldest. An owner that keeps requesting a lock that it
+   * holds would otherwise add a record each time.
+   */
   #limitSharers(newest: SequenceRecord): void {
     const sharers = [...this.#activeOf(newest.db, newest.key, newest.owner)].filter(
       (record) => record !== newest && record.token === newest.token && !record.isOwn,
@@ -292,7 +295,10 @@ export class SequenceTable {
     }
   }
 
-  /** Unlike a lookup, this expires nothing: a hold that is overdue has not ended yet. */
+  /**
+   * Returns the state of the owner's hold with this token. Unlike a lookup, this expires nothing: a hold that is
+   * overdue has not ended yet.
+   */
   #stateOf({ db, key, owner }: OwnerOfKey, token: string): "held" | "suspended" | "ended" {
     const item = this.#host.database(db).get(key);
     if (item === undefined) return "ended";

@@ -11,7 +11,7 @@ import { Session } from "./lock-records.ts";
 import { LostSessions } from "./lost-sessions.ts";
 import { RequestIndex } from "./request-index.ts";
 
-/** The maximum number of nodes in a cluster. */
+/** The number of node descriptions that are cached for new sessions to share. */
 const CACHED_NODES_MAX = 9;
 
 const NONE: readonly Session[] = [];

@@ -81,7 +81,10 @@ interface End {
 /** `pause` briefly stops slots from leaving, so that a command can run in all groups. */
 export type MoveStep = Leave | Decision | End | Fence | { readonly step: "pause" };
 
-/** The replies to `enter` and `refuse`. A repeated step gets nil instead if a later packet has been decided since. */
+/**
+ * The replies to `enter` and `refuse`. A repeated step gets nil instead if a later transfer from the same group has
+ * been decided since.
+ */
 export const TAKEN = "taken";
 export const REFUSED = "refused";
 
@@ -92,12 +95,15 @@ export function moveOperation(step: MoveStep, packet = ""): Operation {
 
 /** The parsed reply to `leave`. */
 export interface Departure {
-  /** The number of the packet, or 0 if no slot has left. */
+  /** The sequence number of the slot transfer, or 0 if no slot has left. */
   readonly number: number;
   readonly tooLarge: KeySlots;
 }
 
-/** Returns null for an error, or if the group does not let slots leave at the moment. */
+/**
+ * Parses the reply to the `leave` step of a slot move. Returns null for an error, or if the group does not let slots
+ * leave at the moment.
+ */
 export function departureOf(reply: Reply): Departure | null {
   if (reply === null || isError(reply)) return null;
   const [number = 0, ...tooLarge] = reply as readonly number[];
@@ -124,8 +130,9 @@ export function executeMoveStep(keyspace: Keyspace, step: MoveStep, packet: stri
 }
 
 /**
- * Nodes send fences only when all of them support fences, so no feature level is checked here. A new group may still be
- * at a lower level, because it cannot raise its level while a member is down.
+ * Records the newest move into this group. Nodes request this only when all of them support `moveFence`, so no feature
+ * level is checked here. A new group may still be at a lower level, because it cannot raise its level while a member is
+ * down.
  */
 function raiseFence({ ownership, level }: Keyspace, move: number): void {
   if (move > (ownership.facts.fence ?? 0)) ownership.change(level, { fence: move });
@@ -153,7 +160,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
   if (outgoing !== null || nowMs < pausedUntilMs || to === ownership.group) return null;
   if (isStale(ownership, step.view)) return null;
   if (keyspace.restoreState.isIncomplete) return null;
-  // A seal keeps slots on their side of a split [X2].
+  // During and after a cluster split, no slots may move to a group on the other side [X2].
   if (ownership.facts.seal?.closed.includes(to) === true) return null;
   if (isAbandoned(ownership, to)) return null;
   const bytesBefore = keyspace.stateBytes;

@@ -1,6 +1,6 @@
 /**
- * Tracks the key slots that a group owns at the current point of its log, and the packets that it has sent and
- * received.
+ * Tracks the key slots that a group owns at the current point of its log, and the batches of slots (packets) that it
+ * has sent and received.
  */
 import { HASH_SLOTS, slotsOfGroup } from "../../base/hash-slot.ts";
 import type { GroupId, Millis, LogIndex } from "../../base/ids.ts";
@@ -9,23 +9,29 @@ import { keySlot, KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { Documents } from "../documents.ts";
 import { storedSlots } from "./stored-slots.ts";
 
-/** A packet that has left the group, and has been neither forgotten nor returned yet. */
+/** A batch of slots that has left the group, and whose transfer has been neither completed nor undone yet. */
 export interface Outgoing {
-  /** The group's packets are numbered from 1. */
+  /** The sequence number of this transfer among those that the group has sent, from 1. */
   readonly number: number;
   readonly to: GroupId;
   readonly slots: EncodedSlots;
-  /** The id of the move in the cluster map. It is 0 for a tie, and when a closed group is being emptied. */
+  /**
+   * The id of the move in the cluster map. It is 0 when a multi-key command caused the transfer, and when a closed
+   * group is being emptied.
+   */
   readonly move: number;
 }
 
-/** The decision on the newest packet from another group. That group has completed all its earlier packets. */
+/**
+ * Whether this group accepted the newest slot transfer from another group. That group has completed all its earlier
+ * transfers.
+ */
 export interface Verdict {
   readonly number: number;
   readonly isTaken: boolean;
 }
 
-/** See `split/seal.ts`. */
+/** Stops a group from sending slots to the other side of a cluster split, see `split/seal.ts`. */
 export interface Seal {
   readonly version: number;
   /** The groups to which no slots may be sent. */
@@ -43,17 +49,20 @@ export interface OwnershipFacts {
   readonly versionBase: number;
   /** No slots leave until after this group time. */
   readonly pausedUntilMs: Millis;
-  /** The numbers of the last packet that was sent, and of the last one that was returned. */
+  /** The sequence numbers of the last outgoing slot transfer, and of the last one that was refused and taken back. */
   readonly sent: number;
   readonly returned: number;
   readonly outgoing: Outgoing | null;
-  /** By source group. */
+  /** For each source group, whether its newest slot transfer was accepted. */
   readonly verdicts: Readonly<Record<GroupId, Verdict>>;
   /** The id of the newest move that is known to have this group as its destination [B1]. Absent if there is none. */
   readonly fence?: number;
-  /** Absent until the first split. Only a local replica knows it: leaders do not send it with their summaries. */
+  /**
+   * The groups that a split has closed to this group's slots. Absent until the first split. Only a local replica knows
+   * it: leaders do not send it with their summaries.
+   */
   readonly seal?: Seal;
-  /** The abandoned groups and the round of the latest `abandon-seal`. Only a local replica knows it. */
+  /** The abandoned groups and the recovery attempt of the latest `abandon-seal`. Only a local replica knows it. */
   readonly abandoned?: { readonly round: number; readonly groups: readonly GroupId[] };
 }
 

@@ -25,7 +25,9 @@ export type PacketRow = Exclude<
   }
 >;
 
-/** The state of the source group when the packet left. The destination raises its counters above these values [M4]. */
+/**
+ * The state of the source group when the slots left it. The destination raises its counters above these values [M4].
+ */
 export interface PacketHead {
   readonly slots: EncodedSlots;
   /** The memory that the rows count against the group's limit. */
@@ -38,15 +40,21 @@ export interface PacketHead {
   readonly lockVersion: number;
   /** The number of open groups. */
   readonly groups: number;
-  /** For a tie, the database of the client that needs it. */
+  /** Set only if a multi-key command caused the transfer: the database of that command. */
   readonly tiedFor?: number | undefined;
-  /** See `redlock-votes.ts`. Absent below its feature level. */
+  /** The source group's encoded `VoteFence`, see `redlock-votes.ts`. Absent below the feature `voteFence`. */
   readonly voteFence?: string | undefined;
-  /** See `vote-tally.ts`. Absent if the source does not count votes. */
+  /**
+   * The number of Redlock votes that make a lock in the source group, see `vote-tally.ts`. Absent if it counts no
+   * votes.
+   */
   readonly redlockQuorum?: number | undefined;
-  /** Absent if history was never on. A new group must record the moved locks before its leader has configured it. */
+  /**
+   * The source group's history settings. Absent if history was never on. A new group must record the moved locks before
+   * its leader has configured it.
+   */
   readonly history?: HistorySettings | undefined;
-  /** Absent unless some of the slots are frozen after a restore or abandon [R1]. */
+  /** The write freezes on the moved slots after a restore or abandon [R1]. Absent if there are none. */
   readonly holds?: readonly MovedFreeze[] | undefined;
   /** The names and fields of all tenants. A group without slots may have missed changes to them. */
   readonly tenants: readonly (readonly [string, readonly (readonly [string, string])[]])[];
@@ -75,7 +83,7 @@ export function encodePacketRow(row: PacketRow): string {
   return JSON.stringify(collected);
 }
 
-/** `rows` are results of {@link encodePacketRow}, in any order. */
+/** Encodes a batch of moving slots. `rows` are results of {@link encodePacketRow}, in any order. */
 export function encodePacket(head: PacketHead, rows: readonly string[]): string {
   return `[${JSON.stringify(head)},[${rows.join(",")}]]`;
 }

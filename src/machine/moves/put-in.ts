@@ -67,8 +67,8 @@ function replaceTenants(keyspace: Keyspace, { tenants }: Packet): void {
 }
 
 /**
- * Merges the packet's sessions, and returns the ids of those that this group already had. A session's first row has its
- * deadline, and each further row names another node.
+ * Merges the sessions that arrive with moved slots, and returns the ids of those that this group already had. A
+ * session's first row has its deadline, and each further row names another node.
  */
 function mergeSessions(keyspace: Keyspace, rows: readonly PacketRow[], shiftMs: Millis): string[] {
   const ends = new Map<string, Millis>();

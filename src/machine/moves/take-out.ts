@@ -1,6 +1,6 @@
 /**
- * Removes key slots from a group and returns them as the rows of a packet. No hold or wait ends, so no client is
- * notified.
+ * Removes key slots from a group and returns their rows, for transfer to another group. No hold or wait ends, so no
+ * client is notified.
  */
 import type { KeySlot } from "../../base/key-slots.ts";
 import { KeySlots } from "../../base/key-slots.ts";

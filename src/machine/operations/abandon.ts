@@ -13,7 +13,9 @@ const level = FEATURES.abandon;
 /** The conditions under which lost slots are served again. See `AbandonedGroup`. */
 const TERMS = { holdMs: varint, floor: counterFloor };
 
-/** Changes the records of abandoned groups in group 0. Returns the current round of the abandon, or an error. */
+/**
+ * Changes the records of abandoned groups in group 0. Returns the number of the current recovery attempt, or an error.
+ */
 export const ABANDON_CHANGE = defineOperation({
   kind: "abandon-change",
   code: 126,
@@ -24,7 +26,7 @@ export const ABANDON_CHANGE = defineOperation({
         ...TERMS,
       },
       round: {},
-      /** `groups` is the number of groups that had been created when the survey began. */
+      /** `groups` is the number of groups that had been created when the search for lost slots began. */
       load: { round: varint, groups: varint },
       finish: { round: varint },
       /** Like `load`, and also records the slots that are lost. */
@@ -40,7 +42,10 @@ export const ABANDON_CHANGE = defineOperation({
   apply: (keyspace, { edit }) => changeAbandoned(keyspace, edit),
 });
 
-/** Closes a live group to all abandoned `groups` and to earlier rounds. Returns a `SurveyReport`. */
+/**
+ * Makes a live group stop slot transfers with the abandoned `groups`, and reject earlier recovery attempts. Returns a
+ * `SurveyReport`.
+ */
 export const ABANDON_SEAL = defineOperation({
   kind: "abandon-seal",
   code: 127,
@@ -56,7 +61,9 @@ export const ABANDON_LOAD = defineOperation({
     /** See `KeySlots.text`. */
     slots: text,
     records: listOf(loadedRecord),
-    /** If not 0, the number of the group's own packet to an abandoned group. That packet is deleted. */
+    /**
+     * If not 0, the number of this group's unfinished slot transfer to an abandoned group. That transfer is deleted.
+     */
     replacesPacket: varint,
     /** The number of open groups. */
     groups: varint,
@@ -72,7 +79,7 @@ export const ABANDON_LOAD = defineOperation({
   apply: (keyspace, load, host) => loadLostSlots(keyspace, load, host),
 });
 
-/** Returns the group's token counter, next row id and lock version, or its outgoing packet. */
+/** Returns the group's token counter, next row id and lock version, or the data of the slots that it is sending. */
 export const ABANDON_READ = defineOperation({
   kind: "abandon-read",
   code: 129,

@@ -4,7 +4,10 @@ import { FEATURES } from "../feature-level.ts";
 import { defineOperation } from "./definition.ts";
 import { varint } from "./fields.ts";
 
-/** Stores the time of a backup in group 0. A time in the future would suppress the alert for old backups. */
+/**
+ * Stores the time of a backup in group 0. It is capped at the present, because a future time would suppress the alert
+ * for old backups.
+ */
 export const BACKUP_DONE = defineOperation({
   kind: "backup-done",
   code: 111,

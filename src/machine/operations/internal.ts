@@ -162,7 +162,7 @@ export const MOVE_STEP = defineOperation({
       pause: {},
       fence: { move: varint },
     }),
-    /** Empty except in `enter`. */
+    /** The encoded data of the moving slots. Empty except in the `enter` step. */
     packet: { ...text, size: (packet: string) => packet.length },
   },
 }).implement({

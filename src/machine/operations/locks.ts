@@ -81,7 +81,7 @@ interface MaybeNumbered {
   readonly sequence?: Sequence;
 }
 
-/** The second encoding of an operation, for a numbered request. */
+/** The second encoding of an operation, for a request with SEQ. */
 function numbered(code: number, fields: Fields) {
   const isUsed = (operation: MaybeNumbered): boolean => operation.sequence !== undefined;
   return {
@@ -91,7 +91,7 @@ function numbered(code: number, fields: Fields) {
       fields: { ...fields, sequence: recordOf({ id: text, number: varint }) },
     },
     level: (operation: MaybeNumbered) => (isUsed(operation) ? FEATURES.numberedRequests : 0),
-    // The owner of a numbered request is stored, even by a release or renewal.
+    // Limit the owner's length, because a request with SEQ stores it, even for a release or renewal.
     limitError: (operation: MaybeNumbered) =>
       isUsed(operation) ? (ACQUISITION.owner.limitError?.(operation.owner) ?? null) : null,
   };
@@ -105,7 +105,7 @@ const ACQUIRE = {
   /** How long a lock that was granted to the ticket may stay unclaimed. */
   claimMs: number,
   sequence,
-  /** Numbered requests only: the token with which the owner must hold the lock. */
+  /** Only with SEQ: the token with which the owner must hold the lock. */
   token: unencoded<string>(),
 };
 
@@ -183,7 +183,7 @@ const RELEASE = {
   /** If set, all holds of a reentrant lock are released. */
   all: flag,
   sequence,
-  /** Numbered requests only: the acquisition is given up, and `token` names a hold that it keeps. */
+  /** Only with SEQ: the acquisition is given up, and `token` names a hold that it keeps. */
   withdraw: unencoded<boolean>(),
 };
 

@@ -12,7 +12,7 @@ const GUARDED_STEPS = ["hold", "complete", "cancel"];
 
 const records = listOf(loadedRecord);
 
-/** One step of a restore in one group. `id` identifies the copy. Returns OK or an error. */
+/** One step of a restore in one group. `id` identifies the data that is being restored. Returns OK or an error. */
 export const RESTORE_STEP = defineOperation({
   kind: "recovery-step",
   code: 116,

@@ -2,12 +2,16 @@
 import type { WallMillis } from "../../base/ids.ts";
 
 /**
- * About four times the highest measured write rate. It must exceed only a group's average since the last restore. A
- * higher rate would use up the range sooner: at this one, the clock floor reaches `FLOOR_MAX` in 2045.
+ * How fast a restore's first token grows with the date: about four times the highest measured write rate. It need only
+ * exceed a group's average rate since the last restore. A higher rate would use up the range sooner: at this one, the
+ * clock floor reaches `FLOOR_MAX` in 2045.
  */
 export const TOKENS_PER_MS = 200;
 
-/** Release 0.5 computed floors up to this counter, so the clock floor starts here, before that release existed. */
+/**
+ * The base of the date-derived token floor. Release 0.5 computed floors up to this counter, so it is assigned to a date
+ * before that release existed.
+ */
 export const ORIGIN_COUNTER = 2 ** 47;
 const ORIGIN_MS = 1_767_225_600_000; // 2026-01-01
 

@@ -13,7 +13,10 @@ export const counterFloor = recordOf({
 
 export type CounterFloor = ReturnType<typeof counterFloor.read>;
 
-/** The highest floor. It leaves 2^44 tokens, and half of the row ids that a ticket may have. */
+/**
+ * The highest values to which a restore may raise the counters. They leave 2^44 tokens, and half of the row ids that a
+ * ticket may have.
+ */
 export const FLOOR_MAX: CounterFloor = {
   tokenCounter: 2 ** 48 - 2 ** 44,
   nextRow: 2 ** 41,
@@ -27,7 +30,10 @@ export function isValidFloor({ tokenCounter, nextRow, lockVersion }: CounterFloo
   );
 }
 
-/** The end of a moved freeze is rounded up to this, so that the many packets of a move share a few freezes. */
+/**
+ * When frozen slots move, the end of their write freeze is rounded up to a multiple of this, so that many batches share
+ * a few freezes.
+ */
 export const MERGED_FREEZE_MS = 1_000;
 
 /** Keeps the sum of a duration and group time a safe integer. It is more than 100,000 years. */
@@ -47,7 +53,7 @@ const holder = recordOf({
   client: value,
 });
 
-/** One piece of a copy. It has no token, because loading issues new ones. */
+/** One record of the data that is being restored. It has no token, because loading issues new ones. */
 export const loadedRecord = unionOf("type", {
   /** An exclusive lock whose owner is the value. */
   lock: { db, key, value, ttlMs, client: value },

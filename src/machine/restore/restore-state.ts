@@ -15,10 +15,13 @@ import type { CounterFloor } from "./fields.ts";
 import { MERGED_FREEZE_MS } from "./fields.ts";
 
 interface Load<Slots = KeySlots> {
-  /** Identifies the copy that is being loaded. */
+  /** Identifies the backup or survivor's data that is being loaded. */
   readonly id: string;
   readonly slots: Slots;
-  /** The counters are raised only with the first records, so that a refused restore leaves them alone. Absent below level 9. */
+  /**
+   * The values to which the counters are raised. That waits for the first records, so that a refused restore leaves
+   * them alone. Absent below feature level 9.
+   */
   readonly floor?: CounterFloor;
   /** The users that the load has created. Absent until the first records have arrived. */
   readonly users?: readonly string[];
@@ -30,21 +33,21 @@ interface Freeze<Slots = KeySlots> {
   readonly untilMs: Millis;
 }
 
-/** A freeze as a packet carries it. `untilMs` is in the group time of the source. */
+/** A write freeze that moves with its slots to another group. `untilMs` is in the source's group time. */
 export type MovedFreeze = Freeze<string>;
 
 interface FinishedLoad {
   readonly id: string;
   readonly holdMs: Millis;
-  /** The group time and the token counter when the load finished. Absent below level 9. */
+  /** The group time and the token counter when the load finished. Absent below feature level 9. */
   readonly atMs?: Millis;
   readonly tokenCounter?: number;
 }
 
 interface Cancellations {
-  /** The loads whose steps are rejected from now on. */
+  /** The IDs of the cancelled restores, whose steps are rejected from now on. */
   readonly ids: readonly string[];
-  /** The part of the token counter that these loads have used. */
+  /** The number of fencing tokens that the cancelled restores have used. */
   readonly tokens: number;
 }
 
@@ -103,7 +106,10 @@ export class RestoreState {
     return this.#replaces;
   }
 
-  /** A restore closes all slots. A load of only some slots leaves the rest of the cluster serving. */
+  /**
+   * The stage of a whole-cluster restore. A load of only some slots does not count, because the other slots keep
+   * serving.
+   */
   get restoreStage(): RestoreStage {
     if (this.#loading?.slots.size === KeySlots.ALL.size) return "loading";
     if (this.#finished !== null) return "finished";
@@ -188,7 +194,7 @@ export class RestoreState {
     this.#store();
   }
 
-  /** Returns the freezes for a packet with these slots, or undefined if none of them is frozen. */
+  /** Returns the write freezes that must move with these slots, or undefined if none of them is frozen. */
   freezesOf(slots: KeySlots): readonly MovedFreeze[] | undefined {
     const freezes = this.#freezes
       .map((freeze) => ({ slots: freeze.slots.intersection(slots).text, untilMs: freeze.untilMs }))
@@ -196,7 +202,7 @@ export class RestoreState {
     return freezes.length === 0 ? undefined : freezes;
   }
 
-  /** Takes over the freezes of a packet. `shiftMs` converts the source's group time. */
+  /** Takes over the write freezes of slots that have moved here. `shiftMs` converts the source's group time. */
   arrived(freezes: readonly MovedFreeze[], shiftMs: Millis): void {
     for (const moved of freezes) {
       const untilMs = Math.ceil((moved.untilMs + shiftMs) / MERGED_FREEZE_MS) * MERGED_FREEZE_MS;

@@ -41,13 +41,18 @@ export interface RestoreReport {
   readonly holdMs: Millis;
   /** True if a restore may begin [R3]. Releases before 0.6.0 report only whether the group has no data at the moment. */
   readonly isEmpty: boolean;
-  /** At least this much time has passed since the last load finished. Absent below level 9, or if it is unknown. */
+  /**
+   * At least this much time has passed since the last load finished. Absent below feature level 9, or if it is unknown.
+   */
   readonly elapsedMs?: Millis | undefined;
   /** The remaining time of the freezes that cover all slots. Present with `elapsedMs`. */
   readonly fullHoldMs?: Millis | undefined;
-  /** True if the group has changed since the last load finished, which then cannot be cancelled. Absent below level 9. */
+  /**
+   * True if the group has changed since the last load finished, which then cannot be cancelled. Absent below feature
+   * level 9.
+   */
   readonly hasChanged?: boolean | undefined;
-  /** The wall clock of the group's leader. Absent below level 9. */
+  /** The wall clock of the group's leader. Absent below feature level 9. */
   readonly wallMs?: WallMillis | undefined;
   /** The ids of the cancelled loads, if there are any. */
   readonly cancelled?: readonly string[] | undefined;
@@ -70,7 +75,7 @@ export function reportRestore(keyspace: Keyspace): string {
   if (finished === null || !isGuarded(keyspace)) return JSON.stringify(report);
   const hasChanged = finished.tokenCounter !== keyspace.tokenCounter;
   const fullHoldMs = restoreState.fullFreezeMs(nowMs);
-  // A load that finished below level 9 can be dated only by its freeze.
+  // A load that finished below feature level 9 has no timestamp, so only its remaining write freeze shows its age.
   if (finished.atMs === undefined && fullHoldMs === 0)
     return JSON.stringify({ ...report, hasChanged });
   const sinceMs =
@@ -104,14 +109,14 @@ export function executeRestoreStep(
     if (!isFinished) return begin(keyspace, id, step.floor);
     const isUntouched = finished.tokenCounter === keyspace.tokenCounter;
     keyspace.raiseCounters(step.floor);
-    // A higher floor is not a client's write, which would prevent a cancellation.
+    // Raising the token counter must not look like a client's write, which would prevent cancelling the restore.
     if (isUntouched) restoreState.setFinished({ ...finished, tokenCounter: keyspace.tokenCounter });
     return OK;
   }
   if (isFinished) {
     // An interrupted restore may be repeated with a longer freeze, which must then apply to every group.
     if (step.name !== "load" && step.holdMs > finished.holdMs) {
-      // Below level 9, the document is written twice, and its version is part of the state.
+      // Below feature level 9, the `recovery` document must be written twice, because its version is replicated state.
       if (!isGuarded(keyspace)) restoreState.setLoad({ id, slots: KeySlots.ALL });
       restoreState.finishLoad({ ...finished, holdMs: step.holdMs });
     }
@@ -135,7 +140,7 @@ function begin(keyspace: Keyspace, id: string, floor: CounterFloor): Reply {
     if (!mayBegin(keyspace)) {
       return isGuarded(keyspace) ? errors.GROUP_IN_USE : errors.GROUP_NOT_EMPTY;
     }
-    // This includes slots that arrive later, in a packet that is already in transit.
+    // Close all slots, including those that are still in transit to this group.
     restoreState.setLoad({ id, slots: KeySlots.ALL, ...(isGuarded(keyspace) ? { floor } : {}) });
   } else if (loading.floor !== undefined) {
     restoreState.setLoad({ ...loading, floor: highestCounters([loading.floor, floor]) });
@@ -168,7 +173,7 @@ function cancel(keyspace: Keyspace, id: string): Reply {
   if (finished !== null && (ownership.group === 0 || finished.tokenCounter !== tokenCounter)) {
     return errors.RESTORE_NOT_CANCELLABLE;
   }
-  // A load that began below level 9 has no record of what it wrote.
+  // A load that began below feature level 9 has no record of what it wrote.
   if (loading !== null && loading.floor === undefined && !isEmpty(keyspace)) {
     return errors.RESTORE_NOT_CANCELLABLE;
   }
@@ -194,8 +199,9 @@ function mayBegin(keyspace: Keyspace): boolean {
 }
 
 /**
- * Every write of a key takes a token, at every feature level. So does every write of a user, and one write for each
- * user is allowed, so that the operator can set a password first.
+ * True if a restore may begin: the group is empty, and awaits one or has never served a write. Every write of a key
+ * takes a token, at every feature level. So does every write of a user, and one write for each user is allowed, so that
+ * the operator can set a password first.
  */
 export function isUnused(keyspace: Keyspace): boolean {
   const { restoreState, tokenCounter } = keyspace;

@@ -43,7 +43,10 @@ export function mapChangeError(map: ClusterMap, change: MapChange): string | nul
   return "after a split, PAXOS.GROUPS can only add groups; the balancer merges and spreads them";
 }
 
-/** A range of hash slots covers all namespaces. The move would wait for ever for those of another cluster. */
+/**
+ * Returns the change without the slots that a split has given to another cluster. A range of hash slots covers all
+ * tenants, so the move would otherwise wait for those slots for ever.
+ */
 export function withoutForeign(map: ClusterMap, change: MapChange): MapChange {
   if (change.kind !== "move" || map.foreign === undefined) return change;
   const own = (slots: string): string => new KeySlots(slots).intersection(ownSlots(map)).text;

@@ -13,18 +13,18 @@ import type { Seal } from "../moves/ownership.ts";
 import type { Operation } from "../operation.ts";
 import { closedTo } from "./sides.ts";
 
-/** The state of a group right after a seal operation. */
+/** A group's reply to `split-seal`, the operation that stops it from sending slots to the other side of a split. */
 export interface SealReport {
   readonly version: number;
   /** The log index at which this version took effect. */
   readonly since: LogIndex;
   /** The slots that the group owns or is sending. */
   readonly slots: KeySlots;
-  /** True if slots that left before the seal are still on their way to a closed group. */
+  /** True if slots that left earlier are still on their way to the other side of the split. */
   readonly isCrossing: boolean;
 }
 
-/** Builds the operation that gives a group the seal that the map asks for. It is idempotent. */
+/** Builds the operation that tells a group which groups a split has closed to its slots. It is idempotent. */
 export function sealOperation(map: ClusterMap, group: GroupId): Operation {
   return { kind: "split-seal", version: map.sealVersion ?? 0, closed: closedTo(map, group) };
 }
@@ -43,7 +43,7 @@ export function seal(keyspace: Keyspace, { version, closed }: Omit<Seal, "since"
   return [current.version, current.since, slots.text, Number(isCrossing)];
 }
 
-/** Returns null for an error. */
+/** Parses the reply to `split-seal`. Returns null for an error. */
 export function sealReportOf(reply: Reply): SealReport | null {
   if (!Array.isArray(reply)) return null;
   const [version, since, slots, crossing] = reply as [number, LogIndex, string, number];

@@ -22,8 +22,9 @@ import { foreignNameError } from "./rules.ts";
 import { foreignNamespaces } from "./sides.ts";
 
 /**
- * [X3] The new group 0 continues this far beyond the old one's log index. To a leaving node, the seed is then a snapshot
- * that covers every entry of the old log, including later ones. The old log would need centuries to get that far.
+ * [X3] The new group 0 continues this far beyond the old one's log index. To a leaving node, the new group's initial
+ * state is then a snapshot that covers every entry of the old log, including later ones. The old log would need
+ * centuries to get that far.
  */
 export const SPLIT_INDEX_GAP = 2 ** 44;
 
@@ -45,7 +46,10 @@ interface Seed {
   readonly history?: string | undefined;
 }
 
-/** `map` is the new cluster's. The seed has everything of group 0 that this map does not call foreign. */
+/**
+ * Encodes the initial state of a new cluster's group 0: everything in the old group 0 that `map`, the new cluster's
+ * map, does not assign to another cluster.
+ */
 export function encodeSeed(
   keyspace: Keyspace,
   { map, members, scripts }: Pick<Seed, "map" | "members" | "scripts">,
@@ -70,7 +74,7 @@ export function encodeSeed(
   return JSON.stringify(seed);
 }
 
-/** Returns the first entry of the new group 0, its log index, and the members that follow it. */
+/** Returns the first entry of the new group 0, its log index, and the group's members after that entry. */
 export function firstEntry(text: string): Pick<Seed, "index" | "members"> & { entry: Entry } {
   const { index, members, level, nowMs, wallMs } = JSON.parse(text) as Seed;
   const operations = [{ kind: "split-found", seed: text } as const];

@@ -55,7 +55,7 @@ export function isSplitEdit(edit: { readonly kind: string }): edit is SplitEdit 
   return edit.kind.startsWith("split-");
 }
 
-/** The operation is rejected unless `expected` is the current placement version. */
+/** Builds the operation for one step of a split. It is rejected unless `expected` is the current placement version. */
 export function splitOperation(edit: SplitEdit, expected: number, note: ActionNote): Operation {
   const { action, reason } = note;
   const typed = edit as OperationOf<"split-change">["edit"];
@@ -119,8 +119,8 @@ function edited(
 }
 
 /**
- * The unused namespaces are divided in proportion to the nodes. No slot then ever has an owner in both clusters, and a
- * tenant that is created later cannot get the database of one that has left [X1].
+ * Starts a split. The unused namespaces are divided in proportion to the nodes. No slot then ever has an owner in both
+ * clusters, and a tenant that is created later cannot get the database of one that has left [X1].
  */
 function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap | string {
   if (map.abandoned?.some(({ stage }) => stage !== "done") === true) {
@@ -144,7 +144,7 @@ function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap |
   };
 }
 
-/** Returns the map of the staying side, and stores the seed of the leaving side. `map` has no split. */
+/** Returns the map of the staying side, and stores the initial state of the leaving side. `map` has no split. */
 function committed(
   keyspace: Keyspace,
   map: ClusterMap,

@@ -17,7 +17,7 @@ export function lockEdges(keyspace: Keyspace, operation: LockEdgesOperation): Re
   const edges: Reply[] = [];
   const blockers = new BlockerSearch();
   const visit = (waiter: Waiter): boolean => {
-    // The value of an NX request does not identify a client, and its wait is short [L16].
+    // Skip a queued `SET NX`: its value does not identify a client, and its wait is short [L16].
     if (isNxRequest(waiter)) return true;
     const { row, arrivedMs, owner } = waiter;
     for (const { owner: holder, token, lock } of blockers.of(waiter)) {

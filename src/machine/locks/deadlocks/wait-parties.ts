@@ -40,7 +40,7 @@ function visitFront(lock: Lock, waiter: Waiter, visit: OwnerVisitor): void {
   else if (item !== null && item.content === null) visit(db, item.value);
 }
 
-/** Visits the owner of every waiter except NX requests, in order of arrival. */
+/** Visits the owner of every waiter except queued `SET NX` commands, in order of arrival. */
 export function visitWaiting({ waiters }: LockTable, visit: WaiterVisitor): void {
   waiters.rows.visitAfter(0, (waiter) => {
     if (isNxRequest(waiter)) return true;

@@ -18,7 +18,10 @@ interface AcquireScript {
   readonly ttl: number;
 }
 
-/** A pattern captures the positions in ARGV of the owner and of the lease. All `needs` must occur too. */
+/**
+ * Recognises each library's acquire script. `owner` and `ttl` capture positions in ARGV, and all of `needs` must match
+ * too.
+ */
 const PATTERNS: readonly {
   readonly type: AcquireScript["type"];
   readonly mode: AcquireScript["mode"];
@@ -90,7 +93,10 @@ export class AcquireScripts {
     this.#keyspace = keyspace;
   }
 
-  /** Call this after a script has run as part of a log entry, unless it is rolled back. The holders must be settled. */
+  /**
+   * Records a `rejected` event if a known acquire script did not get its lock. Call this after a script has run as part
+   * of a log entry, unless it is rolled back. The holders must be up to date.
+   */
   reportRejection({ db, sha, keys, args }: EvalOperation, body: string, reply: Reply): void {
     const script = this.#recognised(sha, body);
     const named = script === null ? undefined : args[script.owner];

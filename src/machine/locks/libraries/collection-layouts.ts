@@ -22,13 +22,13 @@ export interface Layout {
   elements(): Iterable<string>;
   /** False if the element shows that the value is ordinary data. */
   accepts(element: string): boolean;
-  /** Returns null for an element that describes the whole lock. */
+  /** Returns the owner that a field or member names, or null if it describes the whole lock. */
   ownerOf(element: string): string | null;
-  /** Returns null if the owner is not a holder. `before` is its previous hold. */
+  /** Returns the owner's hold as the value describes it, or null if it has none. `before` is its previous hold. */
   claimOf(owner: string, before?: CollectionHold): Claim | null;
 }
 
-/** Returns null for the types that are never locks. */
+/** Returns the rules for reading holders from this value, or null for the types that are never locks. */
 export function layoutOf(content: Content): Layout | null {
   if (content instanceof Hash) return new HashLayout(content.fields);
   return content instanceof SortedSet ? new SortedSetLayout(content) : null;

@@ -54,7 +54,7 @@ class Changes {
   isRenewed = false;
   /** True if the key was deleted or created, so that any element may have changed. */
   isReplaced = false;
-  /** How the holds of the other missing owners end. */
+  /** The event to report for removed owners that are not in {@link lapsed}. */
   ending: Ending = "released";
 
   constructor({ db, key, content, deadlineMs }: Item) {
@@ -166,11 +166,14 @@ export class CollectionLocks {
     this.#pending.clear();
   }
 
-  /** Returns null for a key that is not a lock and cannot become one. */
+  /**
+   * Returns the running operation's change record for a key, or null for a key that is not a lock and cannot become
+   * one.
+   */
   #changesOf(item: Item): Changes | null {
     const holds = item.content?.holds;
     if (holds === undefined) return null;
-    // A lock that moved here from a group at a higher level is still tracked.
+    // A lock that moved here from a group at a higher feature level is still tracked.
     const mayBecomeLock =
       item.deadlineMs !== 0 && this.#host.level >= FEATURES.lockView && !isRedlockDatabase(item.db);
     if (holds === null && !mayBecomeLock) return null;
@@ -265,7 +268,7 @@ export class CollectionLocks {
     this.#notifier.notifyOfCollectionHold(isKept ? "renewed" : "acquired", item, hold, "");
   }
 
-  /** The holds must be attached to their key. */
+  /** Sets or removes an owner's hold. `holds` must be attached to its key. */
   #put(db: number, holds: CollectionHolds, owner: string, hold: CollectionHold | null): void {
     const before = holds.get(owner) ?? null;
     const database = this.#host.database(db);

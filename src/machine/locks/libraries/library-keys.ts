@@ -22,7 +22,8 @@ const REDISSON_OWNER = /^[\da-f-]{36}:\d+$/;
 export function isHelperString(key: string, value: string, scriptKeys: readonly string[]): boolean {
   // All these helper keys hold 0 or 1, so an ordinary lock skips the pattern.
   if (value.length === 1 && HELPER_STRING.test(key)) return true;
-  // Those scripts have two or three keys. The limit keeps a script with many keys from taking quadratic time.
+  // Redisson's semaphore and latch scripts have two or three keys. The limit keeps a script with many keys from taking
+  // quadratic time.
   const { length } = scriptKeys;
   return length > 1 && length <= 4 && scriptKeys.some((name) => COUNTER_CHANNEL.test(name));
 }

@@ -58,7 +58,10 @@ export function listAllLocks(keyspace: Keyspace, operation: LockListOperation): 
   return [cursor, [...pageOf(operation.db, cursor)[1], ...redlocks]];
 }
 
-/** True if the database shows the Redlock locks, which then reflect the writes of a running script. */
+/**
+ * True if lock commands in this database show the Redlock locks. If so, it first updates them with a running script's
+ * writes.
+ */
 function showsRedlocks({ votes }: Keyspace, db: number): boolean {
   if (db === 0 ? votes.quorum === 0 : !votes.counts(db)) return false;
   votes.settle();

@@ -1,9 +1,12 @@
-/** Finds the place of a client that polls, see `places.ts`. A client is known only by the value that it sets. */
+/**
+ * Finds the queue entry (place) of a client that polls, see `places.ts`. A client is known only by the value that it
+ * sets.
+ */
 import type { Lock } from "../lock-records.ts";
 import { Place } from "../lock-records.ts";
 import { nextInLine } from "../next-in-line.ts";
 
-/** Returns the earliest place with this value that `matches`, or null. */
+/** Returns the earliest queue entry of a polling client that has this lock value and satisfies `matches`, or null. */
 export function findPlace(
   lock: Lock | null,
   value: string,
@@ -19,12 +22,12 @@ export function findPlace(
   return found;
 }
 
-/** True if the place has no attempt in flight, so that any attempt with its value may use it. */
+/** True if a polling client's queue entry has no attempt in flight, so that any attempt with its value may use it. */
 export function isVacant({ polling: { phase } }: Place): boolean {
   return phase !== "blocked" && phase !== "called";
 }
 
-/** True if all waiters that rank before the place are idle. */
+/** True if every waiter ahead of this polling client is idle, and so may be overtaken. */
 export function isFirst(lock: Lock, place: Place): boolean {
   const next = nextInLine(lock);
   return next === null || next === place || lock.queue?.ranksBefore(place, next) === true;

@@ -14,12 +14,12 @@
  */
 const SESSION_PREFIX = "nx-";
 
-/** Turns a fresh session id into the session id of an NX request. */
+/** Turns a fresh session id into the session id of a queued `SET NX`. */
 export function nxSessionId(id: string): string {
   return SESSION_PREFIX + id;
 }
 
-/** Accepts a request, its waiter or the holder that it became. */
+/** True if a request, waiter or holder comes from a `SET NX` or acquire script that `--nx-wait` has queued. */
 export function isNxRequest({ session }: { readonly session: string }): boolean {
   return session.startsWith(SESSION_PREFIX);
 }

@@ -1,11 +1,11 @@
-/** Reads places outside of a log entry, and so avoids lookups that would expire a key. */
+/** Reads the queue entries of polling clients outside of a log entry, and so avoids lookups that would expire a key. */
 import type { Millis, NodeId } from "../../../base/ids.ts";
 import type { Keyspace } from "../../keyspace/keyspace.ts";
 import type { AttemptView, PlaceViews } from "../lock-views.ts";
 import { Place } from "../lock-records.ts";
 import { findPlace, isVacant } from "./find-place.ts";
 
-/** The estimated time for which a free lock waits for a client that is blocked, and for one that sleeps. */
+/** The estimated time to hand a free lock to a blocked client, and to one that sleeps between attempts. */
 const BLOCKED_HANDOFF_MS: Millis = 2;
 const SLEEPING_HANDOFF_MS: Millis = 20;
 
@@ -20,7 +20,10 @@ export class LocalPlaceViews implements PlaceViews {
     return this.#keyspace.database(db).get(key)?.value === value;
   }
 
-  /** Assumes that the current hold ends now, and that each waiter ahead holds the lock for just as long. */
+  /**
+   * True if the polling client is likely to get the lock within `waitMs`. Assumes that the current hold ends now, and
+   * that each waiter ahead holds the lock for just as long.
+   */
   isTurnNear(db: number, key: string, value: string, waitMs: Millis): boolean {
     const { locks, nowMs } = this.#keyspace;
     const lock = locks.find(db, key);
@@ -39,7 +42,7 @@ export class LocalPlaceViews implements PlaceViews {
 
   multiKeyAttempts(node: NodeId): AttemptView[] {
     const attempts: AttemptView[] = [];
-    // Only a blocked place has a session, and it is the only waiter of that session.
+    // A polling client has a session only while an attempt is blocked, and is that session's only waiter.
     this.#keyspace.locks.sessions.rows.visitAfter(0, ({ waiters: place }) => {
       if (place instanceof Place && place.node === node && place.others !== null) {
         const { session, boot, request } = place;

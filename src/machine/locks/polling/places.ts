@@ -22,32 +22,44 @@ import type { Acquisition } from "../lock-operation.ts";
 import type { Lock, Place, Polling } from "../lock-records.ts";
 import { CALLED } from "../../error-replies.ts";
 
-/** Clients subtract the time that their attempts took from the lease, so all of them together may use only this part. */
+/**
+ * The fraction of the lease for which a client's attempts may block in total. Clients subtract that time from the
+ * lease.
+ */
 export const BLOCKED_TTL_PART_MAX = 1 / 4;
 
-/** A client is expected for twice its longest retry interval, because libraries add jitter, and for this much more. */
+/** A polling client becomes idle after twice its longest retry interval (libraries add jitter) plus this margin. */
 const RETRY_MARGIN_MS: Millis = 50;
 
 /**
- * The turns of a queue share this time. A lock that stays free delays every waiter, and several libraries give up after
- * two seconds, so a long queue trades strict order for throughput.
+ * Divided by the queue length, this is how long a free lock is reserved for one sleeping client. A lock that stays free
+ * delays every waiter, and several libraries give up after two seconds, so a long queue trades strict order for
+ * throughput.
  */
 const ROUND_MS: Millis = 1_000;
 const OFFER_MS_LEAST: Millis = 40;
 
-/** Turns below this length shrink slowly, so that one of the first clients usually comes before all are overtaken. */
+/**
+ * Reservations of a free lock shrink slowly below this length, so that one of the first polling clients usually retries
+ * before all are overtaken.
+ */
 const SHORT_TURN_MS: Millis = 10;
 
-/** A shorter turn is not worth the log entry that ends it. */
+/**
+ * The shortest reservation of a free lock for a polling client. A shorter one is not worth the log entry that ends it.
+ */
 const TURN_MS_LEAST: Millis = 5;
 
-/** The fields of a place that depend on its phase. */
+/** The fields of a polling client's queue entry that depend on its phase. */
 export interface Phase {
   readonly deadlineMs: Millis;
   readonly polling: Polling;
 }
 
-/** Returns the place that an NX request continues, or null. All requests of one attempt have the same session. */
+/**
+ * Returns the existing queue entry of the polling client that sent this request, or null. All requests of one attempt
+ * have the same session.
+ */
 export function placeOf(
   { locks }: Keyspace,
   { db, owner, session }: Acquisition,
@@ -62,7 +74,7 @@ export function placeOf(
   );
 }
 
-/** Returns the phase that follows a request that did not get the lock. `place` is null for a new client. */
+/** Returns a polling client's state after a request that did not get the lock. `place` is null for a new client. */
 export function phaseOfAttempt(
   { nowMs }: Keyspace,
   request: Acquisition,
@@ -74,7 +86,7 @@ export function phaseOfAttempt(
   const before = place?.polling;
   const blockedMs = before?.blockedMs ?? 0;
   const waitMs = Math.min(request.waitMs, Math.floor(ttlMs * BLOCKED_TTL_PART_MAX) - blockedMs);
-  // One long pause does not make a client a slow one for good.
+  // Forget an overlong retry interval, so that one pause does not mark the client as slow forever.
   const knownMs = before === undefined || (isRetry && !retriesSoon(before)) ? 0 : before.retryMs;
   const polling: Polling = {
     phase: "blocked",
@@ -97,8 +109,8 @@ function lastSeenMs({ deadlineMs, polling }: Place): Millis {
 }
 
 function phaseBetweenAttempts(nowMs: Millis, polling: Polling, locks: readonly Lock[]): Phase {
-  // Deadlock detection ignores places, and a client may retry forever. A place that waits for a holder must therefore
-  // not delay a request that is compatible with that holder: another reader, or one for the place's other keys.
+  // Deadlock detection ignores polling clients, which may retry forever. One that waits for a holder must therefore not
+  // delay a request that is compatible with that holder: another reader, or a request for the client's other keys.
   const mayDeadlock = locks.some(({ item, mode }) =>
     item === null ? locks.length > 1 : mode !== "exclusive",
   );
@@ -107,7 +119,7 @@ function phaseBetweenAttempts(nowMs: Millis, polling: Polling, locks: readonly L
   return { deadlineMs: nowMs + absentMs, polling: { ...polling, phase, absentMs } };
 }
 
-/** Returns the state of a blocked place whose attempt ends now. */
+/** Returns a polling client's state if its blocked attempt ends now. The unused wait is not counted. */
 function unblocked({ nowMs }: Keyspace, { deadlineMs, polling }: Place): Polling {
   return { ...polling, blockedMs: polling.blockedMs - Math.max(0, deadlineMs - nowMs) };
 }
@@ -129,7 +141,7 @@ function enter({ locks }: Keyspace, old: Place, { deadlineMs, polling }: Phase):
   locks.waiters.add(locksOf(old), old.terms, fields);
 }
 
-/** Ends the attempt of a blocked place, without a reply. */
+/** Ends a polling client's blocked attempt without a reply. The client keeps its queue position. */
 export function endAttempt(keyspace: Keyspace, place: Place): void {
   const polling = unblocked(keyspace, place);
   enter(keyspace, place, phaseBetweenAttempts(keyspace.nowMs, polling, locksOf(place)));
@@ -142,7 +154,7 @@ function enterIdle(keyspace: Keyspace, place: Place, polling: Polling, seenMs: M
   });
 }
 
-/** Moves a place whose deadline has passed to its next phase. */
+/** Moves a polling client's queue entry to its next phase, once its deadline has passed. */
 export function endPhase(keyspace: Keyspace, place: Place): void {
   const { locks } = keyspace;
   const { polling } = place;
@@ -158,7 +170,10 @@ export function endPhase(keyspace: Keyspace, place: Place): void {
   }
 }
 
-/** Starts the turn of a place that is first in line for free locks. Returns false if its turn has already started. */
+/**
+ * Reserves the free locks for the polling client that is first in line. Returns false if they are already reserved for
+ * it.
+ */
 export function startTurn(keyspace: Keyspace, place: Place): boolean {
   if (place.polling.turnMs > 0) return false;
   const { locks, nowMs } = keyspace;
@@ -180,7 +195,10 @@ export function startTurn(keyspace: Keyspace, place: Place): boolean {
   return true;
 }
 
-/** Each missed turn shortens the next one, so any number of absent clients cost about two full turns. */
+/**
+ * Returns how long to reserve a lock after the previous client has missed a reservation of `missedMs`. Each is shorter,
+ * so any number of absent clients cost about two full reservations.
+ */
 function turnAfter(missedMs: Millis): Millis {
   return missedMs > SHORT_TURN_MS ? Math.max(SHORT_TURN_MS, missedMs / 2) : missedMs - 1;
 }
@@ -193,7 +211,7 @@ function turnLength({ locks }: Keyspace, place: Place): Millis {
   return Math.floor(turnMs);
 }
 
-/** Removes the places whose clients have taken the lock with their own command. */
+/** Removes the queue entries of polling clients that have taken the lock with their own command. */
 export function removeUsedPlaces({ locks }: Keyspace): void {
   for (const [place, taken] of locks.usedPlaces) {
     locks.leave(place);
