@@ -85,7 +85,7 @@ suite("node/recovery", (test) => {
     assert.is(recover({ ...whole, log: [...before, third, third, ...rest] }), 3);
   });
 
-  test("a release that does not know the level of the state or of the log does not start", () => {
+  test("a node refuses to start if its checkpoint or log has a newer feature level than it supports", () => {
     const { disk, log } = written();
     const level = FEATURE_LEVEL + 1;
     const value = encodeEntry(localEntry({ level, nowMs: 5_000, wallMs: 0, operations: [] }));

@@ -38,7 +38,7 @@ suite("node/start-error", (test) => {
     }
   });
 
-  test("a message of several lines becomes one", () => {
+  test("a multi-line startup error is reduced to one line", () => {
     assert.is(new StartError("folder-damaged", "one\n  two").message, "one two");
   });
 
@@ -46,7 +46,7 @@ suite("node/start-error", (test) => {
     assert.is(new StartError("bad-option", "x").exitCode, 2);
   });
 
-  test("the address that failed is named, though several were asked for", () => {
+  test("a listen error names the one address that failed, even if several are configured", () => {
     const taken = listening({ code: "EADDRINUSE", address: "::1" });
 
     assert.instance(taken, StartError);
