@@ -627,7 +627,7 @@ suite("paxos/changes: restarts and snapshots", (test) => {
 suite("paxos/changes: a hint that the leader is gone", (test) => {
   const heartbeat = { kind: "heartbeat", ballot: B12, round: 1, sentMs: 7, chosen: 0 } as const;
 
-  test("a follower that loses its link to the leader starts a pre-vote only once its bond ends [P8]", () => {
+  test("a follower that loses its link to the leader starts a pre-vote only after the lease that it granted expires [P8]", () => {
     const node = follower();
     node.step(2, heartbeat, 1_000);
     node.takeEffects();

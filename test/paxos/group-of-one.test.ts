@@ -68,7 +68,7 @@ suite("paxos/group of one", (test) => {
     assert.ok(commit?.kind === "commit" && commit.value === proposed);
   });
 
-  test("proposals share one disk write until the effects are taken", () => {
+  test("all proposals between two calls of takeEffects() share one disk write", () => {
     const group = leading();
     group.takeEffects();
 

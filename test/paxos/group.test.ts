@@ -97,7 +97,7 @@ suite("paxos/group: elections", (test) => {
     assert.is(node.leader, 2);
   });
 
-  test("one late tick after a long pause is one tick: no election", () => {
+  test("a long pause of the process counts as one tick, and starts no election", () => {
     const node = follower();
     node.step(2, heartbeat, AWAKE_MS);
     node.takeEffects();
@@ -122,7 +122,7 @@ suite("paxos/group: elections", (test) => {
     assert.is(node.role, "follower");
   });
 
-  test("a promise comes in pages, and counts when the last one is there [P5]", () => {
+  test("a promise that is split into pages counts only once its last page arrives [P5]", () => {
     const node = candidate();
     settle(node);
     const page = { kind: "promise", ballot: B11, from: 1, entries: [], next: 5 } as const;
@@ -156,7 +156,7 @@ suite("paxos/group: elections", (test) => {
     assert.is(node.ballot, ballotOf(3, 1));
   });
 
-  test("a promise that was given is repeated even in the wait after a restart", () => {
+  test("a restarted acceptor repeats an earlier promise even while it waits out the lease period", () => {
     const node = group({ recovered: { promised: B13 } });
 
     node.step(3, prepare, 0);
@@ -164,7 +164,7 @@ suite("paxos/group: elections", (test) => {
     assert.is(sent(node.takeEffects(), "promise").length, 1);
   });
 
-  test("an acceptor pages by count and by bytes, and always has room for one entry", () => {
+  test("an acceptor limits each page of a promise by entries and bytes, but includes at least one entry", () => {
     const accepted = [1, 2, 3, 4].map((index) => ({ index, ballot: B12, value: value("12345") }));
     const byCount = follower({ options: { pageEntries: 3 }, recovered: { accepted } });
     const byBytes = follower({ options: { pageBytes: 1 }, recovered: { accepted } });
@@ -315,7 +315,7 @@ suite("paxos/group: lease [P8]", (test) => {
     ]);
   });
 
-  test("an acceptor promises a higher ballot to the leader that it is bound to", () => {
+  test("an acceptor promises a higher ballot to the leader that holds its lease", () => {
     const node = follower();
     node.step(2, heartbeat, 1_000);
     node.takeEffects();
@@ -325,7 +325,7 @@ suite("paxos/group: lease [P8]", (test) => {
     assert.is(sent(node.takeEffects(), "promise").length, 1);
   });
 
-  test("an acceptor rejects a heartbeat below the ballot that it has promised or is bound to", () => {
+  test("an acceptor rejects a heartbeat with a ballot below its promise or below that of the lease holder", () => {
     const promised = follower({ recovered: { promised: B13 } });
     const bound = follower();
     bound.step(3, { ...heartbeat, ballot: B13 }, 1_000);
@@ -454,7 +454,7 @@ suite("paxos/group: lease [P8]", (test) => {
     assert.is(node.canRead(601, -Infinity), true);
   });
 
-  test("without a lease a read is current after a round of heartbeats that began after it [P9]", () => {
+  test("without a lease, a read is confirmed by a heartbeat round that began after the read arrived [P9]", () => {
     const node = leader();
 
     const round = node.confirm(700);
@@ -513,7 +513,7 @@ suite("paxos/group: handover", (test) => {
     assert.is(node.confirmedUntil, -Infinity);
   });
 
-  test("the successor skips the pre-vote, and names the released ballot in its prepare", () => {
+  test("in a leadership transfer, the successor skips the pre-vote and names the old leader's ballot in its prepare", () => {
     const node = follower();
     node.step(2, heartbeat, AWAKE_MS);
     node.takeEffects();
@@ -531,7 +531,7 @@ suite("paxos/group: handover", (test) => {
     );
   });
 
-  test("an acceptor bound to the released ballot promises before the lease is over, one bound to a higher does not", () => {
+  test("a leadership transfer frees acceptors from the old leader's lease, but not from a lease of a higher ballot", () => {
     const released = follower();
     released.step(2, heartbeat, 1_000);
     const other = follower();

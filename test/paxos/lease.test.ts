@@ -37,7 +37,7 @@ suite("paxos/lease", (test) => {
     assert.ok(Math.abs(leaderEndsMs - bondEndsMs) < 1e-6);
   });
 
-  test("an acceptor's bond to its leader excludes other candidates until it ends", () => {
+  test("an acceptor that has granted a lease rejects other candidates until the lease expires", () => {
     const bond = new LeaseBond(100);
     bond.bind(ballotOf(4, 2), true, 1_000);
 

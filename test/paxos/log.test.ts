@@ -34,7 +34,7 @@ function assertValues(log: Log): void {
 }
 
 suite("paxos/log", (test) => {
-  test("an old applied entry keeps its value but not its buffer", () => {
+  test("an old applied entry keeps its value, but releases its original buffer", () => {
     const log = newLog();
     applyThrough(log, 1);
     const buffer = log.get(1)?.value;

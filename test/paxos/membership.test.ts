@@ -36,7 +36,7 @@ suite("paxos/membership", (test) => {
     }
   });
 
-  test("a number is reached by a quorum exactly when all of some majority have reached it", () => {
+  test("a quorum has reached a value exactly when every voter of some majority has reached it", () => {
     const numbers = fc.oneof(fc.integer(), fc.constantFrom(Infinity, -Infinity));
     const cases = voterLists.chain((voters) =>
       fc.tuple(

@@ -25,7 +25,7 @@ const withoutWait = (kind: string): Tamper => ({
   send: ({ message, after }) => ({ after: message.kind === kind ? 0 : after }),
 });
 
-/** The same answer seems to come from two nodes. */
+/** Plants a bug that delivers each message of this kind twice, as if from two different nodes. */
 const counted = (kind: string): Tamper => ({
   deliver: (letter) =>
     letter.message.kind === kind

@@ -66,7 +66,7 @@ suite("paxos/paper: acceptor", (test) => {
     assert.equal(promise?.entries, [{ index: 1, ballot: B23, value: value("new") }]);
   });
 
-  test("does not promise a number below one it has promised [Simple §2.2 P1a]", () => {
+  test("an acceptor does not promise a number below one it has promised [Simple §2.2 P1a]", () => {
     const acceptor = follower({ recovered: { promised: B23 } });
 
     acceptor.step(2, { kind: "prepare", ballot: B12, from: 1, released: 0 }, AWAKE_MS);
@@ -81,7 +81,7 @@ suite("paxos/paper: acceptor", (test) => {
     ]);
   });
 
-  test("accepts a proposal unless it has promised a greater number [Simple §2.2 P1a, phase 2b]", () => {
+  test("an acceptor accepts a proposal unless it has promised a greater number [Simple §2.2 P1a, phase 2b]", () => {
     const acceptor = follower({ recovered: { promised: B12 } });
     const accept = { kind: "accept", index: 1, value: value("x"), chosen: 0 } as const;
 
@@ -150,7 +150,7 @@ suite("paxos/paper: acceptor", (test) => {
     assert.is(acceptor.promised, B32);
   });
 
-  test("keeps for each log index the proposal of the highest ballot only [Complex, State Reduction]", () => {
+  test("an acceptor keeps only the highest-ballot proposal for each log index [Complex, State Reduction]", () => {
     const acceptor = follower();
     const accept = { kind: "accept", index: 1, chosen: 0 } as const;
     acceptor.step(3, { ...accept, ballot: B23, value: value("kept") }, AWAKE_MS);
@@ -163,7 +163,7 @@ suite("paxos/paper: acceptor", (test) => {
     assert.equal(promise?.entries, [{ index: 1, ballot: B23, value: value("kept") }]);
   });
 
-  test("accepts log indexes in any order [Simple §3]", () => {
+  test("an acceptor accepts log indexes in any order [Simple §3]", () => {
     const acceptor = follower();
 
     for (const index of [3, 1, 2]) {
@@ -180,7 +180,7 @@ suite("paxos/paper: acceptor", (test) => {
 });
 
 suite("paxos/paper: proposer", (test) => {
-  test("chooses a number of its own, greater than any it has seen [Simple §2.2 phase 1a, §2.5]", () => {
+  test("a proposer chooses a unique proposal number, greater than any it has seen [Simple §2.2 phase 1a, §2.5]", () => {
     const proposer = candidate({ recovered: { promised: B23 } });
 
     const [persist] = proposer.takeEffects().filter(({ kind }) => kind === "persist");
@@ -192,7 +192,7 @@ suite("paxos/paper: proposer", (test) => {
     });
   });
 
-  test("remembers on stable storage the highest number it has used, and begins with a higher one after a restart [Simple §2.5]", () => {
+  test("a proposer remembers on stable storage the highest number it has used, and begins with a higher one after a restart [Simple §2.5]", () => {
     const proposer = candidate();
 
     const effects = proposer.takeEffects();
@@ -203,7 +203,7 @@ suite("paxos/paper: proposer", (test) => {
     assert.ok(restarted.ballot > proposer.ballot);
   });
 
-  test("sends the prepare to the acceptors, for all instances at once [Simple §3]", () => {
+  test("a proposer sends the prepare to the acceptors, for all instances at once [Simple §3]", () => {
     const proposer = candidate({ recovered: { appliedIndex: 134 } });
 
     const prepares = sent(settle(proposer), "prepare");
@@ -215,7 +215,7 @@ suite("paxos/paper: proposer", (test) => {
     ]);
   });
 
-  test("proposes only when a majority has responded (n=5) [Simple §2.2 phase 2a]", () => {
+  test("a proposer proposes only when a majority has responded (n=5) [Simple §2.2 phase 2a]", () => {
     const proposer = candidate({ members: [1, 2, 3, 4, 5] });
     settle(proposer);
     const promise = { kind: "promise", ballot: B11, from: 1, entries: [], next: 0 } as const;
@@ -229,7 +229,7 @@ suite("paxos/paper: proposer", (test) => {
     assert.is(proposer.isLeader, true);
   });
 
-  test("proposes the value of the highest-numbered proposal among the responses [Simple §2.2 P2c, phase 2a]", () => {
+  test("a proposer proposes the value of the highest-numbered proposal among the responses [Simple §2.2 P2c, phase 2a]", () => {
     const low = [{ index: 1, ballot: B12, value: value("low") }];
     const high = [{ index: 1, ballot: B23, value: value("high") }];
     for (const reports of [
@@ -251,7 +251,7 @@ suite("paxos/paper: proposer", (test) => {
     }
   });
 
-  test("proposes any value if the responses reported no proposals [Simple §2.2 P2c, phase 2a]", () => {
+  test("a proposer proposes any value if the responses reported no proposals [Simple §2.2 P2c, phase 2a]", () => {
     const proposer = leader();
 
     proposer.propose(value("any"));
@@ -269,7 +269,7 @@ suite("paxos/paper: proposer", (test) => {
     ]);
   });
 
-  test("never issues two proposals with one number [Simple §2.5, Complex, Leaders]", () => {
+  test("a proposer never issues two proposals with one number [Simple §2.5, Complex, Leaders]", () => {
     const proposer = leader();
 
     const indexes = [value("a"), value("b"), value("c")].map((bytes) => proposer.propose(bytes));
@@ -277,7 +277,7 @@ suite("paxos/paper: proposer", (test) => {
     assert.equal(indexes, [1, 2, 3]);
   });
 
-  test("fills the gap of instances nobody reported with a no-op [Simple §3]", () => {
+  test("a proposer fills the gap of instances nobody reported with a no-op [Simple §3]", () => {
     const ballot = ballotOf(4, 1);
     const proposer = candidate({
       members: [1, 2, 3, 4, 5],
@@ -308,7 +308,7 @@ suite("paxos/paper: proposer", (test) => {
     assert.is(proposer.nextIndex, 141);
   });
 
-  test("executes phase 2 of later instances without waiting for earlier ones, up to a window [Simple §3, Complex, Replicas]", () => {
+  test("a proposer executes phase 2 of later instances without waiting for earlier ones, up to a window [Simple §3, Complex, Replicas]", () => {
     const proposer = leader({ options: { window: 2 } });
 
     proposer.propose(value("a"));
@@ -318,7 +318,7 @@ suite("paxos/paper: proposer", (test) => {
     assert.is(proposer.canPropose(), false);
   });
 
-  test("abandons a proposal when told of a higher number [Simple §2.3]", () => {
+  test("a proposer abandons a proposal when told of a higher number [Simple §2.3]", () => {
     const proposer = candidate();
     settle(proposer);
 
@@ -331,7 +331,7 @@ suite("paxos/paper: proposer", (test) => {
     assert.is(proposer.isLeader, false);
   });
 
-  test("is active again with a higher ballot only after it was preempted [Complex, Leaders]", () => {
+  test("a leader moves to a higher ballot only after it was preempted [Complex, Leaders]", () => {
     const proposer = leader();
     const nack = { kind: "nack", ballot: B11, reason: "ballot", promised: B23, cut: 0 } as const;
     proposer.step(3, nack, AWAKE_MS);

@@ -65,7 +65,7 @@ function checkNotVacuous(sum: Tally, setting: Setting, seeds: number): void {
   if (seedWanted !== undefined) return;
   const kind = kindOf(setting);
   for (const counted of Object.keys(sum) as (keyof Tally)[]) {
-    // A snapshot is rarely overtaken by entries; there is a test of its own for that.
+    // Log entries rarely overtake a snapshot, so a separate test covers that case.
     if (counted === "overtaken") continue;
     if (kind === "fixed" && OF_CHANGES.includes(counted)) continue;
     if (kind === "growing" && counted === "snapshots") continue;
@@ -84,12 +84,12 @@ suite(
       const kind = kindOf(setting);
       if (nodesWanted !== undefined && Number(nodesWanted) !== nodes) continue;
       if (kindWanted !== undefined && kindWanted !== kind) continue;
-      test(`agrees, keeps order, leads once at a time, reads nothing stale, and recovers (n=${nodes}, ${kind} membership, ${seeds} seeds) [P1-P13]`, () => {
+      test(`a group agrees on one ordered log, has one leader at a time, serves no stale read, and recovers (n=${nodes}, ${kind} membership, ${seeds} seeds) [P1-P13]`, () => {
         checkNotVacuous(runMany(setting, seeds), setting, seeds);
       });
     }
 
-    test("a seed replays to the last event", () => {
+    test("the same seed reproduces the same simulation run", () => {
       for (const seed of [1, 2]) {
         for (const setting of SETTINGS) {
           assert.is(run(setting, seed).history, run(setting, seed).history);

@@ -48,7 +48,7 @@ suite("paxos/thrifty", (test) => {
     assert.not.ok(node.mustRelay);
   });
 
-  test("a busy leader defers relaying until its proposals pause", () => {
+  test("a busy leader delays sending chosen entries to the skipped follower until its proposals pause", () => {
     const node = sparing3();
     for (const index of [2, 3]) {
       node.propose(value("b"));
@@ -64,7 +64,7 @@ suite("paxos/thrifty", (test) => {
     assert.not.ok(node.mustRelay);
   });
 
-  test("a busy leader does not defer relaying an overdue proposal", () => {
+  test("a busy leader sends an overdue proposal to the skipped follower without further delay", () => {
     const node = sparing3();
     for (const text of ["b", "c"]) {
       node.propose(value(text));
