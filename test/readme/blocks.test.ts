@@ -14,7 +14,7 @@ function onlyTask(text: string): ReturnType<typeof taskOf> {
 }
 
 suite("readme/blocks", (test) => {
-  test("a block that is neither run nor left for a reason is an offence", () => {
+  test("a code block that is not run and gives no reason is reported", () => {
     for (const text of [
       "```\nnpm test\n```\n",
       "```bash\nnpm test\n```\n",
@@ -32,7 +32,7 @@ suite("readme/blocks", (test) => {
     }
   });
 
-  test("a remark counts for the next block only", () => {
+  test("a directive in an HTML comment applies only to the next code block", () => {
     const { blocks } = readMarkdown(
       "<!-- not run: a drawing -->\n\n```text\na\n```\n\n```text\nb\n```\n",
     );
@@ -43,7 +43,7 @@ suite("readme/blocks", (test) => {
     );
   });
 
-  test("commands of a shell are its lines, joined by backslashes, without comments", () => {
+  test("a shell block is split into commands by line, with continuation lines joined and comments dropped", () => {
     assert.equal(onlyTask("<!-- run in: the checkout -->\n\n```sh\na \\\n  b\n# c\nd\n```\n"), {
       kind: "shell",
       line: 3,
@@ -52,7 +52,7 @@ suite("readme/blocks", (test) => {
     });
   });
 
-  test("a file is named by its first line or by a remark", () => {
+  test("a code block that shows a file takes its name from its first line or from an HTML comment", () => {
     const text = "// lock.mjs\nawait 1;\n";
 
     assert.equal(onlyTask(`\`\`\`js\n${text}\`\`\`\n`), {
@@ -69,7 +69,7 @@ suite("readme/blocks", (test) => {
     });
   });
 
-  test("a transcript has the steps of shell and redis-cli with what they print", () => {
+  test("a transcript is parsed into shell and redis-cli commands with their expected output", () => {
     assert.equal(parseTranscript("$ redis-cli\n127.0.0.1:6379> GET a\n(nil)\n$ ls\nx\ny\n"), [
       { prompt: "redis", command: "GET a", expected: ["(nil)"] },
       { prompt: "shell", command: "ls", expected: ["x", "y"] },
@@ -102,7 +102,7 @@ suite("readme/blocks", (test) => {
     ]);
   });
 
-  test("what is printed must be what stands there, integers below named words excepted", () => {
+  test("output must match the transcript, except for the integers of fields that are marked as varying", () => {
     const expected = ['1) "left"', "2) (integer) 5", '3) "a"', "4) (integer) 7"];
     const printed = (left: string, last: string): string[] =>
       expected.map((line, index) => (index === 1 ? left : index === 3 ? last : line));

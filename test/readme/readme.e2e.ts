@@ -100,7 +100,7 @@ async function overtake(stage: Stage, late: string, next: string, balance: numbe
 suite(
   "readme/readme",
   (test) => {
-    test("every block is run, compared, or left for a reason that is given", () => {
+    test("every code block in the documentation is run, compared, or skipped with a reason", () => {
       assert.equal(
         plans.flatMap(({ offences }) => offences),
         [],
@@ -122,7 +122,7 @@ suite(
       assert.equal(drawings, [mermaid()]);
     });
 
-    test("every file that is shown is used by a command", () => {
+    test("every file that the documentation shows is used by one of its commands", () => {
       for (const { path, tasks } of plans) {
         const commands = tasks.flatMap((task) => {
           if (task.kind === "shell") return task.commands;
@@ -141,7 +141,7 @@ suite(
     for (const plan of plans.filter(
       ({ path, tasks }) => path !== FENCING && tasks.some(isPlayed),
     )) {
-      test(`all of ${plan.path} does what it says, in order`, async () => {
+      test(`all examples in ${plan.path} work as documented when run in order`, async () => {
         await withStage((stage) => performAll(plan, stage));
       });
     }

@@ -59,7 +59,7 @@ export class Stage {
     this.#programs = join(folder, "programs");
   }
 
-  /** A stage below an empty folder, which the caller removes after {@link close}. */
+  /** Creates the environment for one page in an empty directory, which the caller removes after {@link close}. */
   static async open(folder: string): Promise<Stage> {
     const stage = new Stage(folder, await freePortRange(PORTS, PEER_DISTANCE));
     const client = findProgram("redis-cli");
@@ -73,7 +73,7 @@ export class Stage {
       { mode: 0o755 },
     );
     const { command, args } = paxlockCommand([]);
-    // The variable would override the port in a configuration file.
+    // Set PAXLOCK_PORT only without `--config`, because it would override the port in the configuration file.
     const defaultPort = `case "$*" in *--config*) ;; *) export PAXLOCK_PORT=${stage.port} ;; esac`;
     const words = [command, ...args].map((word) => `"${word}"`).join(" ");
     writeFileSync(
@@ -99,7 +99,7 @@ export class Stage {
     writeFileSync(join(this.folder, name), this.#ported(text));
   }
 
-  /** The text with the ports of this stage in place of the document's. */
+  /** Replaces the documented ports in `text` with the free ports that this test uses. */
   #ported(text: string): string {
     let ported = text;
     for (let step = 0; step < PORTS; step += 1) {
@@ -140,7 +140,7 @@ export class Stage {
       const lines = (stdout === "" ? [] : stdout.replace(/\n$/, "").split("\n")).filter(
         (line) => !SLOW_ANSWER.test(line),
       );
-      // Output that names an address has the ports of this stage.
+      // Addresses in the actual output have this test's ports, not the documented ones.
       const ported = expected.map((one, index) => (one === lines[index] ? one : this.#ported(one)));
       const problem = difference(ported, lines, varies);
       if (problem !== null) return `${command}: ${problem}\n${stdout}`;
