@@ -8,7 +8,7 @@ import { suite } from "../support/suite.ts";
 import { ClusterWorld } from "./cluster-world.ts";
 
 suite("replica/catch-up-window", (test) => {
-  test("the newest entries within both bounds stay", () => {
+  test("the catch-up window keeps the newest entries that fit its count and size limits", () => {
     const window = new CatchUpWindow(10);
     for (let index = 11; index <= 20; index += 1) window.applied(100);
 
@@ -19,7 +19,7 @@ suite("replica/catch-up-window", (test) => {
     assert.is(window.advance({ operations: 0, bytes: 0 }), 20);
   });
 
-  test("after a snapshot it begins anew", () => {
+  test("the catch-up window restarts at the log index of an installed snapshot", () => {
     const window = new CatchUpWindow(0);
     window.applied(100);
 

@@ -345,7 +345,7 @@ export class TestNode {
   peers: readonly NodeId[] = [];
   /** Null until the running process has carried out a split. */
   lineage: Lineage | null = null;
-  /** The connections that it reports when a split is planned. */
+  /** The connections that the node reports when a split is planned. */
   connections: ReturnType<NonNullable<CoreOptions["dataConnections"]>> = [];
   /** The cluster id of its data directory. */
   cluster = "test";
@@ -605,7 +605,7 @@ export class ClusterWorld {
     throw new Error(`not within ${limitMs} ms: ${what}\n${this.describe()}`);
   }
 
-  /** Waits for the one answer. */
+  /** Advances time until the request has a reply, and returns the reply. */
   answered(answer: Answer, limitMs = 20_000): Reply {
     this.until("the answer", () => answer.replies.length > 0, limitMs);
     return present1(answer.replies[0]);

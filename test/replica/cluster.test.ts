@@ -20,7 +20,7 @@ function append(key: string, value: string): Operation {
   return { kind: "append", db: 0, key, value };
 }
 
-/** Which attempts at forwarding a node has made. */
+/** Returns the attempt number of each forward message that a node has sent. */
 function attemptsOf({ sent }: TestNode): number[] {
   return sent.flatMap(({ messages }) =>
     messages.flatMap((message) => (message.kind === "forward" ? [message.attempt] : [])),
@@ -132,7 +132,7 @@ suite("replica/cluster", (test) => {
     );
   });
 
-  test("a leader that dies costs no forwarded operation, and none runs twice", () => {
+  test("when the leader dies, no forwarded operation is lost or run twice", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     const writer = world.follower(0);
@@ -321,7 +321,7 @@ suite("replica/cluster", (test) => {
     assert.equal(world.answered(write), OK);
   });
 
-  test("a restarted node finds everything, and serves", () => {
+  test("a restarted node recovers all of its data and serves requests", () => {
     const world = ClusterWorld.ready();
     world.answered(world.leader(0).write(0, setNx("a", "me")));
     for (const node of world.nodes) node.kill();
@@ -332,7 +332,7 @@ suite("replica/cluster", (test) => {
     assert.is(world.answered(world.node(2).read(0, get("a"))), "me");
   });
 
-  test("a key expires on every node by the leader's entries", () => {
+  test("the leader's log entries make a key expire on every node", () => {
     const world = ClusterWorld.ready();
     world.answered(world.follower(0).write(0, setNx("a", "me", 300)));
 
@@ -445,7 +445,7 @@ suite("replica/leadership", (test) => {
     }
   });
 
-  test("a node that has just started is handed a group when it can take it", () => {
+  test("a leadership transfer to a just-started node waits until that node is ready to lead", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     world.pass(1_000);
     const old = world.leader(0);
@@ -537,7 +537,7 @@ suite("replica/leadership", (test) => {
     assert.ok(longestMs <= 200, `${longestMs} ms`);
   });
 
-  test("a node stops soon, however busy the others are, and takes nothing over meanwhile", () => {
+  test("a node shuts down promptly under load, and accepts no leadership meanwhile", () => {
     const world = ClusterWorld.ready();
     world.pass(500);
     const leader = world.leader(0);

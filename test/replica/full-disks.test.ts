@@ -143,7 +143,7 @@ suite("replica/full-disks", (test) => {
     goesOn(world);
   });
 
-  test("while the logs have room left, another leader is elected, and reads go on", () => {
+  test("on full disks with preallocated log space, a new leader can be elected and reads continue", () => {
     const world = worldWithLock();
     fillButForLogs(world.nodes);
     const first = world.leader(0);

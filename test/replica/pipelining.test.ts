@@ -67,7 +67,7 @@ function forwardedBy({ sent }: TestNode): string[] {
 }
 
 suite("replica/pipelining", (test) => {
-  test("as many entries are open at once as the window has, and no more", () => {
+  test("the number of log entries in flight reaches the pipelining window but never exceeds it", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     const leader = world.leader(0);
@@ -154,7 +154,7 @@ suite("replica/pipelining", (test) => {
     });
   }
 
-  test("the follower that was not asked has a write on its disk with the next tick", () => {
+  test("a follower that the leader skipped for a proposal stores the write by the next tick", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const leader = world.leader(0);
     world.answered(leader.write(0, append("x")));
@@ -175,7 +175,7 @@ suite("replica/pipelining", (test) => {
     assert.ok(lagged > 15, `${lagged} rounds were no race`);
   });
 
-  test("with several groups all followers are asked at once", () => {
+  test("with several groups, a leader sends each proposal to all followers", () => {
     const world = ClusterWorld.ready({ groups: 2 });
     for (let count = 0; count < 20; count += 1) {
       const leader = world.leader(count % 2);
@@ -185,7 +185,7 @@ suite("replica/pipelining", (test) => {
     }
   });
 
-  test("the faster follower is asked again after it has stalled once", () => {
+  test("the leader resumes sending proposals to the faster follower after it has stalled once", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const leader = world.leader(0);
     const fast = world.follower(0);
@@ -265,7 +265,7 @@ suite("replica/pipelining", (test) => {
     assert.is(world.answered(world.leader(0).read(0, get("k"))), null);
   });
 
-  test("a partitioned leader forwards the writes of its void entries to the next leader, in order", () => {
+  test("when an entry is skipped because its predecessor was lost, the old leader forwards both writes in order", () => {
     const world = ClusterWorld.ready();
     const { leader, first, second } = tornPipeline(world);
     world.cut(leader.id);

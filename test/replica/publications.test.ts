@@ -45,7 +45,7 @@ suite("replica/publications", (test) => {
     for (const node of world.nodes) assert.equal(heard(node), ["m"]);
   });
 
-  test("the client hears its own message before the answer, as in Redis", () => {
+  test("a client receives the message that its script publishes before the script's reply, as in Redis", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     const order: string[] = [];
@@ -99,7 +99,7 @@ suite("replica/publications", (test) => {
     assert.equal(heard(node), ["4"]);
   });
 
-  test("a follower outside the bare majority does not repeat messages after a kill", () => {
+  test("a follower that the leader skips for proposals does not repeat messages after a kill", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const leader = world.leader(0);
     const messages = ["1", "2", "3", "4", "5", "6"];
@@ -117,7 +117,7 @@ suite("replica/publications", (test) => {
     }
   });
 
-  test("a follower outside the bare majority does not repeat lock events after a kill", () => {
+  test("a follower that the leader skips for proposals does not repeat lock events after a kill", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const leader = world.leader(0);
     const listen = (node: TestNode): string[] => {

@@ -31,7 +31,7 @@ function failoverMs(world: ClusterWorld, fail: () => void): number {
 }
 
 suite("replica/quorum-reads", (test) => {
-  test("the reads of one turn share one heartbeat round and write nothing to the log", () => {
+  test("the reads of one event-loop iteration share one heartbeat round and write nothing to the log", () => {
     const { world, leader } = begin();
     const { paxos } = leader.group(0);
     const { nextIndex } = paxos;
@@ -127,7 +127,7 @@ suite("replica/quorum-reads", (test) => {
     }
   });
 
-  test("the leader's mode decides whether followers wait for a lease", () => {
+  test("the leader's --leader-lease setting decides whether a failover waits for a lease to expire", () => {
     const { id } = begin().leader;
     const others = [1, 2, 3].filter((other) => other !== id);
     const [withLease, without] = [begin({ leases: [id] }), begin({ leases: others })];

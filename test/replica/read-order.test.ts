@@ -73,7 +73,7 @@ suite("replica/read-order", (test) => {
       const [read, write] = [send(get("k")), send({ kind: "delete", db: 0, keys: ["k"] })];
 
       loseAnswers(world, follower);
-      // The old leader gets no second copy.
+      // Keep the follower from resending its requests to the old leader.
       follower.group(0).forwards.setLeader(0);
       follower.group(0).forwards.setLeader = () => undefined;
       world.heal();

@@ -47,7 +47,7 @@ suite("replica/durability", (test) => {
     assert.is(world.core.group(0).tryRead(get("a")), "me");
   });
 
-  test("all groups of a turn share one disk commit", () => {
+  test("the writes of all groups in one event-loop iteration share one disk commit", () => {
     const world = World.ready({ groups: 3 });
 
     const answers = [0, 1, 2].map((group) => world.write(group, setNx("k", "v")));
@@ -62,7 +62,7 @@ suite("replica/durability", (test) => {
     for (const answer of answers) assert.equal(answer.replies, [OK]);
   });
 
-  test("what arrives while the disk works shares the next entry and commit", () => {
+  test("writes that arrive during a disk commit share the next log entry and commit", () => {
     const world = World.ready();
     world.write(0, setNx("first", "v"));
     world.scheduler.settle();
@@ -141,7 +141,7 @@ suite("replica/broken disk", (test) => {
     const world = World.ready();
     const inFlight = world.write(0, setNx("a", "v"));
     world.scheduler.settle();
-    // The window holds a second entry; the third batch waits.
+    // The pipelining window has room for a second entry, but the third batch must wait.
     const second = world.write(0, setNx("b", "v"));
     world.scheduler.settle();
     const waiting = world.write(0, setNx("c", "v"));
@@ -186,7 +186,7 @@ suite("replica/broken disk", (test) => {
     assert.is(world.core.group(0).tryRead(get("a")), "v");
   });
 
-  test("stopping gives up with the reason instead of waiting for ever", () => {
+  test("a shutdown with a failing disk reports the disk error instead of waiting forever", () => {
     const world = World.ready();
     const answer = world.write(0, setNx("a", "v"));
     world.scheduler.settle();
@@ -204,7 +204,7 @@ suite("replica/broken disk", (test) => {
     assert.is(world.storage.inFlight, null, "nothing is handed to a storage that is closed");
   });
 
-  test("a disk that refuses the first commits ends the start", () => {
+  test("startup fails if the first disk commit fails", () => {
     const world = new World();
     let ended: string | null | undefined;
 
@@ -219,7 +219,7 @@ suite("replica/broken disk", (test) => {
 });
 
 suite("replica/read-index", (test) => {
-  test("a read behind writes sees all writes handed over before it", () => {
+  test("a read sees all writes that were submitted before it", () => {
     const world = World.ready();
     world.write(0, setNx("a", "1"));
     world.scheduler.settle();
@@ -256,7 +256,7 @@ suite("replica/read-index", (test) => {
 });
 
 suite("replica/time", (test) => {
-  test("stamps follow the monotonic clock, whatever the wall clock does", () => {
+  test("log entry timestamps follow the monotonic clock, even if the wall clock jumps", () => {
     const world = World.ready();
     world.write(0, setNx("a", "v"));
     world.finishDisk();
@@ -307,7 +307,7 @@ suite("replica/time", (test) => {
     assert.is(world.core.group(0).tryRead(get("a")), null);
   });
 
-  test("a read that comes across a due key waits for the entry that takes it away", () => {
+  test("a read of an expired key waits for the log entry that deletes the key", () => {
     const world = World.ready();
     world.write(0, setNx("a", "v", 100));
     world.finishDisk();
@@ -358,7 +358,7 @@ suite("replica/checkpoints", (test) => {
     assert.is(state?.appliedIndex, 1);
   });
 
-  test("half as many rows trigger a checkpoint unless the last one is recent", () => {
+  test("if the last checkpoint is old, half the usual number of changed rows triggers the next one", () => {
     const world = World.ready();
     let keys = 0;
     const checkpointsAfter = (rows: number): number => {
@@ -399,7 +399,7 @@ suite("replica/checkpoints", (test) => {
     assert.is(rows.filter(({ bytes }) => bytes === null).length, most);
   });
 
-  test("an idle node ends with everything in the state and nothing in the log", () => {
+  test("an idle node eventually checkpoints everything and empties its log", () => {
     const world = World.ready();
     world.write(0, setNx("a", "v"));
     world.write(1, setNx("b", "v"));
@@ -432,7 +432,7 @@ suite("replica/checkpoints", (test) => {
     assert.is(world.storage.checkpoints.length, 1);
   });
 
-  test("a stop does not wait for the rows of a flush to be removed", () => {
+  test("shutdown does not wait until the keys of a FLUSHALL are removed from disk", () => {
     const world = World.ready();
     // A removed row counts as a quarter of a row towards the next checkpoint. These keys are enough for several.
     for (let key = 0; key < 12 * CHECKPOINT_ROWS; key += 1) world.write(0, setNx(`k${key}`, "v"));
@@ -573,7 +573,7 @@ suite("replica/checkpoints", (test) => {
     assert.equal(world.write(0, setNx("b", "v")).replies, [], "writes are taken again");
   });
 
-  test("stopping gives up when its checkpoint fails, and waits for it when it does not", () => {
+  test("shutdown waits for its final checkpoint, and gives up if the checkpoint fails", () => {
     for (const fails of [true, false]) {
       const world = World.ready({ groups: 1 });
       world.write(0, setNx("a", "v"));
@@ -615,7 +615,7 @@ suite("replica/scripts", (test) => {
     assert.is(world.core.scripts.groupHas(1, SHA), false);
   });
 
-  test("an EVALSHA behind a flush and a load finds what was loaded", () => {
+  test("an EVALSHA pipelined after SCRIPT FLUSH and SCRIPT LOAD finds the loaded script", () => {
     const world = World.ready();
     world.write(0, script("body"));
     world.finishDisk();
@@ -630,7 +630,7 @@ suite("replica/scripts", (test) => {
     assert.is(world.core.scripts.body(SHA), "body");
   });
 
-  test("an EVAL whose script is evicted before its turn runs all the same, in its place", () => {
+  test("a queued EVAL still runs in order if its script is evicted from the cache meanwhile", () => {
     const world = World.ready();
     world.write(0, script("body"));
     world.finishDisk();
@@ -645,7 +645,7 @@ suite("replica/scripts", (test) => {
     assert.equal(answer.replies, ["body"]);
   });
 
-  test("a script keeps its user's rules when its body stays out of the log", () => {
+  test("a script runs under its user's ACL rules even if its body is omitted from the log", () => {
     const world = World.ready();
     const restricted = { ...script("body"), access: "~k resetchannels -@all +get" };
     for (let run = 0; run < 2; run += 1) {
