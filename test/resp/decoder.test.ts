@@ -40,7 +40,7 @@ for (const ways of ["whole", "byte by byte", "cut at random"] as const) {
 }
 
 suite("resp/decoder limits", (test) => {
-  test("authentication between two commands of one chunk holds for the second", () => {
+  test("authentication between two commands of one chunk already applies to the second command", () => {
     const subject = new RequestDecoder();
     subject.feed(Buffer.from(multibulk("AUTH", "pw") + multibulk(...Array<string>(11).fill("x"))));
 
@@ -55,7 +55,7 @@ suite("resp/decoder limits", (test) => {
     assert.is(error, "ERR Protocol error: unauthenticated multibulk length");
   });
 
-  test("a changed limit holds for the next header", () => {
+  test("a changed size limit applies from the next RESP header", () => {
     const limits = defaultDecoderLimits();
     const subject = new RequestDecoder(limits, { authenticated: true });
     assert.equal(decode(subject, multibulk("x", "12345")).commands, [["x", "12345"]]);

@@ -224,7 +224,7 @@ suite("resp/encoder writer", (test) => {
     for (const { bytes, expected } of taken) assert.is(bytes.toString("latin1"), expected);
   });
 
-  test("a reply of 20 MB arrives whole and its block is not kept for small ones", () => {
+  test("a 20 MB reply is encoded whole, and its buffer is not reused for small replies", () => {
     const writer = new ReplyWriter();
     const text = "0123456789".repeat(2_000_000);
     writer.write("before", 2);
