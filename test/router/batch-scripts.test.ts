@@ -38,7 +38,7 @@ function run(
 const hasMoved = (world: ClusterWorld) => world.node(1).core.routes.hasMoved;
 
 suite("router/batch-scripts", (test) => {
-  test("each group renews its own locks and the replies keep their order, with or without ties", () => {
+  test("a batch renewal runs in each lock's own group and keeps the reply order, whether or not requests may move slots", () => {
     for (const ties of [true, false]) {
       const world = ClusterWorld.ready({ scripts, ties });
 
@@ -49,7 +49,7 @@ suite("router/batch-scripts", (test) => {
     }
   });
 
-  test("a read lock stays together with its key prefix and all of its holders", () => {
+  test("splitting a batch renewal keeps each read lock with its key prefix and all of its holders", () => {
     const world = ClusterWorld.ready({ scripts });
 
     assert.equal(run(world, OLD_READ_LOCK, "a {a} b {b}", "500 A B"), ["a: 500 A", "b: 500 B"]);
@@ -66,7 +66,7 @@ suite("router/batch-scripts", (test) => {
     assert.match(textOf(run(world, LOCK, "a b", "500 A B", null)), /^NOSCRIPT/);
   });
 
-  test("another script, or a call that does not fit its layout, runs whole after a tie", () => {
+  test("an unrecognised batch script or argument layout runs unsplit, after its keys are moved to one group", () => {
     for (const [sha, keys, args] of [
       ["0".repeat(40), "a b", "500 A B"],
       [LOCK, "a b", "500 A"],

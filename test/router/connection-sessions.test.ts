@@ -65,7 +65,7 @@ function sessionCommands({ core }: TestNode): (id: string | null) => Answer {
 }
 
 suite("router/connection-sessions", (test) => {
-  test("RESUME that is repeated on its connection after an error reports a loss", () => {
+  test("LOCK.SESSION RESUME still reports lost locks when it is retried on the same connection after an error", () => {
     const world = ClusterWorld.ready();
     const client = bound(world, world.node(1), "0k");
     const id = client.id();
@@ -79,7 +79,7 @@ suite("router/connection-sessions", (test) => {
     assert.is(world.answered(session(id)), null);
   });
 
-  test("after a partial loss the connection has a new session", () => {
+  test("a connection gets a new session after it tries to resume one that has lost some of its locks", () => {
     const world = ClusterWorld.ready();
     const id = halfLost(world);
     const session = sessionCommands(world.node(2));
@@ -103,7 +103,7 @@ suite("router/connection-sessions", (test) => {
     isFreed(world, "0k", 1_300);
   });
 
-  test("a partial loss is reported after all nodes have restarted from a checkpoint", () => {
+  test("the loss of some of a session's locks is reported after all nodes have restarted from a checkpoint", () => {
     const world = ClusterWorld.ready({ timings: { sessionGraceMs: 60_000 } });
     const id = halfLost(world);
     let running = world.nodes.length;
@@ -143,7 +143,7 @@ suite("router/connection-sessions", (test) => {
     assert.is(machine.inspect.stateBytes, 0);
   });
 
-  test("below its feature level a group keeps no tombstone of a session", () => {
+  test("at an older feature level, a group keeps no record of sessions that have lost locks", () => {
     const world = ClusterWorld.ready({ featureLevel: FEATURES.lostSessions - 1 });
     const id = halfLost(world);
 
@@ -151,7 +151,7 @@ suite("router/connection-sessions", (test) => {
     assert.is(world.answered(new LockClient(world.node(2)).resume(id)), id);
   });
 
-  test("a bound lock ends with its connection, after the grace", () => {
+  test("a lock taken with BIND is released one grace period after its connection closes", () => {
     const world = ClusterWorld.ready();
     const client = bound(world, world.follower(0), "0k");
     world.pass(20_000);
@@ -294,7 +294,7 @@ suite("router/connection-sessions", (test) => {
     isFreed(world, "0k", 3_000);
   });
 
-  test("a session that several connections of a node have ends with the last of them", () => {
+  test("a session shared by several connections of a node ends when the last one closes", () => {
     const world = ClusterWorld.ready();
     const node = world.follower(0);
     const client = bound(world, node, "0k");

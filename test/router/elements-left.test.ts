@@ -68,7 +68,7 @@ function popAndCut(world: ClusterWorld, node: TestNode, afterMs: number): Answer
 }
 
 suite("router/elements-left", (test) => {
-  test("a client that loses the permission gets the error, and an element on its way goes back", () => {
+  test("a blocked client that loses its permission gets an error, and its undelivered element returns to the list", () => {
     const world = ready();
     const denial = errorReply("NOPERM");
     const client = new LockClient(world.follower(0));
@@ -212,7 +212,7 @@ suite("router/elements-left", (test) => {
     }
   });
 
-  test("below its feature level the reply to an immediate pop is not kept", () => {
+  test("at an older feature level, a group does not store the reply to a blocking pop that succeeds immediately", () => {
     for (const featureLevel of [FEATURES.keptImmediatePops - 1, FEATURES.keptImmediatePops]) {
       const world = ClusterWorld.ready({ featureLevel, groups: 1 });
       const leader = world.leader(0);

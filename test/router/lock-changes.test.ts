@@ -94,7 +94,7 @@ suite("router/lock-changes", (test) => {
     assert.equal(stage.took(), []);
   });
 
-  test("an end of a lease is a change", () => {
+  test("a lease expiry counts as a change of the lock", () => {
     const stage = new Stage();
     stage.watch("a");
     stage.apply(lock("a", "me", 50));

@@ -67,7 +67,7 @@ function move(world: ClusterWorld, slots: KeySlots, group: number) {
 
 const groupOf = (node: TestNode, key: string) => node.core.routes.groupOf(0, key);
 
-/** Writes enough keys to group 0 for this many packets. */
+/** Writes enough keys to group 0 that a slot move needs this many packets (batches of keys). */
 function fill(world: ClusterWorld, packets: number): void {
   for (let packet = 0; packet < packets; packet += 1) {
     const pairs = Array.from({ length: PACKET_ROWS }, (_, at) => [`${packet}:${at}`, ""] as const);
@@ -107,7 +107,7 @@ suite("router/moves", (test) => {
     }
   });
 
-  test("a request is refused rather than run behind a later one, when its slot leaves and returns between them", () => {
+  test("a request is rejected rather than reordered if its slot moves away and back before a later request runs", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(2);
     const lane = new Lane();
@@ -143,7 +143,7 @@ suite("router/moves", (test) => {
     assert.is(fourth, "-");
   });
 
-  test("a bound lock ends with its connection after a move, also one that closed as the lock travelled", () => {
+  test("a bound lock is released with its connection after a slot move, even if the connection closed during the move", () => {
     for (const closesMeanwhile of [false, true]) {
       const world = ClusterWorld.ready();
       const client = new LockClient(world.node(1));
@@ -161,7 +161,7 @@ suite("router/moves", (test) => {
     }
   });
 
-  test("a session that is resumed while its lock travels keeps it", () => {
+  test("a session that is resumed during a slot move keeps its lock", () => {
     const world = ClusterWorld.ready({ timings: { sessionGraceMs: 3_000 } });
     const [gone, back] = [new LockClient(world.node(1)), new LockClient(world.node(2))];
     const session = gone.id();
@@ -194,7 +194,7 @@ suite("router/moves", (test) => {
     assert.is(world.answered(send(anyNode(world), get("a"))), null);
   });
 
-  test("a packet of a cancelled move comes back; an ended move cannot be cancelled", () => {
+  test("cancelling a slot move returns the keys in transit, and a finished move cannot be cancelled", () => {
     const world = ClusterWorld.ready();
     world.answered(send(world.node(1), set("a", "v")));
     const leader = world.leader(2);
@@ -210,7 +210,7 @@ suite("router/moves", (test) => {
     assert.match(textOf(changeMap(world, { kind: "cancel", id: 2 })), "has ended (done)");
   });
 
-  test("keys of one request are tied in the lowest of their groups; those of DEL and MGET stay", () => {
+  test("a multi-key request moves its keys to the lowest of their groups, but DEL and MGET move none", () => {
     const world = ClusterWorld.ready();
     const node = world.node(1);
     for (const key of ["a", "b", "c"]) world.answered(send(node, set(key, key)));
@@ -237,7 +237,7 @@ suite("router/moves", (test) => {
     );
   });
 
-  test("an all-groups command sent from a reply callback counts the keys that this entry moved out", () => {
+  test("a DBSIZE sent from the reply callback of a slot move step counts the keys that have just left the group", () => {
     const world = ClusterWorld.ready({ nodes: 1 });
     const node = world.node(1);
     move(world, slotsOf("c"), 0);
@@ -254,7 +254,7 @@ suite("router/moves", (test) => {
     assert.equal(world.answered(counted), [1, 0, 0]);
   });
 
-  test("a move completes even if a multi-key request immediately ties its slot back", () => {
+  test("a move completes even if a multi-key request immediately moves its slot back", () => {
     const world = ClusterWorld.ready();
     const node = world.node(1);
     const tie = (): void => {
@@ -268,7 +268,7 @@ suite("router/moves", (test) => {
     move(world, slotsOf("a"), 2);
   });
 
-  test("a namespace moves to a higher group and stays there, while every node ties random pairs of its keys", () => {
+  test("a namespace moves to a higher group and stays there, while multi-key requests on every node co-locate pairs of its keys", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     fill(world, 3);
     changeMap(world, { kind: "groups", count: 2, spread: null });
@@ -295,7 +295,7 @@ suite("router/moves", (test) => {
     assert.equal([...new Set(replies.map(textOf))], [textOf(OK)]);
   });
 
-  test("a move sends several packets per tick", () => {
+  test("a slot move sends several batches of keys per tick", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     fill(world, 6);
     changeMap(world, { kind: "groups", count: 2, spread: null });
@@ -309,7 +309,7 @@ suite("router/moves", (test) => {
     assert.ok(leader.core.tick - tick <= 3, `${leader.core.tick - tick} ticks`);
   });
 
-  test("the next packet leaves in the log entry that forgets the previous one", () => {
+  test("a slot move discards the delivered batch of keys and sends the next in one log entry", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     fill(world, 6);
     changeMap(world, { kind: "groups", count: 2, spread: null });
@@ -324,7 +324,7 @@ suite("router/moves", (test) => {
     assert.is(machine.appliedIndex - before, sent + 1);
   });
 
-  test("a tie during a long move completes within a short request timeout", () => {
+  test("a request that must co-locate its keys during a long slot move completes within a short request timeout", () => {
     const world = ClusterWorld.ready({ groups: 1, timings: { requestTimeoutMs: 700 } });
     fill(world, 50);
     changeMap(world, { kind: "groups", count: 2, spread: null });
@@ -352,7 +352,7 @@ suite("router/moves", (test) => {
     client.close();
   });
 
-  test("with ties disabled, keys of different groups get CROSSSLOT", () => {
+  test("with automatic slot moves disabled, a request for keys of different groups gets CROSSSLOT", () => {
     const world = ClusterWorld.ready({ ties: false });
 
     assert.match(
@@ -361,7 +361,7 @@ suite("router/moves", (test) => {
     );
   });
 
-  test("nothing is tied while a node is of an older release", () => {
+  test("multi-key requests move no slots while a node runs an older release", () => {
     const world = ClusterWorld.ready({ featureLevel: 2 });
 
     const reply = world.answered(send(world.node(1), mset({ a: "1", c: "2" })));
@@ -370,7 +370,7 @@ suite("router/moves", (test) => {
   });
 
   for (const level of [5, 6]) {
-    test(`slots wait for a group that still contains a removed node of level ${level}`, () => {
+    test(`a slot move waits while a group still contains a removed node of feature level ${level}`, () => {
       const timings = { policyMs: 5_000 };
       const world = ClusterWorld.ready({ nodes: 4, featureLevels: { 4: level }, timings });
       const node = world.node(1);
@@ -390,7 +390,7 @@ suite("router/moves", (test) => {
     });
   }
 
-  test("a group is founded while a node is away, outlasts a restart of all, and is emptied again", () => {
+  test("a group can be created while a node is down, survives a cluster restart, and can be emptied again", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     world.answered(send(world.node(1), set("a", "v")));
     const away = world.follower(0);

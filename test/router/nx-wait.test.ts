@@ -71,7 +71,7 @@ suite("router/nx-wait", (test) => {
     assert.equal([...seen], [OK, null]);
   });
 
-  test("without places, an interrupted wait replies OK for a grant whose notification was lost", () => {
+  test("at an older feature level, an interrupted SET NX wait replies OK for a grant whose notification was lost", () => {
     const { world, holder, follower } = contended(FEATURES.nxPlaces - 1);
     const [wait, answer] = queue(world, follower);
     world.cut(follower.id);
@@ -82,7 +82,7 @@ suite("router/nx-wait", (test) => {
     assert.is(holderOf(world, KEY), "me");
   });
 
-  test("without places, a disconnect leaves the queue, but does not release a grant", () => {
+  test("at an older feature level, a disconnect removes a SET NX from the queue, but does not release a grant", () => {
     for (const isGranted of [false, true]) {
       const { world, holder, follower } = contended(FEATURES.nxPlaces - 1);
       const [wait, answer] = queue(world, follower);
@@ -105,7 +105,7 @@ suite("router/nx-wait", (test) => {
     assert.is(world.answered(answer), OK);
   });
 
-  test("a node that missed its call takes the lock once it has looked the request up", () => {
+  test("a waiting SET NX gets the lock even if its node missed the notification that the lock is free", () => {
     const { world, holder, follower } = contended();
     const [, answer] = queue(world, follower);
     world.pass(50);
@@ -165,7 +165,7 @@ suite("router/nx-wait", (test) => {
     untilIdle(world);
   });
 
-  test("without places, a grant that arrives with less than half of its lease is released, and the reply is nil", () => {
+  test("at an older feature level, a SET NX grant that arrives with less than half of its lease is released, and the reply is nil", () => {
     const { world, holder, follower } = contended(FEATURES.nxPlaces - 1);
     const [, answer] = queue(world, follower, 4_000);
     follower.freeze();

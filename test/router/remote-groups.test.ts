@@ -137,7 +137,7 @@ suite("router/remote-groups", (test) => {
     );
   });
 
-  test("[S1] summaries follow a new leader, and a group without a majority becomes leaderless", () => {
+  test("[S1] the summaries of a remote group report a new leader, and a group without a majority becomes leaderless", () => {
     const world = placedWorld({ nodes: 4 });
     const { summary } = world.node(REMOTE).core.group(1);
     change(world);
@@ -151,7 +151,7 @@ suite("router/remote-groups", (test) => {
     world.until("the group is leaderless", () => summary.leaderless, 3_000);
   });
 
-  test("[S1] slots are sent when they change, and on request to a node that has missed the change", () => {
+  test("[S1] a group's slot list is sent when it changes, and on request to a node that has missed the change", () => {
     const world = placedWorld({ nodes: 4 });
     const node = world.node(REMOTE);
     const { text } = KeySlots.of([keySlot(0, "b")]);
@@ -189,7 +189,7 @@ suite("router/remote-groups", (test) => {
     assert.is(countKeys(), undefined);
   });
 
-  test("[F3] a follower serves the feed, and sends only the subscribed keys", () => {
+  test("[F3] a follower serves a group's event feed, and sends only the subscribed keys", () => {
     const world = followedWorld();
     const seen = follow(world, { about: { db: 0, key: KEY } });
     const hostedOnly = follow(world, { hostedOnly: true });
@@ -205,7 +205,7 @@ suite("router/remote-groups", (test) => {
     assert.is.not(feedHost(world), world.leader(1));
   });
 
-  test("[F2] hosts build a kind only while some node wants it", () => {
+  test("[F2] a group's replicas generate a kind of event only while some node subscribes to it", () => {
     const world = followedWorld();
     const demand = (): number[] =>
       [1, 2, 4].map((id) => world.node(id).core.events.demand["key-changed"]);
@@ -230,7 +230,7 @@ suite("router/remote-groups", (test) => {
     assert.equal(seen, [index]);
   });
 
-  test("[F4] events continue while the filter changes in every turn", () => {
+  test("[F4] events keep arriving while the subscription filter changes continuously", () => {
     const world = followedWorld();
     const seen = follow(world, { about: { db: 0, key: KEY } });
     const index = change(world);
@@ -256,7 +256,7 @@ suite("router/remote-groups", (test) => {
     });
   }
 
-  test("[F4] a node that is cut off for longer than the buffers last receives a gap", () => {
+  test("[F4] a node that is partitioned for longer than events are buffered is notified of a gap", () => {
     const world = followedWorld();
     const seen = follow(world);
     world.cut(REMOTE);
@@ -270,7 +270,7 @@ suite("router/remote-groups", (test) => {
     assert.equal(seen, ["gap", index]);
   });
 
-  test("[F4] a kind that hosts start to build late causes a gap for its subscribers only", () => {
+  test("[F4] if replicas start generating a kind of event late, only subscribers of that kind see a gap", () => {
     const world = followedWorld();
     const others = follow(world);
     world.node(REMOTE).freeze();
@@ -349,7 +349,7 @@ suite("router/remote-groups", (test) => {
     assert.equal(invalidated, [[KEY]]);
   });
 
-  test("NOLOOP suppresses a client's own change, and its witness is released", () => {
+  test("NOLOOP suppresses the invalidation for a client's own forwarded write, and keeps no state for that write", () => {
     const world = placedWorld({ nodes: 4 });
     const { invalidated, send } = trackingClient(world, true);
     world.answered(send("read", get(KEY), [KEY]));
@@ -421,7 +421,7 @@ suite("router/remote-groups", (test) => {
     assert.ok(changes.mayHaveChanged(0, KEY, before));
   });
 
-  test("LOCK.WATCH trusts the history of a remote lock only from its first watch on", () => {
+  test("LOCK.WATCH treats a lock in a remote group as possibly changed at any time before it was first watched", () => {
     const world = placedWorld({ nodes: 4 });
     const { core } = world.node(REMOTE);
     const changes = core.locks.changesOf(1);

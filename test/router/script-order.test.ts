@@ -50,7 +50,7 @@ function ready(options: ClusterOptions = {}): ClusterWorld {
 }
 
 suite("router/script-order", (test) => {
-  test("a script that needs a tie is not run after a later command on its undeclared key", () => {
+  test("a script that waits for its undeclared key to move to its group does not run after a later command on that key", () => {
     for (const later of [set("{b}k", "later"), script("b", "set {b}k later", "another")]) {
       const world = ready();
 
@@ -63,7 +63,7 @@ suite("router/script-order", (test) => {
   test("two scripts keep their order on a key that neither declares", () => {
     const world = ready();
 
-    // "f" is in group 0, so only the first script needs a tie.
+    // "f" is in group 0, so only the first script needs its keys moved to one group.
     const pipeline = [script("a", "append f 1", "one"), script("b", "append f 2", "two")];
 
     assert.equal(run(world, ...pipeline), ["1", "2"]);
@@ -100,7 +100,7 @@ suite("router/script-order", (test) => {
     assert.ok(stuck.every((answer) => answer.replies.length === 1));
   });
 
-  test("below the feature level of confinement, scripts keep their order by running alone", () => {
+  test("at an older feature level, pipelined scripts keep their order by running one at a time", () => {
     const world = ready({ featureLevel: FEATURES.confinedScripts - 1 });
 
     assert.equal(run(world, script("a", "set {b}k first"), get("{b}k")), ["OK", '"first"']);
