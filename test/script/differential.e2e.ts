@@ -327,7 +327,7 @@ suite(
         });
       }
     }
-    test("the scripts of lock clients answer as in Redis and leave the same behind", async () => {
+    test("the scripts of lock clients give the same replies and leave the same keys as in Redis", async () => {
       await compareRandom(clientCall, 1000);
     });
 
@@ -335,7 +335,7 @@ suite(
       await compareRandom(packingCall, 1500);
     });
 
-    test("random scripts answer as in Redis and leave the same behind", async () => {
+    test("random scripts give the same replies and leave the same keys as in Redis", async () => {
       await compareRandom(call, 1500);
     });
   },

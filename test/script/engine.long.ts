@@ -82,7 +82,7 @@ suite(
       }
     });
 
-    test("the point at which memory runs out is a matter of the script alone", async () => {
+    test("the point at which a script runs out of memory depends only on the script", async () => {
       const old = await newEngine();
       for (const [body] of breaches) runScript(old, { body });
       const young = await newEngine();

@@ -11,7 +11,7 @@ import { newEngine, RecordingHost, runScript, ScriptNode, shaOf } from "./script
 suite(
   "script/engine",
   (test) => {
-    test("a script past a bound is aborted with an error that names it, past every pcall", async () => {
+    test("a script that exceeds a limit is aborted with an error that names the limit, and pcall cannot catch it", async () => {
       const engine = await newEngine();
 
       for (const [body, word] of breaches) {
@@ -30,7 +30,7 @@ suite(
       assert.equal(outcome, { kind: "done", reply: 1 });
     });
 
-    test("all effects of an aborted script are undone; those of a failed one stay", async () => {
+    test("a script aborted by a limit is rolled back, but a script that raises an error keeps its writes", async () => {
       const node = new ScriptNode(await newEngine());
       node.eval({ body: "return redis.call('set', 'k', 'before')" });
 
@@ -40,7 +40,7 @@ suite(
       assert.is(node.eval({ body: "return redis.call('get', 'k')" }), "failed");
     });
 
-    test("nesting ends in an error of Lua, far from the end of the native stack", async () => {
+    test("deep nesting raises a Lua error long before the native stack overflows", async () => {
       const engine = await newEngine();
       // Half of the stack is gone when the engine is called.
       const deep = (frames: number, body: string): ReturnType<typeof runScript> =>
@@ -63,7 +63,7 @@ suite(
       }
     });
 
-    test("nothing a script changes is there for the next one", async () => {
+    test("changes that a script makes to the Lua environment are invisible to the next script", async () => {
       const engine = await newEngine();
       for (const body of [
         "getmetatable('').__index = function() return 'hacked' end",
@@ -81,7 +81,7 @@ suite(
       assert.equal(reply, ["X", "nil", 0, "function", null]);
     });
 
-    test("scripts of an old log find no cmsgpack and no struct, also between those that do", async () => {
+    test("scripts replayed from an old log see neither cmsgpack nor struct, even when interleaved with newer scripts", async () => {
       const engine = await newEngine();
       const before = FEATURES.packing - 1;
       for (const name of ["cmsgpack", "struct"]) {
@@ -116,7 +116,7 @@ suite(
       }
     });
 
-    test("below its feature level, math.random raises the error of earlier releases", async () => {
+    test("at an older feature level, math.random raises the error of earlier releases", async () => {
       const engine = await newEngine();
       for (const body of ["return math.random()", "math.randomseed(1)"]) {
         const level = FEATURES.scriptRandom - 1;

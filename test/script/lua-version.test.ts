@@ -15,7 +15,7 @@ suite("script/lua-version", (test) => {
    * results, errors, step counts and memory use in both builds. Otherwise keep the old build for states below a
    * new feature level.
    */
-  test("scripts run in the build of Lua that has run them since the first log", () => {
+  test("the Lua build is unchanged, so that old logs replay identically", () => {
     const main = createRequire(import.meta.url).resolve("wasmoon-lua5.1");
     const bytes = readFileSync(join(dirname(main), "liblua5.1.wasm"));
 

@@ -90,13 +90,13 @@ class AnyHost extends RecordingHost {
 suite(
   "script/native",
   (test) => {
-    test("each client's script is recognised, or is not, as listed", () => {
+    test("exactly the client scripts that are marked as native are recognised for execution without Lua", () => {
       for (const { client, body, native } of clientScripts) {
         assert.is(recognise(body) !== null, native, client);
       }
     });
 
-    test("white space, comments, names, quotes, cases and brackets make no difference", () => {
+    test("script recognition ignores white space, comments, variable names, quotes, case and brackets", () => {
       const plain = normalForm(
         "if redis.call('get',KEYS[1]) == ARGV[1] then return 1 end return 0",
       );
@@ -125,7 +125,7 @@ suite(
       }
     });
 
-    test("an alias that is written, declared anew or a field is left to Lua", () => {
+    test("a script does not run natively if an alias variable is reassigned, redeclared or used as a field", () => {
       const rest = "else return 0 end";
       assert.is.not(
         recognise(
@@ -144,7 +144,7 @@ suite(
       }
     });
 
-    test("semicolons where Lua takes none are not overlooked", () => {
+    test("a script with a semicolon that Lua would reject does not run natively", () => {
       for (const body of [
         "if redis.call('get',KEYS[1]) == ARGV[1]; then return 1 end return 0",
         "if redis.call('get',KEYS[1]) == ARGV[1] then; return 1 end return 0",
@@ -193,7 +193,7 @@ suite(
       }
     });
 
-    test("a recognised script with any token changed still ends as in Lua", async () => {
+    test("a natively recognised script with any one token changed still gives the same result as in Lua", async () => {
       const [native, lua] = await bothEngines();
       const pieces = fc.constantFrom(
         ..."; ( ) [ ] 1 2 0 == ~= , . then end if else return local not or redis KEYS ARGV call pcall 'get' 'del' 'NX' key i -- = nil do".split(

@@ -30,7 +30,7 @@ suite(
   "script/scan-steps",
   (test) => {
     for (const scan of SCANS) {
-      test(`a loop of ${scan[1]} ends at the bound of steps`, async () => {
+      test(`a script that loops over ${scan[1]} is aborted at the step limit`, async () => {
         assert.is(await repeated(scan, 10, 2), 1);
         assert.match(String(textOf(await repeated(scan, SCRIPT_STEPS_MAX / SIZE, 2))), /steps/);
       });
