@@ -68,7 +68,7 @@ suite("server/accept-backlog", (test) => {
     assert.is(loop.turns, 1);
   });
 
-  test("slow iterations delay a command only until the time limit", () => {
+  test("an accept backlog delays a command only up to a time limit, even if the event loop is slow", () => {
     const loop = new Loop();
     loop.accept(2);
     loop.intake.postpones(loop.client);
@@ -76,7 +76,7 @@ suite("server/accept-backlog", (test) => {
     assert.is(loop.turns, 1);
   });
 
-  test("a client that disconnects while it waits gets no turn", () => {
+  test("a client that disconnects while it is delayed by an accept backlog is not scheduled again", () => {
     const loop = new Loop();
     loop.accept(2);
     loop.intake.postpones(loop.client);

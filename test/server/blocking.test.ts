@@ -146,7 +146,7 @@ suite("server/blocking", (test) => {
     });
   });
 
-  test("a client that closes while its blocking command yields to new connections does not wait", async () => {
+  test("a blocking command delayed by an accept backlog does not block if its client has disconnected", async () => {
     await withConnection(async ({ client, intake, executed, ended, received }) => {
       intake.backlog.isDraining = true;
       client.end(commands("A", "BLOCK", "B"));
@@ -155,7 +155,7 @@ suite("server/blocking", (test) => {
     });
   });
 
-  test("a reset does not discard commands that yield to new connections", async () => {
+  test("commands delayed by an accept backlog still run after a connection reset", async () => {
     await withConnection(async (stage) => {
       stage.intake.backlog.isDraining = true;
       stage.client.write(commands("A", "B"));
@@ -238,7 +238,7 @@ suite("server/blocking", (test) => {
     });
   });
 
-  test("a server that stops reads nothing more and answers the wait", async () => {
+  test("a stopping server reads no more input, and replies to the blocked command", async () => {
     await withConnection(async (stage) => {
       const { client, waits, executed, received } = stage;
       client.write(commands("BLOCK", "A"));

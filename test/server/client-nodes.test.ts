@@ -32,7 +32,7 @@ function handOver(world: ClusterWorld, to: NodeId): void {
 }
 
 suite("server/client-nodes", (test) => {
-  test("nothing is announced while the leader stays", () => {
+  test("Sentinel announces no master switch while the leader is unchanged", () => {
     const world = ledBy(1);
     const { switches, lookUp } = watch(world, 3);
 

@@ -23,14 +23,14 @@ class Clients extends ClientQuota {
 }
 
 suite("server/client-quota", (test) => {
-  test("each tenant gets half of what the others leave, and all together leave the reserve", () => {
+  test("each tenant may use half of the connections that the others leave, and tenants never use the reserved ones", () => {
     const clients = new Clients();
     const counts = Array.from({ length: TENANTS_MAX }, (_, n) => clients.fill(FIRST + n).length);
     assert.equal(counts.slice(0, 8), [45, 23, 11, 6, 3, 1, 1, 0]);
     assert.ok(clients.logIn(clients.open(), 0, MAX_CLIENTS));
   });
 
-  test("a closed connection, or one that logs in elsewhere, returns its place", () => {
+  test("a connection stops counting against its quota when it closes or logs in to another database", () => {
     const clients = new Clients();
     const [first = 0, second = 0, third = 0] = clients.fill(FIRST);
     assert.ok(clients.logIn(first, FIRST, MAX_CLIENTS), "a repeated login takes no new place");

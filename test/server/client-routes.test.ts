@@ -42,7 +42,7 @@ function routesAt(world: ClusterWorld, id: NodeId, redirects = true): ClientRout
 }
 
 suite("server/client-routes", (test) => {
-  test("without placement, groups as bootstrapped are advertised in equal ranges by node id", () => {
+  test("without placement, a new cluster advertises equal slot ranges in order of node id", () => {
     for (let count = 1; count <= 16; count += 1) {
       const start = (id: number): number => Math.ceil((id * HASH_SLOTS) / count);
       const groups = Array.from({ length: count }, (_, id) =>
@@ -52,7 +52,7 @@ suite("server/client-routes", (test) => {
     }
   });
 
-  test("a range follows its group's leader if every node gets one range that way", () => {
+  test("each slot range is advertised at its group's leader if that gives every node one range", () => {
     const groups = [
       group([], 1, [10923, 16383]),
       group([], 2, [0, 5461]),
@@ -61,7 +61,7 @@ suite("server/client-routes", (test) => {
     assert.is(shown(groups, [1, 2, 3]), "0-5460:2 5461-10921:3 10922-16383:1");
   });
 
-  test("slots are spread over their hosts, and small ties or slots in transit change nothing", () => {
+  test("advertised slots are spread over their hosts, and are unaffected by a few moved slots or slots in transit", () => {
     const [left, right] = [SIX.slice(0, 3), SIX.slice(3)];
     assert.is(shown([group(left, 0, [0, 8191]), group(right, 0, [8192, 16383])], SIX), HALVES);
 
@@ -76,14 +76,14 @@ suite("server/client-routes", (test) => {
     assert.is(shown(groups, [1, 2]), "0-8191:1 8192-16383:2");
   });
 
-  test("the table stays small when the groups own alternating slots", () => {
+  test("the advertised slot table stays small when the groups own alternating slots", () => {
     const owned = (rest: number): [number, number][] =>
       Array.from({ length: HASH_SLOTS / 2 }, (_, half) => [2 * half + rest, 2 * half + rest]);
     const groups = [group([1, 2, 3], 0, ...owned(0)), group([4, 5, 6], 0, ...owned(1))];
     assert.is(shown(groups, SIX), THIRDS);
   });
 
-  test("each tenant has its own table, and only a node without a replica redirects, to a host", () => {
+  test("each tenant has its own slot table, and only a node without a replica redirects, to a host", () => {
     const world = placedWorld();
     const tenant = FIRST_TENANT_DATABASE;
     const all = SIX.map((id) => routesAt(world, id));

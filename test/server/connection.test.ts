@@ -268,7 +268,7 @@ suite(
       const sent = (text: string): string =>
         `${type}3 \\$7 message \\$1 c \\$${text.length} ${text} `;
 
-      test(`a message comes between replies, in RESP${protocol}`, async () => {
+      test(`a Pub/Sub message is written between replies, in RESP${protocol}`, async () => {
         await withConnection(async ({ client, connection }) => {
           let text = "";
           client.on("data", (chunk) => (text += chunk.toString("latin1").replaceAll("\r\n", " ")));
@@ -283,7 +283,7 @@ suite(
         });
       });
 
-      test(`a message stays behind its confirmation and other messages, in RESP${protocol}`, async () => {
+      test(`a Pub/Sub message never overtakes the subscription's confirmation or earlier messages, in RESP${protocol}`, async () => {
         await withConnection(async ({ client, connection, waiting }) => {
           let text = "";
           client.on("data", (chunk) => (text += chunk.toString("latin1").replaceAll("\r\n", " ")));
@@ -336,7 +336,7 @@ suite(
       }
     });
 
-    test("CLIENT REPLY silences neither messages nor confirmations; SKIP is used up", async () => {
+    test("CLIENT REPLY suppresses neither Pub/Sub messages nor subscription confirmations, but a confirmation consumes SKIP", async () => {
       await withConnection(async ({ client, connection, waiting }) => {
         let text = "";
         client.on("data", (chunk) => (text += chunk.toString("latin1")));
@@ -356,7 +356,7 @@ suite(
       });
     });
 
-    test("a subscriber that does not read is disconnected past the hard limit, also in one turn", async () => {
+    test("a subscriber that does not read is disconnected past the hard limit, even within one event-loop iteration", async () => {
       for (const behindReply of [false, true]) {
         await withConnection(async (stage) => {
           const { client, connection, waiting } = stage;

@@ -249,7 +249,7 @@ suite(
       });
     });
 
-    test("the soft output limit gives a slow client its time", async () => {
+    test("the soft output limit disconnects a slow client only after its grace period", async () => {
       const args = ["--output-buffer-soft-limit", "100kb", "--output-buffer-soft-time", "1"];
       await withPaxlock({ args }, async (paxlock) => {
         const client = await paxlock.client();
@@ -372,7 +372,7 @@ suite(
       });
     });
 
-    test("SHUTDOWN closes its own client last, when the folder is free", async () => {
+    test("SHUTDOWN closes the calling connection last, after the data directory is unlocked", async () => {
       await withPaxlock({}, async (paxlock) => {
         const client = await paxlock.client();
         await client.call("SET", "a", "1");

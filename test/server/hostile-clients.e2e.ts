@@ -56,7 +56,7 @@ async function untilAlone(watcher: RespClient): Promise<void> {
 suite(
   "server/hostile-memory",
   (test) => {
-    test("MGET of more than a reply may have is an error", async () => {
+    test("an MGET whose reply would exceed the size limit returns an error", async () => {
       await withPaxlock({}, async (paxlock) => {
         const client = await paxlock.client();
         await client.call("SET", "k", "x".repeat(MB));
@@ -199,7 +199,7 @@ suite(
       });
     });
 
-    test("a client that ends without reading its replies loses its place", async () => {
+    test("a client that half-closes and never reads its replies is disconnected", async () => {
       await withPaxlock({}, async (paxlock) => {
         const watcher = await paxlock.client();
         await watcher.call("SET", "k", "x".repeat(MB));
@@ -235,7 +235,7 @@ suite(
       });
     });
 
-    test("CLIENT KILL frees the place of a client that does not read", async () => {
+    test("CLIENT KILL closes the connection of a client that does not read", async () => {
       await withPaxlock({}, async (paxlock) => {
         const watcher = await paxlock.client();
         await watcher.call("SET", "k", "x".repeat(MB));
@@ -256,7 +256,7 @@ suite(
       });
     });
 
-    test("the idle timeout frees the place of a client that neither reads nor closes", async () => {
+    test("the idle timeout closes the connection of a client that neither reads nor closes", async () => {
       await withPaxlock({ args: ["--timeout", "1"] }, async (paxlock) => {
         const watcher = await paxlock.client();
         // A subscriber is exempt from the timeout, and in RESP3 it may still run any command.

@@ -230,7 +230,7 @@ suite(
       });
     });
 
-    test("commands behind a script that waits for its turn find the script and its writes", async () => {
+    test("commands pipelined after a delayed EVAL see its cached script and its writes", async () => {
       await withPaxlock({ args: ["--groups", "4"] }, async (paxlock) => {
         const client = await paxlock.client();
         const append = "return redis.call('append', ARGV[1], 'x')";

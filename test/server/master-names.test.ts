@@ -22,7 +22,7 @@ function listen(pubsub: PubSub, db: number, listener: ListenerKind = "sentinel")
 }
 
 suite("server/master-names", (test) => {
-  test("each name is announced once, and a tenant's names only to that tenant", () => {
+  test("+switch-master is published once per master name, and a tenant's names go only to that tenant", () => {
     const [pubsub, asked] = [new PubSub(), new MasterNames()];
     const [own, tenant] = [listen(pubsub, 0), listen(pubsub, TENANT)];
     for (const name of ["locks", "mymaster", "locks"]) asked.remember(0, name);
@@ -34,7 +34,7 @@ suite("server/master-names", (test) => {
     assert.equal(tenant.messages, ["mymaster a 1 b 2", "orders a 1 b 2"]);
   });
 
-  test("a name that is too long or would add fields to the message is not remembered", () => {
+  test("a Sentinel master name that is too long or would add fields to the message is not remembered", () => {
     const names = new MasterNames();
     for (const name of ["", "locks a 1 c 3", "a\nb", "x".repeat(SENTINEL_NAME_BYTES_MAX + 1)]) {
       names.remember(0, name);
@@ -42,7 +42,7 @@ suite("server/master-names", (test) => {
     assert.equal([...names], []);
   });
 
-  test("at the limit, the database with the most names loses its least recently used one", () => {
+  test("at the limit, the database with the most Sentinel master names loses its least recently used one", () => {
     const names = new MasterNames();
     names.remember(0, "locks");
     for (let index = 0; index < 3 * SENTINEL_NAMES_MAX; index += 1) {

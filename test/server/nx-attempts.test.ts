@@ -37,7 +37,7 @@ function attemptOf(body: string, keys: readonly string[], args: readonly string[
 }
 
 suite("server/nx-attempts", (test) => {
-  test("the replies and effects that a wait assumes are those of the script", async () => {
+  test("the replies and effects that --nx-wait assumes for an acquire script match those in Lua", async () => {
     const engine = await newEngine();
     const keys = ["a", "b", "a"];
     for (const body of ACQUIRING) {

@@ -50,7 +50,7 @@ const RULES: Record<string, (connect: Connect) => Promise<void>> = {
       const native = two.call("LOCK.ACQUIREALL", 2, key, "gate", "native", TTL_MS, "WAIT", 60_000);
       await untilQueued(one, key, 2);
       await poll(three, command(key, "first"));
-      // The request for the held gate reserves the free key for as long as the test takes.
+      // A multi-key request that waits for the lock "gate" reserves the free key for the rest of the test.
       const replies = await one.pipeline([
         ["DEL", key],
         command(key, "late"),
@@ -91,7 +91,7 @@ const RULES: Record<string, (connect: Connect) => Promise<void>> = {
 suite(
   "server/nx-places",
   (test) => {
-    test("polling clients keep their places, and those of a killed node get no lock", async () => {
+    test("polling clients keep their queue positions, and those of a killed node get no lock", async () => {
       await withPaxlockCluster({ args: ["--nx-wait", "yes", "--groups", "1"] }, async (cluster) => {
         const clients: RespClient[] = [];
         const connect: Connect = async (node) => {

@@ -107,7 +107,7 @@ function runThreads(poolSize: number): { grants: number[]; slowestUnlockMs: numb
 }
 
 suite("server/nx-short-waits", (test) => {
-  test("the next client in line blocks and is granted, and a client behind a long hold only keeps its place", () => {
+  test("SET NX blocks and succeeds for the next client in line, but behind a long hold it only keeps a queue position", () => {
     const rig = new Rig();
     rig.world.pass(100);
     const first = rig.send("first");
@@ -128,12 +128,12 @@ suite("server/nx-short-waits", (test) => {
     );
   });
 
-  test("the holder's connection blocks only with a long wait", () => {
+  test("SET NX on the lock holder's own connection blocks only if --nx-wait is above the recommended value", () => {
     const [short, long] = [new Rig(), new Rig(NX_WAIT_RECOMMENDED_MS + 1)];
     assert.equal([short.blocks("me", short.holder), long.blocks("me", long.holder)], [false, true]);
   });
 
-  test("a connection stops blocking for two seconds once attempts follow each other closely", () => {
+  test("SET NX stops blocking on a connection for two seconds after attempts arrive in quick succession", () => {
     const [rig, shared] = [new Rig(), new FakeConnection()];
     const blocked = [0, 100, 0, 1_000, 1_100].map((pauseMs) => {
       rig.world.pass(pauseMs);
@@ -142,7 +142,7 @@ suite("server/nx-short-waits", (test) => {
     assert.equal(blocked, [true, true, false, false, true]);
   });
 
-  test("an attempt does not block if two commits would use up its wait", () => {
+  test("SET NX does not block if two commits would use up its wait time", () => {
     assert.not.ok(new Rig().blocks("me", new FakeConnection(), NX_WAIT_RECOMMENDED_MS / 2));
   });
 
@@ -155,7 +155,7 @@ suite("server/nx-short-waits", (test) => {
     }
   });
 
-  test("the update of a place shares the log entry of the next attempt", () => {
+  test("the update of a polling client's queue position shares a log entry with the next SET NX", () => {
     const rig = new Rig();
     const { summary } = rig.node.core.group(0);
     const before = summary.appliedIndex;

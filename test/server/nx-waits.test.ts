@@ -28,7 +28,7 @@ function contend(
   const waits = new NxWaits({
     locks: core.locks,
     settings: { values: { nxWaitMs: 5_000, nxWaitKeys: "" } },
-    // An idle group keeps the cluster's lowest level down after an upgrade, until its next write.
+    // An idle group keeps the cluster's lowest feature level down after an upgrade, until its next write.
     port: fakeServer({ featureLevel: () => FEATURES.nxWait - 1 }),
     lockLog: null,
     warn: (text: string) => warnings.push(text),
@@ -50,7 +50,7 @@ function contend(
 }
 
 suite("server/nx-waits", (test) => {
-  test("below its feature level, SET NX returns nil at once and the node warns once", () => {
+  test("at a feature level too low for --nx-wait, SET NX returns nil at once and the node warns once", () => {
     const { answers, warnings } = contend(FEATURES.nxWait - 1);
     assert.equal(
       answers.flatMap(({ replies }) => replies),
@@ -60,7 +60,7 @@ suite("server/nx-waits", (test) => {
     assert.match(warnings[0] ?? "", "nx-wait has no effect until all nodes are upgraded");
   });
 
-  test("SET NX waits once the key's own group has the feature level", () => {
+  test("SET NX waits once the key's own group reaches the feature level for --nx-wait", () => {
     const { world, answers, warnings } = contend(FEATURES.nxWait);
     assert.equal(
       [waitersOf(world, 0), answers.flatMap(({ replies }) => replies), warnings],
@@ -68,7 +68,7 @@ suite("server/nx-waits", (test) => {
     );
   });
 
-  test("SET NX also waits if its node knows no owner of the key at that moment", () => {
+  test("SET NX waits even if its node does not currently know which group owns the key", () => {
     assert.is(waitersOf(contend(FEATURES.nxWait, true).world, 0), 2);
   });
 });

@@ -53,7 +53,7 @@ suite("server/pubsub", (test) => {
     ]);
   });
 
-  test("a tenant gets half of the patterns and bytes that others leave, and gets them back", () => {
+  test("a tenant may use half of the subscription patterns and memory that others leave, and can reuse what it frees", () => {
     const pubsub = new PubSub();
     const [loud, quiet] = [new Listener(), new Listener()];
     [loud.session.db, quiet.session.db] = [34, 35];

@@ -71,7 +71,7 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
 }
 
 suite("server/remote-queries", (test) => {
-  test("a SCAN page ends at the row that the reachable groups report", () => {
+  test("the end of a SCAN page is computed from the reachable groups only", () => {
     const { run } = remoteNode([
       { rowsAfter: () => [3, 9, 12] },
       null,
@@ -89,7 +89,7 @@ suite("server/remote-queries", (test) => {
     assert.is(run(`EVALSHA ${SHA} 1 k`)["body"], "return 1");
   });
 
-  test("EVALSHA of a script that no query finds leaves the decision to its group", () => {
+  test("an EVALSHA whose script cannot be fetched is still sent to its key's group, without a body", () => {
     assert.is(remoteNode([null]).run(`EVALSHA ${SHA} 1 k`)["body"], null);
   });
 

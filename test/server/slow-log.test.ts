@@ -8,7 +8,7 @@ function offer(log: SlowLog, args: readonly string[], microseconds = 1_000): voi
 }
 
 suite("server/slow-log", (test) => {
-  test("the newest entries are kept, newest first, and ids go on", () => {
+  test("the slow log keeps its newest entries, lists them newest first, and never reuses an id", () => {
     const log = new SlowLog(0, 3);
 
     for (const name of ["a", "b", "c", "d", "e"]) offer(log, [name]);
@@ -23,7 +23,7 @@ suite("server/slow-log", (test) => {
     );
   });
 
-  test("changing the length keeps the newest", () => {
+  test("resizing the slow log keeps the newest entries", () => {
     const log = new SlowLog(0, 3);
     for (const name of ["a", "b", "c", "d"]) offer(log, [name]);
 
@@ -41,7 +41,7 @@ suite("server/slow-log", (test) => {
     assert.equal(log.entries(), []);
   });
 
-  test("only what reaches the threshold is kept, and nothing when it is off", () => {
+  test("the slow log records only commands that reach the threshold, and none when it is disabled", () => {
     const log = new SlowLog(500, 8);
     offer(log, ["fast"], 499);
     offer(log, ["slow"], 500);
@@ -54,7 +54,7 @@ suite("server/slow-log", (test) => {
     );
   });
 
-  test("at most 32 arguments of 128 characters are kept", () => {
+  test("a slow log entry keeps at most 32 arguments of 128 characters each", () => {
     const log = new SlowLog(0, 1);
 
     offer(log, ["MSET", "x".repeat(200), ...Array.from({ length: 40 }, String)]);

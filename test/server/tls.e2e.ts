@@ -136,7 +136,7 @@ suite(
       });
     });
 
-    test("the HTTPS port asks for certificates where it is told to", async () => {
+    test("the HTTPS port requests client certificates if it is configured to", async () => {
       await withTemporaryDirectory(async (folder) => {
         const [ours, theirs] = [
           await Authority.create(folder, "ours"),
@@ -204,7 +204,7 @@ suite(
       });
     });
 
-    test("a start without what TLS needs names the option", async () => {
+    test("a start with incomplete TLS settings fails with an error that names the missing option", async () => {
       await withTemporaryDirectory(async (folder) => {
         const authority = await Authority.create(folder, "ours");
         const [one, other] = [await authority.sign("one"), await authority.sign("other")];
