@@ -345,7 +345,7 @@ suite("sim/checkers", (test) => {
     });
   });
 
-  test("a history that no order explains is detected", () => {
+  test("a history that is not linearizable is detected", () => {
     const checker = new Linearizable({ driftPpm: 0 }, () => true);
     checker.onHistory([call(0, 1, acquired("a", 100)), call(2, 3, read("a"))]);
     assert.is(checker.judged, 1);

@@ -60,7 +60,7 @@ export class EmptyDisks {
   #strike(): void {
     const { nodes, cluster, tally } = this.#world;
     const up = nodes.filter((node) => node.up && !node.retired && !node.isEmptied);
-    // One node keeps its disk: without any witness the fault would only be a slow restart.
+    // One node keeps its disk. If no node could report the loss, the fault would only be a slow restart.
     const witness = up.length === 0 ? null : this.#random.pick(up);
     const known = up.filter(({ id }) => witness?.disk.peers.has(id) === true);
     const victims = this.#random.chance(3, 4)

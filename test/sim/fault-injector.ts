@@ -233,7 +233,10 @@ export class FaultInjector {
     });
   }
 
-  /** After a split, every node has left one of the two clusters. */
+  /**
+   * True if the node's removal was requested. Always true after a split, when every node has left one of the two
+   * clusters.
+   */
   isLeaving(node: NodeId): boolean {
     return this.#leaving.has(node) || this.#world.nodes.length < this.#world.machines.length;
   }

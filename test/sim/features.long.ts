@@ -39,7 +39,7 @@ suite(
       assert.ok(tally.of("places used") > 0);
     });
 
-    test("holders keep their clients through faults, moves and placement", () => {
+    test("each lock holder keeps its client identity through faults, slot moves and replica moves", () => {
       const given = {
         identities: true,
         faults: FAULT_KINDS,
@@ -52,7 +52,7 @@ suite(
       passed("whom", { ...given, placement: "bootstrap", nodes: 4, groups: 2 });
     });
 
-    test("clients that wait for locks survive every kind of fault, and have their turns", () => {
+    test("clients that wait for locks survive every kind of fault, and are granted their locks", () => {
       const total = new Tally();
       for (const seed of ["in turn", "in line", "in order", "in time"]) {
         total.merge(passed(seed, { faults: FAULT_KINDS, lockClients: 10 }).tally);
@@ -81,7 +81,7 @@ suite(
       }
     });
 
-    test("slots move and groups are founded under every kind of fault", () => {
+    test("slots move and groups are created under every kind of fault", () => {
       const total = new Tally();
       const given = { faults: FAULT_KINDS, moves: true, short: true, ticks: 1_000, clients: 2 };
       for (const seed of ["to", "and", "fro", "again"]) total.merge(passed(seed, given).tally);
@@ -157,7 +157,7 @@ suite(
       }
     });
 
-    test("a seed replays to the last event, and another seed is another run", () => {
+    test("the same seed reproduces a run exactly, and a different seed gives a different run", () => {
       for (const seed of ["again", "and again"]) {
         assert.is(passed(seed).digest, passed(seed).digest);
       }

@@ -17,7 +17,7 @@ const EXACT = { driftPpm: 0 };
 const isFine = (...calls: Call[]): boolean => judge(KEY, calls, EXACT).kind === "linearizable";
 
 suite("sim/linearizable", (test) => {
-  test("a lock is taken, seen and given back", () => {
+  test("a history that acquires, reads and releases a lock is linearizable", () => {
     assert.ok(
       isFine(
         call(0, 1, acquired("a", 100)),
@@ -29,12 +29,12 @@ suite("sim/linearizable", (test) => {
     );
   });
 
-  test("two holders are wrong as long as the first one's lease lasts", () => {
+  test("a history with a second holder during the first holder's lease is rejected", () => {
     assert.not(isFine(call(0, 1, acquired("a", 100)), call(2, 90, acquired("b", 100))));
     assert.ok(isFine(call(0, 1, acquired("a", 100)), call(2, 101, acquired("b", 100))));
   });
 
-  test("a read that is older than what was answered before it is stale", () => {
+  test("a read that misses a previously acknowledged write is rejected as stale", () => {
     assert.not(isFine(call(0, 1, acquired("a", 100)), call(2, 3, read(null))));
     assert.ok(isFine(call(0, 4, acquired("a", 100)), call(2, 3, read(null))));
   });
@@ -54,7 +54,7 @@ suite("sim/linearizable", (test) => {
     );
   });
 
-  test("a counter counts each amount once", () => {
+  test("each increment of a counter must take effect exactly once", () => {
     const add = (by: number, reply: Reply): Action & { reply: Reply } => ({
       kind: "add",
       key: KEY,

@@ -334,7 +334,7 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  // Seed power-c-157.
+  // A regression test for the failure of the simulator seed `power-c-157`.
   test("a deadlock victim that retries immediately may become the victim again", () => {
     const rig = new Rig();
     const wait = (key: string, owner: string): Operation => acquire(key, owner, { waitMs: 100 });

@@ -17,7 +17,7 @@ import { TRACE_HEADER } from "./trace.ts";
 
 /** In a shorter series, a kind of event may be missing by chance. */
 const RUNS_TO_BE_VARIED = 100;
-/** The same for a series that is run with `--placement=any`. */
+/** The series length from which every kind of event is required with `--placement=any`. */
 const PLACED_RUNS_TO_BE_VARIED = 500;
 
 const PROGRESS_EVERY_RUNS = 250;

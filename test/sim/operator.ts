@@ -31,7 +31,7 @@ export class Operator {
   readonly #world: FaultyWorld;
   readonly #random: Prng;
   readonly #keys: () => readonly string[];
-  /** The slots of the last move, and where the first of them was. */
+  /** The slots of the last move, and the group that owned the first of them before the move. */
   #last: { readonly slots: KeySlots; readonly from: GroupId } | null = null;
   #isStopped = false;
 
@@ -55,7 +55,7 @@ export class Operator {
     this.#isStopped = true;
   }
 
-  /** Called just before a move sends a packet. Only a cancellation at this moment makes the packet return. */
+  /** Called just before a move sends a batch of keys. Only a cancellation at this moment makes the batch return. */
   leaves(move: number): void {
     if (move === 0 || this.#isStopped || !this.#random.chance(1, 6)) return;
     this.#world.events.in(0, () => {

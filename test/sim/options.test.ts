@@ -4,7 +4,7 @@ import { readFlags } from "./options.ts";
 import { suite } from "../support/suite.ts";
 
 suite("sim/options", (test) => {
-  test("flags override what is drawn, and are repeated in the replay line", () => {
+  test("flags override the randomly chosen parameters, and appear in the replay command", () => {
     const flags = readFlags(["--seed=7", "--runs=3", "--nodes=5", "--faults=crash,disk"]);
     if (typeof flags === "string") throw new Error(flags);
     assert.is(flags.seed, "7");
@@ -13,7 +13,7 @@ suite("sim/options", (test) => {
     assert.equal(flags.overrides, ["--nodes=5", "--faults=crash,disk"]);
   });
 
-  test("a git hash is a seed, and no seed is null", () => {
+  test("--seed accepts a git hash, and the seed is null if the flag is omitted", () => {
     const hash = "a78752a281a325fbf1f3fac46d2b9c10447d70ba";
     const given = readFlags([`--seed=${hash}`]);
     assert.is(typeof given === "string" ? given : given.seed, hash);
@@ -51,7 +51,7 @@ suite("sim/options", (test) => {
     assert.equal(flags.overrides, ["--cycles"]);
   });
 
-  test("moves are switched on or off, and runs made short", () => {
+  test("--moves and --no-moves turn slot moves on and off, and --short shortens runs", () => {
     const [on, off] = [readFlags(["--moves", "--short"]), readFlags(["--no-moves"])];
     if (typeof on === "string" || typeof off === "string") throw new Error("they are flags");
     assert.equal(on.given, { short: true, moves: true });

@@ -22,7 +22,7 @@ const TRANSFERS_MAX = 3;
 interface Wish {
   readonly nodes: readonly NodeId[];
   readonly zones: readonly string[];
-  /** When it was acknowledged, or Infinity. Until then, it may take effect at any time. */
+  /** When the preference change was acknowledged, or Infinity. Until then, it may take effect at any time. */
   acknowledgedMs: number;
   readonly sentMs: number;
 }

@@ -78,7 +78,7 @@ const PLACED_RUNS_MAX = 40;
 suite(
   "sim/scenarios",
   (test) => {
-    test("polling clients use their places and miss turns, under faults and moves", () => {
+    test("under faults and slot moves, polling clients get locks from their queue positions or sleep through their turns", () => {
       const given = { polling: true, short: true, moves: true, lockClients: 3, clients: 1 };
       const tallies = ["a", "b", "c", "d", "e", "f"].map((seed) => passed(`places-${seed}`, given));
       for (const count of ["places used", "turns missed"] as const) {
@@ -125,7 +125,7 @@ suite(
     });
 
     // Group 0 changed leader during a deadlock search, and the new leader chose a different victim.
-    test("a cycle that two leaders of group 0 see is broken once", () => {
+    test("a deadlock that two leaders of group 0 see is broken once", () => {
       const cycles = { lockClients: 12, clients: 1, cycles: true } as const;
       const cluster = { groups: 3, nodes: 3, ticks: 10_000 } as const;
       const faults = ["network", "handover"] as const;
@@ -180,7 +180,7 @@ suite(
     });
 
     // A new node failed an assertion when asked for a ticket of a group that it had no replica of yet.
-    test("a ticket of a founded group is found by a node that does not know the group", () => {
+    test("a ticket of a newly created group is found by a node that does not know the group", () => {
       const tally = passed("moves2-178", { moves: true, short: true });
       assert.ok(tally.of("groups founded") > 0, "no group was founded");
     });
@@ -241,7 +241,7 @@ suite(
       assert.ok(replayPlaced("scale-8037", "mixed").of("disks emptied") > 0, "no disk was erased");
     });
 
-    test("a DBSIZE that is in progress when its database goes to the other cluster gets no reply", () => {
+    test("a DBSIZE in progress gets no reply if a split moves its database to the other cluster", () => {
       replayPlaced("scale-4470", "quorum");
     });
 
@@ -292,7 +292,8 @@ suite(
       assert.ok(["r-2", "r-3", "r-4", "r-5", "r-6"].some(usesSurvivor));
     });
 
-    // The removal had begun just before placement, so the node stayed a host and never got its verdict.
+    // The removal had begun just before placement, so the node stayed a host and was never told that it had been
+    // removed.
     test("a node that is removed while placement starts is replaced in its groups", () => {
       for (const seed of ["operator-861", "operator-3996"]) {
         const given = { recovery: "any", short: true } as const;
@@ -314,7 +315,7 @@ suite(
       });
     }
 
-    test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {
+    test("cluster splits pass every check despite cancellations, concurrent slot moves and crashes", () => {
       const total = new Tally();
       const missing = (): string => OF_SPLITS.filter((kind) => total.of(kind) === 0).join();
       for (let run = 1; run <= 12 && missing() !== ""; run += 1) {

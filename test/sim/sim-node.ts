@@ -68,7 +68,7 @@ export interface WrongDisk {
   readonly peers: readonly NodeId[];
   readonly waitMs: number;
   started(): void;
-  /** Called when the node has stored a verdict. */
+  /** Called when the node has stored a peer's permanent rejection. */
   stopped(): void;
   /** Returns whether a node on an empty disk goes on to take part. */
   passed(): boolean;
@@ -249,7 +249,7 @@ export class SimNode {
         cluster: release.clusterId,
         keepsHandovers: cluster.swarm.preference,
         onSplit: () => {
-          // These clients use the default databases, so the server closes their connections.
+          // The simulated clients use database 0, so close their connections if this node no longer serves it.
           if (core.routes.databaseError(0) === null) return;
           for (const connection of this.#connections) connection.kill();
         },
@@ -348,7 +348,10 @@ export class SimNode {
     return bootstrap;
   }
 
-  /** As `storeVerdict` and `startNode` do. Throws if the node has not deserved the verdict. */
+  /**
+   * Stores a peer's permanent rejection and stops the node, as `storeVerdict` and `startNode` do. Throws if the
+   * rejection is unjustified.
+   */
   #stopForGood({ kind, peer, reason }: Verdict): void {
     const { network, tally } = this.#world;
     const isDeserved =

@@ -27,11 +27,11 @@ suite(
       assert.is(tally.of("crashes"), 0);
     });
 
-    test("one node alone survives its crashes and its disk", () => {
+    test("a single node survives crashes and disk faults", () => {
       passed("alone", { nodes: 1, faults: ["crash", "disk", "clock", "pause"] });
     });
 
-    test("clocks that drift further than nodes assume are noticed", () => {
+    test("the checkers report a violation if clocks drift more than the nodes assume", () => {
       const given = { driftPpm: 20_000, driftFactor: DRIFT_BEYOND, faults: FAULT_KINDS };
       const outcome = runOnce(options("drift", given));
       assert.is(outcome.kind === "failed" ? outcome.exit : EXIT.ok, EXIT.correctness);

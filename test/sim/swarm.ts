@@ -193,7 +193,10 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
   return drawOptions(random, isPlaced ? withPlacement(placing, given) : given);
 }
 
-/** The period of faults ends when the split is done, so `ticks` is only a limit. */
+/**
+ * Draws the parameters of a run with a split. The period of faults ends when the split is done, so `ticks` is only a
+ * limit.
+ */
 function withSplit(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
   const nodes = random.pick([6, 6, 6, 7]);
   const sizes = {
@@ -206,7 +209,10 @@ function withSplit(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
   return { ...sizes, ...given, split: true, placement: "bootstrap", tenant: false, redlock: false };
 }
 
-/** Many nodes and groups make a run expensive, so it is short and has few clients, and its events are close together. */
+/**
+ * Draws the parameters of a run with placement. Many nodes and groups make a run expensive, so it is short and has few
+ * clients, and its events are close together.
+ */
 function withPlacement(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
   const drawn = {
     placement: random.pick(["bootstrap", "bootstrap", "later"] as const),
@@ -312,7 +318,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     redlock: random.split("redlock").chance(1, 4) && noisy.includes("members"),
     groups: random.pick([1, 2, 4, 4]),
     moves,
-    // Only where moves were drawn: a seed that is run with or without `--moves` keeps its meaning.
+    // Enabled only if the seed chose slot moves, so that runs with `--moves` or `--no-moves` stay unchanged.
     scripts: given.moves === undefined && moves && random.split("scripts").chance(1, 2),
     tenant: given.moves === undefined && random.split("tenant").chance(1, 8),
     polling: false,
@@ -371,7 +377,10 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
   return { ...drawn, ...late, ...short, ...emptied, ...given };
 }
 
-/** Most of these clusters have grown, so that the initial members are not all that know a node. */
+/**
+ * Draws the parameters of a run with erased disks. Most such clusters grow, so that later members also know the erased
+ * node.
+ */
 function withEmptyDisks(random: Prng): Partial<Swarm> {
   const shape = random.pick([
     { nodes: 1, addedNodes: 2 },

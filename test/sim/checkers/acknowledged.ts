@@ -60,7 +60,7 @@ function identityOfAction(action: Action): string | number | null {
   }
 }
 
-/** A request for a lock has its effect when it is granted. */
+/** Returns the identifier of a grant to `owner`. A lock request counts as applied only once it is granted. */
 function granted(owner: string): string {
   return `+${owner}`;
 }

@@ -65,7 +65,7 @@ export interface WorldView {
   readonly nodes: readonly NodeView[];
 }
 
-/** Slots have left or entered a group. If their packet was rejected, they re-enter the source group. */
+/** Slots have left or entered a group. If the destination rejects them, they re-enter the source group. */
 export interface Transfer {
   readonly way: "out" | "in";
   /** Identifies the transfer in both the "out" and the "in" record. */
@@ -97,7 +97,7 @@ export type Step =
       readonly value: Uint8Array;
       /** The voters from the next log index on when this one changes them, else null. */
       readonly voters: readonly NodeId[] | null;
-      /** The same for all members, including learners. */
+      /** All members, including learners, from the next log index on if this entry changes them, else null. */
       readonly members?: readonly NodeId[] | null;
     }
   /** A node applied an entry. */
@@ -113,7 +113,7 @@ export type Step =
       /** The outcomes of the waits that this entry ended. */
       readonly outcomes: readonly LockOutcome[];
       readonly events?: BuiltEvents;
-      /** By the index of the operation; only where the entry is applied for the first time. */
+      /** The slot transfers in the entry, by operation index. Set only on the first replica that applies the entry. */
       readonly transfers?: ReadonlyMap<number, Transfer>;
       readonly machine: MachineView;
       readonly nowMs: number;

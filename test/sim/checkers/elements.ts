@@ -30,12 +30,12 @@ interface Waiting {
 
 type Applied = Extract<Step, { kind: "applied" }>;
 
-/** The lists of a group or packet, and their waiters. */
+/** The lists and their waiters in one group, or in one packet (the keys in transit during a slot move). */
 interface Place {
   readonly lists: Map<string, string[]>;
   /** In arrival order. */
   waiting: Waiting[];
-  /** The newest entry of a group. */
+  /** The log index of the group's newest entry. */
   index: LogIndex;
 }
 
@@ -43,7 +43,7 @@ const emptyPlace = (): Place => ({ lists: new Map(), waiting: [], index: 0 });
 
 export class Elements implements Checker {
   readonly name = "an element goes to who has waited longest [L15]";
-  /** By group, or by the name of a packet. */
+  /** The lists and waiters of each group, and of each batch of keys in transit. */
   readonly #places = new Map<GroupId | string, Place>();
   /** The state of the group whose entry is being checked. */
   #here = emptyPlace();

@@ -15,7 +15,7 @@ import { Violation } from "./checker.ts";
 export interface Subscriber {
   readonly node: NodeId;
   readonly kinds: readonly EventKind[];
-  /** The key to which it is limited, or null. It matches in database 0 and in the Redlock databases. */
+  /** The key to which the subscription is limited, or null. It matches in database 0 and in the Redlock databases. */
   readonly key: string | null;
 }
 
@@ -25,7 +25,7 @@ interface Cursor {
   readonly optional: LogIndex;
   /** The log index of the last entry or gap that was delivered. */
   through: LogIndex;
-  /** The last log index with events that were skipped, or 0. A gap must follow in the same turn. */
+  /** The last log index with events that were skipped, or 0. A gap must follow in the same event-loop turn. */
   skipped: LogIndex;
 }
 
@@ -88,7 +88,7 @@ export class EventFeeds implements Checker {
     cursor.through = index;
   }
 
-  /** Call this between the turns of the subscriber's node. */
+  /** Fails if events were skipped without a gap. Call this between event-loop turns of the subscriber's node. */
   checkSkips(subscriber: Subscriber): void {
     for (const [group, { skipped }] of this.#cursors.get(subscriber) ?? []) {
       if (skipped === 0) continue;

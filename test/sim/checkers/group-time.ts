@@ -32,7 +32,7 @@ export class GroupTimeIsSlow implements Checker {
     readonly groups: number;
     readonly driftPpm: number;
     readonly committed: (group: GroupId, index: LogIndex) => number | null;
-    /** Returns the start time of the current turn. No timestamp taken in the turn is earlier. */
+    /** Returns the start time of the current event-loop turn. No timestamp taken in the turn is earlier. */
     readonly turnBeganMs: () => number;
   }) {
     this.#rate = 1 + options.driftPpm / 1_000_000;
@@ -63,7 +63,7 @@ export class GroupTimeIsSlow implements Checker {
     const mark = this.#committed(group, index);
     const proposed = mark === null ? undefined : this.#proposed[group]?.get(index)?.get(mark);
     this.#proposed[group]?.delete(index);
-    // Neither a no-op nor a void entry carries time.
+    // Neither a no-op nor a void (skipped) entry advances group time.
     if (proposed === undefined || isVoid) return;
     const least = this.#leastMs[group] ?? Infinity;
     const aheadMs = entry.nowMs - proposed.toMs * this.#rate - least;

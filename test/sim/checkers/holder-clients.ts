@@ -24,7 +24,7 @@ export class HolderClients implements Checker {
   /** For each owner, the identities of the clients that use it. A lock client gains one with each new connection. */
   readonly #users = new Map<string, Set<ReadonlySet<ClientIdentity>>>();
   readonly #connectionsOf = new Map<number, Set<ClientIdentity>>();
-  /** The owners that were stored while a group was below the feature level. */
+  /** The owners that were stored while a group was below the feature level that records client identities. */
   readonly #anonymous = new Set<string>();
 
   onStep(step: Step): void {

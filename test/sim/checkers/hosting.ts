@@ -23,7 +23,7 @@ interface ReplicaFacts {
   accepted: LogIndex;
   /** The log index that the node's current process has reached. */
   reached: LogIndex;
-  /** The latest durable mark, or null. */
+  /** The durable record of the replica's latest deletion, or null. */
   mark: DropMark | null;
   /** True from a durable drop until the next replica is created. */
   isAbsent: boolean;

@@ -166,7 +166,7 @@ export class Linearizable implements Checker {
   readonly #tolerance: Tolerance;
   readonly #wasApplied: (call: Call) => boolean;
   readonly #appliedMs: (call: Call) => number | null;
-  /** Keys with a verdict, and those left unjudged. */
+  /** The numbers of keys that the search has decided, and has given up on. */
   judged = 0;
   undecided = 0;
 

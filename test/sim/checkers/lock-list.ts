@@ -20,7 +20,7 @@ export class LockList implements Checker {
   readonly #twins: () => readonly LockMachineTwin[];
   /** The true time since which each key has continuously had a holder or waiter. */
   readonly #sinceMs = new Map<string, number>();
-  /** The newest log index of each group that any replica has applied. The twins are at this index. */
+  /** The newest log index of each group that any replica has applied. The reference models are at this index. */
   readonly #appliedIndexes: number[] = [];
 
   constructor(twins: () => readonly LockMachineTwin[]) {

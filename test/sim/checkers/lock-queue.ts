@@ -52,9 +52,9 @@ interface Facts {
 export class LockQueue implements Checker {
   readonly name = "locks are granted in the order of their queues [L2]";
   readonly #groups: Facts[];
-  /** The packets in transit, by name. */
+  /** The reference models of the keys in transit between groups, by transfer name. */
   readonly #packets = new Map<string, LockMachineTwin>();
-  /** The twin that has run last. */
+  /** The reference model that ran most recently. */
   #last = new LockMachineTwin();
   readonly #tally: Tally;
   readonly #onRefused: (refused: Refused, nowMs: number) => void;
@@ -79,7 +79,7 @@ export class LockQueue implements Checker {
     }));
   }
 
-  /** The twins of the groups at their newest applied entries, followed by those of the packets in transit. */
+  /** The reference models of the groups at their newest applied entries, followed by those of the keys in transit. */
   get twins(): readonly LockMachineTwin[] {
     return [...this.#groups.map(({ twin }) => twin), ...this.#packets.values()];
   }
@@ -241,14 +241,17 @@ function isFirst({ executed }: Facts, origin: OperationOrigin): boolean {
   return true;
 }
 
-/** Clients of SET and its scripts share some keys with those of the lock engine. */
+/**
+ * True if the lock reference model must run this operation. That includes SET and scripts on keys shared with lock
+ * clients.
+ */
 function isOfLocks(operation: Operation): boolean {
   if (operation.kind === "set") return isQueued(operation.key);
   if (operation.kind === "eval") return isQueued(operation.keys[0] ?? "");
   return operation.kind.startsWith("lock-") && !isInternal(operation);
 }
 
-/** The request whose wait a client has ended, or null. */
+/** Converts a `lock-give-up` operation to the withdrawal of its request. Returns null for other operations. */
 export function givenUpBy(
   operation: Operation,
 ): Extract<Operation, { kind: "lock-withdraw" }> | null {

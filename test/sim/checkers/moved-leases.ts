@@ -29,7 +29,7 @@ export class MovedLeases implements Checker {
     const changed = new Set(later.flatMap(slotsOf));
     for (const row of packet.rows) {
       if (row.kind !== "string" || changed.has(keySlot(row.db, row.key))) continue;
-      // Holders of these locks have individual leases, which the twin checks to the millisecond.
+      // Holders of these locks have individual leases, which the reference model checks to the millisecond.
       if (isQueued(row.key)) continue;
       const { db, key, deadlineMs } = row;
       const before = deadlineMs === 0 ? Infinity : deadlineMs - packet.nowMs;

@@ -85,7 +85,7 @@ export class Places implements Checker {
     if (places.some(({ session, phase }) => session === turn && phase === "idle"))
       this.#tally.add("turns missed");
     const first = places.find(({ phase }) => phase !== "idle");
-    // A group below the feature level queues ordinary waiters, which have no phase.
+    // At an older feature level, polling clients are queued as ordinary waiters, which have no phase.
     if (holder !== null || first === undefined || first.phase === "null") return;
     if (hasTurn(first) && first.remainingMs <= NX_TURN_MS_MAX + MOVES_MS) return;
     throw new Violation(

@@ -36,7 +36,7 @@ interface GroupFacts {
   readonly id: GroupId;
   owned: KeySlots;
   index: LogIndex;
-  /** The slots of the machine that were last found equal to `owned`. */
+  /** The machine's slot set when it last matched `owned`. */
   compared: unknown;
   /** The answered forwarded operations, by node, boot and sequence number. True if the reply was "moved". */
   readonly answered: Map<string, boolean>;

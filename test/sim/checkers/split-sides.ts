@@ -16,7 +16,7 @@ interface GroupFacts {
   applied: LogIndex;
   committed: LogIndex;
   seal: { readonly version: number; readonly closed: readonly GroupId[] };
-  /** Null until the members have changed. */
+  /** The group's members, or null until its first membership change. */
   members: readonly NodeId[] | null;
 }
 

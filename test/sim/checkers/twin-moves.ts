@@ -74,7 +74,7 @@ function withReader(holder: TwinHolder): TwinHolder[] {
 
 function shiftTimes(state: TwinState, byMs: number): void {
   const { keys, waiters, locks, sessions, tickets, acquisitions } = state;
-  // 0 means no deadline.
+  // Shifts a deadline to the destination group's time. 0 means no deadline.
   const end = (ms: number): number => (ms === 0 ? 0 : Math.max(1, ms + byMs));
   for (const holder of keys.flatMap((key) => key.holders).flatMap(withReader)) {
     holder.deadlineMs = end(holder.deadlineMs);

@@ -45,7 +45,7 @@ interface Keys {
   readonly leases: readonly string[];
   readonly counters: readonly string[];
   readonly pairs: readonly (readonly [string, string])[];
-  /** Key pairs that span two slots, which a write ties together. Used only in runs with slot moves. */
+  /** Key pairs that span two slots, which a write brings into one group. Used only in runs with slot moves. */
   readonly farPairs: readonly (readonly [string, string])[];
   /** Written by transactions alone. */
   readonly watched: readonly string[];

@@ -14,7 +14,10 @@ import { isArray } from "../lock-history.ts";
 import type { Swarm } from "../swarm.ts";
 import type { Count } from "../tally.ts";
 
-/** The keys share a slot. In runs with slot moves they use two slots, which a wait for both keys ties together. */
+/**
+ * Returns the list keys, which share a slot. In runs with slot moves they use two slots, which a wait for both keys
+ * brings into one group.
+ */
 export function elementKeysOf({ moves }: Pick<Swarm, "moves">): readonly [string, string] {
   return moves ? ["queue:0", "queue:1"] : ["{queue}:0", "{queue}:1"];
 }

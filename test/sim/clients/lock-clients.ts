@@ -414,7 +414,7 @@ class LockClient {
   // ── plays ───────────────────────────────────────────────────────────────────────────────────
 
   #play(): void {
-    // Sometimes disconnect between plays, which ends the locks bound to the connection.
+    // Sometimes disconnect between command sequences, which ends the locks bound to the connection.
     if (this.#random.chance(1, 8)) this.disconnect();
     this.#connected(() => {
       if (this.#all.swarm.cycles) {
@@ -596,7 +596,7 @@ class LockClient {
         this.#hold(key, owner, grant.token);
         return;
       }
-      // The same mode again where it is reentrant, else the other one.
+      // A reentrant client requests the same mode again. Any other client upgrades or downgrades.
       const again = reentrant ? mode : mode === "shared" ? "exclusive" : "shared";
       const request = { owner, waitMs: this.#waitMs(), ...wish, mode: again } as const;
       this.#acquire(key, request, (second) => {
@@ -792,7 +792,7 @@ class LockClient {
           return;
         }
         taken.push(key);
-        // Some wait for long before others close the cycle.
+        // Some clients wait for a long time before others complete the deadlock cycle.
         const isSlow = this.#all.swarm.cycles && this.#random.chance(1, 4);
         this.#all.later(this.#random.below(isSlow ? 300 : 6), () => {
           // A stopped client does not reconnect. Its locks end with its session.

@@ -118,7 +118,7 @@ export class PollingClients {
     });
   }
 
-  /** `reply` is undefined if the client has disconnected. */
+  /** Records the outcome of a call. `reply` is undefined if the client has disconnected. */
   #ended(turn: Turn, call: Call, reply: Reply | undefined): void {
     if (call.outcome !== "pending") return;
     const { events, tally } = this.#world;

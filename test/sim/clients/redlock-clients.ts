@@ -179,7 +179,9 @@ export class RedlockClients {
   }
 }
 
-/** True if every group has the level of the vote rules, and no group lags behind a membership change. */
+/**
+ * True if every group has the feature level that protects Redlock votes, and no group lags behind a membership change.
+ */
 function protectsVotes(groups: readonly GroupReplica[]): boolean {
   const lists = new Set(groups.map(({ members }) => members.map(({ id }) => id).join()));
   return lists.size === 1 && groups.every(({ machine }) => machine.level >= FEATURES.voteFence);

@@ -76,7 +76,7 @@ export class TenantClient {
       return { kind: "eval", db, sha: TAKE_SHA, body: TAKE, keys: [key], args, readOnly: false };
     }
     const operations: Operation[] = [
-      // Not a number: the checker of acknowledged writes would take that for the id of an increment.
+      // The value is not a number, which the checker of acknowledged writes would mistake for the id of an increment.
       { kind: "command", db, args: ["hset", key, "me", "x"], keys: [key], write: true },
       { kind: "expire", db, key, expireMode: "after", expireMs, condition: "always" },
     ];

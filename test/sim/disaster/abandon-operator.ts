@@ -1,6 +1,6 @@
 /**
- * An operator who abandons lost groups and makes mistakes: holds that are too short, wrong groups and tokens, a wrong
- * clock, and repeated or interrupted commands.
+ * An operator who abandons lost groups and makes mistakes: holds (write freezes) that are too short, wrong groups and
+ * tokens, a wrong clock, and repeated or interrupted commands.
  *
  * No cluster can detect every short hold, so the operator stops the clients from the first short hold until a correct
  * one is confirmed. A healthy group whose majority is cut off looks lost, so it is named only in runs without faults.
@@ -22,7 +22,7 @@ import type { SimCluster } from "./sim-cluster.ts";
 
 const SHORT_HOLD_MS = 1;
 
-/** Only dry runs use this hold. */
+/** A write freeze duration that only dry runs use. */
 const DRY_HOLD_MS = 77_777;
 
 const DAY_MS = 86_400_000;
@@ -35,14 +35,14 @@ interface Case {
   /** The lowest TOKENSABOVE that the cluster accepts, or null while it has not asked for one. */
   token: bigint | null;
   forcesTokens: boolean;
-  /** True once a node has doubted, by its clock, that a longer hold is still useful. */
+  /** True if commands add FORCEHOLD, because a node's clock said that it is too late to extend the write freeze. */
   forcesFreeze: boolean;
   shortHoldsLeft: number;
   /** The forced commands that have not been rejected. */
   forced: number;
-  /** True from the first short hold until a correct one is confirmed. */
+  /** True from the first request for too short a write freeze until a long enough one is confirmed. */
   isShort: boolean;
-  /** The time of the first command that lengthens the hold. */
+  /** The time of the first command that lengthens the write freeze. */
   lengthenedMs: number | null;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Destroys the majority of a group, if possible while a packet is on its way to or from it. An operator then abandons
+ * Destroys the majority of a group, if possible while keys are in transit to or from it. An operator then abandons
  * every lost group and removes the destroyed nodes. Some of those nodes come back with their disks.
  */
 import type { GroupId } from "../../../src/base/ids.ts";
@@ -17,7 +17,7 @@ import type { SimCluster } from "./sim-cluster.ts";
 
 const OPERATOR_INTERVAL_MS = 100;
 
-/** For this long, the disaster waits for a packet. */
+/** How long to wait for keys to be in transit before destroying a group anyway. */
 const AIM_MS = 500;
 
 /** For this long, clients use the lost nodes that come back. It is enough for an election and some grants. */
@@ -92,8 +92,8 @@ export class Abandonment implements Disaster {
   }
 
   /**
-   * Group 0 must keep its majority. The members must be settled, because an operator who abandons a group that can
-   * still elect a leader is outside of what Paxlock guarantees.
+   * Tries to destroy the majority of one candidate group. Group 0 must keep its majority. The members must be settled,
+   * because an operator who abandons a group that can still elect a leader is outside of what Paxlock guarantees.
    */
   #strike(candidates: readonly GroupId[]): boolean {
     const { cluster } = this;

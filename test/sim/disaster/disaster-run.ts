@@ -96,7 +96,7 @@ export class DisasterRun {
     return [...lines, `  map ${JSON.stringify({ ...map, moves: map.moves.length })}`];
   }
 
-  /** A command on all keys succeeds only if every group replies and every slot has exactly one owner. */
+  /** Waits until DBSIZE succeeds, which requires that every group replies and every slot has exactly one owner. */
   #awaitKeyCount(node: SimNode): void {
     let last: Reply | undefined = null;
     const operation = { kind: "dbsize", db: 0, pick: 0 } as const;

@@ -15,7 +15,7 @@ import type { Tally } from "../tally.ts";
 
 export const DISASTER_KEYS = Array.from({ length: 6 }, (_, index) => `lock-${index}`);
 
-/** Longer than a recovery takes, so that only the hold keeps the locks exclusive. */
+/** Longer than a recovery takes, so that only the write freeze keeps the locks exclusive. */
 export const LEASE_MS_MAX = 800;
 
 const CLIENT_TIMEOUT_MS = 600;
@@ -63,7 +63,7 @@ export class LeaseClient {
     const hasReturned =
       swarm.recovery === "abandon" && this.#world.servers.some((node) => node.isRevived);
     if (hasReturned && random.chance(1, 2)) this.#disconnect();
-    // Such a host may stay isolated and reply with errors for ever, so its clients must leave again.
+    // A host of an abandoned group may stay isolated and reply with errors for ever, so its clients must leave again.
     if (swarm.recovery === "abandon" && !this.#world.servers.some((node) => node === this.#node))
       this.#disconnect();
     this.#requests += 1;
@@ -140,7 +140,7 @@ export class LeaseClient {
     });
   }
 
-  /** The clock of the group's leader may run fast. */
+  /** Returns the earliest true time at which a lease can end, given that the leader's clock may run fast. */
   #endOf(askedMs: number, ttlMs: number): number {
     return askedMs + ttlMs / (1 + this.#world.swarm.driftPpm / 1e6);
   }
@@ -155,7 +155,7 @@ export class LeaseClient {
     tally.add("operations");
     const pending = (reply: Reply | undefined): void => {
       this.#pending = null;
-      // The reply arrives inside the node's turn.
+      // Defer the callback, because the reply arrives while the node's code is still running.
       events.in(0, () => {
         if (this.#connection === connection || reply === undefined) done(reply);
         else done(undefined);

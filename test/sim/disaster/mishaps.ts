@@ -1,7 +1,8 @@
 /**
  * An operator who mistreats single nodes, one after the other: reverts a disk to a snapshot, starts a node on an empty
  * disk, and keeps restarting a removed node. Each mistake comes with the partition in which it would do the most harm.
- * After a verdict the operator tries again, and sometimes deletes the verdict first.
+ * After a verdict (a permanent rejection, which the node stores) the operator tries again, and sometimes deletes the
+ * verdict first.
  *
  * A node cannot detect its wrong disk if no reachable node that it knows of has seen the right one. Its links to nodes that
  * have not seen it are then prevented. Any other link is allowed, so that the checkers can show the damage, and fails the
@@ -24,7 +25,7 @@ type Steps = Generator<number, void>;
 /** Long enough for a majority with the wrong disk to elect a leader and grant locks. */
 const EXPOSURE_MS = 800;
 const POLL_MS = 20;
-/** How often the reachability of the witnesses is sampled. */
+/** How often to check whether the peers that know the node's real disk are reachable. */
 const SAMPLE_MS = 2;
 
 export class Mishaps implements Disaster {
@@ -219,7 +220,7 @@ export class Mishaps implements Disaster {
     };
   }
 
-  /** In random order. Empty if no running node knows them. */
+  /** Returns the surviving voters of a random group, in random order. Empty if the chosen node knows no group. */
   #votersOfSomeGroup(): SimNode[] {
     const { living } = this.cluster;
     const groups = this.#random.pick(living).core?.groups ?? [];

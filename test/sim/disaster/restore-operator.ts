@@ -51,7 +51,7 @@ export class RestoreOperator {
   #errorsMs = { operator: 0, nodes: 0 };
   #probes: readonly Probe[] = [];
   #commands = 0;
-  /** Until this true time, the floor of some plan is ahead of the clock. */
+  /** Until this true time, the token floor of some restore plan is ahead of the clock. */
   #aheadUntilMs = 0;
 
   constructor(random: Prng, locks: RestoredLocks) {
@@ -112,7 +112,7 @@ export class RestoreOperator {
       const aheadMs = leadMs(plan.floor, plan.nowMs);
       const untilMs = aheadMs === 0 ? 0 : cluster.events.nowMs + aheadMs + 100;
       this.#aheadUntilMs = Math.max(this.#aheadUntilMs, untilMs);
-      // Another outcome means that an earlier command was still at work, possibly with a shorter hold.
+      // Another outcome means that an earlier command was still at work, possibly with a shorter write freeze.
       if ((yield* restoreSteps(copy, plan)).kind !== "restored") return { kind: "repeat" };
     }
     return { kind: "complete" };

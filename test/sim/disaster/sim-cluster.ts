@@ -34,7 +34,7 @@ export interface SharedParts {
 /** The newest state of a group that any replica has reached. */
 interface NewestState {
   readonly slots: KeySlots;
-  /** The destination of its outgoing packet. */
+  /** The group to which this group is currently sending slots, or null. */
   readonly sendsTo: GroupId | null;
   /** The true time at which each log index was first applied. */
   readonly appliedMs: number[];

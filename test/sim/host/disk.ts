@@ -110,7 +110,7 @@ export class SimDisk {
   /** The simulator's own record of the log ends that {@link peers} must contain. */
   readonly witnessed = new Map<NodeId, number>();
   readonly incarnation: string;
-  /** No process can start on a disk that stores a verdict. */
+  /** The permanent rejection by a peer that is stored on this disk, or null. It prevents any further start. */
   verdict: VerdictKind | null = null;
   /** Until this true time every write fails. */
   fullUntilUs = 0;

@@ -95,7 +95,7 @@ class Link {
 }
 
 export class Network {
-  /** The nodes whose removal an operator has requested. No other node may receive the verdict "removed". */
+  /** The nodes whose removal an operator has requested. No other node may be permanently rejected as removed. */
   readonly dismissed = new Set<NodeId>();
   /** The node of a restored cluster that has taken over the address of this network's node with the same ID. */
   successor: { readonly network: Network; readonly id: NodeId } | null = null;
@@ -209,7 +209,7 @@ export class Network {
         newestEnds.set(other.session, newest);
         const isStream = this.#options.mode === "stream";
         if (handshake.admission.sawLogEnd(other, isStream ? logEnd : newest)) return true;
-        // The simulator takes no snapshots of memory.
+        // A running node's log cannot go backwards here, because the simulator never restores memory snapshots.
         throw new Violation("no healthy node gets a verdict", `the log of node ${node} went back`);
       },
       listen: (handler) => {

@@ -55,7 +55,7 @@ suite("sim/process", (test) => {
     assert.equal(ran, []);
   });
 
-  // A removed node ran on after the faults had ended, and its subscribers waited forever.
+  // Regression: a removed node ran on after the faults had ended, and its subscribers waited forever.
   test("a process that is killed during a stall dies even if it is resumed first", () => {
     const events = new EventQueue();
     const process = new SimProcess(events, { turnUs: 0 }, () => undefined);

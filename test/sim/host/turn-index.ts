@@ -11,7 +11,7 @@ interface Part {
 export class TurnIndex {
   readonly #parts: Part[][];
   readonly #bytes: number[];
-  /** By turn: how many groups need it. */
+  /** For each commit, the number of groups that still need it. */
   readonly #needed = new Map<number, number>();
 
   constructor(groups: number) {
@@ -41,7 +41,7 @@ export class TurnIndex {
     this.#needed.set(sequence, needed);
   }
 
-  /** Releases a group's entries up to and including `through`. Returns the turns that no group needs any more. */
+  /** Releases a group's entries up to and including `through`. Returns the commits that no group needs any more. */
   cut(group: GroupId, through: LogIndex): readonly number[] {
     const free: number[] = [];
     const parts = this.#parts[group] ?? [];

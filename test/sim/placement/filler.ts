@@ -75,7 +75,7 @@ export class Filler implements Checker {
     return this.#hasRoom ? null : "a large value is rejected although all others are deleted";
   }
 
-  /** No entry allows a group more memory than one node has, unless the group is already larger. */
+  /** Fails if a log entry grows a group by a large value to beyond the memory limit of one node. */
   onStep(step: Step): void {
     if (step.kind !== "applied") return;
     const { group, index, entry, machine } = step;
@@ -112,7 +112,7 @@ export class Filler implements Checker {
     });
   }
 
-  /** The reply may never arrive. */
+  /** Sends an operation to a random node. The reply may never arrive. */
   #send(operation: Operation, resolve: (reply: Reply) => void): void {
     const { nodes, events } = this.#world;
     const later = (reply: Reply): void => void events.in(0, () => resolve(reply));

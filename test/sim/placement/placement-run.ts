@@ -46,7 +46,7 @@ export class PlacementRun {
   start(): void {
     this.#filler?.start();
     this.#placer.start();
-    // Their checker does not know that a split ends feeds.
+    // Runs with a split have no subscribers, because the event feed checker does not know that a split ends feeds.
     if (!this.#world.swarm.split) this.#subscribers.start();
   }
 

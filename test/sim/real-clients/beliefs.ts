@@ -16,7 +16,7 @@ export interface Belief {
 }
 
 export class Beliefs {
-  /** With the token that each had at the last check. */
+  /** The locks that programs believe they hold, each with its token at the last check. */
   readonly #beliefs = new Map<Belief, bigint>();
   /** How each hold ended in the cluster, by key and token. */
   readonly #ends = new Map<string, LockEvent["kind"]>();

@@ -17,7 +17,9 @@ export const KEYS = [...LOCKS, SEMAPHORE, ELECTION];
 /** Outlasts the run, so a lock that is left behind with this lease is detected. */
 const LONG_TTL_MS = 600_000;
 
-/** A rate limit, or a nested request whose outer hold has expired and fallen back to its shared hold. */
+/**
+ * Expected errors: a rate limit, or a nested request whose outer hold has expired and fallen back to its shared hold.
+ */
 const EXPECTED_REFUSAL = /rejected: (QUOTA|ERR the owner shares the lock)/;
 
 const GIVEN_UP = new Error("the program has given up");
@@ -260,7 +262,10 @@ export class Program {
     return { waitMs, signal: stop.signal };
   }
 
-  /** Without numbers, a delayed request can leave a lock behind until its lease expires. */
+  /**
+   * Picks a lease. Very long ones need numbered requests: otherwise a delayed request can leave a lock behind until it
+   * expires.
+   */
   #drawTtl(): number {
     return this.#random.pick([150, 400, this.#world.scenario.isNumbered ? LONG_TTL_MS : 1_000]);
   }

@@ -166,7 +166,10 @@ export class SplitRun {
     });
   }
 
-  /** Sends the request of a tie that was delayed since before the split, so that it races with the seal. */
+  /**
+   * Sends a delayed request from before the split to move a slot across its sides, which races with the sealing of the
+   * groups.
+   */
   #tieAcross(node: SimNode): void {
     if (this.#staleTies === 0) return;
     this.#staleTies -= 1;
