@@ -151,7 +151,7 @@ async function contentsOf(directory: string): Promise<Contents> {
       contents.set(`checkpoint ${group}`, String(checkpointed?.appliedIndex));
       contents.set(`meta ${group}`, text(checkpointed?.meta ?? new Uint8Array()));
       recovery.rows(group, (row, bytes) => {
-        // As `node/recovery.ts` does.
+        // Check that each row is stored under its own id, as `node/recovery.ts` does.
         if (decodeStateRow(bytes)?.row !== row) throw recovery.damage(`row ${row}`, "misplaced");
         contents.set(`row ${group} ${row}`, text(bytes));
       });

@@ -61,7 +61,7 @@ function formatOf(directory: string): number | undefined {
 }
 
 suite("storage/drop", (test) => {
-  test("a drop deletes one group, including a commit in flight, and format 5 survives restarts", () =>
+  test("dropping a replica deletes only its group, including a commit in flight, and the directory stays in format 5", () =>
     withFolder(async (directory) => {
       await withStorage(directory, async ({ storage }) => {
         await fill(storage);
@@ -79,7 +79,7 @@ suite("storage/drop", (test) => {
       assert.is(formatOf(directory), 5);
     }));
 
-  test("a crash during a drop leaves the whole replica in format 4, or the mark in format 5", () =>
+  test("a crash while a replica is dropped leaves either the whole replica in format 4 or its tombstone in format 5", () =>
     withFolder(async (directory) => {
       const read = (): Buffer => readFileSync(join(directory, DATA_FILE));
       const { before, after } = await withStorage(directory, async ({ storage }) => {
@@ -136,7 +136,7 @@ suite("storage/drop", (test) => {
       });
     }));
 
-  test("a group that is hosted again has only its new state, and keeps the mark", () =>
+  test("a group that is dropped and hosted again has only its new state, and keeps the tombstone of the drop", () =>
     withFolder(async (directory) => {
       await withStorage(directory, async ({ storage }) => {
         await fill(storage);

@@ -154,7 +154,7 @@ suite(
         });
       }));
 
-    test("checkpoints that a full disk refuses leave nothing behind, some still find room, and nothing is lost", () =>
+    test("on a full disk, each checkpoint either succeeds or fails without a trace, and no data is lost", () =>
       withFolder(async (directory) => {
         if (!mountSmallDisk(directory, "60m")) return;
         const source = fileURLToPath(new URL("checkpointing-process.ts", import.meta.url));

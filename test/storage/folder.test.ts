@@ -195,7 +195,7 @@ suite(
         });
       }));
 
-    test("a folder from an archive, which has no sockets, opens though another process has its owner's pid", () =>
+    test("a data directory unpacked without its lock socket opens, even if its former owner's pid is in use", () =>
       withFolder(async (directory) => {
         await create(directory);
         const owner = { pid: process.ppid, socket: "owner-0123456789ab.sock" };
@@ -217,7 +217,7 @@ suite(
         }),
       ));
 
-    test("of several openers at the same moment one wins, also of a new folder", () =>
+    test("exactly one of several concurrent opens of a data directory succeeds, even if the directory is new", () =>
       withFolder(async (directory) => {
         for (let round = 0; round < 3; round++) {
           const results = await Promise.allSettled(

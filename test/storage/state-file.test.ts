@@ -150,7 +150,7 @@ suite(
         assert.equal(readdirSync(join(path, "..")), ["state.plx"]);
       }));
 
-    test("a merge that takes whole blocks over keeps no row that was replaced or removed", () =>
+    test("a merge that copies whole blocks keeps no replaced or removed row", () =>
       withFile((path) => {
         const prng = new Prng("blocks");
         const live = new Map<number, string>();
@@ -187,7 +187,7 @@ suite(
         state.close();
       }));
 
-    test("a state that has only grown is not merged, and one whose few large rows are gone is", () =>
+    test("the state file is not compacted if it has only grown, but is compacted once a few large rows are deleted", () =>
       withFile((path) => {
         const put = (rows: readonly number[], length: number) => (transaction: Transaction) => {
           const bytes = new Uint8Array(length);
@@ -296,7 +296,7 @@ suite(
         );
       }));
 
-    test("a reader can use one buffer for all blocks of a run", () =>
+    test("a reader can use one buffer for all blocks of a sorted run in the state file", () =>
       withFile((path) => {
         const state = StateFile.create(path, SEED, (transaction) => {
           for (let row = 1; row <= 10 * ROWS_OF_BLOCK; row++) {
