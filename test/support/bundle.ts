@@ -59,7 +59,7 @@ type Edit = (text: string, path: string) => string;
 export interface Bundle {
   /** Absolute, or relative to the checkout. */
   readonly entry: string;
-  /** Packages are looked up from here. */
+  /** The path of the bundle. Its package imports are resolved from this location. */
   readonly outfile: string;
   readonly edit?: Edit;
 }

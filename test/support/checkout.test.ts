@@ -7,7 +7,7 @@ import { suite } from "./suite.ts";
 import { withTemporaryDirectory } from "./temporary-directory.ts";
 
 suite("support/checkout", (test) => {
-  test("without a repository, the number of a checkout depends on its sources alone", async () => {
+  test("without git, checkoutNumber() depends only on the source files", async () => {
     await withTemporaryDirectory(async (scratch) => {
       const numberOf = (name: string, source: string): number => {
         mkdirSync(join(scratch, name, "src/base"), { recursive: true });

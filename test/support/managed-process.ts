@@ -41,7 +41,7 @@ function killWithDescendants(child: ChildProcess): void {
   }
 }
 
-/** Returns an empty list outside Linux. */
+/** Returns the ids of all descendants of a process, or an empty list outside Linux. */
 function descendants(pid: number): number[] {
   try {
     const children = readdirSync(`/proc/${pid}/task`)
@@ -90,7 +90,7 @@ export class ManagedProcess {
     return this.#stderr;
   }
 
-  /** Null while it runs. */
+  /** The exit status, or null while the process runs. */
   get exit(): Exit | null {
     return this.#exit;
   }

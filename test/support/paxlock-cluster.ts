@@ -209,7 +209,10 @@ export class PaxlockCluster {
     await this.#options.network?.close();
   }
 
-  /** The port of a new cluster answers TRYAGAIN until its node has applied the feature level: up to a second. */
+  /**
+   * Waits until a node's Redlock port stops replying TRYAGAIN. In a new cluster, reaching the required feature level
+   * takes up to a second.
+   */
   async #untilRedlockOpens(id: number): Promise<void> {
     const { tls } = this.#options;
     const client = await RespClient.connect({ port: this.doorPort(id, "redlock"), tls });

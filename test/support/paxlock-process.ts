@@ -123,7 +123,7 @@ export class Paxlock {
     return logLines(this.#process.stdout);
   }
 
-  /** Null while the node runs. */
+  /** The exit status, or null while the node runs. */
   get exit(): Exit | null {
     return this.#process.exit;
   }
@@ -177,7 +177,7 @@ export class Paxlock {
     const port = String(this.port);
     const ports = tls === undefined ? ["--port", port] : ["--port", "0", ...tlsOptions(port, tls)];
     const own = [...ports, "--dir", this.directory];
-    // Tests know that their clusters are new. Older releases do not have the option.
+    // Skip the bootstrap wait, because test clusters are known to be new. Older releases do not support that.
     if (this.#root === ROOT && args.includes("--peers") && !args.includes("--bootstrap-wait")) {
       own.push("--bootstrap-wait", "0");
     }

@@ -9,7 +9,7 @@ const options = { needs: "redis-server", timeoutMs: 20_000 } as const;
 suite(
   "support/redis-server",
   (test) => {
-    test("answers in RESP2 and RESP3, and leaves neither process nor folder behind", async () => {
+    test("the reference Redis server answers in RESP2 and RESP3, and leaves neither process nor folder behind", async () => {
       const { pid, directory } = await withRedisServer({}, async (redis) => {
         const client = await redis.client();
         assert.is(await client.call("SET", "k", "\xff\0", "NX", "PX", 30000), "OK");

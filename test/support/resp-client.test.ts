@@ -33,7 +33,7 @@ const vectors: readonly (readonly [string, RespValue])[] = [
 ];
 
 suite("support/resp3-reader", (test) => {
-  test("reads each type whole and byte by byte", () => {
+  test("the test client parses each RESP type, whole and byte by byte", () => {
     for (const [bytes, expected] of vectors) {
       assert.equal(new Resp3Reader().read(bytes), [{ push: false, value: expected }], bytes);
 
@@ -43,7 +43,7 @@ suite("support/resp3-reader", (test) => {
     }
   });
 
-  test("tells pushes from replies in one chunk", () => {
+  test("the test client tells pushes from replies in one chunk", () => {
     const messages = new Resp3Reader().read("+a\r\n>2\r\n+message\r\n:1\r\n+b\r\n+inc");
 
     assert.equal(messages, [
@@ -58,7 +58,7 @@ suite("support/resp3-reader", (test) => {
     assert.is(new RespError("WRONGTYPE Operation against").code, "WRONGTYPE");
   });
 
-  test("refuses what is not RESP", () => {
+  test("the test client rejects input that is not RESP", () => {
     for (const bytes of ["x\r\n", ":1x\r\n", "$1\r\nabc", "#y\r\n", "_x\r\n", ",a\r\n"]) {
       assert.throws(() => new Resp3Reader().read(bytes), undefined, bytes);
     }
@@ -94,7 +94,7 @@ async function withScriptedServer(
 }
 
 suite("support/resp-client", (test) => {
-  test("sends arrays of bulk strings, one byte per character, and reads replies in order", async () => {
+  test("the test client sends arrays of bulk strings, one byte per character, and reads replies in order", async () => {
     await withScriptedServer(["+OK\r\n$1\r\n\xff\r\n-ERR x\r\n", ""], async (client, received) => {
       const replies = await client.pipeline([["SET", "\xff", 1], ["GET", "\xff"], ["NO"]]);
 
@@ -108,7 +108,7 @@ suite("support/resp-client", (test) => {
     });
   });
 
-  test("fails a wait for a reply when the server hangs up, and when none comes in time", async () => {
+  test("the test client fails a wait for a reply when the server hangs up, and when none comes in time", async () => {
     await withScriptedServer(["", ""], async (client) => {
       const late = await client.call("PING").catch((error: unknown) => error);
       const gone = await client.call("PING").catch((error: unknown) => error);
@@ -119,7 +119,7 @@ suite("support/resp-client", (test) => {
     });
   });
 
-  test("gives each of several callers the replies to its own commands", async () => {
+  test("the test client gives each of several callers the replies to its own commands", async () => {
     await withScriptedServer(["+a\r\n", "+b\r\n+c\r\n", ""], async (client) => {
       const several = client.pipeline([["A"], ["B"]]);
       // The server has answered only the first of two commands, so all callers are still waiting.
@@ -132,7 +132,7 @@ suite("support/resp-client", (test) => {
     });
   });
 
-  test("keeps pushes apart once RESP3 is spoken", async () => {
+  test("the test client keeps pushes separate from replies in RESP3", async () => {
     await withScriptedServer(["%1\r\n+proto\r\n:3\r\n>1\r\n+note\r\n"], async (client) => {
       assert.equal(await client.hello3(), new Map([["proto", 3]]));
       assert.equal(await client.push(), ["note"]);
@@ -140,7 +140,7 @@ suite("support/resp-client", (test) => {
     });
   });
 
-  test("encodes an empty argument", () => {
+  test("the test client encodes an empty argument", () => {
     assert.is(encodeCommand(["ECHO", ""]), "*2\r\n$4\r\nECHO\r\n$0\r\n\r\n");
   });
 });

@@ -161,7 +161,7 @@ export class RespClient {
     await this.#until("the end of the connection", () => this.#ended);
   }
 
-  /** Also true if a write has just failed because the server closed the connection. */
+  /** True if the connection has ended, including when a write has just failed because the server closed it. */
   get isClosed(): boolean {
     return this.#ended || this.#socket.destroyed;
   }

@@ -14,7 +14,7 @@ import { suite } from "./suite.ts";
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const fixture = (name: string): string =>
   fileURLToPath(new URL(`fixtures/${name}.ts`, import.meta.url));
-/** Built once: it runs some forty times. */
+/** The runner is bundled once, because these tests start it about forty times. */
 const runner = await compile("test/support/run.ts");
 
 interface Outcome {
@@ -83,7 +83,7 @@ suite(
       assert.is(code, 0, output);
     });
 
-    test("focusing is refused in CI, and leaves the other tests out elsewhere", async () => {
+    test("ONLY is rejected in CI, and elsewhere runs only the matching tests", async () => {
       const refused = await node([fixture("passes")], { CI: "true", ONLY: "one" });
       const focused = await node([fixture("fails")], { ONLY: "right" });
 
@@ -106,7 +106,7 @@ suite(
       assert.is(output.match(/^\d+ passed, \d+ failed/gm)?.length, 1);
     });
 
-    test("ends with exit code 0 when all pass", async () => {
+    test("the runner exits with code 0 when all tests pass", async () => {
       const { code, lastLine } = await unit("passes");
 
       assert.is(code, 0);

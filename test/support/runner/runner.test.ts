@@ -34,7 +34,7 @@ suite("support/runner", (test) => {
     );
   });
 
-  test("timed files run alone, light ones in pairs, and then the others with the slow ones first", async () => {
+  test("timed files run alone, timed-light files in pairs, and then the others, slow ones first", async () => {
     const files = [
       file("a"),
       file("b"),
@@ -55,7 +55,7 @@ suite("support/runner", (test) => {
     assert.equal(seen, ["t", "u", "l", "lm", "c", "ca", "cab"]);
   });
 
-  test("without timed files, two background lanes run at once", async () => {
+  test("without timed files, two background workers run at once", async () => {
     const seen: string[] = [];
     const backgroundLane = async (): Promise<void> => {
       seen.push("start");

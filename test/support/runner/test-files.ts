@@ -23,7 +23,7 @@ export interface TestFile {
   readonly path: string;
   /** The path within the checkout. */
   readonly name: string;
-  /** Null for a file that was given by its path and has none of the suffixes. */
+  /** The kind of test, from the file name's suffix. Null for an explicitly named file with no known suffix. */
   readonly kind: Kind | null;
   readonly tags: readonly Tag[];
 }
