@@ -5,7 +5,7 @@
 
 export interface CommandNote {
   readonly commands: readonly string[];
-  /** Markdown. */
+  /** The text of the note, in Markdown. */
   readonly note: string;
 }
 

@@ -118,7 +118,7 @@ suite("tidy/docs: generated parts", (test) => {
     assert.equal(sectionOffences(pages), []);
   });
 
-  test("[planted] a row too few, a row too many and a changed word are found", () => {
+  test("[planted] a missing row, an extra row and a changed word in generated documentation are detected", () => {
     for (const name of SECTIONS.keys()) {
       // These sections contain no table.
       if (name === "layers-drawing" || name === "libraries") continue;
@@ -139,7 +139,7 @@ suite("tidy/docs: generated parts", (test) => {
     }
   });
 
-  test("[planted] a part that is missing, twice there or unknown is found", () => {
+  test("[planted] a missing, duplicate or unknown generated section is detected", () => {
     const mark = (name: string): string =>
       `<!-- generated: ${name} -->\n<!-- /generated: ${name} -->\n`;
     const limitsPage = "docs/reference/limits.md";
@@ -215,7 +215,7 @@ suite("tidy/docs: generated parts", (test) => {
     assert.equal([...COMMAND_GROUPS.keys()], [...new Set(ALL.map(({ group }) => group))]);
   });
 
-  test("every dependency has a reason, and no other package has one", () => {
+  test("exactly the packages in package.json have a documented purpose", () => {
     assert.equal([...DEPENDENCY_REASONS.keys()], Object.keys(manifest.dependencies));
     assert.equal([...DEV_DEPENDENCY_REASONS.keys()], Object.keys(manifest.devDependencies));
   });
@@ -244,7 +244,7 @@ suite("tidy/docs: generated parts", (test) => {
     assert.is(syntax("slowlog"), "SLOWLOG GET | LEN | RESET | HELP");
   });
 
-  test("limits are read with their reasons, and their values with the unit of the name", () => {
+  test("limits are documented from their source comments, in the unit that each constant's name implies", () => {
     const source =
       "/**\n * One. Two\n * three. Four.\n *\n * Internal.\n */\nexport const A_BYTES_MAX = 1;\n/** No. */\nconst b = 1;\n";
 

@@ -77,7 +77,7 @@ suite(
       );
     });
 
-    test("every folder of src has a row in the table", () => {
+    test("every folder of src has a row in the table of layers", () => {
       const rows = new Set(layers.map(({ folder }) => folder));
       const folders = readdirSync(join(root, "src"), { withFileTypes: true })
         .filter((entry) => entry.isDirectory())
@@ -89,7 +89,7 @@ suite(
       );
     });
 
-    test("imports that point down the table are fine", async () => {
+    test("a layer may import lower layers", async () => {
       const found = await offences({
         "src/base/a.ts": constant,
         "src/paxos/a.ts": read("../base/a.ts"),
@@ -243,14 +243,14 @@ suite(
       assert.ok(found.includes("no-unlisted-folder: src/cli/a.ts -> src/utilities/a.ts"));
     });
 
-    test("every rule is an error and says why", () => {
+    test("every import rule has error severity and an explanation", () => {
       for (const { name, severity, comment } of cruiserRules(statefulMachineFiles)) {
         assert.is(severity, "error", name);
         assert.ok(comment, name);
       }
     });
 
-    test("the drawing names every folder", () => {
+    test("the layer diagram names every source directory", () => {
       for (const { folder } of layers) assert.match(mermaid(), `"${folder}"`);
     });
   },

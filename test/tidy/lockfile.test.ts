@@ -49,7 +49,7 @@ suite("tidy/lockfile", (test) => {
     );
   });
 
-  test("no package has a download address", () => {
+  test("no package in the lockfile has a download URL", () => {
     assert.equal(
       pathsWhere(({ resolved }) => resolved !== undefined),
       [],

@@ -115,11 +115,11 @@ suite(
   (test) => {
     const pure = pureFolders.map((folder) => `src/${folder}`);
 
-    test("lint finds each impurity in each pure folder", async () => {
+    test("the linter reports each forbidden construct in each directory of deterministic code", async () => {
       await expectBroken(pure, impure);
     });
 
-    test("lint lets the other folders be impure", async () => {
+    test("the linter allows nondeterministic code outside the pure directories", async () => {
       const code = impure.map(([, line]) => line);
       const found = await broken(["src/node"], code);
 
@@ -128,7 +128,7 @@ suite(
       }
     });
 
-    test("Buffer is for resp alone among the pure folders", async () => {
+    test("src/resp is the only pure directory that may use Buffer", async () => {
       const found = await broken(pure, ["export const empty = Buffer.alloc(0);"]);
 
       for (const folder of pure) {
@@ -137,7 +137,7 @@ suite(
       }
     });
 
-    test("lint finds what is wrong in any folder", async () => {
+    test("the general lint rules apply in every directory", async () => {
       await expectBroken(["src/server"], everywhere);
     });
 

@@ -235,7 +235,10 @@ function optionRow(option: Option): string[] {
   ].map((cell) => cell.replace(/[*$]/g, "\\$&"));
 }
 
-/** Null where the values are obvious, as for a port or a path, or practically unlimited. */
+/**
+ * Describes an option's allowed values. Returns null if they are obvious, as for a port or a path, or practically
+ * unlimited.
+ */
 function allowedValues(option: Option): string | null {
   if (option.kind === "choice") return `Values: ${option.choices.join(", ")}.`;
   if (!("min" in option) || option.placeholder === "port") return null;

@@ -147,7 +147,8 @@ export function repeatedErrorTexts(files: readonly SourceFile[]): string[] {
 
 export const sourceRules: readonly SourceRule[] = [
   {
-    // The layer rules cannot see this: `NodeCore.replica` leads to both without an import.
+    // The import rules cannot check this, because `NodeCore.replica` exposes the machine and the Paxos state without an
+    // import.
     name: "code outside a group does not access its machine or its Paxos state",
     applies: (path) => /^src\/(?:group|router|cluster|server|http)\/.*\.ts$/.test(path),
     check: (file) =>

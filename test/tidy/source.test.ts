@@ -59,7 +59,7 @@ suite("tidy/source", (test) => {
     });
   }
 
-  test("an offence names file, line, replacement and rule", () => {
+  test("a style violation is reported with its file, line, suggested replacement and rule", () => {
     const planted = { path: "src/base/a.ts", text: "/** Text. */\ntext.substr(1);\n" };
 
     assert.equal(offences([planted]), [
