@@ -63,7 +63,7 @@ suite("transport/addresses", (test) => {
     );
   });
 
-  test("nodes that have all moved find each other through --peers, and keep the link once it is recorded", async () => {
+  test("nodes that have all moved find each other through --peers, and keep the link once their new addresses are recorded", async () => {
     const first = (second: PeerAddress) => ({ configured: [second], acquaintances: met(2) });
     await withPair(first, {}, async (one, two) => {
       const recorded = [await vacated(1), await vacated(2)];
@@ -118,7 +118,7 @@ suite("transport/addresses", (test) => {
     ["a peer exposes a copy", false, {}],
     ["a peer exposes a cloned machine", false, { site: "host 0.0.0.0:16379" }],
   ] as const) {
-    test(`${title} at a second address, which makes no link at all`, async () => {
+    test(`${title} of a running node at a second address, and the duplicate connects to no peer`, async () => {
       // All nodes tick in this process, so a busy machine delays the keepalives and the link timeout alike.
       const timing = { ...PATIENT, silentTicks: 10, tickMs: 30 };
       const original = { id: 2, announces, timing, identity };

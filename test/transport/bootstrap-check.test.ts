@@ -66,47 +66,47 @@ const hears = (node: TestNode, answer: string): Promise<true> =>
   until(`node ${node.id} hears ${answer}`, () => node.answers.includes(answer));
 
 suite("transport/bootstrap-check", (test) => {
-  test("the only initial member waits the whole time for later members to dial it", () => {
+  test("a sole initial member waits the full --bootstrap-wait for later members to dial it", () => {
     new Checked({ peers: [] }).passesAfter(WAIT_MS);
   });
 
-  test("a majority of a new cluster passes after the whole wait", () => {
+  test("a majority of a new cluster bootstraps after the full --bootstrap-wait", () => {
     new Checked().hear(2, ACCEPTED).hear(3, UNKNOWN).passesAfter(WAIT_MS);
   });
 
-  test("a node that all listed peers accept still waits a third of the time", () => {
+  test("a node that all listed peers accept still waits a third of --bootstrap-wait", () => {
     new Checked()
       .hear(2, ACCEPTED)
       .hear(3, ACCEPTED)
       .passesAfter(WAIT_MS / 3);
   });
 
-  test("the check does not pass while the first call to a listed peer is open", () => {
+  test("a node does not bootstrap while its first connection attempt to a listed peer is pending", () => {
     const node = new Checked().hear(2, ACCEPTED).pass(WAIT_MS);
     assert.equal(node.calls, []);
     assert.equal(node.hear(3, refused("incarnation")).calls, ["emptied 3"]);
   });
 
-  test("a node that reaches none of its peers stays empty", () => {
+  test("an empty node that reaches none of its peers does not bootstrap", () => {
     const node = new Checked().hear(2, UNKNOWN).hear(3, UNKNOWN).pass(WAIT_MS);
     assert.equal(node.calls, []);
     assert.equal(node.hear(2, ACCEPTED).calls, ["passed"]);
   });
 
-  test("one peer that knows the node outweighs all that accept it", () => {
+  test("an empty node does not bootstrap if one peer remembers it, even if all others accept it", () => {
     for (const code of ["incarnation", "removed", "unknown"]) {
       const node = new Checked().hear(2, ACCEPTED).hear(3, ACCEPTED).hear(4, refused(code));
       assert.equal(node.hear(5, refused(code)).pass(WAIT_MS).calls, ["emptied 4"], code);
     }
   });
 
-  test("a node with data stops when it is reported as emptied, but not when it was removed", () => {
+  test("the bootstrap check stops a node with data if a peer knew it with another directory, but not if a peer has only removed it", () => {
     const node = new Checked({ isEmpty: false }).hear(2, refused("removed")).pass(WAIT_MS);
     assert.equal(node.calls, []);
     assert.equal(node.hear(3, refused("incarnation")).calls, ["emptied 3"]);
   });
 
-  test("a peer with data and other settings blocks the check until it accepts the node", () => {
+  test("a peer with data and different settings blocks bootstrapping until it accepts the node", () => {
     for (const code of ["groups", "lease", "peers", "level", "version"]) {
       const node = new Checked().hear(2, ACCEPTED).hear(3, refused(code)).hear(3, refused(code));
       assert.equal(node.hear(3, UNKNOWN).pass(WAIT_MS).calls, ["blocked 3"], code);
@@ -115,7 +115,7 @@ suite("transport/bootstrap-check", (test) => {
   });
 
   // Nodes 1 and 2 have lost their disks, and node 6 has replaced node 3 at its address.
-  test("a node with data that has another id than expected blocks the check", () => {
+  test("a peer with data and an unexpected node id blocks bootstrapping", () => {
     const dialled = new Checked().hear(2, ACCEPTED).hear(3, refused("node"));
     assert.equal(dialled.pass(WAIT_MS).calls, ["blocked 3"]);
     const called = new Checked().hear(2, ACCEPTED).hear(3, UNKNOWN).hear(6, refused("node"));
@@ -124,11 +124,11 @@ suite("transport/bootstrap-check", (test) => {
     assert.equal(joining.calls, ["passed"]);
   });
 
-  test("a node of another cluster id does not block the check", () => {
+  test("a peer with a different cluster id does not block bootstrapping", () => {
     new Checked().hear(2, ACCEPTED).hear(3, refused("cluster")).passesAfter(WAIT_MS);
   });
 
-  test("a joining node that has the ID of a replaced cluster gets no verdict", () => {
+  test("a joining node is not stopped for having the ID of a cluster that a restore has replaced", () => {
     assert.equal(new Checked({ joins: true }).hear(2, refused("replaced")).calls, []);
     assert.equal(new Checked().hear(2, refused("replaced")).calls, ["replaced 2"]);
   });
@@ -158,7 +158,7 @@ suite("transport/bootstrap-check", (test) => {
     });
   });
 
-  test("a node hears that it is emptied from a caller that it does not list", async () => {
+  test("a node learns that it has lost its data from an incoming connection of a peer that it does not list", async () => {
     for (const isEmpty of [true, false]) {
       for (const initialMembers of ["", "founded"]) {
         const caller = { id: 2, acquaintances: knowing(1), identity: { initialMembers } };
@@ -174,7 +174,7 @@ suite("transport/bootstrap-check", (test) => {
     }
   });
 
-  test("a peer that has removed an emptied node still reports it as emptied", async () => {
+  test("a peer still reports that a node has lost its data after removing that node", async () => {
     await withNodes([{ id: 1 }, { id: 2, acquaintances: knowing(1) }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
       two.start([]);
@@ -183,7 +183,7 @@ suite("transport/bootstrap-check", (test) => {
     });
   });
 
-  test("other settings count as a refusal only if the peer has data", async () => {
+  test("a settings mismatch counts against bootstrapping only if the peer has data", async () => {
     const options = [
       { id: 1, identity: { isEmpty: true } },
       { id: 2, identity: { isEmpty: true, groups: 2 } },

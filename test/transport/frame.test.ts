@@ -16,7 +16,7 @@ suite("transport/frame", (test) => {
     assert.is(Buffer.from(SIGN_OF_LIFE).toString("hex"), "000000000136f519b7");
   });
 
-  test("bodies come out as they went in, however the stream is cut", () => {
+  test("frame bodies round-trip for any chunk boundaries", () => {
     const body = fc.uint8Array({ minLength: 1, maxLength: 300 });
     const cuts = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1 });
     fc.assert(

@@ -55,7 +55,7 @@ suite("transport/handshake", (test) => {
     );
   });
 
-  test("a hello and a refusal have the bytes that were recorded", () => {
+  test("the hello and refusal messages match their golden bytes", () => {
     const hello: HandshakeMessage = {
       kind: "hello",
       to: 2,
@@ -85,7 +85,7 @@ suite("transport/handshake", (test) => {
     }
   });
 
-  test("what a later release adds to an identity is skipped", () => {
+  test("identity fields that a later release adds to the handshake are skipped", () => {
     const message = {
       kind: "hello",
       to: 1,
@@ -102,7 +102,7 @@ suite("transport/handshake", (test) => {
     assert.equal(reader.next(), { state: "message", message });
   });
 
-  test("a changed bit is never taken for a message", () => {
+  test("a handshake with a flipped bit is never accepted as valid", () => {
     fc.assert(
       fc.property(messages, fc.nat(), (message, place) => {
         const bytes = encode(message);

@@ -91,7 +91,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("without a link a body is dropped, and send says so", async () => {
+  test("without a link, send() drops the message and reports failure", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       const [one] = nodes as [TestNode, TestNode];
       one.start([{ id: 2, address: "127.0.0.1:1" }]);
@@ -312,7 +312,7 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
-  test("a node that joins is linked before it is a member, whatever its number", async () => {
+  test("a node that joins is linked before it is a member, whatever its node ID", async () => {
     const joins = { initialMembers: "" };
     await withNodes(
       [{ id: 1, identity: joins }, { id: 2 }, { id: 9, identity: joins }],

@@ -106,7 +106,7 @@ suite("transport/refusals", (test) => {
     });
   });
 
-  test("of two nodes with one number the second is refused while the first stays linked", async () => {
+  test("of two nodes with the same ID, the second is refused while the first stays linked", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       await linkAll(nodes);
       const [one, two] = nodes as [TestNode, TestNode];

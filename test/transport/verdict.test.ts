@@ -1,4 +1,4 @@
-/** The verdicts that peers deliver in the handshake, and the cases in which they must not. */
+/** The permanent rejections (verdicts) that peers deliver in the handshake, and the cases in which they must not. */
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Roster } from "../../src/base/roster.ts";
@@ -45,7 +45,7 @@ async function linked(one: TestNode, two: TestNode): Promise<void> {
 }
 
 suite("transport/verdict", (test) => {
-  test("only final refusals are verdicts", () => {
+  test("only handshake rejections that are permanent stop a node for good", () => {
     const kindOf = (code: string): string | undefined =>
       verdictOf(2, { kind: "refused", code, reason: "" })?.kind;
     const final = ["retired", "incarnation", "older-state", "copy", "replaced", "duplicate"];
@@ -64,7 +64,7 @@ suite("transport/verdict", (test) => {
     });
   });
 
-  test("a machine snapshot gets its verdict although it also has an old release and old settings", async () => {
+  test("a node reverted to a machine snapshot is rejected as rolled back, even if its release and settings are also outdated", async () => {
     const peer = { acquaintances: knowing(1, { logEnd: 50 }), levelInUse: 2 };
     const identity = { boot: 2, logEnd: 49, featureLevel: 1, leaseMs: 900 };
     await withPair(identity, peer, (one) => hears(one, "2 older-state"));
@@ -80,7 +80,7 @@ suite("transport/verdict", (test) => {
     }
   });
 
-  test("a reported log end is stored periodically, when the link is lost, and at shutdown", async () => {
+  test("the log position that a peer reports is stored periodically, when the link is lost, and at shutdown", async () => {
     for (const occasion of ["tick", "lost link", "shutdown"]) {
       const acquaintances = new Map<NodeId, FolderStart>();
       const timing = { saveTicks: occasion === "tick" ? 1 : Infinity };
@@ -93,7 +93,7 @@ suite("transport/verdict", (test) => {
     }
   });
 
-  test("a running process whose log end goes back is expelled and gets the verdict", async () => {
+  test("a running node whose log position goes backwards is disconnected and rejected as rolled back", async () => {
     await withPair({ logEnd: 3 }, {}, async (one, two) => {
       await linked(one, two);
       const accepted = [500, 500, 10].map((logEnd) => two.transport.sawLogEnd(1, logEnd));
@@ -103,7 +103,7 @@ suite("transport/verdict", (test) => {
     });
   });
 
-  test("a snapshot from before the cluster grew asks the nodes in --peers, and lets later members call it", async () => {
+  test("a node reverted to a snapshot from before the cluster grew asks the nodes in --peers, and lets later members call it", async () => {
     for (const isListed of [true, false]) {
       const later = {
         id: 2,
@@ -127,7 +127,7 @@ suite("transport/verdict", (test) => {
     }
   });
 
-  test("a node that its own roster lists believes that it was emptied only if the caller has a leader", async () => {
+  test("a node whose directory is on record accepts a report of its data loss only from a caller that has a leader", async () => {
     for (const isServing of [false, true]) {
       const caller = { id: 4, isServing, announces: true, identity: { initialMembers: "" } };
       const options = [
@@ -145,7 +145,7 @@ suite("transport/verdict", (test) => {
     }
   });
 
-  test("a replacement is believed at the address in the member list, even if --peers has another", () => {
+  test("a report that the cluster was replaced is trusted from an address in the member list, even if --peers differs", () => {
     const replaced = { kind: "refused", code: "replaced", reason: "" } as const;
     const sender = { kind: "address", isOnlyAddress: false, hasMetPeer: true } as const;
     const believed = [true, false].map((isInMemberList) =>
@@ -154,18 +154,18 @@ suite("transport/verdict", (test) => {
     assert.equal(believed, [true, false]);
   });
 
-  test("a node that has never met a member recognises its loss of data by the roster", async () => {
+  test("a node detects the data loss of a member that it has never met, from the cluster's record of data directories", async () => {
     await withPair({ isEmpty: true }, { roster: listing(1, "lost") }, async (one) => {
       await hears(one, "2 incarnation");
     });
   });
 
-  test("the roster overrules a node's own record of a wrong directory", async () => {
+  test("the cluster's record of a member's data directory overrides a node's own wrong record", async () => {
     const acquaintances = knowing(1, { incarnation: "impostor", boot: 7, logEnd: 9 });
     await withPair({ logEnd: 1 }, { acquaintances, roster: listing(1, "folder 1") }, linked);
   });
 
-  test("a change of the roster closes the link to a removed node, which then gets the verdict", async () => {
+  test("recording a node's removal closes its link, and the node is then rejected permanently", async () => {
     await withPair({}, {}, async (one, two) => {
       await linked(one, two);
       two.transport.setRoster(listing(1, "folder 1"));
@@ -204,7 +204,7 @@ suite("transport/verdict", (test) => {
     });
   });
 
-  test("a restarted node makes no link with a peer that accepts it while another has a verdict", async () => {
+  test("a restarted node links with no peer if any one peer rejects it permanently", async () => {
     const options = [
       { id: 1, announces: true, identity: { boot: 2, logEnd: 1 } },
       { id: 2 },
