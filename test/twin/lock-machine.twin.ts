@@ -667,7 +667,7 @@ export class LockMachineTwin {
     return QUEUED;
   }
 
-  /** Returns false if a queue is full, and has no idle place to drop. */
+  /** Returns false if a queue is full, and has no idle polling client to drop. */
   #makeRoom(db: number, keys: readonly string[]): boolean {
     return keys.every((name) => {
       const most = this.#store.lockOf(db, name)?.maxWaiters || Infinity;

@@ -70,7 +70,7 @@ export interface TwinRepeat {
   claim: Acquisition;
   /** True once all groups have granted their keys. Requests that arrive afterwards count as newer. */
   confirmed: boolean;
-  /** The owner asked over another connection later. */
+  /** True if the owner has since repeated the request on another connection. */
   superseded: boolean;
 }
 

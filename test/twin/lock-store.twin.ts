@@ -90,7 +90,7 @@ export class LockStoreTwin {
     return this.find(db, name) !== undefined || this.isBlocked(db, name, own);
   }
 
-  /** The places with this value that have no attempt in flight, earliest first. */
+  /** Returns the queue places of polling clients that use this value and have no attempt in flight, earliest first. */
   vacantPlaces(db: number, name: string, value: string): TwinWaiter[] {
     return this.ranked(db, name).filter(
       ({ claim, poller }) =>
@@ -327,7 +327,7 @@ export class LockStoreTwin {
     return this.ranked(db, name).sort((a, b) => Number(isIdle(a)) - Number(isIdle(b)));
   }
 
-  /** Like {@link queue}, but idle places are at the position to which they can return. */
+  /** Like {@link queue}, but idle polling clients are at the position to which they can return. */
   ranked(db: number, name: string): TwinWaiter[] {
     const priority = this.lockOf(db, name)?.policy === "priority";
     const rank = ({ arrivedMs, claim }: TwinWaiter): number =>

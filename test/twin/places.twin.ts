@@ -1,4 +1,7 @@
-/** The reference model of the phases of a place [L18], with the times of `docs/reference/queue-places.md`. */
+/**
+ * The reference model of the phases of a polling client's place in a queue [L18], with the times of
+ * `docs/reference/queue-places.md`.
+ */
 import type { Acquisition } from "../../src/machine/locks/lock-operation.ts";
 import { CALLED } from "../../src/machine/error-replies.ts";
 import type { Expected, TwinPoller, TwinWaiter } from "./lock-state.twin.ts";
