@@ -1,4 +1,4 @@
-/** A load that uses the features of levels 2 to 5, and the queries that show what it has left. */
+/** A load that uses the additions of feature levels 2 to 5, and the queries that show what it has left. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Words } from "../support/moves.ts";
 import { beginMove, followMove, openGroups, taken, textOf } from "../support/moves.ts";
@@ -64,7 +64,7 @@ export class FeatureLoad {
 
   async #usersAndTenants(client: RespClient, name: string): Promise<void> {
     const [user, tenant] = [`${name}-user`, `${name}-team`];
-    // The level of a new cluster rises shortly after its start.
+    // The feature level of a new cluster rises shortly after its start.
     await until(
       "there can be tenants",
       async () => (await client.call("TENANT", "SET", tenant, "LOCKS", 50, "WAITERS", 9)) === "OK",
@@ -162,7 +162,9 @@ export class FeatureLoad {
     this.queries.push({ words: ["LOCK.TOKEN", `${name}:tied`] });
   }
 
-  /** An owner gets a shared lock while the session of its other request is away. From level 4, both are granted. */
+  /**
+   * An owner gets a shared lock while the session of its other request is away. From feature level 4, both are granted.
+   */
   async #sharedWhileAway(client: RespClient, name: string): Promise<void> {
     const key = `${name}:away`;
     await taken(client, "LOCK.ACQUIRE", key, "writer", LEASE_MS);

@@ -134,7 +134,7 @@ suite("upgrade/hidden-commands", (test) => {
     });
   }
 
-  test("no other source of the state machine writes JSON", () => {
+  test("only the listed source files of the state machine write JSON", () => {
     const writers = machineSources().filter(({ text }) => text.includes("JSON.stringify"));
 
     assert.equal(distinct(writers.map(({ path }) => path)), JSON_WRITERS, ADVICE);
@@ -148,7 +148,7 @@ suite("upgrade/hidden-commands", (test) => {
     assert.equal(files.sort(), SCENARIOS.map(fileOf).sort());
   });
 
-  test("below level 6 no entry has a binary internal operation, and from level 6 none has a JSON one", () => {
+  test("below feature level 6 no entry has a binary internal operation, and from level 6 none has a JSON one", () => {
     assert.ok(pinned("json").every((operation) => levelOf(operation) < BINARY_LEVEL));
     for (const operation of pinned("binary")) assert.is(typed(operation), operation);
   });
@@ -185,7 +185,7 @@ suite("upgrade/hidden-commands", (test) => {
 function pinsEverything(test: Test, encoding: "json" | "binary"): void {
   const operations = (): readonly Operation[] => pinned(encoding).map(typed);
 
-  test(`${encoding}: every internal operation is pinned`, () => {
+  test(`${encoding}: every internal operation appears in a golden file`, () => {
     const found = operations().map(({ kind }) => kind);
 
     assert.ok(INTERNAL.includes("guard") && INTERNAL.includes("element-put-back"));
@@ -196,7 +196,7 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
     );
   });
 
-  test(`${encoding}: every kind of operation that needs a guard is pinned inside one`, () => {
+  test(`${encoding}: every kind of operation that needs a slot ownership guard appears inside one in a golden file`, () => {
     const inside = operations().flatMap((each) =>
       each.kind === "guard" ? [each.operation.kind] : [],
     );
@@ -209,7 +209,7 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
   });
 
   // The type checker rejects these tables when a variant is added.
-  test(`${encoding}: every step of a move, kind of packet row and change of the map is pinned`, () => {
+  test(`${encoding}: every slot move step, kind of moved row and cluster map change appears in a golden file`, () => {
     const steps: Record<MoveStep["step"], 1> = {
       leave: 1,
       enter: 1,

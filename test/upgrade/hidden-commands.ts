@@ -145,7 +145,7 @@ function elementsPutBack(log: Recorder): void {
   const takeAndReturn = (line: string, endsMs: number, group?: number): void => {
     const request = elementRequest(line);
     requests += 1;
-    // From level 5 the group stores each reply under its request number, which must therefore be unique.
+    // From feature level 5 the group stores each reply under its request number, which must therefore be unique.
     const reply = log.run(elementOperation(request, asker(log.level < 5 ? 1 : requests)));
     const timeOf = group === undefined ? undefined : { group, nowMs: 400 };
     log.run(present(putBackOperation(request, reply, endsMs, timeOf), "a pop can be undone"));
@@ -235,7 +235,7 @@ function guards(log: Recorder): void {
   byVersion({ kind: "flush", db: null });
 }
 
-/** Leaves rows of every kind that a packet can carry, with their optional parts. */
+/** Leaves rows of every kind that a slot move can carry, with their optional parts. */
 function fillForMove(log: Recorder): void {
   for (const line of [
     ...["set string \u00ff\u0000 px 9000", "hset hash field value", "rpush list a b"],
@@ -277,7 +277,7 @@ function moves(log: Recorder): void {
   log.run(moveOperation({ step: "enter", from: 0, number: 2 }), 1);
 }
 
-/** A tie of a tenant counts against its limits in the new group. */
+/** Keys that a tenant's multi-key request moves to another group count against the tenant's limits there. */
 function ties(log: Recorder): void {
   const db = 40;
   const limited = ["database", String(db), "id", "0.1", "groups", "1", "locks", "1"];
@@ -454,7 +454,7 @@ function memberDirectories(log: Recorder): void {
   }
 }
 
-/** A restore, and a move that carries the hold to the second group. */
+/** A restore, and a move that carries the write freeze to the second group. */
 function recovery(log: Recorder): void {
   for (const operation of recoveryEntry.operations) log.run(operation);
   log.run(asking("k", "a", asker(1)));

@@ -63,11 +63,11 @@ async function loadAndKill(ports: Ports, nodes: readonly Paxlock[]): Promise<rea
   return load.queries;
 }
 
-/** Replays with the code of the commit. At levels 3 and 4 its own `replay` cannot list locks after a move. */
+/** Replays with the code of the commit. At feature levels 3 and 4 its own `replay` cannot list locks after a move. */
 async function replayOfCommit(directory: string): ReturnType<typeof replay> {
   const file = new URL("test/upgrade/replay.ts", root);
   if (level === 3 || level === 4) {
-    // The version of release 0.7.0 still uses the property names of those commits.
+    // Use `replay.ts` from release 0.7.0, which still has the property names of feature levels 3 and 4.
     writeFileSync(file, execFileSync("git", ["show", "114b7438:test/upgrade/replay.ts"]));
   }
   return ((await import(file.href)) as { replay: typeof replay }).replay(directory);

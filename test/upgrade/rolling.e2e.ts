@@ -25,7 +25,7 @@ const ROLLBACK_RELEASES = UPGRADED_RELEASES.filter(
   ({ featureLevel }) => featureLevel >= 7 && featureLevel < FEATURE_LEVEL,
 );
 
-/** The load's vote is at the Redlock port of node 1. */
+/** Returns a node's client port, and the Redlock port of node 1, where the test load took its Redlock lock. */
 function portsOf(cluster: PaxlockCluster, id: number): Ports {
   return { client: cluster.clientPort(id), redlock: cluster.doorPort(1, "redlock") };
 }
@@ -260,10 +260,10 @@ async function forEachRelease(
 suite(
   "upgrade/rolling",
   (test) => {
-    test("locks, tokens, users and tenants survive; a mixed cluster serves; the level rises at the end", () =>
+    test("a rolling upgrade keeps locks, tokens, users and tenants, serves throughout, and finally raises the feature level", () =>
       forEachRelease(UPGRADED_RELEASES, upgradeFrom));
 
-    test("a held upgrade can be rolled back with all locks intact, until it is confirmed", () =>
+    test("an upgrade with --hold-feature-level can be rolled back with all locks intact, until it is confirmed", () =>
       forEachRelease(ROLLBACK_RELEASES, rollBackTo));
   },
   {

@@ -131,7 +131,7 @@ function tokenIn(reply: string): bigint {
   return BigInt(reply.slice(reply.lastIndexOf(" ") + 1));
 }
 
-/** A command of level 2. */
+/** A command that needs feature level 2. */
 const DRAW = ["EVAL", "return redis.call('SPOP', KEYS[1])", "1", "none"] as const;
 
 suite(
