@@ -20,7 +20,7 @@ function entryOf(...clients: string[]): Entry {
 }
 
 suite("wire/client-formats", (test) => {
-  test("an identity has a fixed text that leaves out the default user", () => {
+  test("a client identity has a stable text form, which omits the default user", () => {
     const cases = [
       [ALICE, { address: "10.0.0.1:5", name: "worker", user: "alice" }],
       ["[::1]:5 ", { address: "[::1]:5", name: "", user: "default" }],
@@ -52,12 +52,12 @@ suite("wire/client-formats", (test) => {
     for (const part of truncations(bytes)) assert.is(decodeEntry(part), null);
   });
 
-  test("consecutive operations of one client name it once", () => {
+  test("a log entry stores a client's identity once for its consecutive operations", () => {
     const sizeWith = (client: string) => encodeEntry(entryOf(client, client, client)).length;
     assert.is(sizeWith(ALICE) - sizeWith(""), ALICE.length + 2);
   });
 
-  test("no operation has the code that marks a client", () => {
+  test("no opcode collides with the marker of a client identity", () => {
     assert.is(readOperation(new ByteReader(new Uint8Array(64)), CLIENT_CODE), null);
   });
 

@@ -89,7 +89,7 @@ suite("wire/entry-codec", (test) => {
     assert.is(first.buffer.byteLength, first.length);
   });
 
-  test("a frequent SET takes its strings and at most 24 bytes more", () => {
+  test("a typical encoded SET needs at most 24 bytes in addition to its strings", () => {
     const set: Operation = {
       kind: "set",
       db: 0,
@@ -114,7 +114,7 @@ suite("wire/entry-codec", (test) => {
     assert.ok(entry.length <= 56 + 24, `${entry.length} bytes`);
   });
 
-  test("a frequent LOCK.ACQUIRE takes its strings and at most 40 bytes more", () => {
+  test("a typical encoded LOCK.ACQUIRE needs at most 40 bytes in addition to its strings", () => {
     const sample = lockEntry.operations[0];
     if (sample?.kind !== "lock-acquire") return assert.unreachable("the first is LOCK.ACQUIRE");
     const { key, owner, session, address } = sample;
@@ -148,7 +148,7 @@ suite("wire/entry-codec", (test) => {
     assert.match(entryFault(bytes) ?? "", /format 5, .* reads 1 to 4/);
   });
 
-  test("an unknown kind of operation is refused by its number", () => {
+  test("an unknown opcode is rejected with an error that names it", () => {
     const bytes = entryOf({ kind: "script-flush" });
     bytes[bytes.length - 1] = 200;
 
@@ -213,7 +213,7 @@ suite("wire/entry-codec", (test) => {
     assert.is(encodeEntry(loneEntry).length, released("log-v1/entry").length + 1);
   });
 
-  test("a forwarded operation takes at most 10 bytes more", () => {
+  test("recording the origin of a forwarded operation adds at most 10 bytes", () => {
     const { length } = encodeEntry(loneEntry);
     const origins = loneEntry.operations.map((_, index) => {
       return { index, node: 2, boot: 100, sequence: 1_000_000 + index, floor: 1_000_000 };
@@ -224,7 +224,7 @@ suite("wire/entry-codec", (test) => {
     assert.ok(more <= 10 * origins.length, `${more / origins.length} bytes each`);
   });
 
-  test("origins out of order, of no operation, or above their sequence are refused", () => {
+  test("origins of forwarded operations are rejected if unordered, without an operation, or with inconsistent sequence numbers", () => {
     const origin = { index: 0, node: 1, boot: 1, sequence: 5, floor: 5 };
     const sound = encodeEntry({
       level: 0,
@@ -234,7 +234,7 @@ suite("wire/entry-codec", (test) => {
       proposal: null,
       origins: [origin],
     });
-    // The last bytes are the count, the gap, the node, the boot, the sequence, the distance.
+    // The entry ends with the origin count and one origin: index gap, node, boot, sequence, and sequence minus floor.
     for (const [fromEnd, value] of [
       [6, 0],
       [6, 2],
@@ -249,7 +249,7 @@ suite("wire/entry-codec", (test) => {
     assert.is(entryFault(sound), null);
   });
 
-  test("unknown parts are refused by their number", () => {
+  test("an entry with unknown flags in its header is rejected with an error that names them", () => {
     const bytes = encodeEntry(goldenEntry);
     for (const parts of [4, 6]) {
       bytes[1] = parts;
@@ -298,7 +298,7 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(goldenEntry), bytes);
   });
 
-  test("the golden entry that bounds the state decodes correctly, and encodes to the same bytes", () => {
+  test("the golden entry with a state size limit decodes correctly, and encodes to the same bytes", () => {
     const bounded = { ...levelledEntry, stateBytesMax: 78 * 1024 * 1024 };
     const bytes = golden("log-v3/bounded", () => encodeEntry(bounded));
 
@@ -463,7 +463,7 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(abandonEntry), bytes);
   });
 
-  test("a guard or transaction inside a guard is rejected", () => {
+  test("a slot ownership guard that wraps another guard or a transaction is rejected", () => {
     const transaction = { kind: "transaction", watched: [], operations: [] } as const;
     for (const inner of [transaction, guarded({ kind: "map-read" }, { slot: 1 })]) {
       const operations = [guarded(inner, { slot: 1 })];

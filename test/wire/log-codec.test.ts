@@ -87,7 +87,7 @@ suite("wire/log-codec", (test) => {
     assert.match(String(decodeTurn(bytes)), /record 1 of 2 \(group 3, log index 300\)/);
   });
 
-  test("a newer format is refused by its number", () => {
+  test("a newer log format is rejected with an error that names its version", () => {
     const bytes = pack(5, small).slice();
     bytes[0] = 2;
 

@@ -26,7 +26,7 @@ const operations: readonly Operation[] = [
 ];
 
 suite("wire/numbered formats", (test) => {
-  test("the operations keep their bytes", () => {
+  test("numbered lock operations match their golden bytes", () => {
     const entry = localEntry({ level: FEATURES.numberedRequests, nowMs: 1, wallMs: 2, operations });
     const bytes = golden("numbered-v1/entry", () => encodeEntry(entry));
 
@@ -34,11 +34,11 @@ suite("wire/numbered formats", (test) => {
     assert.equal([...encodeEntry(entry)], [...bytes]);
   });
 
-  test("the operations need their feature level", () => {
+  test("numbered lock operations require the feature level that introduced them", () => {
     for (const operation of operations) assert.is(levelOf(operation), FEATURES.numberedRequests);
   });
 
-  test("the row of an acquisition keeps its bytes", () => {
+  test("the state row of a numbered acquisition matches its golden bytes", () => {
     const row = {
       ...{ kind: "sequence" as const, row: 7, version: 2, ...HOLD, ...sequence, isOwn: true },
       ...{ suspendedToken: "12", isSuspendedOwn: false, node: 2, boot: 3, request: 4 },

@@ -93,7 +93,7 @@ suite("wire/peer-codec", (test) => {
     );
   });
 
-  test("a body is appended to what the writer holds", () => {
+  test("encoding a message body appends to the writer's existing bytes", () => {
     const writer = new ByteWriter(1);
     writer.u32(7);
     encodePeerBody(writer, goldenBody);
@@ -185,7 +185,7 @@ suite("wire/peer-codec", (test) => {
     assert.match(String(decodePeerBody(bytes)), /1 bytes are left after the last message/);
   });
 
-  test("an unknown version and an unknown kind are refused by their numbers", () => {
+  test("an unknown version or message kind is rejected with an error that names it", () => {
     const newer = encode(forward);
     newer[0] = 2;
     const unknown = encode(forward);

@@ -37,7 +37,7 @@ suite("wire/reply-codec", (test) => {
     assert.ok(Object.is((zero as { value: number }).value, -0));
   });
 
-  test("frequent replies take a byte, and OK and the nil array are the shared ones", () => {
+  test("common replies encode to one byte, and OK and the nil array decode to shared constants", () => {
     for (const value of [null, OK, NIL_ARRAY, { kind: "boolean", value: true }] as const) {
       assert.is(encodeReply(value).length, 1);
     }

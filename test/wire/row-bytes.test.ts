@@ -28,7 +28,7 @@ function bytesOf(write: (writer: RowWriter) => void): RowReader {
 }
 
 suite("wire/row-bytes", (test) => {
-  test("a new flag takes one line, and is false in a row of an older release", () => {
+  test("a flag added to a row format round-trips, and is false in a row of an older release", () => {
     const row = { bind: true, paused: true, key: "k" };
     const older = { bind: true, key: "k" };
 

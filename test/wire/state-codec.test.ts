@@ -92,7 +92,7 @@ suite("wire/state-codec", (test) => {
     );
   });
 
-  test("the state of a node alone is that of a group without members", () => {
+  test("the stored state of a standalone node decodes as a group without members", () => {
     const bytes = encodeMachineMeta(goldenMeta);
 
     assert.equal(decodeGroupMeta(bytes), { machine: goldenMeta, members: [] });
@@ -144,7 +144,7 @@ suite("wire/state-codec", (test) => {
     }
   });
 
-  test("a held lock takes its strings and at most 40 bytes more", () => {
+  test("the row of a held lock needs at most 40 bytes in addition to its strings", () => {
     const row = encodeStateRow({
       kind: "string",
       row: 1_000_000,
@@ -197,7 +197,7 @@ suite("wire/state-codec", (test) => {
     assert.is(decodeGroupMeta(Uint8Array.from([...later, ...new Uint8Array(check.buffer)])), null);
   });
 
-  test("a waiter takes its strings and at most 60 bytes more", () => {
+  test("the row of a waiter needs at most 60 bytes in addition to its strings", () => {
     const row = goldenLockRows.find(({ kind }) => kind === "waiter");
     if (row?.kind !== "waiter") return assert.unreachable("there is a waiter");
     const usual = { ...row, boot: 12, request: 345_678, row: 1_000_000, place: 1_000_000 };

@@ -27,18 +27,18 @@ function pinned<T>(
 }
 
 suite("wire/tenant formats", (test) => {
-  test("a tenant's SCRIPT LOAD keeps its bytes", () => {
+  test("a tenant's SCRIPT LOAD matches its golden bytes", () => {
     const operations = [{ kind: "script-load", ...SCRIPT, tenant: 34 } as const];
     const entry = localEntry({ level: FEATURES.tenantScripts, nowMs: 1, wallMs: 2, operations });
     pinned("script-load", entry, encodeEntry, decodeEntry);
   });
 
-  test("the row of a tenant's script keeps its bytes", () => {
+  test("the row of a tenant's script matches its golden bytes", () => {
     const row = { kind: "tenant-script", row: 7, ...SCRIPT, loaded: true, owner: 34 } as const;
     pinned("script-row", row, encodeStateRow, decodeStateRow);
   });
 
-  test("the debts of tenants keep their bytes", () => {
+  test("the script steps that tenants owe to their rate limits match their golden bytes", () => {
     const tenantDebts = [
       { db: 34, steps: 4_998_000, atMs: 1_000 },
       { db: 233, steps: 2 ** 54, atMs: 2 ** 40 },
