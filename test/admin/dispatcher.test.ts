@@ -102,7 +102,7 @@ suite("admin/dispatcher", (test) => {
     assert.is(world.answered(unsent), errors.NO_LEADER_FOR_CHANGE);
   });
 
-  test("a change that has timed out has no second reply", () => {
+  test("a command that has timed out has no second reply", () => {
     const { world, leader } = threeNodes({ adminTimeoutMs: 200 });
     for (const { disk } of world.up) disk.stuck = true;
     const answer = leader.admin("paxos.prefer", "none");
@@ -114,7 +114,7 @@ suite("admin/dispatcher", (test) => {
     assert.equal(answer.replies, [errors.CHANGE_UNFINISHED]);
   });
 
-  test("pending commands are limited, and a timeout frees their places", () => {
+  test("the number of pending commands is limited, and timed-out ones no longer count", () => {
     const { world, asked, other } = threeNodes();
     other.freeze();
     const query = () => asked.admin("paxos.status", String(other.id));

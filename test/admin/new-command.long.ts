@@ -43,7 +43,7 @@ suite("admin/new-command", (test) => {
     assert.equal(world.leader(0).core.routes.map.leaders?.nodes, [1]);
   });
 
-  test("src/README.md shows this definition", () => {
+  test("src/README.md shows the definition of the example command", () => {
     const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
     const source = read("example-command.ts");
 

@@ -19,7 +19,7 @@ function assertPhrase(text: string, phrase: RegExp, kind: ErrorKind, retry: Retr
 }
 
 suite("admin/phrases", (test) => {
-  test("membership commands keep the phrases of their errors", () => {
+  test("membership errors keep the phrases that released CLIs search for", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const error = (line: string): string => ask(world, 1, ...line.split(" "));
 
@@ -42,7 +42,7 @@ suite("admin/phrases", (test) => {
     );
   });
 
-  test("Paxos keeps the phrases with which it rejects a membership change", () => {
+  test("Paxos rejects a membership change with the phrases that released CLIs search for", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const { paxos } = world.leader(0).group(0);
     const [one = 0, other = 0] = world.up.filter((node) => !node.leads(0)).map(({ id }) => id);
@@ -61,7 +61,7 @@ suite("admin/phrases", (test) => {
     assertPhrase(removal(), /being handed over/, "group-busy", "later");
   });
 
-  test("drains and backups keep the phrases for lost nodes", () => {
+  test("drain and backup errors about lost nodes keep the phrases that released CLIs search for", () => {
     const world = placedWorld();
     const error = (line: string): string => ask(world, 1, ...line.split(" "));
 
@@ -80,7 +80,7 @@ suite("admin/phrases", (test) => {
     assertPhrase(error("paxos.backup begin"), lost, "group-lost", "elsewhere");
   });
 
-  test("argument and tenant errors keep their phrases", () => {
+  test("argument and tenant errors keep the phrases that released CLIs search for", () => {
     const error = (line: string): string => textOf(replyOf(line));
 
     assertPhrase(error("PAXOS.FUTURE"), /unknown command/, "unknown-command", "never");

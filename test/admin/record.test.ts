@@ -72,7 +72,7 @@ suite("admin/record", (test) => {
     assert.equal([...values.keys()], names);
   });
 
-  test("an error reads as no split and no moves", () => {
+  test("an error reply is parsed as the split stage none, or as an empty list of moves", () => {
     assert.is(read(SPLIT, errorReply("ERR x")).stage, "none");
     assert.equal(read(MOVES, errorReply("ERR x")), []);
   });
