@@ -35,7 +35,7 @@ function readyWorld(options: ClusterOptions = {}): ClusterWorld {
   return world;
 }
 
-/** Takes locks in the groups that own them at first, and returns their keys. */
+/** Takes locks, each in the initial group of its key, and returns the keys. */
 function fill(world: ClusterWorld, count: number, { prefix = "k", node = 1 } = {}): string[] {
   const keys = Array.from({ length: count }, (_, index) => `${prefix}${index}`);
   const answers = keys.map((key) => {
@@ -126,7 +126,7 @@ suite(
       assert.equal(keysOf(step({ kind: "flush", db: 0 }, setNx("new", "owner"))), ["new"]);
     });
 
-    test("a copy leaves out the keys of a tenant that its group 0 does not know", () => {
+    test("a backup omits the keys of a tenant that is newer than its snapshot of group 0", () => {
       const split = new SplitWorld();
       const { world } = split;
       const newest = (): GroupSnapshot[] =>
@@ -144,7 +144,7 @@ suite(
       assert.not.ok(keysOf(copyOf(world, [early, ...others])).includes(key));
     });
 
-    test("a leader of an older release is named as the cause", async () => {
+    test("a backup's error says so if a leader runs an older release", async () => {
       const world = readyWorld({ featureLevels: { 2: FEATURES.backup - 1 } });
       world.until("node 2 leads group 1", () => world.node(2).leads(1) && world.allLed());
       world.pass(200);
@@ -226,9 +226,9 @@ suite(
       assert.is(openViews(world), 0);
     });
 
-    test("the pause ends with the node that asked for it", () => {
+    test("slot moves resume if the node that paused them for a backup dies", () => {
       const world = readyWorld({ groups: 2 });
-      // A packet for a group that does not exist stays in transit, so the backup keeps waiting.
+      // Slots that are sent to a nonexistent group stay in transit, so the backup keeps waiting.
       const step = { step: "leave", slots: "0:0-9", to: 7, move: 0, groups: 2 } as const;
       world.answered(world.node(1).write(0, moveOperation(step)));
       const pausedForMs = (): number => {
@@ -246,7 +246,7 @@ suite(
       assert.ok(pausedForMs() < 0);
     });
 
-    test("a copy has each key once, whichever stages of a move its groups are from", () => {
+    test("a backup has each key once, even if its snapshots are from different stages of a slot move", () => {
       const world = readyWorld({ groups: 2 });
       const keys = fill(world, 30);
       const { text: slots } = KeySlots.ALL;
@@ -265,7 +265,7 @@ suite(
           const copy = copyOf(world, [source, target]);
           const isLost = copy.missingSlots.size > 0;
           outcomes.add(isLost ? "lost" : copy.parts.map(({ group }) => group).join());
-          // Slots are missing only if the source has forgotten them and the target is older than that.
+          // Slots are missing only if the source's snapshot is from after the move and the target's from before it.
           if (!isLost) assert.equal(keysOf(copy), keys);
         }
       }
@@ -297,7 +297,7 @@ suite(
       assert.equal([copy.users.has("user-a"), copy.users.has("user-b")], [false, true]);
     });
 
-    test("[R1] [R2] a copy has the floor, the hold and the surviving keys of a group that is being abandoned", () => {
+    test("[R1] [R2] a copy has the token floor, the write freeze and the surviving keys of a group that is being abandoned", () => {
       const world = placedWorld();
       const keys = fill(world, 20);
       world.pass(200);
@@ -316,7 +316,7 @@ suite(
       assert.equal(keysOf(copyOf(world, [...first, ...lost])), keys);
     });
 
-    test("[R1] --bootstrap restore on one node closes all nodes, also after restarts without it", () => {
+    test("[R1] --bootstrap restore on one node makes all nodes await a restore, also after restarts without it", () => {
       const world = readyWorld({ awaitsRestore: (node, boot) => node === 3 && boot === 1 });
       const states = (): unknown => world.up.map(({ core }) => incompleteRestore(core));
       world.pass(3_000);
@@ -355,7 +355,7 @@ suite(
       for (const { core } of world.up) assert.is(incompleteRestore(core), "awaiting");
     });
 
-    test("--bootstrap restore at a later start closes only that node", () => {
+    test("--bootstrap restore at a later start makes only that node await a restore", () => {
       const world = readyWorld({ awaitsRestore: (_, boot) => boot > 1 });
 
       restart(world.node(3));
@@ -451,7 +451,7 @@ suite(
       assert.match(textOf(reply), "PAXOS.UPGRADE");
     });
 
-    test("a group that never had an entry dates a survivor's copy to the start of the cluster", () => {
+    test("a copy of a surviving node is dated to the cluster's start if one group has no log entry", () => {
       const world = readyWorld();
       const startedMs = world.clock.wallMs();
       world.pass(5_000);
@@ -464,7 +464,7 @@ suite(
       assert.ok(wallMs <= startedMs && wallMs > startedMs - 5_000, `${startedMs - wallMs} ms`);
     });
 
-    test("[R2] an idle group whose entries a checkpoint has replaced is as old as the cluster", () => {
+    test("[R2] a copy is dated to the cluster's start if an idle group has a checkpoint but no log", () => {
       const world = readyWorld();
       const startedMs = world.clock.wallMs();
       world.pass(5_000);
@@ -481,12 +481,12 @@ suite(
       assert.ok(wallMs <= startedMs && wallMs > startedMs - 5_000, `${startedMs - wallMs} ms`);
     });
 
-    test("[R2] a failover of an idle group does not make an undated group look newer", () => {
+    test("[R2] a failover of an idle group does not make a group without a timestamp look newer", () => {
       const world = readyWorld({ groups: 2 });
       const write = (): unknown => world.answered(world.leader(0).write(0, NO_OP));
       write();
       const writtenMs = world.clock.wallMs();
-      // The next leader continues from the group time of that write.
+      // The next leader continues from the group time of the write above.
       world.pass(10_000);
       const next = world.up.find((node) => !node.leads(0))?.id ?? 0;
       assert.is(world.answered(world.node(1).admin("paxos.handover", "0", String(next))), OK);
@@ -519,7 +519,7 @@ suite(
       }
     });
 
-    test("a survivor has the entries that it accepted, and a time at which it was up to date", () => {
+    test("a copy of a surviving node includes uncommitted entries, and is dated to when the node was last current", () => {
       const world = readyWorld({ groups: 1 });
       const old = world.leader(0);
       const keys = fill(world, 5);

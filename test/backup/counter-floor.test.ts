@@ -36,7 +36,7 @@ function counter(recovery: Recovery): number {
 }
 
 suite("backup/counter-floor", (test) => {
-  test("[R2] the floor depends on the date, and not on the age or the tokens of the copy", () => {
+  test("[R2] the token floor depends on the date, and not on the age or the tokens of the copy", () => {
     const restoredBefore = counter({ nowMs: NOW_MS - DAY_MS }) + 5_000;
     const copies: Recovery[] = [
       ...[{ copiedMs: NOW_MS }, { copiedMs: NOW_MS - 900 * DAY_MS }, { copiedMs: 0 }],
@@ -47,11 +47,11 @@ suite("backup/counter-floor", (test) => {
     assert.is(counter({ nowMs: NOW_MS + 1_000 }), counter({}) + 200_000);
   });
 
-  test("[R2] the floor is above every floor that release 0.5 computed, and a year of writes after it", () => {
+  test("[R2] the token floor is above every floor that release 0.5 computed, and a year of writes after it", () => {
     assert.ok(counter({}) > 2 ** 47 + 365 * 86_400 * 100_000);
   });
 
-  test("[R2] tokens that are ahead of the clock keep their lead", () => {
+  test("[R2] the token floor stays ahead of the clock if the old tokens were ahead of it", () => {
     const known = counter({ nowMs: NOW_MS + 9 * DAY_MS });
 
     assert.is(leadMs(floor({ known }), NOW_MS), 10 * DAY_MS);
@@ -59,7 +59,7 @@ suite("backup/counter-floor", (test) => {
     assert.is(leadMs(floor({}), NOW_MS), 0);
   });
 
-  test("[R2] the operator must give the token if the clock or the range cannot supply it", () => {
+  test("[R2] --tokens-above is required if no safe token floor can be computed from the clock", () => {
     const late = { nowMs: Date.UTC(2046, 0, 1) };
     const behind = { copiedMs: NOW_MS + 1_500 };
 
@@ -74,7 +74,7 @@ suite("backup/counter-floor", (test) => {
     assert.match(String(attempt({ above: 2n ** 53n })), /below 2\^53/);
   });
 
-  test("the headroom counts the years until the floor leaves the range", () => {
+  test("headroomYears returns the years until the token floor exceeds the range of tokens", () => {
     assert.is(headroomYears(floor({})), 18);
     assert.is(headroomYears(floor({ nowMs: Date.UTC(2045, 0, 1) })), 0);
   });

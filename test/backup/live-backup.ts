@@ -7,7 +7,7 @@ import { isItemRow } from "../../src/machine/keyspace/item.ts";
 import type { ClientReply } from "../../src/resp/reply-parser.ts";
 import type { ClusterWorld } from "../replica/cluster-world.ts";
 
-/** `beforeStep` is called before each request, with its subcommand. */
+/** Returns the bytes of a backup. `beforeStep` is called before each request, with its subcommand. */
 export async function backupBytes(
   world: ClusterWorld,
   node: NodeId,

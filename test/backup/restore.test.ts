@@ -91,7 +91,7 @@ function floorOf(copy: Pick<ClusterCopy, "counters">, ageMs: number): CounterFlo
   return floor;
 }
 
-/** Decides what happens to a write. */
+/** Delivers a write of the restore by calling `apply`. A test can skip or repeat the call, or replace the reply. */
 type Deliver = (apply: () => Reply) => Reply;
 
 function run<Result>(
@@ -175,7 +175,7 @@ function restored(): Group {
 }
 
 suite("backup/restore", (test) => {
-  test("[R1] every way to obtain, confirm or extend a lock is rejected until the hold has ended", () => {
+  test("[R1] every way to obtain, confirm or extend a lock is rejected until the write freeze has ended", () => {
     const fresh = restored();
     const script = evaluation({ steps: [lock("undeclared", "y", 100)], end: "done" });
     const attempts: Operation[] = [
@@ -202,7 +202,7 @@ suite("backup/restore", (test) => {
     assert.equal(fresh.apply(lock("free", "y", 100)), OK);
   });
 
-  test("[R1] the hold survives a checkpoint, and its end is a deadline that the leader logs", () => {
+  test("[R1] the write freeze survives a checkpoint, and its end is a deadline that the leader logs", () => {
     const fresh = restored();
     const disk = new Disk();
     disk.write(fresh.machine);
@@ -214,7 +214,7 @@ suite("backup/restore", (test) => {
     assert.is(fresh.after(HOLD_MS + 1).machine.inspect.restoreState.isActive, false);
   });
 
-  test("[R1] [R2] the hold and the floor travel with moved slots", () => {
+  test("[R1] [R2] the write freeze and the token floor travel with moved slots", () => {
     const fresh = restored();
     const added = new Group(1, { commands: programCommands });
 
@@ -377,7 +377,7 @@ suite("backup/restore", (test) => {
     tokenOf(fresh.acquire("pool", "b", permits(3, 5)));
   });
 
-  test("a cluster with data, with the same copy or with part of another one is not changed", () => {
+  test("a restore does not change a cluster that has data, the same backup or part of another backup", () => {
     const [old, other] = [single(), single()];
     old.acquire("k", "x", LONG);
     const [copy, otherCopy] = [copyOf(old), copyOf(other)];
@@ -415,7 +415,7 @@ suite("backup/restore", (test) => {
     for (const record of invalid) assert.match(textOf(small.apply(step(id, [record]))), /invalid/);
   });
 
-  test("[R1] the longest known lease covers a running hold, also in a packet, and a running lock delay", () => {
+  test("[R1] the longest known lease includes a running lock delay or write freeze, also of slots in transit", () => {
     const leaseOf = (group: Group): number => longestKnownLease(copyOf(group));
     const [held, sending, delayed] = [single(), single(), single()];
     for (const group of [held, sending]) restore(copyOf(single()), [group]);
@@ -427,7 +427,7 @@ suite("backup/restore", (test) => {
     assert.ok(leaseOf(delayed.after(11)) > 8_000);
   });
 
-  test("[R1] a group that awaits a restore grants nothing and keeps its slots until the hold has ended", () => {
+  test("[R1] a group that awaits a restore grants nothing and keeps its slots until the write freeze has ended", () => {
     const fresh = single();
     const awaiting: Operation = { kind: "recovery-step", id: "", step: { name: "await" } };
     fresh.apply(awaiting);
@@ -452,7 +452,7 @@ suite("backup/restore", (test) => {
     );
   });
 
-  test("the data of a cluster whose restore has not completed is not a copy", () => {
+  test("the data of a cluster whose restore has not completed cannot be restored from", () => {
     const [awaiting, loading] = [single(), single()];
     awaiting.apply({ kind: "recovery-step", id: "", step: { name: "await" } });
     restore(copyOf(single()), [loading], { deliver: stoppingAfter(1) });
@@ -462,7 +462,7 @@ suite("backup/restore", (test) => {
     }
   });
 
-  test("[R1] the hold is automatic only if every client's lease is limited", () => {
+  test("[R1] the length of the write freeze is automatic only if every client's lease is limited", () => {
     const record = (fields: Record<string, string>): ReadonlyMap<string, string> =>
       new Map(Object.entries(fields));
     const tenants = new Map([["shop", record({ lease: "30000" })]]);
@@ -483,7 +483,7 @@ suite("backup/restore", (test) => {
     assert.match(hold({ tenants: new Map(), longestLeaseMs: 0 }), /no lease to go by/);
   });
 
-  test("[R3] a cluster that has served a write is refused, also if it did so at an older level", () => {
+  test("[R3] a restore refuses a cluster that has served a write, even at an older feature level", () => {
     const copy = copyOf(single());
     const begin = { name: "begin", floor: floorOf(copy, 1_000) } as const;
     for (const level of [8, 9]) {
@@ -559,7 +559,7 @@ suite("backup/restore", (test) => {
     }
   });
 
-  test("a cancelled restore leaves a cluster closed that awaits one", () => {
+  test("a cluster that awaits a restore still awaits one after a restore is cancelled", () => {
     const fresh = single();
     fresh.apply({ kind: "recovery-step", id: "", step: { name: "await" } });
     restore(copyOf(single()), [fresh], { deliver: stoppingAfter(1) });
@@ -569,7 +569,7 @@ suite("backup/restore", (test) => {
     assert.is(fresh.machine.inspect.restoreState.restoreStage, "awaiting");
   });
 
-  test("[R1] a hold can be lengthened, also after it has ended, and then grants no waiter", () => {
+  test("[R1] a write freeze can be lengthened, also after it has ended, and then grants no waiter", () => {
     const copy = copyOf(single());
     const groups = cluster(2);
     restore(copy, groups);
@@ -590,7 +590,7 @@ suite("backup/restore", (test) => {
     assert.is(owner.after(1).read(get("a")), null);
   });
 
-  test("a restore records its source and the predecessors as replaced, unless it is a drill", () => {
+  test("a restore records its source cluster and that cluster's predecessors as replaced, except in a drill", () => {
     const second = { ...copyOf(restored()), clusterId: "second" };
     const replacedBy = (changes: Parameters<typeof planOf>[2]): readonly string[] => {
       const fresh = single();
@@ -623,7 +623,7 @@ suite("backup/restore", (test) => {
     assert.match(verdictOf(planOf(second, [single()], { cluster: "old" })), /descends from/);
   });
 
-  test("each check of the plan is overridden only by its own option", () => {
+  test("each check of the restore plan is overridden only by its own option", () => {
     const old = single();
     old.acquire("k", "x", { ttlMs: HOLD_MS });
     const copy = copyOf(old);
@@ -663,7 +663,7 @@ suite("backup/restore", (test) => {
     assert.ok(planned.kind === "load" && planned.floor.tokenCounter > issued);
   });
 
-  test("[R2] the server raises the floor of release 0.5 to the clock floor, and keeps a later one", () => {
+  test("[R2] the server raises a token floor from release 0.5 to the clock-based floor, and keeps a later one", () => {
     const copy = copyOf(single());
     const server = { ...fakeServer(), wallMicroseconds: () => BigInt(NOW_MS) * 1000n };
     const begin = (tokenCounter: number): Operation => {
@@ -711,7 +711,7 @@ suite("backup/restore", (test) => {
     assert.is(planOf(copy, groups, { holdMs: 600_000 }).kind, "already-restored");
   });
 
-  test("[R1] a hold on some slots does not replace a longer hold on all of them", () => {
+  test("[R1] a write freeze on some slots does not replace a longer freeze on all slots", () => {
     const [copy, fresh] = [copyOf(single()), single()];
     restore(copy, [fresh]);
     const slots = KeySlots.NONE.text;
@@ -720,13 +720,13 @@ suite("backup/restore", (test) => {
     assert.is(planOf(copy, [fresh], { holdMs: 60_000 }).kind, "lengthen");
   });
 
-  test("the plan says so if the old cluster has no address to check", () => {
+  test("the restore plan says so if the old cluster has no address to check", () => {
     const planned = planOf(copyOf(single()), [single()]);
 
     assert.is(planned.kind === "load" && planned.oldCluster, "unchecked");
   });
 
-  test("[R2] a fast clock does not raise the floor", () => {
+  test("[R2] a fast clock does not raise the token floor", () => {
     const copy = copyOf(single());
     const floors = [
       { operatorMs: NOW_MS + 30_000 },
