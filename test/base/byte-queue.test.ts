@@ -4,7 +4,7 @@ import { ByteQueue } from "../../src/base/byte-queue.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { suite } from "../support/suite.ts";
 
-/** Empty, small, and around one and two chunks. */
+/** Buffer lengths: empty, small, and close to the size of one and of two chunks. */
 const LENGTHS = [0, 1, 100, 8_192, 16_383, 16_384, 16_385, 40_000];
 
 interface Stored {

@@ -137,7 +137,7 @@ suite("base/crc32c", (test) => {
     assert.is(crc32c(Uint8Array.from({ length: 32 }, (_, index) => 31 - index)), 0x113fdb5c);
   });
 
-  test("any bytes have the checksum that the definition gives, whole or in two parts", () => {
+  test("CRC-32C matches a reference implementation, for whole and for split input", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat({ max: 100 }), (bytes, cut) => {
         const middle = Math.min(cut, bytes.length);

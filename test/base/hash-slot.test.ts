@@ -12,7 +12,7 @@ suite("base/hash-slot", (test) => {
     assert.is(hashSlot(""), 0);
   });
 
-  test("only the first tag counts, and an empty one does not", () => {
+  test("only a key's first hash tag determines its slot, and an empty tag is ignored", () => {
     assert.is(hashSlot("{user1000}.following"), hashSlot("user1000"));
     assert.is(hashSlot("{user1000}.followers"), hashSlot("user1000"));
     assert.is(hashSlot("foo{bar}{zap}"), hashSlot("bar"));
@@ -24,7 +24,7 @@ suite("base/hash-slot", (test) => {
     assert.is(hashSlot("}foo{bar}"), hashSlot("bar"));
   });
 
-  test("bytes above 127 count as bytes", () => {
+  test("bytes above 127 are hashed as single bytes", () => {
     const slot = hashSlot("\xff\x00\x80");
 
     assert.ok(slot >= 0 && slot < HASH_SLOTS);

@@ -57,7 +57,7 @@ suite("base/heap", (test) => {
     );
   });
 
-  test("an item is in one heap at most, and only its own heap takes it out", () => {
+  test("an item is in at most one heap, and no other heap can remove it", () => {
     const item = { rank: 1, id: 1, heapIndex: NOT_IN_HEAP };
     const heap = new Heap<Ranked>(before);
     heap.push(item);

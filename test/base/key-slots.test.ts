@@ -79,7 +79,7 @@ suite("base/key-slots", (test) => {
     assert.equal(new KeySlots(bitmap).bounds, everyOther(257).bounds);
   });
 
-  test("each database with keys is in one namespace, and a range of hash slots in all", () => {
+  test("each database with keys belongs to one namespace, and a range of hash slots covers all namespaces", () => {
     const databases = Array.from({ length: NAMESPACES }, (_, one) => databasesOf(one));
     const slot = hashSlot("key");
 

@@ -24,7 +24,7 @@ suite("base/prng", (test) => {
     assert.is(new Set(sequences).size, sequences.length);
   });
 
-  test("a stream depends on its name and seed, not on what was drawn elsewhere", () => {
+  test("a random stream depends on its name and seed, not on the use of other streams", () => {
     const fresh = new Prng("root");
     const used = new Prng("root");
     draw(used, 100);

@@ -12,7 +12,7 @@ suite("base/sha1", (test) => {
     assert.is(sha1Hex("a".repeat(1_000_000)), "34aa973cd4c4daa4f61eeb2bdbad27316534016f");
   });
 
-  test("any bytes have the digest that Node gives them", () => {
+  test("SHA-1 digests of random input match those of Node", () => {
     const bytes = fc.uint8Array({ maxLength: 200 }).map((all) => String.fromCharCode(...all));
     fc.assert(
       fc.property(bytes, (text) => {

@@ -95,7 +95,7 @@ suite("base/sorted-list", (test) => {
     }, /not in this list yet/);
   });
 
-  test("a step on a hundred thousand items takes tens of comparisons", () => {
+  test("an operation on a list of 100,000 items needs only tens of comparisons", () => {
     let comparisons = 0;
     const list = new SortedList<Ranked>((a, b) => {
       comparisons += 1;

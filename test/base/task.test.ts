@@ -45,7 +45,7 @@ suite("base/task", (test) => {
     assert.equal(log, ["result", "after"]);
   });
 
-  test("neither a repeated callback nor a tick ends the next wait", () => {
+  test("a task that waits for a callback is not resumed by a tick or by a repeat of an earlier callback", () => {
     const { log, start, request, reply } = rig();
     function* both(): Task<string> {
       return (yield* request("a")) + (yield* request("b"));
@@ -60,7 +60,7 @@ suite("base/task", (test) => {
     assert.equal(log, ["AB"]);
   });
 
-  test("each tick ends one wait, also after a synchronous callback and inside all", () => {
+  test("a tick completes one nextTick() per task, also after a synchronous callback and inside all()", () => {
     const { log, start } = rig();
     function* twoTicks(): Task<string> {
       yield* wait((resume) => resume());
@@ -75,7 +75,7 @@ suite("base/task", (test) => {
     assert.equal(log, ["done"]);
   });
 
-  test("until checks its condition at once and then on every tick", () => {
+  test("until() checks its condition at once and then on every tick", () => {
     const { log, start } = rig();
     let checks = 0;
     const running = start(until(() => (checks += 1) === 3));
@@ -84,7 +84,7 @@ suite("base/task", (test) => {
     assert.equal([checks, log.length], [3, 1]);
   });
 
-  test("all returns results in the order of the tasks, and stops its timer", () => {
+  test("all() returns results in the order of the tasks, and stops its timer", () => {
     const { log, start, request, reply, scheduler, timers } = rig();
     start(all([], { scheduler, ms: 1 }));
     start(all([request("a"), request("b")], { scheduler, ms: 1 }));
