@@ -10,7 +10,7 @@ import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
 const program = fileURLToPath(new URL("../../bench/main.ts", import.meta.url));
-/** Starts several seconds faster than the sources under tsx. */
+/** The bundle starts several seconds faster than the sources under tsx. */
 const bundle = await compile(program);
 const LIMIT_MS = 240_000;
 const timeoutMs = 300_000;
@@ -70,7 +70,7 @@ const comparisonRows = [
 suite(
   "bench",
   (test) => {
-    test("the comparison prints every row with both sides, and the same as JSON", async () => {
+    test("the comparison prints every row with the results of both servers, and the same as JSON", async () => {
       await withTemporaryDirectory(async (directory) => {
         const json = join(directory, "figures.json");
         const data = join(directory, "data");
@@ -247,7 +247,7 @@ suite(
       });
     });
 
-    test("a signal in the middle leaves no server and no data", async () => {
+    test("a benchmark that a signal interrupts leaves no server and no data", async () => {
       await withTemporaryDirectory(async (directory) => {
         const child = bench(["redis", "--short", "--dir", directory]);
         await child.until(() => (serversIn(directory).length >= 2 ? true : null), 60_000);
@@ -262,7 +262,7 @@ suite(
       });
     });
 
-    test("a missing Redis is named with the package that brings it, before anything starts", async () => {
+    test("if Redis is not installed, the benchmark names the packages to install and starts nothing", async () => {
       const child = bench(["--short"], { ...process.env, PATH: dirname(process.execPath) + "-no" });
       const { code } = await child.waitForExit(LIMIT_MS);
       assert.is(code, 1);

@@ -42,7 +42,7 @@ function writeSynced(path: string, bytes: Uint8Array): void {
 }
 
 suite("benchmark's device", (test) => {
-  test("bytes written are the sectors of 512 bytes that went to the device, not what was read", () => {
+  test("a device's written bytes are its written sectors times 512, and exclude reads", () => {
     const text =
       "  518674    52272 12512362   325587 67061776  2657196 1232130664 17581869        0  2767220\n";
     assert.is(writtenBytes(text), 1_232_130_664 * 512);

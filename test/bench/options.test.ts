@@ -10,7 +10,7 @@ function message(...args: string[]): string {
 }
 
 suite("benchmark options", (test) => {
-  test("without arguments everything but figures, peers and the profile is run, in three rounds", () => {
+  test("by default, the redis, memory, locks and micro suites run for three rounds", () => {
     assert.equal(parseOptions([]), {
       kind: "run",
       options: {
@@ -33,7 +33,7 @@ suite("benchmark options", (test) => {
     assert.is(longer.kind === "run" ? longer.options.rounds : null, 4);
   });
 
-  test("names, file and folder are taken in any order", () => {
+  test("suite names, --json and --dir are accepted in any order", () => {
     assert.equal(parseOptions(["--json", "out.json", "memory", "--dir", "/disk", "profile"]), {
       kind: "run",
       options: {

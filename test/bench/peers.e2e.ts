@@ -16,7 +16,7 @@ import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
 const program = fileURLToPath(new URL("../../bench/main.ts", import.meta.url));
-/** Starts several seconds faster than the sources under tsx. */
+/** The bundle starts several seconds faster than the sources under tsx. */
 const bundle = await compile(program);
 const LIMIT_MS = 240_000;
 const timeoutMs = 300_000;
@@ -88,7 +88,7 @@ suite(
       });
     });
 
-    test("a signal in the middle leaves no server, no client and no data", async () => {
+    test("a benchmark that a signal interrupts leaves no server, no client and no data", async () => {
       await withTemporaryDirectory(async (directory) => {
         const child = bench(["--dir", directory]);
         const measuring = (): true | null => (child.stderr.includes("round 1") ? true : null);
@@ -141,7 +141,7 @@ suite(
         assert.match(text, "10 workers: the first 0.2 s of fresh nodes");
         assert.is(peers.loads.length, 2);
         assert.is(peers.growth.length, 2);
-        // 200 ms of 500 renewals and 100 pairs per second.
+        // 500 renewals and 100 lock/unlock pairs per second give 120 samples in 200 ms.
         for (const row of [peers.million?.one, peers.million?.three]) {
           assert.ok((row?.overall.count ?? 0) >= 120);
         }

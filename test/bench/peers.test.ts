@@ -88,7 +88,7 @@ function service(name: string, missing: readonly string[]): Service {
 }
 
 suite("benchmark of peers", (test) => {
-  test("a warm-up ends after two windows without a gain, or at its limit", async () => {
+  test("a warm-up ends after two windows without higher throughput, or after the maximum number of windows", async () => {
     const warmUp = async (...rates: number[]) => {
       let windows = 0;
       const isSteady = await untilSteady(6, () => Promise.resolve(rates[windows++] ?? 0));
@@ -100,7 +100,7 @@ suite("benchmark of peers", (test) => {
     assert.equal(await warmUp(), [false, 6]);
   });
 
-  test("latencies have three digits, whatever their size", () => {
+  test("latencies of any magnitude are recorded with three significant digits", () => {
     fc.assert(
       fc.property(fc.double({ min: 0.01, max: 10_000, noNaN: true }), (ms) => {
         const recorder = new LatencyRecorder();
@@ -169,7 +169,7 @@ suite("benchmark of peers", (test) => {
     assert.equal(ratioOf(summarize([6]), summarize([1, 2, 3]))?.values, [3]);
   });
 
-  test("every target is shown; what was not measured, and a short run, have no verdict", () => {
+  test("every target is shown, but is not marked as met or missed in a short run or without a measurement", () => {
     const rows = [
       peerRow(system("paxlock-set"), [stepResult({ pairs: 800 })]),
       peerRow(system("zookeeper"), [stepResult({ pairs: 100 })]),
@@ -186,7 +186,7 @@ suite("benchmark of peers", (test) => {
     assert.is(short.length, judged.length);
   });
 
-  test("failover, many connections and pipelines are judged against their peers", () => {
+  test("the results for failover, many connections and pipelines are compared with those of other systems", () => {
     const held = (id: string, p99Ms: number, missed: readonly number[]): PeerRow => {
       const acquire = { ...stepResult().acquire, p99Ms };
       return peerRow(
@@ -247,7 +247,7 @@ suite("benchmark of peers", (test) => {
     assert.is(serviceTitle(mute), "etcd of unknown version");
   });
 
-  test("a client that fails is quoted, not the command that started it", async () => {
+  test("a failed client's own error is reported, not its command line", async () => {
     const order = { targets: [[1]], firstTarget: 0, serverPids: [], device: null, name: "x" };
     const failed = await runSteps({ ...order, client: "redis-script", steps: [PAIRS] }).catch(
       (thrown: unknown) => thrown,

@@ -16,7 +16,7 @@ suite("redis-benchmark", (test) => {
     );
   });
 
-  test("figures are read by the titles of the columns", () => {
+  test("results are parsed by column title", () => {
     const output = `${HEAD}\n"SET k v","2500.00","0.300","0.100","0.287","0.400","0.911","3.000"\n`;
     assert.equal(parseCsv(output), { requestsPerSecond: 2500, p50Ms: 0.287, p99Ms: 0.911 });
   });
@@ -32,7 +32,7 @@ suite("redis-benchmark", (test) => {
     assert.throws(() => parseCsv(output), /NOAUTH/);
   });
 
-  test("output without figures is a failure", () => {
+  test("output without results counts as a failure", () => {
     assert.throws(() => parseCsv(""), /no rps/);
     assert.throws(() => parseCsv(`${HEAD}\n"SET","nan","1","2","3","4","5","6"`), /no rps/);
   });

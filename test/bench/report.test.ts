@@ -1,4 +1,4 @@
-/** Tables and verdicts of a benchmark run. */
+/** The tables of a benchmark run, and how they mark targets as met or missed. */
 import * as assert from "uvu/assert";
 import {
   comparisonTable,
@@ -26,19 +26,19 @@ suite("benchmark report", (test) => {
     assert.is(reached(NaN, half, true), false);
   });
 
-  test("without a target, and in a short run, there is no verdict", () => {
+  test("a result is not marked as met or missed without a target, or in a short run", () => {
     assert.is(reached(1, null, true), null);
     assert.is(reached(0.1, half, false), null);
   });
 
-  test("columns are as wide as their widest cell; the first is text, the others figures", () => {
+  test("columns are as wide as their widest cell; the first is text, the others numbers", () => {
     assert.is(
       table(["name", "n"], [["a", "1,000"]]),
       "| name |     n |\n| ---- | ----: |\n| a    | 1,000 |",
     );
   });
 
-  test("units are written with the digits that matter", () => {
+  test("quantities are formatted with a precision that suits their unit", () => {
     assert.is(show(1_234_567.8, "per second"), "1,234,568/s");
     assert.is(show(999, "per second"), "999/s");
     assert.is(show(0.2871, "ms"), "0.287 ms");
@@ -66,7 +66,7 @@ suite("benchmark report", (test) => {
     assert.match(lines[3] ?? "", /\| +280\/s \| ≥ 290\/s \| +NO \|/);
   });
 
-  test("a row of a comparison shows both sides, spread, ratio and verdict", () => {
+  test("a comparison row shows both results, the spread, the ratio and whether the target is met", () => {
     const row: ComparisonRow = {
       name: "SET",
       unit: "per second",

@@ -41,7 +41,7 @@ suite("benchmark statistics", (test) => {
   });
 
   test("ratios are taken round by round, not between medians", () => {
-    // Both were twice as slow in the second round: the ratio is 0.5 in each.
+    // Both servers were twice as slow in the second round: the ratio is 0.5 in each.
     assert.equal(ratios([50, 25, 60], [100, 50, 120]).values, [0.5, 0.5, 0.5]);
     assert.ok(Number.isNaN(ratios([1, 2], [1]).values[1]));
   });

@@ -78,7 +78,7 @@ async function run(client: LockClient, ...steps: readonly Step[]): Promise<StepR
   return runBeside(null, client, ...steps);
 }
 
-/** `device` is the file that counts what servers write. */
+/** Runs the steps and returns their results. `device` is the file with the disk's write counters. */
 async function runBeside(
   device: string | null,
   client: LockClient,
@@ -111,7 +111,7 @@ const MOMENT = { warmUpMs: 20, measureMs: 150 } as const;
 const HELD: HeldStep = { kind: "held", connections: 4, everyMs: 50, holdMs: 100, ...MOMENT };
 
 suite("benchmark workloads", (test) => {
-  test("pairs go over one connection to each server, on keys that were prepared", async () => {
+  test("the lock/unlock workload uses one connection per server, and only prepared keys", async () => {
     const asked = new Set<string>();
     const locks = queueingLocks();
     const client = new FakeClient((key) => {
