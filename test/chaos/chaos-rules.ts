@@ -184,7 +184,7 @@ suite(
 interface Pause {
   /** The longest time that a group led by the killed node accepted no write. */
   readonly longestMs: number;
-  /** The part of that time that a surviving node spent runnable but waiting for a CPU. */
+  /** The part of `longestMs` that a surviving node spent runnable but waiting for a CPU. */
   readonly waitedMs: number;
 }
 

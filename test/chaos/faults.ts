@@ -19,7 +19,7 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
 
 export interface Fault {
   readonly kind: FaultKind;
-  /** For the table and for messages. */
+  /** Describes the fault in the summary table and in messages. */
   readonly description: string;
   /** The nodes that are unreliable during the fault. */
   readonly struck: readonly number[];

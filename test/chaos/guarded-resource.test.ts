@@ -51,7 +51,7 @@ suite("chaos/guarded-resource", (test) => {
     assert.equal(resource.violations, []);
   });
 
-  test("a holder whose lease has expired does not enter", () => {
+  test("a holder whose lease has expired does not enter the critical section", () => {
     const { resource, visit, at } = stage();
     at(100);
 
@@ -85,7 +85,7 @@ suite("chaos/guarded-resource", (test) => {
     assert.match(again.resource.violations.join(), "comes after token 5");
   });
 
-  test("a writer that is fenced while its lease lasts is noticed", () => {
+  test("a write that is rejected for a stale token during its lease is a violation", () => {
     const { resource, visit } = stage();
     const sure = visit("a", 1n, 100);
     resource.enter(sure);

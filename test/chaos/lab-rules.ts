@@ -23,7 +23,7 @@ require("net").createServer((socket) => {
 const WORD = "x".repeat(100);
 const HEARD = "100;";
 
-/** The test process itself. */
+/** The host number of the test process in the lab's network. */
 const HERE = 254;
 
 async function withLab(body: (lab: Lab) => Promise<void>): Promise<void> {
@@ -102,7 +102,7 @@ suite(
           const passedMs = performance.now() - startedMs;
           const [, steady] = latest();
 
-          // Either process may have been held up for a while; the wall clock has jumped by hours.
+          // The tolerance allows for a stall of either process, and is far below the wall clock's jump of hours.
           const jumpMs = Math.abs(steady - steadyBefore - passedMs);
           assert.ok(jumpMs < 600_000, `the steady clock jumped by ${jumpMs} ms`);
         });

@@ -116,7 +116,7 @@ export class Lab {
   /** Wraps a command so that it runs in a node's namespace and dies with this process. */
   inside(id: number, { command, args, env, cwd }: SpawnOptions): SpawnOptions {
     const wrapped = [`--net=/run/netns/${namespace(id)}`, path("setpriv"), "--pdeathsig", "KILL"];
-    // The loader's variables are for the node, not for the programs that start it.
+    // The dynamic loader's variables are for the node, not for the programs that start it.
     const own = Object.entries(env ?? {}).filter(([name]) => name.startsWith("LD_"));
     const loader = own.map(([name, value]) => `${name}=${value ?? ""}`);
     const rest = Object.entries(env ?? {}).filter(([name]) => !name.startsWith("LD_"));

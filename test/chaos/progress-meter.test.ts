@@ -19,7 +19,7 @@ suite("chaos/progress-meter", (test) => {
     meter.progress(1);
     now = 230;
 
-    // Group 0 has waited since 160; group 1 had its longest wait before 150 and from there to 200.
+    // Group 0's longest gap runs from 160 until now. Group 1 has two gaps of 50 ms, which end at 150 and 200.
     assert.equal(window("look"), { byGroup: [70, 50], longest: 70 });
     now = 300;
     assert.equal(window("close"), { byGroup: [140, 100], longest: 140 });

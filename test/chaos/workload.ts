@@ -33,7 +33,7 @@ export interface LoadOptions {
   readonly redlockers: number;
   /** The number of applications that hold uncontended locks for a long time. */
   readonly keepers: number;
-  /** Whether each group is written through each node without pause. */
+  /** If true, clients continuously write to each group through each node, to detect stalls. */
   readonly probers: boolean;
 }
 
