@@ -69,7 +69,7 @@ suite("cli/addresses", (test) => {
     assert.equal(clientSettings({ addresses: ["valkeys://a"] }).tls, {});
   });
 
-  test("one word before @ is only a user name if the password is given separately", () => {
+  test("a URL's single word before @ is never tried as a password if one is given separately", () => {
     const { user, userMayBePassword } = target("--address", "redis://me@a", "--requirepass", "x");
     assert.equal([user, userMayBePassword], ["me", false]);
     assert.not(clientSettings({ addresses: ["redis://me@a"], password: "x" }).userMayBePassword);

@@ -80,7 +80,7 @@ suite(
           return info.includes(`last_backup_time:${Math.floor(copy.wallMs / 1000)}\r`);
         });
 
-        // A node that is not needed for the majority writes the entry later, so node 2 must be needed.
+        // Pause node 3, so that the commit needs node 2. Otherwise node 2 might write the entry only later.
         await cluster.untilWell();
         cluster.node(3).signal("SIGSTOP");
         await taken(client, "LOCK.ACQUIRE", "later", "me", 300_000).finally(() =>

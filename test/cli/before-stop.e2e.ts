@@ -8,7 +8,7 @@ import { suite } from "../support/suite.ts";
 suite(
   "cli/status --before-stop",
   (test) => {
-    test("timeouts and transient errors are retried, and a rejected login or connection is not", async () => {
+    test("--before-stop retries timeouts and transient errors, but not a rejected login or connection", async () => {
       const port = await freePort();
       const args = ["status", "--before-stop", "--host", "127.0.0.1", "--port", String(port)];
       const replies = ["", "-LOADING not yet\r\n", "-NOAUTH log in\r\n"];

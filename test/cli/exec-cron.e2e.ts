@@ -12,7 +12,7 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
 const HOUR_MS = 3_600_000;
 
-/** `exec` is the start of a command line for the node. */
+/** Runs `body` with a node. `exec` has the first arguments of a `paxlock exec` command for that node. */
 async function withNode(
   body: (exec: readonly string[], client: Client) => Promise<void>,
   args: readonly string[] = [],

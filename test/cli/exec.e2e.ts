@@ -54,7 +54,7 @@ function together(declare: (test: Test) => void, lanes = 4): (test: Test) => voi
   };
 }
 
-/** A busy machine needs this long to start the guard of a job, and to let the job answer SIGTERM. */
+/** A busy machine needs this long to start the process that guards a job, and to let the job handle SIGTERM. */
 const KILL_AFTER = "3s";
 
 function execArgs(addresses: readonly string[], ...args: readonly string[]): string[] {
@@ -680,7 +680,7 @@ suite(
       });
     });
 
-    test("a command that does not stop at SIGTSTP keeps paxlock going", async () => {
+    test("paxlock keeps running if its command does not stop on SIGTSTP", async () => {
       await withTemporaryDirectory(async (cwd) => {
         await withFakeCluster(1, async (cluster) => {
           const script = `trap "" TSTP; ${TELL_PIDS}; until [ -e end ]; do sleep 0.05; done`;

@@ -23,7 +23,7 @@ suite("cli/help", (test) => {
     }
   });
 
-  test("help of serve has every part of every row of the table", () => {
+  test("the help of serve includes every field of every option definition", () => {
     const text = serveHelp().replaceAll(/\s+/g, " ");
     for (const option of options) {
       const parts = [
@@ -40,7 +40,7 @@ suite("cli/help", (test) => {
     }
   });
 
-  test("help of every other command has every part of every row of its table", () => {
+  test("the help of every other command includes every field of its option definitions", () => {
     for (const { name, options: own } of PAGES.map(({ command }) => command)) {
       const text = commandHelp(name.split(" ")[0] ?? "")?.replaceAll(/\s+/g, " ") ?? "";
       assert.match(text, `paxlock ${name}: `);
@@ -61,7 +61,7 @@ suite("cli/help", (test) => {
     }
   });
 
-  test("help is as recorded", () => {
+  test("the help texts match help.txt", () => {
     const path = fileURLToPath(new URL("help.txt", import.meta.url));
     const text = allHelp();
     if (process.env["REWRITE"] === "1") {

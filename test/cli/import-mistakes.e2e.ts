@@ -144,7 +144,7 @@ suite(
         expectExit(await repeat("--match", "mutex:*"), 0, "Copied: 1 key");
       }));
 
-    test("the import leaves a node without a majority, but only for another Paxlock node", () =>
+    test("the import fails over from a node without a majority, but not to a server that is not Paxlock", () =>
       withBoth([], async ({ redis, paxlock, url, run, port }) => {
         await redis.pipeline([
           ["SELECT", 3],

@@ -244,7 +244,7 @@ suite(
         assert.is(await paxlock.call("DBSIZE"), 0);
       }));
 
-    test("a promoted replica rejects writes too, and a replica or cluster node is no source", () =>
+    test("a promoted replica rejects writes too, and a replica or cluster node is rejected as the source", () =>
       withBoth(["--repl-diskless-sync-delay", "0"], ({ server, redis, url, run }) =>
         withRedisServer(
           { args: ["--replicaof", "127.0.0.1", String(server.port)] },

@@ -75,7 +75,7 @@ suite("cli/local-text", (test) => {
     assert.not.match(shown, /redlock/);
   });
 
-  test("the screen has nodes, addresses, process ids, leaders and lines to try", () => {
+  test("the screen has nodes, addresses, process ids, leaders and example commands", () => {
     const text = localScreen({ ...about, nodes: [node(1, [0]), node(2, [1, 2]), node(3, [])] });
 
     assert.is(

@@ -127,7 +127,7 @@ suite("cli/locks-text", (test) => {
     assert.not.match(infoText("\u001b[2J", nasty), /[\u0000-\u0009\u000b-\u001f]/);
   });
 
-  test("the signature changes with holders, waiters and revocations, but not with elapsed time", () => {
+  test("holders, waiters and revocations count as changes of a lock, but elapsed time does not", () => {
     const base = locksSignature([lock({ waiters: 1, queue: [waiter()] })]);
     const same = lock({
       waiters: 1,

@@ -142,7 +142,7 @@ suite(
       });
     });
 
-    test("--watch ends when nobody reads it any more", async () => {
+    test("--watch exits when its output pipe is closed", async () => {
       await withPaxlock({ args: ["--groups", "2"] }, async ({ port }) => {
         const at = ["--watch", "--port", String(port)];
         for (const shown of [["locks"], ["status", "--json"]]) {
@@ -162,7 +162,7 @@ suite(
       });
     });
 
-    test("--json tells programs where a picture ends, and that there are more locks than it shows", async () => {
+    test("--json ends each --watch listing with an empty line, and reports a truncated list", async () => {
       await withPaxlock({}, async ({ port }) => {
         await withClient([`127.0.0.1:${port}`], async (client) => {
           const at = ["--json", "--port", String(port)];
@@ -260,7 +260,7 @@ suite(
 suite(
   "cli/locks on a terminal",
   (test) => {
-    test("--watch draws over itself until Ctrl-C", async () => {
+    test("--watch redraws its output in place until Ctrl-C", async () => {
       await withTemporaryDirectory(async (cwd) => {
         await withPaxlock({ args: ["--groups", "2"] }, async ({ port }) => {
           await withClient([`127.0.0.1:${port}`], async (client) => {

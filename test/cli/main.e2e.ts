@@ -68,7 +68,7 @@ suite(
       }
     });
 
-    test("a wrong variable or line of the file is found before anything is started", async () => {
+    test("an invalid environment variable or configuration line is reported before anything starts", async () => {
       await withTemporaryDirectory(async (cwd) => {
         writeFileSync(join(cwd, "paxlock.conf"), "# ours\nmaxclient 3\n");
 
@@ -85,7 +85,7 @@ suite(
       });
     });
 
-    test("a reader that goes away is no error", async () => {
+    test("a closed output pipe is not an error", async () => {
       const { command, args, env } = paxlockCommand(["help", "serve"]);
       const child = spawn(command, args, { env, stdio: ["ignore", "pipe", "pipe"] });
       child.stdout.destroy();

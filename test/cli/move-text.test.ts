@@ -79,7 +79,7 @@ suite("cli/move-text", (test) => {
     assert.match(moveText({ ...MOVE, state: "failed", reason: "no room" }), /^failed .*; no room$/);
   });
 
-  test("status shows slots, tenants that are apart, groups that change and open moves", () => {
+  test("status shows slots, separately placed tenants, groups being created or emptied, and unfinished moves", () => {
     const ranges = [0, 2, 4, 6].map((slot) => [slot, slot] as const);
     const groups = [
       slotsOf(0, "serving", {

@@ -10,10 +10,13 @@ import { suite } from "../support/suite.ts";
 import { startOnTerminal } from "../support/terminal.ts";
 import { until } from "../support/until.ts";
 
-/** With two ticks per second and at most one packet per tick, moving the data of {@link fill} takes half a minute. */
+/**
+ * With two ticks per second and at most one batch of slots per tick, moving the data of {@link fill} takes half a
+ * minute.
+ */
 const SLOW = ["--heartbeat-interval", "1s", "--election-timeout", "6s", "--leader-lease", "6s"];
 
-/** Writes values to group 0, each large enough to fill a packet. */
+/** Writes values to group 0, each large enough to fill one batch of a slot move. */
 async function fill(client: RespClient): Promise<void> {
   const value = "x".repeat(530_000);
   for (let index = 0; index < 60; index += 1)
@@ -79,7 +82,7 @@ suite(
       });
     });
 
-    test("Ctrl-C leaves the move going; it is followed through a restart, on a terminal in one line, and cancelled", async () => {
+    test("a move continues after Ctrl-C, can be followed across a restart and on a terminal, and can be cancelled", async () => {
       await withPaxlock({ args: [...SLOW, "--groups", "2"] }, async (paxlock) => {
         const port = ["--port", String(paxlock.port)];
         await fill(await paxlock.client());

@@ -12,7 +12,7 @@ import { suite } from "../support/suite.ts";
 const host = "127.0.0.1";
 
 suite("cli/restore: the old cluster", (test) => {
-  test("a client address counts as running, stopped or unknown by what replies there", async () => {
+  test("a probe of the old cluster's client address reports running, stopped or unknown, depending on the reply", async () => {
     await withPaxlock({}, async ({ port }) => {
       const client = await NodeClient.open({ host, port, password: "" }, 30_000);
       const status = present(readStatus(await client.call("PAXOS.STATUS")), "the node replies");

@@ -137,7 +137,7 @@ suite("cli/own-options", (test) => {
     }
   });
 
-  test("a number is whole and within its bounds", () => {
+  test("a numeric option must be an integer within its range", () => {
     const bounds = { name: "nodes", min: 1, max: 9, otherwise: 3 };
     assert.is(read(ownNumber, undefined, bounds), 3);
     assert.is(read(ownNumber, "9", bounds), 9);

@@ -23,7 +23,7 @@ suite("cli/ready", (test) => {
     assert.is(tryLine({ ...ready, password: true }), `redis-cli -p 6379 --askpass ${line}`);
   });
 
-  test("address, data folder, version, groups and the line to try are shown", () => {
+  test("the startup message shows the address, data directory, version, groups and an example command", () => {
     const text = readyText({ ...ready, address: "::1" });
     for (const part of ["1.2.3", "[::1]:6379", ready.directory, "groups          8"]) {
       assert.ok(text.includes(part), part);

@@ -26,7 +26,7 @@ function run(
 }
 
 suite("cli/retry", (test) => {
-  test("a failed step is not retried without a limit", async () => {
+  test("a failed step is not retried unless a retry limit is given", async () => {
     assert.is(await run([PENDING, DOWN, "done"]), DOWN);
   });
 
@@ -35,16 +35,16 @@ suite("cli/retry", (test) => {
     assert.is(await run([denied, "done"], { limit: retryCount(5) }), denied);
   });
 
-  test("the last failure is reported when the limit is reached", async () => {
+  test("the last failure is reported when the retry limit is reached", async () => {
     const last = new Unavailable("still down");
     assert.is(await run([DOWN, DOWN, last, "done"], { limit: retryCount(2) }), last);
   });
 
-  test("a successful poll resets the limit", async () => {
+  test("a successful poll resets the retry limit", async () => {
     assert.is(await run([DOWN, PENDING, DOWN, "done"], { limit: retryCount(1) }), "done");
   });
 
-  test("a step that outlasts the limit is retried only if time counts from the failure", async () => {
+  test("a step that outlasts the retry time limit is retried only if time counts from the failure", async () => {
     const limits = [timeSinceProgress(1), timeSinceFailure(1)];
     const allowed = (): boolean[] => limits.map((limit) => limit.allowsRetry());
     await sleep(10);

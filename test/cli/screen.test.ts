@@ -21,7 +21,7 @@ suite("cli/screen", (test) => {
     assert.is(second(10, ["b".repeat(10)]), `\r${ESCAPE}1A${ESCAPE}0Jx\n`);
   });
 
-  test("a text is cut where the terminal ends, since nothing above its top can be drawn over", () => {
+  test("text is truncated to the terminal's height, because rows that scroll off cannot be redrawn", () => {
     const written: string[] = [];
     const size = { isTTY: true, columns: 30, rows: 6 };
     const screen = new Screen({ ...size, write: (text) => written.push(text) });

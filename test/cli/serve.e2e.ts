@@ -118,7 +118,7 @@ suite(
       });
     }
 
-    test("SHUTDOWN stops in order with exit code 0", async () => {
+    test("SHUTDOWN stops the node gracefully with exit code 0", async () => {
       await withPaxlock({}, async (paxlock) => {
         await (await paxlock.client()).send("SHUTDOWN\r\n");
 
@@ -141,7 +141,7 @@ suite(
       });
     }
 
-    test("a bug that nobody catches is logged as fatal and ends the process with code 70", async () => {
+    test("an uncaught exception is logged as fatal and ends the process with code 70", async () => {
       const throwOnSignal =
         "process.once('SIGUSR2', () => { throw new Error('broken invariant'); })";
       const env = {
@@ -191,7 +191,7 @@ suite(
 suite(
   "cli/serve on a terminal",
   (test) => {
-    test("stops in order when the terminal is closed", async () => {
+    test("the node stops gracefully when its terminal is closed", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const args = ["serve", "--port", "0", "--dir", "data"];
         const terminal = startOnTerminal(paxlockCommand(args, {}, cwd), "2> complaints");

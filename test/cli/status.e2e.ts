@@ -67,7 +67,7 @@ suite(
       });
     });
 
-    test("a node that is down, and the loss of the majority, are told with exit code 1", async () => {
+    test("a node that is down, and the loss of the majority, are reported with exit code 1", async () => {
       await withPaxlockCluster({ args: ["--groups", "4"] }, async (cluster) => {
         await cluster.node(3).kill();
         await cluster.until("the others lead", ({ groups }) =>
@@ -171,7 +171,7 @@ suite(
       });
     });
 
-    test("a node alone is a cluster of one", async () => {
+    test("status reports a standalone node as a cluster of one", async () => {
       await withPaxlock({ args: ["--groups", "2"] }, async (paxlock) => {
         const { code, stdout } = await statusUntil(WELL, ["--port", String(paxlock.port)]);
 

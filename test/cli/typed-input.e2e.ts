@@ -8,7 +8,7 @@ import { until } from "../support/until.ts";
 suite(
   "cli/typed-input",
   (test) => {
-    test("one word before @ logs in as a user without a password, or as the default user", () =>
+    test("a URL with one word before @ logs in as a user without a password, or as the default user", () =>
       withPaxlock({}, async (node) => {
         const run = (command: string, word: string, db = 0) =>
           runPaxlock([command, "--address", `valkey://${word}@127.0.0.1:${node.port}/${db}`]);
