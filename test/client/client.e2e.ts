@@ -102,7 +102,7 @@ async function untilQueued(client: Client, key: string, count: number): Promise<
   await until(`${count} wait for ${key}`, async () => (await client.queue(key)).length === count);
 }
 
-/** Waits until `count` clients are subscribed to a lock's events, and `client` has read the lock's state after that. */
+/** Waits until `count` clients are subscribed to a lock's events, and `client` has read the lock's state again. */
 async function untilSubscribed(
   client: Client,
   key: string,
@@ -459,7 +459,7 @@ suite(
         const upgrade = lock.upgrade({ waitMs: 60_000 });
         await untilQueued(other, "a", 2);
         assert.equal((await other.queue("a"))[0]?.owner, "me");
-        // Longer than its lease, which is renewed meanwhile.
+        // Wait for longer than the lock's lease, which is renewed meanwhile.
         await sleep(2_200);
         assert.is(lock.signal.aborted, false);
         assert.equal([lock.mode, lock.token], ["shared", before]);
@@ -803,7 +803,7 @@ suite(
       });
     });
 
-    test("watching shows each state, and ends with its signal", async () => {
+    test("watching a lock yields each of its states until the signal aborts", async () => {
       await withOneNode(async (client, other) => {
         const states: LockState[] = [];
         const stop = new AbortController();
@@ -874,7 +874,7 @@ suite(
       });
     });
 
-    test("old and new clients exclude each other on one key", async () => {
+    test("Redis-style clients and paxlock/client exclude each other on one key", async () => {
       await withOneNode(async (client, _, { port, db }) => {
         const redis = await RespClient.connect({ port });
         try {

@@ -516,7 +516,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     }
   });
 
-  test("a surplus hold is released at most once while the lock is in use", async () => {
+  test("the extra reentrant hold from a retried request is released at most once while the lock is in use", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       const acquired = first(1, "LOCK.ACQUIRE", "reply-lost");
       const released = first(1, "LOCK.RELEASE", { doneAfterMs: 300 });
@@ -663,7 +663,7 @@ suite("client/lock: error policy", (test) => {
     });
   });
 
-  test("a campaign outlasts an outage only if it is told to", async () => {
+  test("an election campaign survives an outage only with outlastOutages", async () => {
     await withClient({ requestTimeoutMs: 100 }, async ({ cluster, client }) => {
       cluster.fate = first(Infinity, "LOCK.SESSION", { error: "CLUSTERDOWN no leader" });
       const patient = client.elect("leader", { candidate: "one", outlastOutages: true }).campaign();
@@ -679,7 +679,7 @@ suite("client/lock: error policy", (test) => {
 });
 
 suite("client/lock: giving up", (test) => {
-  test("a signal ends a wait: it rejects with the reason, and nothing waits or is held", async () => {
+  test("an aborted wait rejects with the signal's reason, and leaves no waiter or holder", async () => {
     await withClient({}, async ({ cluster, client }) => {
       cluster.occupy("a");
       const stop = new AbortController();
@@ -1242,7 +1242,7 @@ suite("client/lock: news of it", (test) => {
     });
   });
 
-  test("a lock that is held for a moment only costs no subscription", async () => {
+  test("a briefly held lock does not subscribe to its events", async () => {
     await withClient({}, async ({ cluster, client }) => {
       for (let round = 0; round < 20; round += 1) await (await client.acquire("a")).release();
       await sleep(200);
@@ -1326,7 +1326,7 @@ suite("client/lock: news of it", (test) => {
 });
 
 suite("client/lock: another mode", (test) => {
-  test("renewals name no token while the reply to a granted upgrade is pending", async () => {
+  test("renewals omit the token while the reply to a granted upgrade is pending", async () => {
     await withClient({ attemptTimeoutMs: 2_000 }, async ({ cluster, client }) => {
       const lock = await client.shared("a", { ttlMs: 600 });
       cluster.fate = first(1, "LOCK.ACQUIRE", { answeredAfterMs: 1_500 });

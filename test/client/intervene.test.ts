@@ -42,7 +42,7 @@ suite("client/intervene", (test) => {
     assert.equal(breaks, ["LOCK.BREAK k"]);
   });
 
-  test("a lost reply to an unchecked break is reported", async () => {
+  test("a break whose token the server cannot check reports an unknown outcome if its reply is lost", async () => {
     const thrown = await errorOf(oldCluster(LOST_REPLY).client.break("k"));
 
     assert.instance(thrown, UnavailableError);

@@ -75,7 +75,7 @@ suite("client/lost-replies", (test) => {
     assert.is(lock.mode, "shared");
   });
 
-  test("a last lease that expires before its retry is not reported as a loss", async () => {
+  test("expireIn reports no loss if its reply is lost and the new lease expires before the retry", async () => {
     for (const [replies, ttlMs, wasHeld] of [
       [[LOST_REPLY, async () => sleep(20, null)], 10, true],
       [[LOST_REPLY, null], SHORT_MS, false],
@@ -86,7 +86,7 @@ suite("client/lost-replies", (test) => {
     }
   });
 
-  test("an outage leaves a limited number of withdrawals, and does not block available keys", async () => {
+  test("an outage queues a limited number of request withdrawals, and does not block available keys", async () => {
     const unwithdrawn = new Set<string>();
     const upCommands: string[] = [];
     let isDown = true;

@@ -20,7 +20,9 @@ interface Scene {
   readonly refresh: (afterMs?: number) => Promise<void>;
 }
 
-/** Node ids are the indexes plus one. */
+/**
+ * Sets the nodes that LOCK.ROUTES reports for the lower and upper half of the slots. A node's id is its index plus one.
+ */
 function place(cluster: FakeCluster, low: number[], high: number[], stranger = -1): void {
   const routes = [
     ["hosts", low, "ranges", [[0, 8191]]],
@@ -87,7 +89,7 @@ suite("client/routing", (test) => {
     }
   });
 
-  test("requests, waits and bound locks go to a host, and follow a change of routes", async () => {
+  test("requests, waits and bound locks go to a node that hosts the key, and follow a change of routes", async () => {
     await withScene(4, async ({ cluster, nodesFor, refresh }) => {
       place(cluster, [2], [4]);
       assert.equal(await nodesFor(HIGH), [0]);

@@ -12,7 +12,7 @@ export function replyError(message: string): Error {
   return Object.assign(new Error(message), { name: "ReplyError" });
 }
 
-/** `skip` advances the client's clock without running its timers. */
+/** Creates a client with scripted replies. The returned `skip` advances its clock without running its timers. */
 export function scriptedClient(
   script: (args: readonly string[]) => Outcome | Promise<Outcome>,
   options: Partial<ClientOptions> = {},
