@@ -19,7 +19,7 @@ const GRANTS_MIN = 1_000;
 /** Far shorter than the lease of the broken lock, so a waiter that sleeps until its end fails the test. */
 const PATIENCE_MS = 60_000;
 
-/** `kind` names the kind of lock, if the library has several. */
+/** Returns the fencing test of a library. `kind` names the kind of lock, if the library has several. */
 export function fencing(
   run: Pick<LibraryRun, "library" | "version" | "mode" | "command">,
   kind = "lock",

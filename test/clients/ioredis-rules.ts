@@ -275,7 +275,7 @@ export function ioredisSuite(
           });
         }));
 
-      test("a pipeline brings the scripts that its own commands need", () =>
+      test("a pipeline loads the scripts that its custom commands need", () =>
         session(async ({ connect }) => {
           const redis = withCommands(connect());
           const pipeline = redis.pipeline() as unknown as {
@@ -368,7 +368,7 @@ export function ioredisSuite(
           assert.is(await redis.exists("k"), 0);
         }));
 
-      test("among several groups without ties, keys without a common hash tag are refused", () =>
+      test("with several groups and --ties no, keys without a common hash tag are refused", () =>
         session(async ({ connect }) => {
           const redis = connect();
           const refusal = /^CROSSSLOT Keys in request don't hash to the same slot/;

@@ -56,7 +56,7 @@ function java(cache: string, args: readonly string[]): SpawnOptions {
   return { command: "java", args: [...options, log, "-cp", classes, ...args] };
 }
 
-/** `what` is the second argument of `java/Main.java`. */
+/** Returns the command that runs `java/Main.java`, with `what` as its second argument. */
 function program(library: Library, what: string, mode: Mode) {
   return ({ cache, ports, scratch }: Place): SpawnOptions =>
     java(cache, ["Main", library, what, mode, scratch, ...ports.map(String)]);

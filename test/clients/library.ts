@@ -44,7 +44,7 @@ export interface LibraryRun {
   readonly leadersDie?: boolean;
   /** The program runs repeatedly while the cluster grows to six nodes, and then shrinks or splits. Only for `one address`. */
   readonly scales?: "out and in" | "out and split";
-  /** 0 for a program that starts its own. @default 3 */
+  /** The number of nodes, or 0 for a program that starts its own servers. @default 3 */
   readonly nodes?: 0 | 3 | 5;
   /** The number of nodes, counted from the last, that are down for the whole run. */
   readonly down?: 0 | 1 | 2;
@@ -113,7 +113,7 @@ export function withMinoritiesDown(run: LibraryRun): LibraryRun[] {
 /** Runs an `*.e2e.ts` file of this directory as one row of the results. */
 export function endToEnd(library: string, version: string, file: string): LibraryRun {
   const path = fileURLToPath(new URL(`${file}.e2e.ts`, import.meta.url));
-  // The runner counts the row, not the tests in it, and `ONLY` chooses among rows.
+  // The runner counts the whole file as one test, and `ONLY` must not filter the tests inside it.
   const env = { ...process.env, PAXLOCK_TEST_RESULTS: undefined, ONLY: undefined };
   return {
     ...{ library, version, mode: "one address", nodes: 0 },
@@ -143,7 +143,7 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
       door === null ? cluster.clientPort(id) : cluster.doorPort(id, door),
     );
     for (const id of cluster.ids.slice(nodes - down)) await cluster.node(id).kill();
-    // A walk does not retry, so it must start after the election.
+    // The basic lock scenario does not retry, so it must start after the election.
     if (down > 0)
       await until(
         "the remaining nodes serve",
@@ -180,7 +180,7 @@ async function runWhileScaling(run: LibraryRun, cache: string): Promise<number> 
       while (!end.signal.aborted) passed += await passedOf(run, new ManagedProcess(command));
     })().catch((thrown: unknown) => (failure = String(thrown)));
     const load: Load = {
-      // The program reports its turns only when it ends.
+      // The program reports its number of grants only when it ends.
       progress: async () => {
         await until("the program makes progress", () => passed > 0 || failure !== null, LIMIT_MS);
       },

@@ -214,7 +214,7 @@ suite(
         assert.is(await holder.pTTL("lock"), -1);
       }));
 
-    test("compares and changes in one command, as with Redis 8.4", () =>
+    test("the compare-and-set commands of Redis 8.4 work", () =>
       session(async ({ connect }) => {
         const client = await connect();
         await client.set("lock", "me", { expiration: lease(30_000) });
@@ -259,7 +259,7 @@ suite(
         assert.is(absent.message, "NOSCRIPT No matching script. Please use EVAL.");
       }));
 
-    test("commands given in one turn go in one pipeline and are answered in order", () =>
+    test("commands issued in one event loop iteration are pipelined and get their replies in order", () =>
       session(async ({ connect }) => {
         const client = await connect();
         // If the script were not loaded, the client would resend it after the rest of the pipeline.
@@ -384,7 +384,7 @@ suite(
         assert.is(await client.exists(["k", "l"]), 0);
       }));
 
-    test("among several groups without ties, keys without a common hash tag are refused", () =>
+    test("with several groups and --ties no, keys without a common hash tag are refused", () =>
       session(async ({ connect }) => {
         const client = await connect();
         const refusal = /^CROSSSLOT Keys in request don't hash to the same slot/;

@@ -68,7 +68,7 @@ function walk(library: string, installed: string, mode: Mode): LibraryRun {
   };
 }
 
-/** `installed` is the library's name in `node_modules`, here or in the cache. */
+/** Returns a library's contention test. `installed` is its name in `node_modules`, here or in the cache. */
 function contention(library: string, installed: string, mode: Mode, leadersDie = true): LibraryRun {
   const version = installed === "redis-lock" ? REDIS_LOCK : versionOf(installed);
   return {
@@ -84,7 +84,7 @@ function contention(library: string, installed: string, mode: Mode, leadersDie =
   };
 }
 
-/** `kind` is a key of `kinds` in `node/fencing.ts`. */
+/** Returns a library's fencing test. `kind` is a key of `kinds` in `node/fencing.ts`. */
 function tokens(library: string, installed: string, kind: string, mode: Mode): LibraryRun {
   const command: LibraryRun["command"] = ({ ports }) => ({
     command: process.execPath,

@@ -15,7 +15,7 @@ import {
 const folder = fileURLToPath(new URL("python", import.meta.url));
 const requirements = readFileSync(join(folder, "requirements.txt"), "utf8");
 
-/** Their source distributions have their tests, which the installed packages lack. */
+/** The libraries whose source distributions are needed, because the installed packages lack their tests. */
 const WITH_TESTS = ["redis", "python-redis-lock"] as const;
 
 const PYTEST = ["-m", "pytest", "-p", "no:cacheprovider", "--tb=short", "--color=no"] as const;

@@ -4,7 +4,7 @@ import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
 import { runProgram, UNLOCK } from "./support.ts";
 
-/** On one line, since the tool shows the command as the name of the test. */
+/** The unlock script on one line, because redis-benchmark prints the command as the name of the test. */
 const RELEASE = UNLOCK.trim().replaceAll(/\s+/g, " ");
 
 /** Runs redis-benchmark quietly, and asserts success without warnings. Returns the final line of each test. */

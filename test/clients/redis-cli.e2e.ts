@@ -93,7 +93,7 @@ suite(
         assert.is(await show(["SET", "held", "you", "NX", "PX", 30_000]), "OK\n");
       }));
 
-    test("commands come from its arguments, its standard input and with bytes of any kind", () =>
+    test("redis-cli takes commands from its arguments and standard input, including binary data", () =>
       session(async (run) => {
         assert.is(
           await run([], { input: "SET a 1\nINCR a\nGET a\nNOSUCH x\nPING\n" }),
@@ -109,7 +109,7 @@ suite(
         assert.is(await run(["--csv", "MGET", "a1", "a2"]), "NULL,NULL\n");
       }));
 
-    test("errors are shown, and end it with a code if asked", () =>
+    test("redis-cli prints errors, and on request exits with an error code", () =>
       session(async (_, { port }) => {
         const refused = await runProgram("redis-cli", ["-p", port, "-e", "MGET", "{a}1", "{b}1"]);
 
@@ -117,7 +117,7 @@ suite(
         assert.match(refused.stdout + refused.stderr, /^CROSSSLOT .*hash tag/);
       }, SEVERAL_GROUPS.args));
 
-    test("with -3 it shows the types of RESP3", () =>
+    test("redis-cli -3 shows RESP3 types", () =>
       session(async (run) => {
         const hello = await run(["-3", "--no-raw", "HELLO", 3]);
         assert.match(hello, /^1# "server" => "redis"$/m);
@@ -184,7 +184,7 @@ suite(
         ["--requirepass", "s3 cret"],
       ));
 
-    test("measures latency, and shows what a node does", () =>
+    test("redis-cli --latency and --stat work", () =>
       session(async (run, { port }) => {
         const latency = await run(["--latency", "--raw"]);
         assert.match(latency, /^\d+ \d+ \d+\.\d\d \d+\n$/);
@@ -197,7 +197,7 @@ suite(
         });
       }));
 
-    test("SHUTDOWN ends the node in order", () =>
+    test("SHUTDOWN stops the node gracefully", () =>
       session(async (run, paxlock) => {
         assert.is(await run(["SHUTDOWN", "NOSAVE"]), "");
 
@@ -227,7 +227,7 @@ suite(
         });
       }));
 
-    test("hints at arguments while one types, and comes back after a restart", () =>
+    test("interactive redis-cli shows argument hints, and reconnects after a restart", () =>
       session(async (_, paxlock) => {
         await onTerminal(["-p", paxlock.port], "xterm", async ({ type, shows }) => {
           await shows(/127\.0\.0\.1:\d+> /);

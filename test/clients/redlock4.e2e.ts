@@ -11,7 +11,7 @@ import { RECONNECT_MS, rejection, SEVERAL_GROUPS, until } from "./support.ts";
 
 /** Fails immediately instead of retrying ten times. */
 const IMPATIENT: Settings = { retryCount: 0 };
-/** Longer than any test waits. */
+/** Settings that keep retrying for longer than any test waits. */
 const PATIENT: Settings = { retryCount: 600, retryDelay: 20, retryJitter: 10 };
 
 const clients: [string, RedisClass][] = [
@@ -169,7 +169,7 @@ for (const [name, Client] of clients) {
           assert.is(await connect().exists("order:7", "stock:3"), 0);
         }));
 
-      test("among several groups without ties, resources without a common hash tag are refused with the remedy", () =>
+      test("with several groups and --ties no, resources without a common hash tag are refused with the remedy", () =>
         session(async ({ connect, newRedlock }) => {
           const redlock = newRedlock();
           const said: string[] = [];

@@ -19,7 +19,7 @@ const WORKERS = 5;
 const DURATION_MS = 20_000;
 /** The lease is long, so that a stall of the machine is not mistaken for a double grant. */
 const LEASE_MS = 10_000;
-/** Every Nth turn holds the lock for a second. */
+/** Every Nth acquisition holds the lock for a second. */
 const LONG_TURN_EVERY = 25;
 
 /** Transient errors of the server, ioredis and node-redis. After UNKNOWN the command may have been executed. */
@@ -147,7 +147,7 @@ function connect(address: (typeof addresses)[number]): Redis {
   return new Redis({ ...address, ...options }).on("error", mustPass);
 }
 
-/** Takes one more turn after `endMs`, to show that each worker gets the lock after the last failure. */
+/** Takes the lock repeatedly, and once more after `endMs`, to show that each worker gets it after the last failure. */
 async function takeTurns(acquire: Acquire, file: string, endMs: number): Promise<number> {
   for (let turns = 0; ;) {
     const askedMs = performance.now();

@@ -57,7 +57,7 @@ async function withRedlock(): Promise<Acquire> {
   return acquiring(redlock);
 }
 
-/** The libraries treat an error like a busy lock. Logging errors distinguishes the two when a walk fails. */
+/** The libraries treat an error like a busy lock. Logging errors distinguishes the two when this program fails. */
 function logReply(error: Error): void {
   if (error.name === "ReplyError") console.error(error.message);
 }
