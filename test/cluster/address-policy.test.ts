@@ -52,7 +52,7 @@ suite("cluster/address-policy", (test) => {
     assert.equal(leader.run({ working: ["private:1"] }), ["paxos.updatenode 2 private:1 public:1"]);
   });
 
-  test("an outage of a recorded address that has worked is not taken for a move", () => {
+  test("an outage of a recorded address that has worked is not mistaken for an address change", () => {
     const leader = new Leader();
     leader.run({ working: ["public:1", "private:1"] });
     assert.equal(leader.run({ working: ["private:1"] }), []);

@@ -229,7 +229,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(looks.count, before + 1, "the credit is earned again");
   });
 
-  test("after its verdict is superseded, a node waits for the periodic search", () => {
+  test("after its choice of a deadlock victim is superseded, a node waits for the periodic search", () => {
     const world = apart();
     const verdicts: ReplySink[] = [];
     const write: Write = interceptWrites(world.leader(1), (group, operation, sink) => {
@@ -371,7 +371,7 @@ suite("cluster/deadlocks", (test) => {
     assert.ok(cycles > 0);
   });
 
-  test("edges of a node that lags behind do not make a victim", () => {
+  test("outdated wait-for edges of a node that lags behind cause no DEADLOCK error", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     // The leader of group 0 runs the check. It is only a follower in one of the other groups.
@@ -494,7 +494,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(answers[2]?.told, "-", "it waits for who works on");
   });
 
-  test("no deadlock search starts while a verdict is pending", () => {
+  test("no deadlock search starts while a verdict is pending on which waiter to reject", () => {
     const world = ClusterWorld.ready(STEADY);
     world.pass(1_000);
     const verdicts: (() => void)[] = [];
@@ -514,7 +514,7 @@ suite("cluster/deadlocks", (test) => {
     assert.is(victims(answers), 1);
   });
 
-  test("a former leader's late verdict is ignored once the new leader has searched", () => {
+  test("a former leader's late verdict is ignored once the new leader has searched for deadlocks", () => {
     const world = ClusterWorld.ready(STEADY);
     world.pass(1_000);
     const before = world.leader(0);

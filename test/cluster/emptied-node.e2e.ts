@@ -93,7 +93,7 @@ suite(
       });
     });
 
-    test("the check ends although --peers has gained a node since an interrupted first start", async () => {
+    test("the check for an emptied data directory ends although --peers has gained a node since an interrupted first start", async () => {
       await withTemporaryDirectory(async (directory) => {
         const [port, own, other] = [await freePort(), await freePort(), await freePort()];
         const args = ["serve", "--node-id", "1", "--port", String(port), "--dir", directory];

@@ -62,7 +62,7 @@ function assertGranted(world: ClusterWorld, node: TestNode, owner: string): void
 }
 
 suite("cluster/lagging nodes", (test) => {
-  test("an expired direct grant is not delivered if it arrives before its leader's first summary", () => {
+  test("an expired immediate grant is not delivered if it arrives before a new leader's first group summary", () => {
     const world = placedWorld();
     const [node, next] = [world.node(1), world.follower(1)];
     const resume = intercept(node, (_, from) => from === next.id);
@@ -100,7 +100,7 @@ suite("cluster/lagging nodes", (test) => {
     [200, "is not delivered once it has expired"],
     [60_000, "has its lease shortened"],
   ] as const) {
-    test(`a direct grant that the next leader repeats from its reply window ${outcome}`, () => {
+    test(`an immediate grant that the next leader repeats from its stored replies ${outcome}`, () => {
       const world = ClusterWorld.ready({ groups: 2 });
       const leader = world.leader(1);
       const [node, next] = world.up.filter((other) => other !== leader) as [TestNode, TestNode];

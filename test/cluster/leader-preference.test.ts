@@ -73,7 +73,7 @@ suite("cluster/leader-preference", (test) => {
     assert.not.match(status(world), "preferred");
   });
 
-  test("a zone follows its nodes, and a restarted node agrees about one that is down", () => {
+  test("a preferred zone tracks its current nodes, and a restarted node knows the zone of a node that is down", () => {
     const zones: Record<NodeId, string> = { 1: "west", 2: "west", 3: "east", 4: "east", 5: "east" };
     const world = ClusterWorld.ready({ nodes: 5, groups: 4, zones, timings });
     assert.is(run(world, 1, "paxos.prefer zone east"), "OK");
@@ -150,7 +150,7 @@ suite("cluster/leader-preference", (test) => {
     );
   });
 
-  test("a handover lasts until the next change of leader or of the preference", () => {
+  test("PAXOS.HANDOVER overrides the leader preference until the leader or the preference changes", () => {
     const world = ClusterWorld.ready({ groups: 2, timings });
     expectLeaders(world, "1 2");
     // Node 3 learns of the new preference only after it has taken over.

@@ -14,11 +14,11 @@ import { suite } from "../support/suite.ts";
 import { kinds, operationOf } from "../wire/samples.ts";
 import { placedWorld, restart } from "./placement/placed-world.ts";
 
-/** A level below that of PAXOS.PREFER, which the tests use as a held feature. */
+/** A feature level below that of PAXOS.PREFER, which the tests use as a held feature. */
 const OLD = FEATURES.leaderPreference - 1;
 const ALL_HELD = { 1: OLD, 2: OLD, 3: OLD };
 
-/** The distinct levels that the running nodes see in their groups. */
+/** The distinct feature levels that the running nodes see in their groups. */
 function levels(world: ClusterWorld): number[] {
   return [
     ...new Set(world.up.flatMap(({ core }) => core.groups.map(({ summary }) => summary.level))),
@@ -46,7 +46,7 @@ function status(world: ClusterWorld): string {
 }
 
 suite("cluster/level-pin", (test) => {
-  test("one node's hold keeps every group at its level, whichever node leads", () => {
+  test("--hold-feature-level on one node pins the feature level of every group, whichever node leads", () => {
     const world = ClusterWorld.ready({ heldLevels: { 3: OLD } });
     for (const leader of [1, 2, 3]) {
       assert.is(run(world, 1, `paxos.handover 0 ${leader}`), "OK");
@@ -76,7 +76,7 @@ suite("cluster/level-pin", (test) => {
     );
   });
 
-  test("no operation of a held level reaches the log, even without a check in its command", () => {
+  test("no operation above the held feature level reaches the log, even if its command does not check", () => {
     const world = ClusterWorld.ready({ groups: 1, heldLevels: { 3: OLD } });
     const held = kinds
       .flatMap((kind) => fc.sample(operationOf(kind), { numRuns: 1, seed: 1 }))
@@ -94,7 +94,7 @@ suite("cluster/level-pin", (test) => {
     }
   });
 
-  test("a confirmation raises idle groups at once, and outlasts restarts with the option", () => {
+  test("PAXOS.UPGRADE CONFIRM raises the feature level of idle groups at once, and survives restarts with --hold-feature-level", () => {
     for (const nodes of [1, 3]) {
       const world = ClusterWorld.ready({ nodes, heldLevels: ALL_HELD });
       writeEverywhere(world);
@@ -125,7 +125,7 @@ suite("cluster/level-pin", (test) => {
     );
   });
 
-  test("a hold does not lower a level that is in use, also on a node that joins", () => {
+  test("--hold-feature-level does not lower the feature level in use, even on a joining node", () => {
     const heldLevels: Record<NodeId, number> = {};
     const world = ClusterWorld.ready({ heldLevels });
     writeEverywhere(world);
@@ -141,7 +141,7 @@ suite("cluster/level-pin", (test) => {
     assert.not.match(status(world), "confirmation");
   });
 
-  test("a hold above the level in use does not raise it, and status offers only a possible rollback", () => {
+  test("--hold-feature-level does not raise the level in use, and status suggests a rollback only if one is possible", () => {
     const advice = new Map([
       [1, "; a rollback is not possible"],
       [ROLLBACK_LEVEL_MIN - 1, "; a rollback is not possible"],
@@ -168,7 +168,7 @@ suite("cluster/level-pin", (test) => {
     }
   });
 
-  test("with placement, a node holds back the groups that it does not host", () => {
+  test("with placement, a node also holds the feature level of groups that it does not host", () => {
     const world = placedWorld({ heldLevels: { 3: OLD } });
     writeEverywhere(world);
     assert.equal(levels(world), [OLD]);

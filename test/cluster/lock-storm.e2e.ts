@@ -24,9 +24,9 @@ const KILLED = 1;
 const STOPPED = 2;
 const SPARED = 3;
 /**
- * With this hold time, the 100 turns of a lock take at least five seconds, and at most 300 clients are served
- * per second, however fast hand-offs are. More than half of the clients are therefore still waiting when the
- * first pause is over and a node is killed.
+ * With this hold time, the 100 grants of a lock take at least five seconds, and at most 300 clients are served per
+ * second, however fast hand-offs are. More than half of the clients are therefore still waiting when the first pause is
+ * over and a node is killed.
  */
 const HOLD_MS = 50;
 /** Longer than the test, so that nothing expires. */

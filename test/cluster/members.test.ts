@@ -43,7 +43,7 @@ function voters(node: TestNode, group: number): readonly number[] {
 }
 
 suite("cluster/snapshots", (test) => {
-  test("a follower that was away shortly catches up by entries", () => {
+  test("a follower that was down briefly catches up from the log", () => {
     const world = ClusterWorld.ready();
     const away = world.follower(0);
     away.kill();
@@ -55,7 +55,7 @@ suite("cluster/snapshots", (test) => {
     assert.is(away.events.filter(({ kind }) => kind === "snapshot").length, 0);
   });
 
-  test("a follower whose entries are gone gets a snapshot, while serving goes on", () => {
+  test("a follower whose missing entries were compacted gets a snapshot, while serving goes on", () => {
     const world = ClusterWorld.ready();
     const away = world.follower(0);
     away.kill();
@@ -447,7 +447,7 @@ suite("cluster/members", (test) => {
     assert.is(world.leader(0).group(0).machine.appliedIndex, index);
   });
 
-  test("a cluster of one grows to three while it serves, and outlives its founder", () => {
+  test("a cluster of one grows to three while it serves, and survives the loss of its first node", () => {
     const world = ClusterWorld.ready({ nodes: 1 });
     const founder = world.node(1);
     let written = 0;

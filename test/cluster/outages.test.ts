@@ -46,7 +46,7 @@ suite("cluster/outages", (test) => {
     assert.equal(cutOffNodes(world), [1, 2]);
   });
 
-  test("without placement, no group is ignored", () => {
+  test("without placement, a node's readiness depends on every group", () => {
     const world = ClusterWorld.ready({ nodes: 4, groups: 2 });
     for (const id of [3, 4]) world.node(id).kill();
     world.pass(6_000);

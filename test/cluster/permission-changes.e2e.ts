@@ -103,7 +103,7 @@ async function blockedCommandsAreDenied(
 suite(
   "cluster/permission-changes",
   (test) => {
-    test("a change is in force at the node that replies, and ends the waits that it forbids at every node", async () => {
+    test("a permission change is in force at the node that replies, and ends the waits that it forbids at every node", async () => {
       await withPaxlockCluster({ doors: ["http"] }, async (cluster) => {
         for (const id of cluster.ids) await changesHoldAtOnce(cluster, id);
         for (const id of cluster.ids) {

@@ -60,7 +60,7 @@ suite("cluster/removals", (test) => {
     assertKeys(world, 2);
   });
 
-  test("a check, and a drain that could not finish, change nothing", () => {
+  test("PAXOS.REMOVENODE changes nothing with CHECK, or with a DRAIN that could not finish", () => {
     const world = placedWorld();
     const { version } = world.leader(0).core.routes.map;
 

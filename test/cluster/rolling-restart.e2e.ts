@@ -117,7 +117,7 @@ class Progress {
     const nowMs = performance.now();
     this.#machine.answered(nowMs);
     const gapMs = nowMs - this.#lastMs;
-    // Shorter gaps do not justify a new sample.
+    // Sample the CPU wait times again only after a long gap between replies.
     if (gapMs > PAUSE_MS_MAX / 4) this.#machine.look();
     const { stalledMs, waitsMs } = this.#machine;
     // A request passes through one process at a time, so use the longest wait instead of the sum.

@@ -1,4 +1,6 @@
-/** The roster in group 0, and the gate that keeps restarted nodes out of placed groups. */
+/**
+ * The roster (group 0's record of each node's data directory), and how restarted nodes are kept out of placed groups.
+ */
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import { OK } from "../../src/base/reply.ts";
@@ -35,7 +37,7 @@ suite("cluster/roster", (test) => {
     });
   });
 
-  test("nothing is recorded while an upgrade is held", () => {
+  test("no data directory is recorded while an upgrade is held", () => {
     const held = FEATURES.memberDirectories - 1;
     const world = ClusterWorld.ready({ hasDirectories: true, heldLevels: { 2: held } });
     assert.is(world.answered(world.node(1).write(0, setNx("lock", "owner", 1_000))), OK);
@@ -45,7 +47,7 @@ suite("cluster/roster", (test) => {
     awaitRoster(world, "1 2 3", [1, 2, 3]);
   });
 
-  test("a new node is recorded before it votes", () => {
+  test("a new node's data directory is recorded before the node votes", () => {
     const world = ClusterWorld.ready({ hasDirectories: true });
     world.join(4);
     assert.is(world.answered(world.node(1).admin("paxos.addnode", "4", "node-4:7000")), OK);
@@ -68,7 +70,7 @@ suite("cluster/roster", (test) => {
     awaitRoster(world, "1 2 3 -4", [1, 2, 3]);
   });
 
-  test("a bound lock of a removed node's client lasts for a session timeout after the verdict", () => {
+  test("a bound lock of a removed node's client lasts for a session timeout after the removal is recorded", () => {
     const world = ClusterWorld.ready({ hasDirectories: true, nodes: 4 });
     awaitRoster(world, "1 2 3 4", [1]);
     const first = world.node(1);

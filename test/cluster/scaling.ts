@@ -136,7 +136,10 @@ export const GROWING: ClusterOptions = {
   doors: ["redlock"],
 };
 
-/** Runs `body` with a function that waits for more turns of all clients. Then stops the clients and checks what they saw. */
+/**
+ * Runs `body` with a function that waits until all clients have acquired more locks. Then stops the clients and checks
+ * what they saw.
+ */
 export async function underLoad(
   crowd: Crowd,
   loads: readonly Load[],
@@ -156,7 +159,7 @@ export async function underLoad(
   assert.equal([...crowd.faults, ...faults, ...lasting].slice(0, 20), []);
 }
 
-/** `checks` comes from {@link hold}. */
+/** Waits until the locks that {@link hold} acquired are released. `checks` is its result. */
 export async function untilReleased(
   client: RespClient,
   checks: readonly string[][],

@@ -97,7 +97,7 @@ suite("cluster/small-node", (test) => {
     assert.is(new Set(world.up.map((node) => node.group(0).machine.digest())).size, 1);
   });
 
-  test("the smallest node is not forgotten while it is away and all others start anew", () => {
+  test("the smallest node's memory limit still applies while it is down and all other nodes restart", () => {
     const world = ClusterWorld.ready({ groups: 1, stateBytesMax: { 3: SMALL } });
     world.pass(2_000);
     const value = "v".repeat(KEY_BYTES);

@@ -16,7 +16,7 @@ function ask(world: ClusterWorld, node: NodeId): string {
 }
 
 suite("cluster/stop-permit", (test) => {
-  test("a permit keeps a second node of three waiting until the first has restarted", () => {
+  test("one node's permit to stop keeps a second node of three waiting until the first has restarted", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     assert.equal([ask(world, 1), ask(world, 1)], ["OK", "OK"]);
 
@@ -29,7 +29,7 @@ suite("cluster/stop-permit", (test) => {
     assert.match(ask(world, 1), "node 2 is about to stop");
   });
 
-  test("of nodes that ask at the same instant, never too many proceed, and enough do in the end", () => {
+  test("if nodes ask to stop at the same instant, never too many are permitted, and eventually enough are", () => {
     for (let seed = 0; seed < 20; seed += 1) {
       const random = new Prng(`stop/${seed}`);
       const nodes = seed % 2 === 0 ? 3 : 5;
@@ -57,7 +57,7 @@ suite("cluster/stop-permit", (test) => {
     assert.is(ask(world, 2), "OK");
   });
 
-  test("paused peers do not pass for a majority that is lost anyway", () => {
+  test("a node may not stop while its peer is paused, but may once the majority is certainly lost", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     world.node(2).kill();
     world.node(3).freeze();
@@ -75,7 +75,7 @@ suite("cluster/stop-permit", (test) => {
     assert.match(ask(world, 2), "voters of group 0");
   });
 
-  test("a permit works in a mixed cluster, and writes nothing to the log", () => {
+  test("a permit to stop works in a mixed-version cluster, and writes nothing to the log", () => {
     const held = FEATURE_LEVEL - 1;
     const world = ClusterWorld.ready({ groups: 1, featureLevels: { 3: held } });
     restart(world.follower(0));

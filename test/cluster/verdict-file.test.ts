@@ -1,4 +1,4 @@
-/** Storing a verdict when the disk fails. */
+/** Storing a verdict (the reason why a node must never start again) when the disk fails. */
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { pino } from "pino";
@@ -9,7 +9,7 @@ import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
 suite("cluster/verdict-file", (test) => {
-  test("[D1] a verdict whose text cannot be written still stops this release and older ones", async () => {
+  test("[D1] a removed node cannot restart, on this or an older release, even if writing verdict.txt fails", async () => {
     await withTemporaryDirectory((directory) => {
       const configuration = { directory, nodeId: 2, autoJoin: "" } as Configuration;
       // As on a full disk, the name exists but the write fails.

@@ -1,4 +1,4 @@
-/** A node that was rolled back, removed or replaced stores that verdict, exits, and refuses every later start. */
+/** A node that was rolled back, removed or replaced stores that fact, exits, and refuses every later start. */
 import { cpSync, existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
@@ -16,7 +16,7 @@ function run(cluster: PaxlockCluster, id: number): ReturnType<typeof runPaxlock>
   return runPaxlock(cluster.serveArgs(id, [1, 2, 3]));
 }
 
-/** With all of its peers stopped, only the stored verdict can stop the node. */
+/** Asserts that the node refuses to start even with all peers stopped, which shows that it stored the reason. */
 async function assertFinal(cluster: PaxlockCluster, id: number, verdict: RegExp): Promise<void> {
   assert.match(readFileSync(join(cluster.directory(id), "verdict.txt"), "utf8"), verdict);
   assert.ok(existsSync(join(cluster.directory(id), "emptied.txt")), "older releases refuse it too");
@@ -33,7 +33,7 @@ async function assertStops(cluster: PaxlockCluster, id: number, verdict: RegExp)
   assert.match(stderr, verdict);
 }
 
-/** Returns the function that reverts the data directory to the copy. */
+/** Copies a data directory, and returns a function that reverts the directory to that copy. */
 function copyDirectory(directory: string): () => void {
   const copy = `${directory}-snapshot`;
   cpSync(directory, copy, { recursive: true, filter: (path) => !path.endsWith(".sock") });
@@ -60,7 +60,7 @@ const untilLedBy = (cluster: PaxlockCluster, ids: readonly number[]): Promise<un
 suite(
   "cluster/verdicts",
   (test) => {
-    test("a copy from before a restart is stopped by a peer that missed all later writes", async () => {
+    test("a node reverted to a copy from before its restart is stopped by a peer that missed all later writes", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         await cluster.node(3).stop();
         const revert = copyDirectory(cluster.directory(3));
@@ -82,7 +82,7 @@ suite(
       });
     });
 
-    test("a snapshot of a running node is stopped, also by restarted peers and after its verdict is deleted", async () => {
+    test("a node reverted to a live snapshot is stopped, also by restarted peers and after verdict.txt is deleted", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         await cluster.node(1).stop();
         await untilLedBy(cluster, [2, 3]);
@@ -130,7 +130,7 @@ suite(
 
     test("a removed node stops by itself", async () => {
       await withPaxlockCluster({}, async (cluster) => {
-        // The removal waits until the directories are recorded, but only once the cluster has the feature level.
+        // Raise the feature level, so that the removal waits until the nodes' data directories are recorded.
         assert.is(await call(cluster, 1, "PAXOS.UPGRADE", "CONFIRM"), "OK");
         assert.is(await call(cluster, 1, "PAXOS.REMOVENODE", "3"), "OK");
         const node = cluster.node(3);

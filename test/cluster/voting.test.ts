@@ -17,7 +17,7 @@ function obstacle(world: ClusterWorld, asked: TestNode): string | null {
 }
 
 suite("cluster/voting", (test) => {
-  test("a new node counts only once it votes", () => {
+  test("a new node counts towards the majority only once it votes", () => {
     const world = ClusterWorld.ready({ groups: 2 });
     const { core } = world.join(4);
     const voting = new Voting(core);
@@ -33,7 +33,7 @@ suite("cluster/voting", (test) => {
     );
   });
 
-  test("a restarted voter that is far behind does not count, and the others may not stop", () => {
+  test("a restarted voter that is far behind does not count towards the majority, and the others may not stop", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const [leader, away] = [world.leader(0), world.follower(0)];
     away.kill();
@@ -50,7 +50,7 @@ suite("cluster/voting", (test) => {
     assert.equal([voting.problem(), obstacle(world, leader)], [null, null]);
   });
 
-  test("a node with a failing disk does not count and may stop, while the others may not", () => {
+  test("a node with a failing disk does not count towards the majority and may stop, while the others may not", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const [leader, broken] = [world.leader(0), world.follower(0)];
     broken.disk.failing = "no space";
@@ -78,7 +78,7 @@ suite("cluster/voting", (test) => {
     assert.is(obstacle(world, world.node(1)), null);
   });
 
-  test("with placement, a node counts without voting in the groups that it does not host", () => {
+  test("with placement, a node counts as voting although it has no vote in groups that it does not host", () => {
     const world = placedWorld({ nodes: 5, groups: 2 });
     for (const { core } of world.up) assert.is(new Voting(core).problem(), null);
   });

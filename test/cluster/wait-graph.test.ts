@@ -60,7 +60,7 @@ suite("cluster/wait-graph", (test) => {
     assert.equal(found([edge("a>b", 1), edge("b>a", 2, { db: 1 })]), []);
   });
 
-  test("two cycles that share the youngest waiter need one victim, apart they need two", () => {
+  test("two cycles need one victim if they share the youngest waiter, and two if they are disjoint", () => {
     const shared = edge("x>a", 9);
     assert.is(found([edge("a>x", 1), shared, edge("x>b", 9), edge("b>x", 2)]).length, 1);
     assert.equal(found([edge("a>b", 1), edge("b>a", 2), edge("c>d", 3), edge("d>c", 4)]), [

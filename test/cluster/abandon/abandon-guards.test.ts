@@ -1,4 +1,4 @@
-/** The plan of PAXOS.ABANDON, and its guards against wrong holds, tokens and clocks. */
+/** The plan of PAXOS.ABANDON, and its guards against wrong write freezes, tokens and clocks. */
 import * as assert from "uvu/assert";
 import { floorFor, floorToken } from "../../../src/backup/counter-floor.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
@@ -63,7 +63,7 @@ suite(
       assert.is(scene.abandon(`1 ${HOLD} DRYRUN`)["action"], "none");
     });
 
-    test("[R1] a hold below a survivor's lease and delay is refused unless it is forced", () => {
+    test("[R1] a write freeze shorter than a surviving replica's lease and delay is refused unless it is forced", () => {
       const scene = new Scene();
       scene.run(acquire(LOCK, "old", { ttlMs: 300_000, waitMs: 0, delayMs: 5_000 }));
       scene.world.pass(300);
@@ -78,7 +78,7 @@ suite(
       assert.is(scene.abandon(`1 ${HOLD}`)["group"], 1);
     });
 
-    test("[R1] without a survivor, the hold is checked against the other groups, and the plan says so", () => {
+    test("[R1] without a surviving replica, the write freeze is checked against the other groups, and the plan says so", () => {
       const scene = new Scene();
       assert.is(scene.run(setNx(keysOf(2, 2)[1] ?? "", "owner", 60_000)), OK);
       scene.lose(4, 5, 6);
@@ -92,7 +92,7 @@ suite(
       );
     });
 
-    test("[A5] a longer hold closes the recovered slots again, wherever they are, and only once", () => {
+    test("[A5] a longer write freeze closes the recovered slots again, wherever they are, and only once", () => {
       const scene = new Scene();
       const { world } = scene;
       scene.lose(5, 6);
@@ -118,7 +118,7 @@ suite(
       assert.is(scene.run(get(LOST)), "kept");
     });
 
-    test("[A5] a longer hold that would already have ended closes no slots unless it is forced", () => {
+    test("[A5] a longer write freeze that would already have ended closes no slots unless it is forced", () => {
       const scene = new Scene();
       scene.lose(5, 6);
       scene.recover();
@@ -131,7 +131,7 @@ suite(
       assert.ok(isHeld(scene, LOST));
     });
 
-    test("[A5] a longer hold is not recorded while a group cannot accept it", () => {
+    test("[A5] a longer write freeze is not recorded while a group cannot accept it", () => {
       const scene = new Scene();
       scene.lose(5, 6);
       scene.recover();
@@ -146,7 +146,7 @@ suite(
       assert.ok(isHeld(scene, LOST));
     });
 
-    test("[A5] if the recovered slots were not recorded, a longer hold must be forced, and closes all slots", () => {
+    test("[A5] if the recovered slots were not recorded, a longer write freeze must be forced, and closes all slots", () => {
       const scene = new Scene();
       scene.lose(5, 6);
       const group = scene.world.leader(0).core.group(0);
@@ -165,7 +165,7 @@ suite(
       assert.ok(isHeld(scene, LOST) && isHeld(scene, LIVE));
     });
 
-    test("[A5] a hold can be lengthened at every moment of the recovery", () => {
+    test("[A5] a write freeze can be lengthened at every moment of the recovery", () => {
       for (let delayMs = 0; delayMs <= 80; delayMs += 20) {
         const scene = new Scene();
         scene.lose(4, 5, 6);
@@ -182,7 +182,7 @@ suite(
       }
     });
 
-    test("below feature level 9, a hold cannot be lengthened, and no slots are recorded", () => {
+    test("below feature level 9, a write freeze cannot be lengthened, and no slots are recorded", () => {
       const scene = new Scene({ featureLevel: 8 });
       scene.lose(5, 6);
       scene.recover();
@@ -191,7 +191,7 @@ suite(
       assert.is(scene.world.node(1).core.routes.map.abandoned?.[0]?.slots, undefined);
     });
 
-    test("[R2] a token below the survivor's, or far above the clock, is refused", () => {
+    test("[R2] a token below the surviving replica's, or far above the clock-based floor, is refused", () => {
       const scene = datedScene();
       const token = scene.token(LOCK, "old");
       scene.world.pass(300);

@@ -48,7 +48,7 @@ suite("cluster/abandon", (test) => {
     assert.match(textOf(splitting.admin(1, `paxos.abandon 1 ${HOLD}`)), /a split is in progress/);
   });
 
-  test("a survivor's keys are held, and then served with higher tokens", () => {
+  test("a surviving replica's keys are served after the write freeze, with higher tokens", () => {
     const scene = new Scene();
     const { world } = scene;
     const before = scene.token(LOCK, "old");
@@ -118,7 +118,7 @@ suite("cluster/abandon", (test) => {
     assert.ok(world.node(1).core.group(2).summary.lockVersion > floor.lockVersion);
   });
 
-  test("a new leader of group 0 resumes the load, and every key arrives", () => {
+  test("a new leader of group 0 resumes loading the abandoned group, and every key arrives", () => {
     const scene = new Scene();
     const { world } = scene;
     const keys = keysOf(1, 2_500).slice(2);
@@ -149,7 +149,7 @@ suite("cluster/abandon", (test) => {
     assert.is(scene.run(get(LOST)), null);
   });
 
-  test("a packet to the lost group is taken back and held, and moves to that group fail", () => {
+  test("slots in transit to the lost group return under a write freeze, and moves to that group fail", () => {
     const scene = new Scene();
     const { world } = scene;
     const { text: slots } = KeySlots.of([keySlot(0, LIVE)]);
@@ -170,7 +170,7 @@ suite("cluster/abandon", (test) => {
     assert.match(textOf(again), /group 1 was abandoned/);
   });
 
-  test("a packet that the lost group had accepted yields to the survivor's later state", () => {
+  test("slot move data that the lost group had accepted yields to the survivor's later state", () => {
     const scene = new Scene();
     scene.block(2, "forget");
     scene.leave(LIVE, 2, 1);
@@ -200,7 +200,7 @@ suite("cluster/abandon", (test) => {
     assert.is(scene.world.leader(2).core.group(2).summary.ownership.outgoing, null);
   });
 
-  test("a packet from the lost group is loaded from the survivor, and rejected if the majority returns", () => {
+  test("slots in transit from the lost group are loaded from the surviving replica, and rejected if they arrive later", () => {
     const scene = new Scene();
     const { world } = scene;
     const unblock = scene.block(0, "enter");
@@ -296,7 +296,7 @@ suite("cluster/abandon", (test) => {
     assert.is(world.node(1).core.locks.cleanups.size, 0);
   });
 
-  test("afterwards all keys can be flushed, the history goes on, and the cluster rebalances without the lost nodes", () => {
+  test("after a group is abandoned, all keys can be flushed, the history goes on, and the cluster rebalances without the lost nodes", () => {
     const sinks = new Sinks(() => ["main"]);
     const scene = new Scene({ history: sinks.history, timings: { balanceMs: 500 } });
     const { world } = scene;
@@ -325,7 +325,7 @@ suite("cluster/abandon", (test) => {
     assert.is(sinks.grants("main").filter((key) => key === LOST).length, 3);
   });
 
-  test("[R1] an automatic hold is no shorter than the rest of an earlier recovery's hold", () => {
+  test("[R1] an automatic write freeze is no shorter than the rest of an earlier recovery's freeze", () => {
     const split = new SplitWorld();
     const { world } = split;
     const floor = { tokenCounter: 0, nextRow: 0, lockVersion: 0 };
@@ -345,11 +345,11 @@ suite("cluster/abandon", (test) => {
     assert.match(textOf(split.admin(1, "paxos.abandon 1")), /"hold-ms",699\d{4}\b/);
   });
 
-  test("[R2] the floor exceeds the counters of live groups even if another group does not reply", () => {
+  test("[R2] the token floor exceeds the counters of live groups even if another group does not reply", () => {
     const scene = new Scene();
     const { world } = scene;
     scene.lose(4, 5, 6);
-    // No further mark is recorded, as in the first minute after a restore.
+    // Group 2 stops replying, so group 0 records no newer counters, as in the first minute after a restore.
     const { core } = world.leader(0);
     core.group(2).read = () => undefined;
     const floor = { tokenCounter: 2 ** 40, nextRow: 0, lockVersion: 0 };
@@ -367,7 +367,7 @@ suite("cluster/abandon", (test) => {
     assert.ok(BigInt.asUintN(48, above) >= 2n ** 40n);
   });
 
-  test("the hold follows the tenants' lease limits, and a deleted tenant's keys are not loaded", () => {
+  test("the write freeze follows the tenants' lease limits, and a deleted tenant's keys are not loaded", () => {
     const split = new SplitWorld();
     const { world } = split;
     const keys = (name: string): number =>
@@ -381,7 +381,7 @@ suite("cluster/abandon", (test) => {
     for (const name of ["a", "c"]) split.record(1, `tenant set ${name} note lease 2000`);
     world.pass(LEADERLESS_MS);
 
-    // The locks are older than the limits.
+    // The existing locks were taken before the lease limits were set, so their longer leases count.
     assert.match(textOf(split.admin(1, "paxos.abandon 1 DRYRUN")), /"hold-ms",3600000\b/);
     split.record(1, "tenant set c note lease 7200000");
     assert.match(textOf(split.admin(1, "paxos.abandon 1 DRYRUN")), /"hold-ms",7200000\b/);

@@ -41,7 +41,7 @@ suite("balancer/bad input", (test) => {
     }
     assert.equal(members(world), [1, 2, 3]);
 
-    // The real transport learns this from the handshake.
+    // The real transport learns of the node's removal from the handshake.
     Object.defineProperty(node.core.outbound, "isRemoved", { value: true });
     const { router, routes } = node.core;
     const [operation, answer] = [mset({ b: "v", c: "v" }), new Answer()];

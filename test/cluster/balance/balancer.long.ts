@@ -55,12 +55,12 @@ suite("balancer, long runs", (test) => {
     assert.is(ask(world, asked, "paxos.removenode", `${lost}`), textOf(OK));
   });
 
-  test("sampled load that is all in one group is divided, and then stays", () => {
+  test("load that is concentrated in one group is divided, and no further slots move", () => {
     const world = balanced(6);
     const { routes } = world.node(1).core;
     const keys = KEYS.filter((key) => hashSlot(key) < 8_192);
     const read = (index: number): Operation => get(keys[index % keys.length] ?? "");
-    // The slots must cool down first.
+    // The load must outlast the cooldown, during which recently moved slots cannot move again.
     load(world, 36_000, read);
 
     assert.match(ask(world, 1, "paxos.balance"), /has [12]\.\d+ times the mean requests/);
@@ -72,7 +72,7 @@ suite("balancer, long runs", (test) => {
     assertKeys(world, 4);
   });
 
-  test("[B2] requests that tie random keys get a warning, and the balancer does not fight them", () => {
+  test("[B2] multi-key requests on random keys cause a warning, and the balancer does not separate their slots", () => {
     const world = balanced(6);
     const { routes } = world.node(1).core;
     const { lastMove } = routes.map;

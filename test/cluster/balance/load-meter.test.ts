@@ -49,7 +49,7 @@ suite("load meter", (test) => {
     assert.equal([measuredMs, requests.size], [0, 0]);
   });
 
-  test("[B2] fixed pairs are links, random pairs are tangled, and MGET is neither", () => {
+  test("[B2] fixed key pairs link their slots, random pairs mark the namespace as indivisible, and MGET does neither", () => {
     const fixed = measure((index) => [rename(`a${index % 50}`, `b${index % 50}`)]).report;
     assert.equal([fixed.links.length, fixed.tangled], [50, []]);
 

@@ -129,7 +129,7 @@ export class Model {
     };
   }
 
-  /** Returns each node's true amount as a multiple of the mean. */
+  /** Returns each node's actual load or data size as a multiple of the mean. */
   ratios(parts: readonly Part[]): number[] {
     const amounts = this.slots.map((slots) => amountIn(parts, slots));
     const totals = this.nodes.map((node) =>

@@ -34,7 +34,7 @@ function assertQuiet(model: Model, ms: number): ReturnType<Model["run"]> {
   return plan;
 }
 
-/** Only a change of hosts frees a slot from its cooldown. */
+/** Asserts that no slot moves twice within ten minutes, unless hosts have changed in between. */
 function assertCooldown(model: Model): void {
   let recent: Model["steps"] = [];
   for (const step of model.steps) {
@@ -74,7 +74,7 @@ suite("balancer: growing and shrinking", (test) => {
     assert.equal(model.layout.toSorted(), ["1,2,3", "4,5,6"]);
   });
 
-  test("node counts that are no multiple of the replica count are even too", () => {
+  test("a cluster is balanced even if its node count is not a multiple of the replica count", () => {
     for (const nodes of [7, 8]) assertEven(settled(nodes), EVEN);
     assertEven(settled(7, { replicas: 5 }), EVEN);
   });
@@ -168,7 +168,7 @@ suite("balancer: skewed load", (test) => {
     for (const [one, other] of model.links) assert.is(model.ownerOf(one), model.ownerOf(other));
   });
 
-  test("[B2] a workload that ties random keys stays in one group, with a warning", () => {
+  test("[B2] a workload of multi-key requests on random keys stays in one group, with a warning", () => {
     const model = new Model(6);
     model.requests = EVEN;
     model.tangled = [0];
@@ -212,7 +212,7 @@ suite("balancer: failures and operators", (test) => {
     assert.match(reason(), "balancing is off");
   });
 
-  test("an action counts each hash slot once, however many tenants there are", () => {
+  test("a balancer action counts each hash slot once, however many tenants there are", () => {
     const model = new Model(6);
     for (const namespace of [1, 2, 3]) model.tenants.set(namespace, `tenant-${namespace}`);
     model.settle();
@@ -299,7 +299,7 @@ suite("balancer: failures and operators", (test) => {
     assert.equal(model.layout, ["1,2,3", "4,5,7"]);
   });
 
-  test("random clusters, zones and workloads converge and stay", () => {
+  test("random clusters, zones and workloads converge to a stable layout", () => {
     for (let seed = 1; seed <= SEEDS; seed += 1) {
       const random = new Prng(`balance ${seed}`);
       const zoneCount = random.below(5);

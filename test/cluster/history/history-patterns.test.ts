@@ -9,7 +9,7 @@ import { Sinks } from "./history-sinks.ts";
 import { restart } from "../placement/placed-world.ts";
 
 suite("cluster/history-patterns", (test) => {
-  test("only the last pattern applies until all nodes support lists, and the node reports that", () => {
+  test("only the last --history-keys pattern applies until all nodes support lists, and the node reports that", () => {
     const sinks = new Sinks(() => ["db"]);
     const featureLevels = { 3: FEATURES.historyPatternLists - 1 };
     const world = new ClusterWorld({

@@ -49,7 +49,7 @@ suite("cluster/history", (test) => {
     );
   });
 
-  test("recording continues under every leader until the last node has lost the option", () => {
+  test("history is recorded under every leader until the last node restarts without --history", () => {
     const sinks = new Sinks(() => ["db"]);
     const world = started({ history: sinks.history });
     sinks.namesOf = () => [];
@@ -86,7 +86,7 @@ suite("cluster/history", (test) => {
     assert.equal(sinks.grants("hung"), ["buffered", "later"]);
   });
 
-  test("an address that the cluster adopts by itself is recorded, and a failed attempt is not", () => {
+  test("the history records an automatic change of a node's address, but not a failed attempt", () => {
     const sinks = new Sinks(() => ["db"]);
     const world = started({ history: sinks.history });
     const { core } = world.leader(0);
@@ -100,7 +100,7 @@ suite("cluster/history", (test) => {
     );
   });
 
-  test("an address is recorded once, although all followers adopt that of their leader", () => {
+  test("the history records a leader's new address once, although every follower detects it", () => {
     const sinks = new Sinks(() => ["db"]);
     const world = started({ history: sinks.history });
     const leader = world.leader(0);
@@ -118,7 +118,7 @@ suite("cluster/history", (test) => {
     );
   });
 
-  test("history waits for a node of an older release, and writes nothing meanwhile", () => {
+  test("history recording does not start, and writes no log entries, while a node runs an older release", () => {
     const sinks = new Sinks((node) => (node === 3 ? [] : ["db"]));
     const world = started({ history: sinks.history, featureLevels: { 3: FEATURES.history - 1 } });
     lock(world, "k");
@@ -144,7 +144,7 @@ suite("cluster/history", (test) => {
     assert.match(historyWarnings(statuses).join(), "owners as text on node 2;");
   });
 
-  test("a new cluster waits only a while for history, and the unrecorded time becomes a gap", () => {
+  test("a new cluster waits a limited time for history recording to start, and the unrecorded time becomes a gap", () => {
     const sinks = new Sinks(() => ["db"]);
     const featureLevels: Record<number, number> = { 3: FEATURES.history - 1 };
     const world = started({ history: sinks.history, featureLevels });
@@ -170,7 +170,7 @@ suite("cluster/history", (test) => {
     for (const id of [1, 2]) restart(world.node(id));
     world.pass(5_000);
     const { outbound } = world.node(1).core;
-    // A node learns the level of a peer only when they connect.
+    // A node learns the feature level of a peer only when they connect.
     const level = outbound.releaseLevelOf(2);
     for (const { core } of world.up) core.outbound.releaseLevelOf = (id) => (id === 3 ? 1 : level);
     world.answered(
@@ -185,7 +185,7 @@ suite("cluster/history", (test) => {
     );
   });
 
-  test("the leader of a group reports a sink that none of its hosts names", () => {
+  test("a group's leader reports a history sink that is configured on none of the group's hosts", () => {
     const world = placedWorld({ history: new Sinks((node) => (node === 1 ? ["db"] : [])).history });
     world.pass(3_000);
     const problems = world.up.map(({ core }) => core.history.status().problem);
@@ -193,7 +193,7 @@ suite("cluster/history", (test) => {
     assert.ok(problems.some((problem) => /^no host of group \d+ names the sink db/.test(problem)));
   });
 
-  test("a node learns the marks of a group on other nodes, but only while it has a majority", () => {
+  test("a node learns the history positions of a remote group only while that group has a majority", () => {
     const sinks = new Sinks(() => ["db", "hung"]);
     const world = placedWorld({ history: sinks.history });
     const { core } = world.node(1);

@@ -17,7 +17,7 @@ const CONNECTED_AT_ONCE = 100;
 /** How a worker waits: on its connection, with a lock bound to it, or with a ticket. */
 export type Manner = "plain" | "bound" | "ticket";
 
-/** The observations of a lock's workers. Each turn uses a new owner. */
+/** The observations of a lock's workers. Each acquisition uses a new owner. */
 export class Lock {
   readonly key: string;
   readonly tokens: bigint[] = [];
@@ -132,7 +132,7 @@ export class Crowd {
     }
   }
 
-  /** Resolves when each worker has finished its pending turn. */
+  /** Resolves when each worker has finished its current lock/unlock cycle. */
   async stop(): Promise<void> {
     this.isStopping = true;
     await Promise.all(this.#running);

@@ -16,7 +16,7 @@ import { Crowd, LONG_MS, type Lock } from "./moves-crowd.ts";
 
 const HALF = ["SLOTS", "8192-16383"] as const;
 
-/** The number of idle locks, which make a move span several packets. */
+/** The number of idle locks, which make a move take several batches. */
 const HELD = 20_000;
 
 /** A leader change can fail a read even without a move, so a busy machine must not trigger an election. */

@@ -77,7 +77,7 @@ suite(
       });
     });
 
-    test("a slot that is too large for a packet stays and serves, the others move, and the move says so", async () => {
+    test("a slot that is too large to transfer stays available in its group, the others move, and the move reports it", async () => {
       await withPaxlock({ args: ["--groups", "2"] }, async (paxlock) => {
         const client = await paxlock.client();
         const [hot, heavy] = [keyIn("hot", 9000, 10_000), keyIn("heavy", 12_000, 13_000)];
@@ -120,7 +120,7 @@ suite(
       });
     });
 
-    test("a program that ties all slots ends in one group; with --ties no it is refused", async () => {
+    test("multi-key commands across all slots gather them in one group, and are refused with --ties no", async () => {
       const bySlot = new Map<number, string>();
       for (let index = 0; bySlot.size < 16_384; index += 1)
         bySlot.set(hashSlot(`k${index}`), `k${index}`);

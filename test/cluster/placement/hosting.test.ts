@@ -37,7 +37,7 @@ function repliesTo(
 }
 
 suite("cluster/hosting", (test) => {
-  test("[G1] a dropped replica leaves only its mark, and does not start again", () => {
+  test("[G1] a dropped replica leaves only a tombstone on disk, and does not start again", () => {
     const world = smallWorld();
     const node = world.node(4);
     const { promised } = node.group(1).paxos;
@@ -190,7 +190,7 @@ suite("cluster/hosting", (test) => {
     }
   });
 
-  test("a drop that the disk rejects is retried, and the node does not rejoin before it is durable", () => {
+  test("a replica deletion that the disk rejects is retried, and the node does not rejoin before it is durable", () => {
     const world = smallWorld();
     const node = world.node(4);
     node.disk.dropFailure = "no space left on device";

@@ -186,7 +186,7 @@ suite("cluster/placement", (test) => {
     assert.equal(hostsOf(map, 1), [1, 2, 4, 5, 6]);
   });
 
-  test("an edit is rejected if it is stale or invalid, and then records no action", () => {
+  test("a placement change is rejected if it is stale or invalid, and then records no action", () => {
     const world = placedWorld({ nodes: 4 });
     const node = world.leader(0);
     const write = (operation: Operation): string =>

@@ -56,7 +56,7 @@ export class SplitWorld {
     this.awaitStage(node, "planned", words);
     assert.is(this.split(node, `start ${words}`), "OK");
     this.awaitStage(node, "ready", words);
-    // The groups log their seals, and their summaries spread.
+    // Give the groups time to log that they are sealed for the split, and to report that to the other nodes.
     this.world.pass(1_000);
   }
 

@@ -252,7 +252,7 @@ suite("cluster/split", (test) => {
     assert.match(rig.split(1, "abandon 4"), "node 4 is running, and can still switch");
   });
 
-  test("a seal stops slots until the split is cancelled, and other changes are rejected meanwhile [X2]", () => {
+  test("a group that is sealed for a split moves no slots until the split is cancelled, and other changes are rejected meanwhile [X2]", () => {
     const rig = new SplitWorld();
     const { world } = rig;
     const slots = KeySlots.ofNamespace(namespaceOf(rig.db("a")));
@@ -282,7 +282,7 @@ suite("cluster/split", (test) => {
     rig.assertServes([1, 4], ["", "a", "b"]);
   });
 
-  test("a commit needs both rounds of seals, and the second round must find every slot in place [X2]", () => {
+  test("committing a split needs both rounds of seals, and the second round must find every slot in place [X2]", () => {
     const rig = new SplitWorld();
     rig.prepare(1);
     const group = rig.world.leader(0).core.group(1);
@@ -309,7 +309,7 @@ suite("cluster/split", (test) => {
     assert.is(commitWith(1, slots, ""), "OK");
   });
 
-  test("connections on the wrong side are listed, and only FORCE goes on without them", () => {
+  test("connections on the wrong side are listed, and the split proceeds only with FORCE", () => {
     const rig = new SplitWorld();
     const client = (tenant: string) => ({
       db: rig.db(tenant),
