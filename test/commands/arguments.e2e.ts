@@ -142,7 +142,7 @@ function errorOf(reply: RespValue | Reply | undefined): string | null {
 suite(
   "commands/arguments (e2e)",
   (test) => {
-    test("random arguments are refused where Redis refuses them, in its words", async () => {
+    test("random arguments are rejected exactly when Redis rejects them, with the same error text", async () => {
       await withRedisServer({}, async (redis) => {
         const client = await redis.client();
         client.readResp3();

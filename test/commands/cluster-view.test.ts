@@ -150,7 +150,7 @@ suite("cli/cluster-view", (test) => {
     assert.match(statusText(most), /\n! the disk of node 1 does not accept writes /);
   });
 
-  test("the tolerance counts only voters that are up, caught up and able to write", () => {
+  test("the reported fault tolerance counts only voters that are up, caught up and able to write", () => {
     const failures = (...others: NodeStatus[]): number =>
       viewCluster(said(1), others).tolerance.failures;
     const far = group(1, { chosenIndex: 2_000, members: [member(1), member(2), member(3)] });
@@ -165,7 +165,7 @@ suite("cli/cluster-view", (test) => {
     );
   });
 
-  test("the weakest group is named, and a lost group gets its next step", () => {
+  test("status names the least fault-tolerant group, and says what to do about a lost group", () => {
     const viewWith = (...up: number[]): ReturnType<typeof viewCluster> => {
       const nodes = [1, 2, 3, 4, 5].map((node) => ({ ...present(said(1).nodes[0], "node"), node }));
       const groups = [
@@ -289,7 +289,7 @@ suite("cli/cluster-view", (test) => {
     );
   });
 
-  test("a mixed cluster is reported, with the level of old nodes as a newer peer knows it", () => {
+  test("a mixed-version cluster is reported, with the old nodes' feature level taken from a newer peer", () => {
     const withLevels = (status: NodeStatus, levels: readonly number[]): NodeStatus => ({
       ...status,
       nodes: status.nodes.map((each, index) => ({ ...each, featureLevel: levels[index] ?? 0 })),

@@ -56,7 +56,7 @@ suite("commands/contents", (test) => {
     );
   });
 
-  test("[property] a script that breaks a bound leaves all values as they were", () => {
+  test("[property] a script that exceeds a limit leaves all values as they were", () => {
     fc.assert(
       fc.property(
         fc.array(line, { maxLength: 20 }),

@@ -39,7 +39,7 @@ function newRig(): Rig {
   return new Rig({ commands: machineCommands, scripts: engine });
 }
 
-/** Carries out a plan as far as one machine can. Other plans reply with their kind. */
+/** Executes a command's plan on one state machine. If the plan needs more than that, returns its kind. */
 function carryOut(plan: Plan, rig: Rig): Reply {
   const execute = (operation: Operation): Reply =>
     isWrite(operation) ? rig.apply(operation) : rig.read(operation);
@@ -63,7 +63,7 @@ function outcomeOf(args: readonly string[], listener: ListenerKind, rig: Rig): s
   return encodeReply(reply, 3).toString("latin1", 0, 1);
 }
 
-/** The same call with names that no object has. */
+/** Returns the arguments with each `Object.prototype` property name replaced by an ordinary word. */
 function withOrdinaryNames(args: readonly string[]): string[] {
   return args.map((word) => (INHERITED.includes(word) ? `${word}x` : word));
 }
@@ -88,7 +88,9 @@ function tokensOf(specs: readonly ArgumentSpec[] = []): string[] {
   ]);
 }
 
-/** A command with a mix of inherited names, its own options, and values that pass as keys and numbers. */
+/**
+ * A command with a mix of `Object.prototype` property names, its own options, and values that pass as keys and numbers.
+ */
 const calls = fc.constantFrom(...SPECS).chain((spec) => {
   const word = fc.oneof(
     fc.constantFrom(...INHERITED),
@@ -107,12 +109,12 @@ function load(input: Partial<LoadInput>): ReturnType<typeof loadConfiguration> {
 }
 
 suite("commands/inherited-names", (test) => {
-  test("an inherited name is an unknown command or subcommand on every port", () => {
+  test("an Object.prototype property name is an unknown command or subcommand on every port", () => {
     const rigs = [newRig(), newRig()] as const;
     for (const listener of LISTENERS) {
       for (const name of INHERITED) assertOrdinary([name], listener, rigs);
       for (const { name: command } of ALL) {
-        // These two survive the conversion to lower case.
+        // These two names are unchanged when a command name is converted to lower case.
         for (const name of ["__proto__", "constructor"]) {
           assertOrdinary([command, name], listener, rigs);
           assertOrdinary([command, name, name], listener, rigs);
@@ -121,14 +123,14 @@ suite("commands/inherited-names", (test) => {
     }
   });
 
-  test("an inherited name is treated like any other word in the arguments of a command", () => {
+  test("an Object.prototype property name is treated like any other word in the arguments of a command", () => {
     const property = fc.property(calls, fc.constantFrom(...LISTENERS), (args, listener) => {
       assertOrdinary(args, listener, [newRig(), newRig()]);
     });
     fc.assert(property, { numRuns: 1_000 });
   });
 
-  test("an inherited name is treated like any other word in the calls of a script", () => {
+  test("an Object.prototype property name is treated like any other word in the calls of a script", () => {
     const rigs = [newRig(), newRig()] as const;
     const property = fc.property(calls, (args) => {
       assertOrdinary(["EVAL", "return redis.pcall(unpack(ARGV))", "0", ...args], "plain", rigs);
@@ -136,7 +138,7 @@ suite("commands/inherited-names", (test) => {
     fc.assert(property, { numRuns: 500 });
   });
 
-  test("an inherited name is an ordinary field of a Lua table, JSON and MessagePack", () => {
+  test("an Object.prototype property name is an ordinary field of a Lua table, JSON and MessagePack", () => {
     const rig = newRig();
     const body = `local t = cmsgpack.unpack(cmsgpack.pack(cjson.decode(cjson.encode({[ARGV[1]] = 7}))))
       return {t[ARGV[1]], type(redis[ARGV[1]]), type(rawget(_G, ARGV[1]))}`;
@@ -146,7 +148,7 @@ suite("commands/inherited-names", (test) => {
     }
   });
 
-  test("an inherited name is an unknown flag, configuration directive and CONFIG parameter", () => {
+  test("an Object.prototype property name is an unknown flag, configuration directive and CONFIG parameter", () => {
     const loaded = load({});
     if (!loaded.ok) throw new Error(loaded.message);
     const settings = new Settings(loaded.configuration);

@@ -76,7 +76,7 @@ suite("commands/limit-rollback", (test) => {
     assert.is(cluster.run("DBSIZE"), 0);
   });
 
-  test("a release that leaves a marker key works above a limit, but nothing may grow there", () => {
+  test("above a limit, a script may replace a lock with a marker key, but may not increase the usage", () => {
     const release = "redis.call('del', KEYS[1]) return redis.call('set', KEYS[2], ARGV[1])";
     const run = (marker: string): string[] => ["EVAL", release, "2", "job", "released", marker];
     for (const limit of ["LOCKS 1", "BYTES 300"]) {
@@ -103,7 +103,7 @@ suite("commands/limit-rollback", (test) => {
     }
   });
 
-  test("an error that Redis has too keeps the earlier writes, whatever its text", () => {
+  test("an error that also exists in Redis does not roll back earlier writes, whatever its text", () => {
     const failures = ["redis.call('incr', KEYS[1])", "return redis.error_reply('QUOTA mine')"];
     for (const failure of failures) {
       const cluster = new Cluster();
@@ -134,7 +134,7 @@ suite("commands/limit-rollback", (test) => {
       assert.equal(messagesOf(cluster.machine), []);
       assert.equal(cluster.run("KEYS *", team), ["list", "held"]);
     }
-    // The scripts that these transactions brought were cached after the rollback.
+    // The scripts in these transactions were cached after the rollback.
     assert.is(cluster.restarted().machine.digest(), cluster.machine.digest());
   });
 

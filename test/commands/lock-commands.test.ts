@@ -409,7 +409,7 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
   ["lock.help x", arity("lock.help")],
 ];
 
-/** The `finish` of the plan for a command. */
+/** Returns the function with which a command converts the state machine's reply for the client. */
 function finishOf(line: string): (reply: Reply) => Reply {
   const made = plan(line);
   if (!("finish" in made)) throw new Error(`${line}: no finish`);
@@ -443,7 +443,7 @@ suite("commands/lock: arguments", (test) => {
     });
   }
 
-  test("commands are for the database of the session", () => {
+  test("lock commands use the connection's selected database", () => {
     for (const line of ["lock.acquire k o 1", "lock.info k", "lock.queue k", "lock.list"]) {
       const made = plan(line, fakeSession({ db: 9 }));
       const { db } = "operation" in made ? (made.operation as { readonly db?: number }) : {};
@@ -492,7 +492,7 @@ suite("commands/lock: arguments", (test) => {
     }
   });
 
-  test("the longest owner, data and reason are taken", () => {
+  test("an owner, data and reason of the maximum length are accepted", () => {
     const owner = "o".repeat(LOCK_OWNER_BYTES_MAX);
     const data = "d".repeat(LOCK_DATA_BYTES_MAX);
     assert.is(plan(["lock.acquire", "k", owner, "1", "data", data]).kind, "lock-wait");
@@ -534,7 +534,7 @@ suite("commands/lock: replies", (test) => {
     assert.is(made.kind === "lock-ticket" && made.group, 3);
   });
 
-  test("LOCK.QUEUE shows the tickets of those that have one, and each place once", () => {
+  test("LOCK.QUEUE shows the waiters' tickets, and lists each position once", () => {
     const finish = finishOf("lock.queue abc");
     const queue = [
       map({ owner: "a", position: 1, ticket: 12 }),
@@ -552,7 +552,7 @@ suite("commands/lock: replies", (test) => {
     ]);
   });
 
-  test("LOCK.LIST goes on in its group, then in the next, and ends with 0", () => {
+  test("the LOCK.LIST cursor continues within a group, then in the next group, and ends with 0", () => {
     const found = [map({ key: "k" })];
     assert.equal(finishOf("lock.list cursor 3")([7, found]), ["7171", found]);
     assert.equal(finishOf("lock.list cursor 3")([0, found]), ["4", found]);
@@ -625,14 +625,14 @@ suite("commands/lock: scripts", (test) => {
     assert.is(inScript("lock.watch k x"), NOT_INTEGER);
   });
 
-  test("a refused write is still a write", () => {
+  test("in a script, LOCK.ACQUIRE counts as a write even if its arguments are rejected", () => {
     const refused = machineCommands.parse(words("lock.acquire k o 0"), 0, FEATURE_LEVEL);
     assert.is(refused.kind === "reply" && refused.write, true);
     const taken = machineCommands.parse(words("lock.acquire k o 1"), 0, FEATURE_LEVEL);
     assert.is(taken.kind === "operation" && taken.write, true);
   });
 
-  test("LOCK.BREAK and LOCK.REVOKE name no client", () => {
+  test("in a script, LOCK.BREAK and LOCK.REVOKE record no client address", () => {
     assert.equal(inScript("lock.break k reason r"), {
       kind: "lock-break",
       db: 0,
@@ -642,7 +642,7 @@ suite("commands/lock: scripts", (test) => {
     });
   });
 
-  test("LOCK.WATCH is answered at once", () => {
+  test("in a script, LOCK.WATCH replies without waiting", () => {
     assert.equal(inScript("lock.watch k 5"), { kind: "lock-state", db: 0, key: "k" });
     assert.equal(finishedInScript("lock.watch k 5", [6, null]), [6, null]);
     assert.is(finishedInScript("lock.watch k 5", [5, null]), null);

@@ -5,7 +5,7 @@ import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession, plan } from "./fakes.ts";
 
 suite("commands/lock-history", (test) => {
-  test("the new cluster's administrator may query it, and is warned about the default databases", () => {
+  test("after a split, the new cluster's administrator can query the history, and is warned about the default databases", () => {
     const asked: unknown[] = [];
     const server = fakeServer({
       foreign: { ...fakeServer().foreign, databaseError: () => errorReply("WRONGCLUSTER") },

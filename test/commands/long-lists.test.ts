@@ -30,7 +30,7 @@ function withList(size: number, element = "xxx", rig = new CommandRig()): Comman
 suite(
   "commands/long-lists",
   (test) => {
-    test("a list has a bound for its elements, and one for their bytes", () => {
+    test("a list's element count and total size are limited", () => {
       const rig = withList(LIST_ELEMENTS_MAX - 1);
       assert.is(rig.run("lpush", "l", "a", "b"), LIST_TOO_LONG);
       assert.is(rig.run("lpush", "l", "a"), LIST_ELEMENTS_MAX);
@@ -85,7 +85,7 @@ suite(
       assert.is(disk.restore().digest(), rig.machine.digest());
     });
 
-    test("a script that breaks a bound leaves a list as it was before RENAME, LTRIM and LREM", () => {
+    test("a script that exceeds a limit leaves a list as it was before RENAME, LTRIM and LREM", () => {
       const rig = withList(LIST_SCANNED_MAX);
       rig.run("lpush", "l", "a", "b", "a", "c", "a");
       const seen = () => [

@@ -202,7 +202,7 @@ suite("commands/parse", (test) => {
     });
   }
 
-  test("the operation is for the database of the session", () => {
+  test("the parsed operation uses the connection's selected database", () => {
     const planned = plan("get k", fakeSession({ db: 9 }));
 
     assert.equal(planned, { kind: "operation", operation: { kind: "get", db: 9, key: "k" } });

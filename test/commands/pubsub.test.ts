@@ -230,7 +230,7 @@ suite("commands/pubsub", (test) => {
     assert.is(plan("unsubscribe a b", fakeSession(full)).kind, "subscription");
   });
 
-  test("no pattern but the empty one matches the channel without a name", () => {
+  test("only the empty pattern matches the empty channel name", () => {
     assert.not(matchesChannel("*", ""));
     assert.not(matchesChannel("?", ""));
     assert.ok(matchesChannel("", ""));

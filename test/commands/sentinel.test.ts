@@ -29,7 +29,7 @@ suite("commands/sentinel", (test) => {
     assert.is(nameOfMaster("sentinel master orders"), "orders");
   });
 
-  test("only a reply with the master's address reports the master", () => {
+  test("SENTINEL SENTINELS, REPLICAS and CKQUORUM do not count as announcing a master to the client", () => {
     for (const word of ["sentinels", "replicas", "ckquorum"]) {
       const planned = plan(`sentinel ${word} locks`, fakeSession({ listener: "sentinel" }));
       if (planned.kind !== "nodes") throw new Error(`planned as ${planned.kind}`);
@@ -37,7 +37,7 @@ suite("commands/sentinel", (test) => {
     }
   });
 
-  test("a node that hears no leader sends no client to itself", () => {
+  test("a node without a leader does not direct clients to itself", () => {
     const [group] = fakeServer().groupStatistics();
     if (group === undefined) throw new Error("there is a group");
     const lost = { groupStatistics: () => [{ ...group, leader: 0, leaderless: true }] };

@@ -103,7 +103,7 @@ suite("commands/server", (test) => {
     const flush = planned("flushall", "every-group");
     assert.is(textOf(flush.merge([null, null])), "OK");
     assert.is(flush.merge([failed, failed]), failed);
-    // "Nothing was changed" would be true of one group only.
+    // One group has flushed, so the error must not claim that nothing was changed.
     assert.match(
       String(textOf(flush.merge([null, failed]))),
       /^UNKNOWN 1 of 2 groups have done it/,
@@ -122,7 +122,7 @@ suite("commands/server", (test) => {
     assert.ok(["a", "b"].includes(String(random.merge([null, "a", "b"]))));
   });
 
-  test("EVAL counts its keys; EVALSHA looks at the length of the hash first", () => {
+  test("EVAL validates its key count, and EVALSHA checks the length of the hash first", () => {
     assert.equal(plan("eval x 1 k a b"), {
       kind: "script",
       sha: "1".padStart(40, "0"),
@@ -289,7 +289,7 @@ suite("commands/server", (test) => {
     assert.is(textOf(replyOf("info nosuch")), "");
   });
 
-  test("a node that has heard no leader for a while is no master to load balancers", () => {
+  test("a node that has heard no leader for a while does not report itself as a master to load balancers", () => {
     const groups = fakeServer().groupStatistics();
     const cutOff = fakeServer({
       groupStatistics: () =>

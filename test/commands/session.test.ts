@@ -58,7 +58,7 @@ suite("commands/session", (test) => {
     assert.match(String(textOf(replyOf("client foo", session, locked))), /^ERR unknown subcommand/);
   });
 
-  test("AUTH takes the password alone or behind the user default", () => {
+  test("AUTH accepts the password alone or after the user name default", () => {
     for (const line of ["auth secret", "AUTH default secret"]) {
       const session = fakeSession(stranger);
       assert.is(textOf(replyOf(line, session, locked)), "OK");
@@ -85,7 +85,7 @@ suite("commands/session", (test) => {
     assert.ok(session.authenticated);
   });
 
-  test("without a configured password AUTH with a user succeeds, and without one explains", () => {
+  test("if no password is set, AUTH succeeds with a user name, and returns an explanatory error without one", () => {
     assert.is(textOf(replyOf("auth default any")), "OK");
     assert.is(
       textOf(replyOf("auth other any", fakeSession(), fakeServer({ nodes: () => 1 }))),
@@ -114,7 +114,7 @@ suite("commands/session", (test) => {
     assert.is(entries(replyOf("hello 2", session)).get("proto"), 2);
   });
 
-  test("HELLO refuses in Redis's order and changes nothing then", () => {
+  test("HELLO checks for errors in the same order as Redis, and changes nothing if it fails", () => {
     for (const [line, text] of [
       ["hello abc", "ERR Protocol version is not an integer or out of range"],
       ["hello 4", "NOPROTO unsupported protocol version"],
@@ -328,7 +328,7 @@ suite("commands/session", (test) => {
     }
   });
 
-  test("the name of the last command is its full name, in lower case", () => {
+  test("a connection records its last command by its full lower-case name", () => {
     const session = fakeSession();
 
     plan("CLIENT ID", session);

@@ -118,7 +118,7 @@ suite(
       });
     });
 
-    test("a container has the subcommands of Redis 7.0, but for those listed", async () => {
+    test("each command has the subcommands of Redis 7.0, apart from the listed exceptions", async () => {
       await withRedisServer({}, async (redis) => {
         const client = await redis.client();
         for (const { name } of ALL) {
@@ -138,7 +138,7 @@ suite(
       });
     });
 
-    test("the commands of Redis 7.0 are ours and those that the page names as missing", async () => {
+    test("every command of Redis 7.0 is either supported or documented as missing", async () => {
       await withRedisServer({}, async (redis) => {
         const client = await redis.client();
         const theirs = (await client.call("COMMAND", "LIST")) as string[];
@@ -154,7 +154,7 @@ suite(
       });
     });
 
-    test("COMMAND DOCS dates and groups each command as Redis does", async () => {
+    test("COMMAND DOCS gives each command the same version and group as Redis", async () => {
       await withRedisServer({}, async (redis) => {
         const client = await redis.client();
         await client.hello3();

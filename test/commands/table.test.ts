@@ -77,7 +77,7 @@ function checkReply(reply: Reply): void {
 const FIRST_LEVEL = 0;
 
 suite("commands/table", (test) => {
-  test("each data command of the log names the feature level that knows it", () => {
+  test("each logged data command declares the feature level that introduced it", () => {
     for (const { name, run, level } of everySpec) {
       if (run === undefined) continue;
       assert.ok(level !== undefined && level >= FIRST_LEVEL && level <= FEATURE_LEVEL, name);
@@ -107,7 +107,7 @@ suite("commands/table", (test) => {
     assert.is(lookup(["x".repeat(1_000_000)]), null);
   });
 
-  test("a command runs as it was sent, has a parser or a plan, or only subcommands", () => {
+  test("each command defines exactly one of run, parse and plan, unless it has only subcommands", () => {
     for (const spec of everySpec) {
       // These commands have both `run` and a plan. WATCH stores the result of its run, and LOCK.TICKET runs to
       // find a key. ACL and TENANT run in specific groups, regardless of keys.
@@ -150,7 +150,7 @@ suite("commands/table", (test) => {
     );
   });
 
-  test("no arguments make a plan throw, and every error has a code of the registry", () => {
+  test("planning a command never throws, whatever its arguments, and every error has a registered code", () => {
     const server = fakeServer({}, [fakeSession(), fakeSession({ id: 8 })]);
     fc.assert(
       fc.property(call, fc.boolean(), (args, authenticated) => {

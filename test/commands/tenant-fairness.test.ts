@@ -13,7 +13,7 @@ import { suite } from "../support/suite.ts";
 import { Cluster } from "./tenant-fixture.ts";
 
 const ENDLESS = ["EVAL", "while true do end", "0"];
-/** Too long for a tenant in debt. */
+/** A script that runs too long to be allowed for a tenant that has overdrawn its RATE. */
 const MEDIUM = ["EVAL", "for step = 1, 10000 do end return 1", "0"];
 const IN_DEBT = /^QUOTA tenant loud has used up its limit RATE of \d+ .* come back in (\d+) ms$/;
 const MEGABYTE = "x".repeat(1_000_000);
@@ -86,7 +86,7 @@ suite("commands/tenant work", (test) => {
     assert.is(cluster.pass(1).run(MEDIUM, loud), 1);
   });
 
-  test("a tenant in debt can still run the scripts of all lock libraries", () => {
+  test("a tenant that has overdrawn its RATE can still run the scripts of all lock libraries", () => {
     const cluster = new Cluster();
     const [loud, free] = [cluster.tenant("loud", "RATE 1"), cluster.tenant("free")];
     cluster.run(ENDLESS, loud);
@@ -103,7 +103,7 @@ suite("commands/tenant work", (test) => {
     retryMs(cluster.text(MEDIUM, loud));
   });
 
-  test("a script of a tenant in debt is rolled back before any expensive command, at no charge", () => {
+  test("a script of a tenant that has overdrawn its RATE is rolled back before any expensive command, at no charge", () => {
     const cluster = new Cluster();
     const loud = cluster.tenant("loud", "RATE 500");
     cluster.run(["SET", "large", MEGABYTE], loud);
@@ -136,7 +136,7 @@ suite("commands/tenant work", (test) => {
     assert.equal(waitsMs, [10_000, TENANT_DEBT_MS_MAX]);
   });
 
-  test("the scripts of lock libraries cost nothing extra", () => {
+  test("the scripts of lock libraries count no extra work against RATE", () => {
     const cluster = new Cluster();
     const loud = cluster.tenant("loud", "RATE 1");
     const script = `if redis.call('exists', KEYS[1]) == 0 or redis.call('hexists', KEYS[1], ARGV[2]) == 1 then
@@ -146,7 +146,7 @@ suite("commands/tenant work", (test) => {
     assert.is(cluster.machine.checkpoints.take().meta.tenantDebts, undefined);
   });
 
-  test("bytes that the state writes or returns count, for reads on an account that is not replicated", () => {
+  test("bytes written or returned count against a tenant's RATE, and charges for reads are not replicated", () => {
     const cluster = new Cluster();
     const loud = cluster.tenant("loud", "RATE 500");
     cluster.run(["SET", "large", MEGABYTE], loud);
@@ -187,7 +187,7 @@ suite("commands/tenant work", (test) => {
     assert.match(cluster.text(script, loud), "exceeded the memory it may ask for at the RATE");
   });
 
-  test("the node charges for large arguments, large replies of its own, and listings", () => {
+  test("the node charges a tenant for large arguments, large replies of its own, and listings", () => {
     const cluster = new Cluster();
     const loud = cluster.tenant("loud", "RATE 500");
     const costOf = (command: string | string[]): number => {
@@ -201,7 +201,7 @@ suite("commands/tenant work", (test) => {
     assert.ok(costOf("COMMAND DOCS") > 10);
   });
 
-  test("below the feature level, work costs nothing", () => {
+  test("below the feature level, tenants are not charged for the work of their requests", () => {
     const cluster = new Cluster({ level: FEATURES.tenantWork - 1 });
     const loud = cluster.tenant("loud", "RATE 500");
     cluster.run(ENDLESS, loud);

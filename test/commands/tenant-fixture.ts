@@ -47,7 +47,7 @@ export class Cluster extends Rig {
     });
   }
 
-  /** A node of the current level that starts from a checkpoint of this one, read back from its bytes. */
+  /** Returns a node at the current feature level that is restored from an encoded checkpoint of this node. */
   restarted(): Cluster {
     const { meta } = this.#disk.write(this.machine);
     const bytes = encodeGroupMeta({ machine: meta, members: [] });

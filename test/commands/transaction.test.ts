@@ -54,7 +54,7 @@ suite("commands/transaction", (test) => {
     assert.equal(client.send("GET k"), "2");
   });
 
-  test("a command that is refused at once makes EXEC do nothing", () => {
+  test("EXEC runs nothing if a command was rejected while it was being queued", () => {
     const client = new Client(new Rig());
     client.send("MULTI");
     client.send("SET k 1");
