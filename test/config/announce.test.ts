@@ -24,7 +24,7 @@ suite("config/announce", (test) => {
     assert.throws(() => host("a/b"), /neither a host name nor an IP address/);
   });
 
-  test("the master's port is the announced one of the listener that Sentinel names", () => {
+  test("Sentinel reports the announced port of the selected listener as the master's port", () => {
     const master = (line: string): number | undefined =>
       announcedPorts(load(`--tls-port 2 ${line}`), new Map([["plain", 1]])).get("plain");
     const both = "--announce-port 11 --announce-tls-port 12";
@@ -34,7 +34,7 @@ suite("config/announce", (test) => {
     assert.is(master(`${both} --port 0 --tls-cluster no`), 12);
   });
 
-  test("an announced port needs its listener", () => {
+  test("announcing a port requires its listener to be enabled", () => {
     assert.throws(() => load("--announce-cluster-port 1"), /needs cluster-port/);
   });
 });

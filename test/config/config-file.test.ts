@@ -74,7 +74,7 @@ suite("config/config-file", (test) => {
     if (!parsed.ok) assert.is(parsed.number, 2);
   });
 
-  test("a long line of quotes takes no time", () => {
+  test("a long line of quotes is parsed quickly", () => {
     const line = `a ${'\\"'.repeat(50_000)}`;
     const before = process.cpuUsage();
 

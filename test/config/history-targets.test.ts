@@ -52,7 +52,7 @@ suite("config/history-targets", (test) => {
     assert.match(warnings("sslrootcert=ca.pem"), "permits unencrypted connections");
   });
 
-  test("an invalid value is rejected without being repeated", () => {
+  test("an invalid --history value is rejected without appearing in the error", () => {
     for (const argv of [
       ["postgres://ann:hunter2/x@db/audit"],
       ["postgres://ann:hunter2@x@db/audit"],
@@ -75,7 +75,7 @@ suite("config/history-targets", (test) => {
     }
   });
 
-  test("a driver's error loses the password, whether it is percent-encoded or not", () => {
+  test("the password is removed from a driver's error, whether it is percent-encoded or not", () => {
     const location = "mongodb://ann:p%40ss@db/audit";
     const target = { kind: "mongodb", name: "mongodb://db/audit", location } as const;
 

@@ -146,7 +146,7 @@ suite("config/load", (test) => {
     assert.match(message, /aclfile \(line 2\), rename-command \(line 3\), include \(line 4\);/);
   });
 
-  test("every address of both families may be written as redis.conf has it", () => {
+  test("the IPv4 and IPv6 wildcard addresses can be written as in redis.conf", () => {
     assert.equal(load({ argv: ["--bind", "* -::*"] }).bind, ["*"]);
   });
 
@@ -156,7 +156,7 @@ suite("config/load", (test) => {
     assert.is(load({ argv: ["--slowlog-log-slower-than", "-1"] }).slowlogMicroseconds, -1);
   });
 
-  test("addresses of several --bind add up, and one may hold several", () => {
+  test("--bind can be repeated, and each value may list several addresses", () => {
     assert.equal(load({ argv: ["--bind", "::1", "--bind", "127.0.0.1"] }).bind, [
       "::1",
       "127.0.0.1",
@@ -170,7 +170,7 @@ suite("config/load", (test) => {
     assert.is(load({ env: { PORT: "x", PAXLOCKPORT: "y", PAX: "z" } }).port, 6379);
   });
 
-  test("variables that Kubernetes makes for a service named paxlock are no options", () => {
+  test("variables that Kubernetes makes for a service named paxlock are ignored", () => {
     const env = {
       PAXLOCK_PORT: "tcp://10.0.0.7:6379",
       PAXLOCK_PORT_6379_TCP: "tcp://10.0.0.7:6379",
@@ -188,7 +188,7 @@ suite("config/load", (test) => {
     assert.is(load({ env }).given.size, 0);
   });
 
-  test("variables that Docker makes for a linked container named paxlock are no options", () => {
+  test("variables that Docker makes for a linked container named paxlock are ignored", () => {
     const env = {
       PAXLOCK_NAME: "/worker/paxlock",
       PAXLOCK_PORT: "tcp://172.17.0.2:6379",
@@ -304,7 +304,7 @@ suite("config/load", (test) => {
     for (const [input, message] of cases) assert.is(complaint(input), message);
   });
 
-  test("peers are kept by id with canonical addresses, and the node listens at its own", () => {
+  test("peers are kept by id with canonical addresses, and the node listens at its own entry's address", () => {
     const configuration = load({
       argv: ["--node-id", "2", "--peers", "3=C.example:3,1=[::1]:1", "--peers", "2=10.0.0.2:2"],
     });

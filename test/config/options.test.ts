@@ -14,7 +14,7 @@ suite("config/options", (test) => {
     assert.is(new Set(options.map(environmentName)).size, options.length);
   });
 
-  test("a name is lower-case words with dashes", () => {
+  test("an option's name is lower-case words with dashes", () => {
     for (const { name } of options) assert.match(name, /^[a-z]+(-[a-z]+)*$/);
   });
 
@@ -30,7 +30,7 @@ suite("config/options", (test) => {
     }
   });
 
-  test("every row has a section of the help, and every section has rows", () => {
+  test("every option belongs to a section of the help, and no section is empty", () => {
     for (const { section } of options) assert.ok(SECTIONS.includes(section));
     for (const section of SECTIONS) assert.ok(options.some((option) => option.section === section));
   });
@@ -70,7 +70,7 @@ suite("config/options", (test) => {
     }
   });
 
-  test("a variable is PAXLOCK_ and the name in capitals", () => {
+  test("an option's environment variable is PAXLOCK_ followed by its name in upper case", () => {
     assert.is(environmentName({ name: "proto-max-bulk-len" }), "PAXLOCK_PROTO_MAX_BULK_LEN");
   });
 

@@ -102,7 +102,7 @@ suite("config/settings", (test) => {
     assert.is(subject.values.maxClients, 10_000);
   });
 
-  test("refusals have Redis's texts", () => {
+  test("CONFIG SET errors have the same texts as in Redis", () => {
     const failed = (name: string, reason: string) =>
       `ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`;
     const cases: [string, string, string][] = [

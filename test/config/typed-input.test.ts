@@ -140,7 +140,7 @@ suite("config/typed-input", (test) => {
     assert.equal(splitPatterns(patterns.join(" , ")), patterns);
   });
 
-  test("a line in the file keeps the last byte of its last character", () => {
+  test("a line in the configuration file keeps the last byte of its last character", () => {
     assert.is(load([], "history-keys voilà \n").historyKeys, "voil\xc3\xa0");
   });
 
@@ -151,7 +151,7 @@ suite("config/typed-input", (test) => {
     assert.equal(load(["--history-keys", "my\\ lock:[,;]*"]).warnings, []);
   });
 
-  test("a value selects every key that it selected as a single pattern", () => {
+  test("a value that is parsed as a pattern list still selects every key that it selected as one pattern", () => {
     const text = (units: string) =>
       fc.string({ unit: fc.constantFrom(...units), minLength: 1, maxLength: 5 });
     fc.assert(

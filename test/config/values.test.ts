@@ -30,7 +30,7 @@ suite("config/values", (test) => {
     for (const [text, bytes] of cases) assert.is(parseSize(text), bytes, text);
   });
 
-  test("times take us, ms, s, m, h and d; alone they are in the option's unit", () => {
+  test("times take us, ms, s, m, h and d; a bare number is in the option's unit", () => {
     const cases: [OptionName, string, number][] = [
       ["timeout", "30", 30],
       ["timeout", "30s", 30],
