@@ -229,7 +229,7 @@ suite(
       });
     });
 
-    test("a login in a transaction holds for the commands behind it", async () => {
+    test("a login in a transaction applies to the commands after it", async () => {
       await compare(LOGINS_IN_TRANSACTIONS);
     });
 

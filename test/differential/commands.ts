@@ -267,7 +267,7 @@ function listCommands(key: Arguments, near: Arguments): readonly (readonly [numb
   ];
 }
 
-/** More than any set here has. */
+/** A count that exceeds the size of every set in these tests. */
 const ALL_MEMBERS = "100";
 
 function setCommands(key: Arguments, near: Arguments): readonly (readonly [number, Arguments])[] {

@@ -151,7 +151,7 @@ suite(
       });
     });
 
-    test("a request of HTTP ends the connection before what is in its body runs", async () => {
+    test("an HTTP request closes the connection before any command in its body runs", async () => {
       const requests = [
         "GET / HTTP/1.1\r\nHost: localhost\r\n\r\nSET k hacked\r\n",
         "OPTIONS / HTTP/1.1\r\nAccept: *\r\nHost: localhost\r\n\r\nSET k hacked\r\n",
@@ -171,7 +171,7 @@ suite(
       });
     });
 
-    test("random bytes are answered alike", async () => {
+    test("random bytes get the same replies as in Redis", async () => {
       const stream = fc.record({
         bytes: fc.array(piece, { maxLength: 15 }).map((parts) => parts.join("")),
         cuts: fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 3 }),
@@ -186,7 +186,7 @@ suite(
       });
     });
 
-    test("a client that leaves within a command changes nothing, wherever it was", async () => {
+    test("a client that disconnects at any point within a command changes nothing", async () => {
       const command = encodeCommand(["SET", "left", "x".repeat(40), "PX", "100000"]);
       await withBothServers({}, async (servers) => {
         const { redis, paxlock } = servers.ports;

@@ -16,7 +16,7 @@ export interface MeantDifference {
   readonly example: readonly (readonly string[])[];
 }
 
-/** Checked by the runner, because there is no reply to compare. */
+/** `run-program.ts` checks this difference itself, because there is no reply to compare. */
 export const CLOSED_FOR_STRANGERS: MeantDifference = {
   title: "An unauthenticated client with many unread replies is not disconnected.",
   reason:
@@ -50,7 +50,7 @@ function isSameNumber({ theirs, ours }: Pair): boolean {
   return left !== undefined && right !== undefined && Number(left) === Number(right);
 }
 
-/** Behaviour of Redis versions newer than the oracle. */
+/** Behaviour of Redis versions newer than 7.0.15. */
 const NEWER: readonly MeantDifference[] = [
   {
     title: "`CLIENT SETINFO`, `CLIENT NO-TOUCH` and `WAITAOF` exist.",

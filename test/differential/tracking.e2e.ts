@@ -124,7 +124,7 @@ suite(
             "1:MSET k1 a k2 b",
           ),
           program("CLIENT TRACKING ON", "SELECT 1", "GET k1", "1:SET k1 a"),
-          // What rueidislock does.
+          // The command sequence of the Go library rueidislock.
           program(
             "CLIENT TRACKING ON OPTOUT",
             "EVAL local(r)=redis.call('SET',KEYS[1],'me','NX','PX',90000)redis.call('GET',KEYS[1])return(r) 1 lock",
