@@ -161,7 +161,7 @@ suite(
       });
     });
 
-    test("a restore raises an alert until its hold ends", async () => {
+    test("a restore raises an alert until its write freeze ends", async () => {
       await checkCases({
         loading: [{ restore_incomplete: "1" }, "RestoreIncomplete"],
         held: [{ write_hold_remaining_seconds: "3600-60x20" }, "WriteHold"],

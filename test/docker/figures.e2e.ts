@@ -195,7 +195,7 @@ suite(
       await withPaxlock({ args }, async (paxlock) => {
         const figures = async (): Promise<string> =>
           (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-        // Events are counted from the first request on.
+        // The node starts to count lock events at the first request for its metrics.
         await figures();
         await useLocks(paxlock);
         const series = [...seriesOf(await figures()), ...(await clusterSeries())];
