@@ -41,7 +41,7 @@ suite("group/subscriptions", (test) => {
     assert.equal(received({ kinds: ["expired"] }), []);
   });
 
-  test("a subject selects its own events, and those that name no subject", () => {
+  test("a subscription to a key, session or ticket gets its own events, and those without such a subject", () => {
     const kinds = ["acquired", "released", "lock-changed", "wait-ended", "document"] as const;
     assert.equal(received({ kinds, about: { db: 0, key: "a" } }), [[1, 6]]);
     assert.equal(received({ kinds, about: { db: 1, key: "a" } }), [[3, 4, 6]]);
@@ -59,7 +59,7 @@ suite("group/subscriptions", (test) => {
     assert.equal(received({ kinds, about: b }, { kinds, about: a }, { kinds }), [[1, 2, 3]]);
   });
 
-  test("a gap reaches every stage in order, and every subject", () => {
+  test("a gap in the events is delivered stage by stage, even to subscriptions that filter by subject", () => {
     const table = new Subscriptions();
     const calls: string[] = [];
     for (const stage of ["resume", "answer", "notify", "publish", "invalidate"] as const) {
@@ -77,7 +77,7 @@ suite("group/subscriptions", (test) => {
     ]);
   });
 
-  test("a kind is in demand until its last subscription ends", () => {
+  test("an event kind is reported as wanted until its last subscription ends", () => {
     const table = new Subscriptions();
     const { demand } = table;
     const first = table.subscribe({ kinds: ["lost", "gap"] }, () => undefined);

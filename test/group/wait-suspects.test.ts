@@ -63,7 +63,7 @@ function untilStill(locks: Locks): Locks | null {
 }
 
 suite("group/wait-suspects", (test) => {
-  test("every deadlocked set of locks has a suspect", () => {
+  test("the deadlock pre-check flags every deadlocked set of locks", () => {
     const owner = fc.constantFrom("a", "b", "c", "d", "e");
     const lock = fc.record({ holder: owner, queue: fc.uniqueArray(owner, { maxLength: 4 }) });
     let still = 0;
@@ -83,7 +83,7 @@ suite("group/wait-suspects", (test) => {
     assert.ok(still > 100, `only ${still} stood still`);
   });
 
-  test("queues of owners that hold nothing are not suspected, however long", () => {
+  test("the deadlock pre-check ignores queues of owners that hold nothing, however long", () => {
     const queue = Array.from({ length: 100 }, (_, index) => `waiter ${index}`);
     assert.not(
       passesFilter([
@@ -95,7 +95,7 @@ suite("group/wait-suspects", (test) => {
     );
   });
 
-  test("one owner that holds and waits is in no cycle, two may be", () => {
+  test("a cycle is possible if two owners both hold and wait, but not if only one does", () => {
     const one = groupOf([
       { holder: "a", queue: ["b"] },
       { holder: "c", queue: ["a"] },
@@ -116,7 +116,7 @@ suite("group/wait-suspects", (test) => {
     assert.ok(passesFilter([groupOf(locks, new Set(["all"]))]));
   });
 
-  test("a multi-key request is a suspect if it is queued after a waiter for its owner's lock", () => {
+  test("the deadlock pre-check flags a multi-key request if it is queued after a waiter for its owner's lock", () => {
     const locks = [
       { holder: "all", queue: ["x", "all"] },
       { holder: "y", queue: ["all"] },
