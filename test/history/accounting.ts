@@ -4,14 +4,14 @@ import type { SinkProgress } from "../../src/base/history-sink.ts";
 /** The contents of a sink for one stream. */
 export interface StreamContents {
   readonly sequences: readonly number[];
-  /** Both ends are included. The gap that a notice reports starts at the notice's negated sequence number. */
+  /** Inclusive ranges. If an event reports a loss, its gap starts at that event's negated sequence number. */
   readonly gaps: readonly { readonly first: number; readonly last: number }[];
 }
 
 export interface Expected extends Pick<SinkProgress, "start" | "dropped"> {
-  /** The newest event. */
+  /** The sequence number of the newest event. */
   readonly sequence: number;
-  /** The events that report a loss. */
+  /** The sequence numbers of the events that report a loss. */
   readonly notices: readonly number[];
   readonly mayRepeat: boolean;
 }

@@ -369,7 +369,7 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
   async "newer events of another group do not vouch for a group that is down or behind"(world) {
     await append(world.sink, "id-1-a", [{ token: "1", atMs: DAY_MS }]);
     await append(world.sink, "id-10-a", [{ key: "other", token: "2", atMs: 9 * DAY_MS }]);
-    /** Returns the days on which an answer warns. Group 10 is fully exported. */
+    /** Returns the days for which a query returns a warning. Group 10 is fully exported. */
     const doubted = async (marks: readonly StreamMark[], group = 1): Promise<number[]> => {
       const groups = new Map([
         [10, [{ stream: "id-10-a", sequence: 1 }]],

@@ -175,7 +175,7 @@ async function checkHttp(port: number): Promise<void> {
 suite(
   "history/queries",
   (test) => {
-    test("users get the recorded answers that they may read, with warnings", async () => {
+    test("history queries return what the user may read, with warnings", async () => {
       await withPostgres(async (postgres) => {
         const httpPort = await freePort();
         const args = ["--history-read-url", postgres.url(), "--cluster-id", "c1"];
