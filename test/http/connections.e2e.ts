@@ -34,7 +34,7 @@ async function probe(port: number): Promise<readonly number[]> {
 suite(
   "http/connections",
   (test) => {
-    test(`probes get through ${IDLE} idle connections and all waits that may be, which go on`, async () => {
+    test(`health probes succeed despite ${IDLE} idle connections and the maximum number of waits, which stay open`, async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
         const redis = await paxlock.client();
@@ -102,7 +102,7 @@ suite(
       });
     });
 
-    test("a tenant leaves half of the waits to others, and gets its own back when they end", async () => {
+    test("a tenant can use only half of the HTTP wait capacity, and regains it when its waits end", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
         const redis = await paxlock.client();

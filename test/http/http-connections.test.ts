@@ -65,7 +65,7 @@ suite("http/http-connections", (test) => {
     assert.ok(Math.abs(countOpen(first) - countOpen(second)) <= 2);
   });
 
-  test("each tenant gets half of the free waits, and the last ones are reserved for administrators", () => {
+  test("each tenant gets half of the free HTTP wait capacity, and the last few waits are reserved for administrators", () => {
     const { connections, open } = httpPort();
     const shares = ["a", "b", "c", "d", "e"].map((tenant) => {
       let held = 0;

@@ -178,7 +178,8 @@ suite(
             const { status, text } = await get(port, "/v1/hottest", login);
             assert.is(status, 200, text);
             const { locks } = JSON.parse(text) as { locks: { key: string; grants: number }[] };
-            // A pause can empty the one-second sample. Two grants of one lock have a grant of the other between them.
+            // A stall can empty the one-second sample. The locks alternate, so two grants of one imply a grant of the
+            // other.
             if (locks.some(({ grants }) => grants > 1)) return locks.map(({ key }) => key).sort();
           }
         };

@@ -67,7 +67,7 @@ suite("http/trends", (test) => {
     assert.equal([point?.nodes, point?.commandsPerSecond], [1, 2]);
   });
 
-  test("points are kept for an hour, in order of time, and not for a tenant's successor", () => {
+  test("trend points are kept in time order for an hour, and a recreated tenant does not inherit them", () => {
     const record = new Map([
       ["id", "1"],
       ["database", "40"],

@@ -428,7 +428,7 @@ suite(
     );
 
     test(
-      "a tenant's lock appears in the overview, the search and its namesake's page, if the user may see it",
+      "a tenant's lock appears in the overview, the search and the page of a lock with the same key, if the user may see it",
       onStage(async (stage) => {
         const redis = await stage.client("test");
         const app = await stage.tenant("shop");
@@ -644,7 +644,7 @@ suite(
     );
 
     test(
-      "a lost node comes before an expiring certificate, a failing history sink and its gap",
+      "a lost node is listed before an expiring certificate, a failing history sink and its gap",
       onStage(async (stage) => {
         const redis = await stage.client("test");
         await redis.call("PAXOS.REPLICAS", 3);

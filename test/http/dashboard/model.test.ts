@@ -129,7 +129,7 @@ suite("http/dashboard model", (test) => {
     ]);
   });
 
-  test("many owners share a lane per client, and many clients share a last lane", () => {
+  test("in the timeline, many owners share one lane per client, and many clients share a last lane", () => {
     const lanes = (clients: number): string[] => {
       const holds = Array.from({ length: 60 }, (_, id) =>
         hold({
@@ -152,7 +152,7 @@ suite("http/dashboard model", (test) => {
     }
   });
 
-  test("a hold after a restore is critical, and a sink that fails on another node is reported", () => {
+  test("a write freeze after a restore is critical, and a sink that fails on another node is reported", () => {
     const status = (node: number, more: Partial<NodeStatus>): NodeStatus => {
       const nodes = [1, 2].map((id) => ({
         node: id,
@@ -196,7 +196,7 @@ suite("http/dashboard model", (test) => {
     assert.match(problem?.text ?? "", "events before ");
   });
 
-  test("problems are ranked, and usage without a limit is none", () => {
+  test("problems are sorted by severity, and usage without a limit is not a problem", () => {
     const usage = { name: "t", rate: 1e6, locks: 85, waiters: 10, bytes: 80 };
     const limits = { name: "t", rate: 0, locks: 100, waiters: 10, bytes: 100, lease: 0 };
     const sink = { name: "pg", pending: 5, lagMs: 180_000, dropped: 7, exported: 0, error: "" };
@@ -249,7 +249,7 @@ suite("http/dashboard: recurring problems", (test) => {
     );
   });
 
-  test("a new measurement updates a problem, and another node is another problem", () => {
+  test("a new measurement updates a listed problem, but each node's problem is listed separately", () => {
     const lag = (node: number, entries: number) =>
       ({ severity: "critical", text: `Node ${node} is behind by ${entries} entries` }) as const;
     const seen = withRecent(

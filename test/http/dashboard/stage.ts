@@ -32,7 +32,7 @@ export interface PageOptions extends BrowserContextOptions {
 export class Stage {
   readonly cluster: PaxlockCluster;
   readonly postgres: Postgres;
-  /** Has signed the peer certificate `peer`, which all nodes use. */
+  /** The certificate authority that signed `peer`, the certificate that all nodes use. */
   readonly authority: Authority;
   readonly #browser: Browser;
   readonly #clients: RespClient[] = [];
