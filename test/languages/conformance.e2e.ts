@@ -45,7 +45,7 @@ async function buildDrivers(): Promise<Record<string, SpawnOptions>> {
   return { python, go, java, typescript: { command: process.execPath, args: [bundle] } };
 }
 
-/** `observer` is the test's own client. */
+/** Runs `body` with a driver for each language. `observer` is the test's own client. */
 async function withDrivers(
   urls: readonly string[],
   body: (drivers: readonly Driver[], observer: Client) => Promise<unknown>,
@@ -71,7 +71,7 @@ interface Scene {
   readonly observer: Client;
 }
 
-/** Runs a scene in all languages at once, on one node and with one key per language. */
+/** Runs a scenario in all languages at once, on one node and with one key per language. */
 async function inEachLanguage(play: (scene: Scene) => Promise<void>): Promise<void> {
   await withPaxlock({}, async (node) => {
     const urls = [urlOf(node.port)];
