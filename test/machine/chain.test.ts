@@ -67,13 +67,13 @@ suite("machine/chain", (test) => {
     assert.is(apply(newMachine(), first, unnamed, second), 3);
   });
 
-  test("a void entry changes no key, stored reply or group time", () => {
+  test("an entry that is skipped for a missing predecessor changes no key, stored reply or group time", () => {
     const machine = newMachine();
     apply(machine, named({ number: 7 }));
     const digest = machine.digest();
     const origins = withIndexes([{ node: 2, boot: 1, sequence: 1, floor: 1 }]);
 
-    // A void entry's timestamp may be earlier or later than those of its successors.
+    // A skipped entry's timestamp may be earlier or later than those of its successors.
     for (const nowMs of [1, 999_999]) {
       const entry = named({ number: 9, after: 8 }, { nowMs, origins });
       assert.is(machine.isVoid(entry), true);
@@ -85,7 +85,7 @@ suite("machine/chain", (test) => {
     assert.is(machine.inspect.keptReplies, 0);
   });
 
-  test("a lease that a later leader granted is not cut short by the stamp of a void entry", () => {
+  test("a lease that a later leader granted is not cut short by the timestamp of a skipped entry", () => {
     const machine = newMachine();
     const lock: Operation = {
       kind: "set",

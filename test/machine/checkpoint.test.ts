@@ -77,7 +77,7 @@ suite("machine/checkpoint", (test) => {
     assert.is(rig.machine.checkpoints.dirtyRows(), 1);
   });
 
-  test("an entry that changes nothing but the time is a checkpoint without rows", () => {
+  test("an entry that changes only the time results in a checkpoint without rows", () => {
     const rig = new Rig();
     rig.pass(500).apply();
 

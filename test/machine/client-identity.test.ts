@@ -115,7 +115,7 @@ suite("machine/client-identity", (test) => {
     ]);
   });
 
-  test("a client that finds an overdue lock is not the sender of its expiry", () => {
+  test("an expiry event is not attributed to the client whose request found the lock expired", () => {
     const rig = new LockRig({ limits: { expiredPerEntryMax: 0 } });
     rig.from(ALICE, lock("k", "a", 10));
     rig.pass(11).from(BOB, lock("k", "b", 10));
@@ -125,7 +125,7 @@ suite("machine/client-identity", (test) => {
     ]);
   });
 
-  test("below the feature level, clients change neither the state nor replies", () => {
+  test("below the feature level, client identities change neither the state nor replies", () => {
     const [named, plain] = [new LockRig(BEFORE), new LockRig(BEFORE)];
     const operations = [lock("k", "a", 1_000), asking("j", "a")];
     named.from(ALICE, ...operations);
@@ -134,7 +134,7 @@ suite("machine/client-identity", (test) => {
     assert.equal(holderOf(named, "j"), ["10.0.0.1:1", null, null]);
   });
 
-  test("the keys of one client pay for its identity once, until the last one is gone", () => {
+  test("a client's identity counts as used memory once, until its last key is deleted", () => {
     const rig = new LockRig();
     rig.from(ALICE, set("a", "1"), set("b", "1"));
     assert.is(rig.machine.inspect.stateBytes, 2 * bytesOf(1, 1) + costOf(ALICE));
@@ -144,7 +144,7 @@ suite("machine/client-identity", (test) => {
     assert.is(rig.machine.inspect.stateBytes, 0);
   });
 
-  test("an identity that does not fit is left out, and the write succeeds", () => {
+  test("a client identity that does not fit into memory is left out, and the write succeeds", () => {
     const rig = new LockRig({ stateBytesMax: 2 * bytesOf(1, 1) });
     assert.equal(rig.from(ALICE, mset({ j: "a", k: "a" })), OK);
     assert.equal(rig.from(BOB, set("k", "b")), OK);
@@ -152,7 +152,7 @@ suite("machine/client-identity", (test) => {
     assert.equal(holderOf(rig), ["", "", ""]);
   });
 
-  test("one connection per lock counts against the tenant's limit", () => {
+  test("client identities count against the tenant's BYTES limit, even with one connection per lock", () => {
     const [group, db, bytes] = [new Group(0), FIRST_TENANT_DATABASE, 10_000];
     const args = `tenant set t adopt database ${db} id 1 groups 1 bytes ${bytes}`.split(" ");
     group.apply({ kind: "command", db: 0, args, keys: [], write: true });
@@ -164,7 +164,7 @@ suite("machine/client-identity", (test) => {
     assert.ok(group.machine.inspect.stateBytes - before <= bytes);
   });
 
-  test("a rolled-back script restores the client", () => {
+  test("a rolled-back script restores the lock's client identity", () => {
     const rig = new LockRig();
     rig.from(ALICE, set("k", "a"));
     for (const step of [set("k", "b"), many("delete", "k"), rename("k", "j"), FLUSH]) {
@@ -215,7 +215,7 @@ suite("machine/client-identity", (test) => {
     );
   });
 
-  test("the digest covers the client", () => {
+  test("the state digest covers client identities", () => {
     const digests = [ALICE, BOB].map((client) => {
       const rig = new LockRig();
       rig.from(client, set("k", "a"));
@@ -224,7 +224,7 @@ suite("machine/client-identity", (test) => {
     assert.is.not(digests[0], digests[1]);
   });
 
-  test("clients move with their slots, unless the destination is below the feature level", () => {
+  test("client identities move with their slots, unless the destination is below the feature level", () => {
     const cases = [
       [new Group(1), ["10.0.0.1:5", "worker", "alice"], costOf(ALICE)],
       [new Group(1, BEFORE), ["", null, null], 0],

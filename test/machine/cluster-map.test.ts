@@ -25,7 +25,7 @@ suite("machine/cluster-map", (test) => {
     assert.is(groupsAfterFounding(3, FEATURES.checkedFounding), 2);
   });
 
-  test("an older log that created such a group replays unchanged", () => {
+  test("an older log that created a group with outdated members replays unchanged", () => {
     assert.is(groupsAfterFounding(5, FEATURES.checkedFounding - 1), 2);
   });
 });

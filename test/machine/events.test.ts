@@ -46,7 +46,7 @@ function fieldsOf(event: LockEvent | undefined, ...names: readonly (keyof LockEv
 }
 
 suite("machine/events", (test) => {
-  test("an event and its number do not depend on which other kinds are built [E1]", () => {
+  test("an event and its number do not depend on which other kinds of events have subscribers [E1]", () => {
     const all = eventsWith(EVENT_KINDS);
     assert.ok(new Set(all.map(({ kind }) => kind)).size >= 13);
     for (const kind of EVENT_KINDS) {
@@ -77,7 +77,7 @@ suite("machine/events", (test) => {
     assert.equal(rig.machine.events, []);
   });
 
-  test("a key event names its operation, a placed read follows them, and an expiry has none", () => {
+  test("a key event has its operation's index, reads are numbered after the writes, and an expiry has no index", () => {
     const machine = newMachine();
     machine.buildEventsFor(ALL_EVENTS);
     machine.apply(localEntry({ nowMs: 0, wallMs: 0, operations: [lock("old", "a", 5)] }), 1);
@@ -156,7 +156,7 @@ suite("machine/events", (test) => {
     );
   });
 
-  test("a request for a busy lock is rejected, and one that gets an error names it", () => {
+  test("a request for a busy lock emits a rejection event, which names the error if there is one", () => {
     const rig = new LockRig();
     rig.apply(asking("k", "a"), withOptions("k", { maxTtlMs: 2_000 }));
     rig.apply(

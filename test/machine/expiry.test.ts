@@ -36,7 +36,7 @@ suite(
       assert.is(rig.apply(lock("k", "you", 5)), OK);
     });
 
-    test("a key that is due counts as gone for every operation of an entry", () => {
+    test("a key past its deadline counts as gone for every operation of an entry", () => {
       const due = (operation: Operation): unknown => {
         const rig = new Rig({ limits: { expiredPerEntryMax: 0 } });
         rig.apply(lock("k", "me", 5), set("l", "x"));
@@ -57,7 +57,7 @@ suite(
       assert.equal(due(scan(0, 10)), [0, ["l"]]);
     });
 
-    test("a read shows a due key with 0 ms left until an entry has taken it away", () => {
+    test("a read shows an expired key with 0 ms left until a log entry deletes it", () => {
       const rig = new Rig();
       rig.apply(lock("k", "me", 5));
       rig.pass(100);
@@ -175,7 +175,7 @@ suite(
       assert.is(rig.machine.inspect.nextDeadlineMs(), rig.nowMs + 30);
     });
 
-    test("a flood of due keys goes in portions of bounded size, the earliest first", () => {
+    test("keys that expire together are deleted in limited batches, the earliest first", () => {
       const machine = newMachine();
       const total = FLOOD;
       for (let from = 0; from < total; from += 10_000) {

@@ -14,7 +14,7 @@ suite("machine/feature-level", (test) => {
     for (let level = 1; level <= FEATURE_LEVEL; level += 1) assert.ok(levels.has(level));
   });
 
-  test("the state keeps the highest level that an entry has named", () => {
+  test("the state keeps the highest feature level that an entry has named", () => {
     const machine = newMachine({ featureLevel: 7 });
 
     const levels = [0, 1, 0, 7, 3].map((level, index) => {
@@ -25,7 +25,7 @@ suite("machine/feature-level", (test) => {
     assert.equal(levels, [0, 1, 1, 7, 7]);
   });
 
-  test("an entry of a level that the node does not know ends the process", () => {
+  test("an entry of a feature level that the node does not know ends the process", () => {
     const machine = newMachine({ featureLevel: 7 });
 
     assert.throws(
@@ -34,7 +34,7 @@ suite("machine/feature-level", (test) => {
     );
   });
 
-  test("a void entry does not raise the level", () => {
+  test("an entry that is skipped for a missing predecessor does not raise the feature level", () => {
     const machine = newMachine();
     const proposal = { node: 1, boot: 1, number: 9, after: 8 };
 
@@ -43,7 +43,7 @@ suite("machine/feature-level", (test) => {
     assert.is(machine.level, 0);
   });
 
-  test("scripts are compiled, parsed and run by the level of the state", () => {
+  test("scripts are compiled, parsed and run according to the state's feature level", () => {
     const seen: number[] = [];
     const rig = new Rig({
       ...{ level: 5, featureLevel: 5 },
@@ -71,7 +71,7 @@ suite("machine/feature-level", (test) => {
     assert.equal(seen, [5, 5, 5]);
   });
 
-  test("the level is in the digest, and a checkpoint keeps it", () => {
+  test("the feature level is in the digest, and a checkpoint keeps it", () => {
     const digests = [0, 1, 7].map((level) => {
       const rig = new Rig({ level, featureLevel: 7 });
       rig.apply(set("k", "v"));

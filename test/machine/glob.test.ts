@@ -48,7 +48,7 @@ suite("machine/glob", (test) => {
     for (const [pattern, text] of MISMATCHES) assert.not(matchesGlob(pattern, text), pattern);
   });
 
-  test("any pattern matches what it matches by definition", () => {
+  test("random patterns match the same strings as in the reference model", () => {
     const character = fc.constantFrom(..."abc*?[]^-\\\xe9");
     const text = fc.string({ unit: character, maxLength: 8, size: "max" });
     fc.assert(
@@ -63,7 +63,7 @@ suite("machine/glob", (test) => {
     );
   });
 
-  test("many stars cost no more than the pattern times the text", () => {
+  test("matching a pattern with many stars costs at most its length times the text's length", () => {
     // A naive recursive matcher would take exponential time on this pattern.
     const pattern = "*a".repeat(40) + "*b";
     assert.not(matchesGlob(pattern, "a".repeat(10_000)));

@@ -100,7 +100,7 @@ suite("machine/history", (test) => {
     );
   });
 
-  test("re-entry is no second grant, and both tokens of an upgrade end", () => {
+  test("re-entry is not recorded as a second grant, and an end is recorded for both tokens of an upgrade", () => {
     const rig = recording();
     rig.acquire("k", "a", SHARED);
     rig.acquire("k", "a", SHARED);
@@ -144,7 +144,7 @@ suite("machine/history", (test) => {
     assert.is(rig.machine.inspect.outbox.bytes, 0);
   });
 
-  test("a full outbox drops its oldest events, counts them for each sink, and rejects no lock", () => {
+  test("a full history buffer drops its oldest events, counts them for each sink, and rejects no lock", () => {
     const rig = recording({ sinks: ["a", "b"], bytesMax: 2_000 });
     for (const operation of locks(300)) {
       assert.equal(rig.apply(operation), { kind: "status", text: "OK" });
@@ -159,7 +159,7 @@ suite("machine/history", (test) => {
     );
   });
 
-  test("a restored replica has the same outbox, and continues it identically", () => {
+  test("a restored replica has the same history buffer, and continues it identically", () => {
     const rig = recording({ bytesMax: 2_000 });
     const disk = new Disk();
     for (const [at, operation] of locks(200).entries()) {
@@ -174,7 +174,7 @@ suite("machine/history", (test) => {
     }
   });
 
-  test("a new group records from the moment that slots arrive, and a wait keeps its id", () => {
+  test("a new group records history from the moment that slots arrive, and a wait keeps its id", () => {
     const [from, to] = [new Group(0), new Group(1)];
     from.apply(configure(1), asking("k", "a"), asking("k", "b", WAIT));
     from.move(to);
@@ -189,7 +189,7 @@ suite("machine/history", (test) => {
     assert.is.not(from.machine.inspect.outbox.stream, to.machine.inspect.outbox.stream);
   });
 
-  test("a batch starts with a notice whenever the ends of holds may be missing", () => {
+  test("a history batch starts with a warning event whenever the ends of earlier holds may be missing", () => {
     const cases: readonly (readonly [string, readonly Operation[]])[] = [
       ["cluster", [configure(2, { keys: ["x"] })]],
       ["cluster", [configure(2, { sinks: [] }), many("delete", "k"), configure(3)]],
@@ -252,7 +252,7 @@ suite("machine/history", (test) => {
       assert.is(machine.inspect.outbox.sinks[0]?.dropped, 5);
   });
 
-  test("a repeated rewind counts once, and does not count events that are still buffered", () => {
+  test("rewinding a sink's cursor twice counts its lost events once, and excludes those still buffered", () => {
     const rig = recording({ sinks: ["a", "b"] });
     const { outbox } = rig.machine.inspect;
     rig.apply(...locks(4));
@@ -274,7 +274,7 @@ suite("machine/history", (test) => {
     );
   });
 
-  test("a script cannot overfill the outbox without limit, and loses nothing if it is rolled back", () => {
+  test("a script cannot overfill the history buffer without limit, and loses nothing if it is rolled back", () => {
     const attempts = Array.from({ length: 6_000 }, () =>
       lock("k".repeat(500), "o".repeat(1_000), 1_000),
     );
@@ -287,7 +287,7 @@ suite("machine/history", (test) => {
     assert.is(loss?.missing, attempts.length - (sequence - 2));
   });
 
-  test("with digests, the error for a deadlock reveals no owner", () => {
+  test("if the history stores owners as digests, the error for a deadlock reveals no owner", () => {
     const batch = batchOf("s", 0, [
       { kind: "deadlock", owner: "secret", detail: "DEADLOCK secret -> b -> secret" },
     ]);
@@ -295,7 +295,7 @@ suite("machine/history", (test) => {
     assert.not.match(JSON.stringify(withOwnerDigests(batch)), "secret");
   });
 
-  test("a group ignores settings that are older than its own", () => {
+  test("a group ignores history settings that are older than its own", () => {
     const rig = recording();
     rig.apply(configure(5, { sinks: ["b"] }), configure(4, { sinks: [] }));
 
@@ -305,7 +305,7 @@ suite("machine/history", (test) => {
     );
   });
 
-  test("the settings are the union of the nodes' options, and end with the last node's", () => {
+  test("the history settings are the union of the nodes' options, and end when no node has any", () => {
     const rig = new LockRig();
     const set = (node: number, options: HistoryOptions): HistorySettings => {
       rig.apply({ kind: "history-options", node, id: `id${node}`, cluster: "c", ...options });

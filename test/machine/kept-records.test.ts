@@ -30,7 +30,7 @@ function operationOf(line: string, request = 0): Operation {
 }
 
 suite("machine/kept-records", (test) => {
-  test("a busy consumer of a list does not fill the group, and its latest reply is kept", () => {
+  test("a busy consumer of a list does not fill the group's memory, and its latest reply is kept", () => {
     const rig = new Rig(OPTIONS);
     for (let request = 1; request <= ROUNDS; request += 1) {
       assert.is(rig.apply(operationOf("RPUSH queue element")), 1);
@@ -43,7 +43,7 @@ suite("machine/kept-records", (test) => {
     assert.match(JSON.stringify(last), "element");
   });
 
-  test("replies to pops that waited fill the group only below the feature level", () => {
+  test("stored replies to blocked pops can fill the group's memory only below the feature level", () => {
     for (const level of [FEATURES.keptImmediatePops - 1, FEATURES.keptImmediatePops]) {
       const rig = new Rig({ ...OPTIONS, level });
       for (let request = 1; request <= ROUNDS; request += 1) {
@@ -57,7 +57,7 @@ suite("machine/kept-records", (test) => {
     }
   });
 
-  test("a blocking pop makes room in a full group", () => {
+  test("a blocking pop frees memory in a group that is at its limit", () => {
     const rig = new Rig(OPTIONS);
     const push = operationOf("RPUSH queue element");
     while (typeof rig.apply(push) === "number");
@@ -67,7 +67,7 @@ suite("machine/kept-records", (test) => {
     assert.type(rig.apply(push), "number");
   });
 
-  test("clients that leave with bound locks do not fill the group, and the latest loss is kept", () => {
+  test("sessions that end with bound locks do not fill the group's memory, and the latest loss stays recorded", () => {
     const rig = new Rig({ ...OPTIONS, ...SECOND_OF_TWO });
     for (let request = 1; request <= ROUNDS; request += 1) {
       const { session } = asker(request);

@@ -124,7 +124,7 @@ suite("machine/keys", (test) => {
     assert.is(rig.read(one("object-idletime", "absent")), null);
   });
 
-  test("SCAN returns what stays from begin to end exactly once, whatever comes and goes", () => {
+  test("SCAN returns each key that exists throughout the scan exactly once, despite other changes", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 40 }),

@@ -214,7 +214,7 @@ suite("machine/lock-twin-rules", (test) => {
     assert.is(rig.who("y"), "both < ");
   });
 
-  test("after an unclean end nobody gets the lock for the delay", () => {
+  test("after a hold ends without a release, the lock is not granted until the lock delay has passed", () => {
     const rig = new TwinRig();
     rig.acquire("k", "a", { ttlMs: 10, delayMs: 30 });
     rig.acquire("k", "b", WAIT);

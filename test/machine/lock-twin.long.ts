@@ -101,7 +101,7 @@ suite(
       assert.ok(totals.restored > 0, "replicas are restored");
     });
 
-    test(`the invariants hold while due keys wait for their turn (seed ${SEED})`, () => {
+    test(`the invariants hold during a backlog of expired keys (seed ${SEED})`, () => {
       runSeed(SEED, "behind");
     });
 

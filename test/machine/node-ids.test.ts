@@ -17,18 +17,18 @@ function newId(rig: Rig, request: string, members: readonly number[], above = 0)
 }
 
 suite("machine/node-ids", (test) => {
-  test("different requests get different IDs, and a repeated request gets the same one", () => {
+  test("different requests get different node IDs, and a repeated request gets the same one", () => {
     const rig = new Rig();
     const ids = ["ab", "b", "c", "b", "ab"].map((request) => newId(rig, request, [1, 2, 3]));
     assert.equal(ids, [4, 5, 6, 5, 4]);
   });
 
-  test("an ID exceeds the IDs that operators chose, also after their nodes have left", () => {
+  test("an assigned node ID exceeds the IDs that operators chose, also after their nodes have left", () => {
     const rig = new Rig();
     assert.equal([newId(rig, "a", [1, 2, 3], 9), newId(rig, "b", [1, 2, 3])], [10, 11]);
   });
 
-  test("FLUSHALL frees no ID", () => {
+  test("FLUSHALL frees no node ID", () => {
     const rig = new Rig();
     newId(rig, "a", [1, 2, 3]);
     rig.apply({ kind: "flush", db: null });

@@ -82,7 +82,7 @@ suite("machine/publications", (test) => {
     assert.equal(told(rig), []);
   });
 
-  test("a void entry publishes nothing", () => {
+  test("an entry that is skipped for a missing predecessor publishes nothing", () => {
     const { machine } = new Rig();
     const entry = (number: number, after: number): Parameters<typeof machine.apply>[0] => ({
       ...localEntry({ nowMs: 1_000, wallMs: 0, operations: [script(publish(`${number}`))] }),

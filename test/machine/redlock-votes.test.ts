@@ -182,7 +182,7 @@ suite("machine/redlock-votes", (test) => {
     }
   });
 
-  test("the ports of a cluster whose members never changed are independent", () => {
+  test("the Redlock ports of a cluster whose members never changed are independent", () => {
     const rig = cluster("set-nx", [1, 2, 3, 4, 5]);
     rig.change([1, 2, 3, 4, 5]);
     rig.vote("alice", [1, 2]);
@@ -190,7 +190,7 @@ suite("machine/redlock-votes", (test) => {
     assert.equal(rig.vote("bob", [3, 4, 5]), [3, 4, 5]);
   });
 
-  test("the holder can extend its votes, and keys without a lease are no votes", () => {
+  test("the holder can extend its Redlock votes, and keys without a lease do not count as votes", () => {
     const rig = cluster("set-nx");
     const at = (node: number, operation: Operation) =>
       rig.apply({ ...operation, db: redlockDatabase(node) } as Operation);
@@ -202,7 +202,7 @@ suite("machine/redlock-votes", (test) => {
     assert.is(at(4, set("counter", "0")), OK);
   });
 
-  test("old votes still count after a restart, and after a move to a new group", () => {
+  test("old Redlock votes still count after a restart, and after a move to a new group", () => {
     const rig = cluster("hash");
     rig.vote("alice", [1, 2]);
     rig.add(4);
@@ -216,7 +216,7 @@ suite("machine/redlock-votes", (test) => {
     assert.equal(next.vote("bob", [3, 4, 5]), []);
   });
 
-  test("the vote of a single-node cluster still counts after growth and a move", () => {
+  test("the Redlock vote of a single-node cluster still counts after growth and a move", () => {
     const rig = cluster("set-nx", [1]);
     rig.vote("alice", [1]);
     rig.add(2);
@@ -229,7 +229,7 @@ suite("machine/redlock-votes", (test) => {
     assert.equal(next.vote("bob", [1, 2, 3]), [1, 2, 3]);
   });
 
-  test("the vote of a single-node cluster still counts if the cluster grows during a move", () => {
+  test("the Redlock vote of a single-node cluster still counts if the cluster grows during a move", () => {
     const rig = cluster("set-nx", [1]);
     const next = Object.assign(new Cluster(1), { members: [1] });
     rig.vote("alice", [1]);
@@ -242,7 +242,7 @@ suite("machine/redlock-votes", (test) => {
   });
 
   for (const style of STYLES) {
-    test(`${style}: a group that is created during a replacement applies the rules too`, () => {
+    test(`${style}: a group that is created during a node replacement also prevents a second Redlock majority`, () => {
       const rig = cluster(style);
       rig.add(4);
       const next = Object.assign(new Cluster(1), { style });
@@ -253,7 +253,7 @@ suite("machine/redlock-votes", (test) => {
     });
   }
 
-  test("the stored form of the fence is pinned", () => {
+  test("the stored format of the vote-fence document does not change", () => {
     const rig = cluster("set-nx", [1]);
     rig.vote("alice", [1]);
     rig.add(2);

@@ -150,7 +150,7 @@ suite("machine/reply-window", (test) => {
     assert.is(rig.read(get("n")), "2");
   });
 
-  test("the floor never goes back, and a straggler does not move it", () => {
+  test("the lowest accepted sequence number never decreases, and an operation from an older boot does not change it", () => {
     const rig = new Rig();
     rig.forwarded([increment("n", 1)], [from(9, { floor: 5 })]);
     rig.forwarded([increment("n", 1)], [from(10, { floor: 1 })]);
@@ -160,7 +160,7 @@ suite("machine/reply-window", (test) => {
     assert.equal(rig.forwarded([increment("n", 1)], [from(5, { floor: 5 })]), [3]);
   });
 
-  test("answers below the floor and of an older boot are dropped", () => {
+  test("stored replies are dropped if they are below the lowest accepted sequence number or from an older boot", () => {
     const rig = new Rig();
     for (let sequence = 1; sequence <= 10; sequence += 1) {
       rig.forwarded([increment("n", 1)], [from(sequence)]);
@@ -175,7 +175,7 @@ suite("machine/reply-window", (test) => {
     assert.is(rig.machine.inspect.keptReplies, 1);
   });
 
-  test("a failed operation and an undone script keep their answers", () => {
+  test("the replies of a failed operation and of a rolled-back script are stored for duplicates", () => {
     const rig = new Rig();
     rig.apply(set("text", "x"));
     const broken = evaluation({ steps: [increment("n", 1) as never], end: "aborted" });
@@ -224,7 +224,7 @@ suite("machine/reply-window", (test) => {
     assert.is(rig.read(get("n")), "1");
   });
 
-  test("a sequence too far above the floor is refused and may come again", () => {
+  test("a sequence number too far beyond the start of the reply window is rejected, and can be retried", () => {
     const rig = new Rig();
     const far = from(1 + FORWARDED_OPERATIONS_MAX);
     rig.forwarded([increment("n", 1)], [from(1)]);
@@ -295,7 +295,7 @@ suite("machine/reply-window", (test) => {
     );
   });
 
-  test("a checkpoint writes the windows that changed, each under one row id", () => {
+  test("a checkpoint writes the reply windows that changed, each under one row id", () => {
     const rig = new Rig();
     const disk = new Disk();
     rig.forwarded([set("a", "x"), set("b", "x")], [from(7), from(1, { node: 3 })]);
@@ -326,7 +326,7 @@ suite("machine/reply-window", (test) => {
     assert.is(windows(disk).length, 2);
   });
 
-  test("a restored machine answers repeats as the one that wrote the checkpoint", () => {
+  test("a restored machine gives duplicates the same replies as the machine that wrote the checkpoint", () => {
     const rig = new Rig();
     const large = "x".repeat(REPLY_WINDOW_BYTES_MAX);
     rig.apply(set("k", large));
@@ -399,7 +399,7 @@ suite("machine/reply-window", (test) => {
     }
   });
 
-  test("replies, counters and restored states equal those of a twin that forgets nothing", () => {
+  test("replies, counters and restored states equal those of a reference model that forgets nothing", () => {
     fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 60 }), (steps) => {
         const run = new Run();
@@ -412,7 +412,7 @@ suite("machine/reply-window", (test) => {
   });
 });
 
-/** Returns the reply to a SET, its old value, after a raised floor has made room for it in the reply window. */
+/** Advances the reply window to free its memory, then sends the operation twice and returns the stored reply. */
 function newAnswerAfterFloor(rig: Rig, operation: Operation): Reply | undefined {
   rig.forwarded([operation], [from(5, { floor: 5 })]);
   rig.forwarded([operation], [from(6, { floor: 5 })]);

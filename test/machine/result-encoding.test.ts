@@ -35,7 +35,7 @@ suite("machine/result-encoding", (test) => {
     assert.equal(results.map(roundTrip), results);
   });
 
-  test("a type adds no bytes", () => {
+  test("a typed result is encoded exactly like the equivalent plain reply", () => {
     assert.equal(encodeReply(QUEUED), encodeReply(status("QUEUED")));
     assert.equal(encodeReply(scriptNeeds(5)), encodeReply(errorReply(`${MOVED.text} #5`)));
   });
@@ -49,7 +49,7 @@ suite("machine/result-encoding", (test) => {
     assert.equal(errors.map(isUnknown), [false, false, false, true, false]);
   });
 
-  test("a value with the text of a result is not that result", () => {
+  test("a plain value with the text of an internal result, such as QUEUED, is not decoded as that result", () => {
     for (const value of ["QUEUED", MOVED.text, [status("QUEUED")], status(MOVED.text)]) {
       const decoded = roundTrip(value);
       assert.equal([decoded, isQueued(decoded), isMoved(decoded)], [value, false, false]);

@@ -155,7 +155,7 @@ suite("machine/scripts", (test) => {
     assert.equal(rig.evaluate(nested), [refused, refused, refused]);
   });
 
-  test("an aborted script never happened: same digest, same replies, same rows on disk", () => {
+  test("an aborted script leaves no trace: same digest, same replies, same rows on disk", () => {
     const seeds = fc.tuple(fc.nat(), fc.integer({ min: 1, max: 30 }));
     fc.assert(
       fc.property(seeds, ([seed, length]) => {

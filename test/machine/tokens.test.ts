@@ -38,7 +38,7 @@ suite("machine/tokens", (test) => {
   });
 
   test("writing a different value changes the owner and issues a new token", () => {
-    // From the next level on, an increment makes a counter; see `locks/collections.test.ts`.
+    // From the next feature level on, an increment makes a counter; see `locks/collections.test.ts`.
     const rig = new Rig({ level: FEATURES.lockView - 1 });
     const changes: Operation[] = [
       set("k", "you"),

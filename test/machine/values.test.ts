@@ -172,7 +172,7 @@ suite("machine/values", (test) => {
     assert.is(rig.read(one("strlen", "k")), VALUE_BYTES_MAX);
   });
 
-  test("a database that is full refuses new keys and nothing else", () => {
+  test("a full database rejects only writes that add keys", () => {
     const rig = new Rig({ limits: { databaseKeysMax: 2 } });
     rig.apply(mset({ a: "1", b: "2" }));
     const full = /^OOM command not allowed: too many keys/;

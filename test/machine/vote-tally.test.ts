@@ -97,7 +97,7 @@ function assertAbove(token: bigint | null, earlier: bigint | null): void {
 const BREAK = { kind: "lock-break", db: 0, key: "k", reason: "stuck", address: "a:1" } as const;
 
 suite("machine/vote-tally", (test) => {
-  test("a quorum is one lock with one token on every Redlock port and on the main port", () => {
+  test("a quorum of Redlock votes is one lock with one token on every Redlock port and on the main port", () => {
     const rig = cluster();
     rig.vote("bob", 1);
     rig.vote("alice", 2, 3);
@@ -232,7 +232,7 @@ suite("machine/vote-tally", (test) => {
     assert.equal(rig.news(), ["released alice"]);
   });
 
-  test("a lock outlasts a higher quorum, and a lower quorum finds the leading value [V6]", () => {
+  test("a Redlock lock survives a rise of the quorum, and a lowered quorum grants it to the value with most votes [V6]", () => {
     const rig = cluster();
     rig.vote("alice", 1, 2);
     const token = rig.tokenAt();
@@ -261,7 +261,7 @@ suite("machine/vote-tally", (test) => {
     assert.equal(rig.news(), ["acquired alice"]);
   });
 
-  test("old votes beyond the limit of one entry are counted when they are extended", () => {
+  test("pre-upgrade Redlock votes that exceed one entry's limit are counted when they are extended", () => {
     const rig = new Ports(0);
     const others = Array.from({ length: REDLOCK_RECOUNT_MAX }, (_, key) => `${key}`);
     rig.apply(...others.map((key) => at(1, lock(key, "bob", LEASE_MS))));
@@ -304,7 +304,7 @@ suite("machine/vote-tally", (test) => {
     }
   });
 
-  test("votes that move from a group of a lower level are counted on arrival", () => {
+  test("Redlock votes that move from a group with a lower feature level are counted on arrival", () => {
     const old = new Ports(0, { level: FEATURES.redlockLocks - 1 });
     old.vote("alice", 1, 2);
     const next = new Ports(1).quorum(2);
@@ -403,14 +403,14 @@ suite("machine/vote-tally", (test) => {
     }
   });
 
-  test("a restarted leader logs the quorum while a member's feature level is unknown", () => {
+  test("a restarted leader logs the Redlock quorum while a member's feature level is unknown", () => {
     const { machine } = new Ports(0).after(1);
     const leader = { level: LEAST_FEATURE_LEVEL, members: 3, redlockQuorum: 0 };
 
     assert.is(quorumToLog(machine, [at(1, lock("k", "alice", LEASE_MS))], leader), 2);
   });
 
-  test("a leader logs the quorum with the first vote, and again only when it changes", () => {
+  test("a leader logs the Redlock quorum with the first vote, and again only when it changes", () => {
     const rig = new Ports(0);
     const leader = { level: FEATURES.redlockLocks as number, members: 3, redlockQuorum: 0 };
     const vote = at(1, lock("k", "alice", LEASE_MS));

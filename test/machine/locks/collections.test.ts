@@ -180,7 +180,7 @@ suite("machine/locks/collections", (test) => {
     });
   }
 
-  test("a collection that replaces a string lock breaks it, and released it below the feature level", () => {
+  test("replacing a string lock with a collection counts as a break, or as a release below the feature level", () => {
     for (const [level, ending] of [
       [FEATURES.lockView, "broken"],
       [BEFORE, "released"],
@@ -234,7 +234,7 @@ suite("machine/locks/collections", (test) => {
     assert.equal(rig.news(), []);
   });
 
-  test("a large sorted set does not become a lock, and a new TTL does not renew a crowd of holders", () => {
+  test("a large sorted set does not become a lock, and a new TTL emits no renewals if there are too many holders", () => {
     const rig = new CommandRig(0);
     const members = (count: number): string =>
       Array.from({ length: count }, (_, index) => `1 m${index}`).join(" ");
@@ -281,7 +281,7 @@ suite("machine/locks/collections", (test) => {
     assert.equal(rig.holders("k", "owner"), ["a"]);
   });
 
-  test("a script pays for the holders that it inspects", async () => {
+  test("a script is charged for the work of inspecting holders", async () => {
     const rig = await withLua();
     rig.run("hset k a 1", "pexpire k 1000");
     rig.run(`hset k ${Array.from({ length: 2_000 }, (_, index) => `m${index} 1`).join(" ")}`);
@@ -357,7 +357,7 @@ suite("machine/locks/collections", (test) => {
     assert.equal(rig.news(), ["acquired 1", "broken 1", "acquired 2"]);
   });
 
-  test("locks that were taken before the level rose get their tokens when it rises", () => {
+  test("locks that were taken before the feature level rose get their tokens when it rises", () => {
     const rig = new CommandRig(0, { level: BEFORE });
     take(rig, "k", "a");
     const { machine, nowMs, wallMs } = rig;

@@ -64,7 +64,7 @@ function check(type: Collection["type"], seed: number): void {
     rig.after(random.below(30));
     if (valueOf(rig, type) === null) twin.removed(true);
     const lines = Array.from({ length: random.between(1, 4) }, () => drawCommand(random, type));
-    // A break looks at the holders, so the model would have to know the value in the middle of the transaction.
+    // LOCK.BREAK runs alone, because the model does not know the holders in the middle of a transaction.
     const ending = lines.find((line) => line === "lock.break k");
     const isRolledBack = random.chance(1, 30);
     if (isRolledBack) assert.ok(isError(rig.run(...lines, "lock.info k", OVER_LIMIT)));

@@ -23,7 +23,7 @@ suite("machine/locks/ends", (test) => {
     assert.is(rig.read({ kind: "dbsize", db: 0, pick: 0 }), 0);
   });
 
-  test("after an unclean end nobody gets the lock for the DELAY of the grant [L8]", () => {
+  test("after a hold ends without a release, the lock is not granted for that hold's DELAY [L8]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ttlMs: 10, delayMs: 30 });
     rig.acquire("k", "b", WAIT);
@@ -140,7 +140,7 @@ suite("machine/locks/ends", (test) => {
     assert.is(field(holder, "remaining-ms"), 0);
   });
 
-  test("LOCK.BREAK frees the lock for the next one, and is shown for an hour [L11]", () => {
+  test("LOCK.BREAK frees the lock for the next waiter, and is shown for an hour [L11]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...SHARED, delayMs: 50 });
     rig.acquire("k", "b", SHARED);

@@ -71,7 +71,7 @@ suite("machine/locks/holds", (test) => {
     assert.equal(rig.apply(renewing("k", "a", 500)), ["1", -1]);
   });
 
-  test("the longest delay of several holds counts when they end uncleanly", () => {
+  test("the longest lock delay of several holds applies when they end without a release", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ...AGAIN, delayMs: 500 });
     rig.acquire("k", "a", { ...AGAIN, delayMs: 2_000 });

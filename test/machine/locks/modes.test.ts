@@ -39,7 +39,7 @@ suite("machine/locks/modes", (test) => {
     assert.equal(["1", "2", "3", "4"].map(check), [0, 1, 1, 0]);
   });
 
-  test("the same owner is answered with the grant it has, its lease unchanged [L4]", () => {
+  test("a holder's repeated request returns its existing grant, with the lease unchanged [L4]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     rig.pass(100);
@@ -80,7 +80,7 @@ suite("machine/locks/modes", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("RELEASE and RENEW take no other token and no other owner [L7]", () => {
+  test("RELEASE and RENEW reject a wrong token or owner [L7]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", SHARED);
     rig.acquire("k", "b", SHARED);

@@ -188,7 +188,7 @@ suite("machine/locks/numbered", (test) => {
     assert.is(holder(rig, "holds"), 1);
   });
 
-  test("an acquisition without a skipped number leaves nothing behind, however it ends", () => {
+  test("an acquisition that skips no sequence number leaves no state behind, however it ends", () => {
     const endings = [
       (rig: LockRig) => rig.apply(release("x", 2)),
       (rig: LockRig) => rig.after(1_001),
@@ -210,7 +210,7 @@ suite("machine/locks/numbered", (test) => {
     }
   });
 
-  test("a skipped number is remembered for ten minutes, and for as long as the lock is held", () => {
+  test("a skipped sequence number is remembered for ten minutes, and for as long as the lock is held", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ttlMs: 2 * SEQUENCE_KEPT_MS, ...seq("x", 2) });
     rig.apply(withdraw("y", 2));
@@ -221,7 +221,7 @@ suite("machine/locks/numbered", (test) => {
     assert.is(rig.machine.inspect.stateBytes, 0);
   });
 
-  test("tombstones have a memory limit, and a tenant displaces only its own", () => {
+  test("the tombstones of numbered requests have a memory limit, and a tenant displaces only its own", () => {
     const stateBytesMax = 1_000_000;
     const rig = new LockRig({ stateBytesMax });
     rig.apply(withdraw("x", 2));
@@ -243,7 +243,7 @@ suite("machine/locks/numbered", (test) => {
     assert.is(bytes.at(-1), bytes[SEQUENCES_PER_HOLD_MAX]);
   });
 
-  test("holds, waits and tombstones keep their numbers through a move and a checkpoint", () => {
+  test("holds, waits and tombstones keep their sequence numbers through a move and a checkpoint", () => {
     const [from, to] = [new Group(0), new Group(1)];
     from.acquire("k", "a", { ...REENTRANT, ...seq("x", 1) });
     from.acquire("j", "holder");

@@ -17,10 +17,10 @@ import {
   withOptions,
 } from "./lock-rig.ts";
 
-/** The levels at which a queued request is granted directly. `places.test.ts` covers the later ones. */
+/** The feature levels at which a queued request is granted directly. `places.test.ts` covers the later ones. */
 const BEFORE_PLACES = { level: FEATURES.nxPlaces - 1 };
 
-/** `name` identifies the request in `LockRig.answers`. */
+/** Builds a queued SET NX request. `name` identifies it in `LockRig.answers`. */
 function nx(key: string, value: string, name = value): LockAcquireOperation {
   return asking(key, value, { ...WAIT, session: nxSessionId(name) });
 }
@@ -48,7 +48,7 @@ function withdrawal({ session, node, boot, request }: LockAcquireOperation): Ope
 }
 
 suite("machine/locks/nx-requests", (test) => {
-  test("requests with the holder's value are granted one at a time", () => {
+  test("queued SET NX requests with the holder's value are granted one at a time", () => {
     const rig = new LockRig(BEFORE_PLACES);
     rig.apply(set("k", "1"));
     for (const name of ["a", "b"]) assert.ok(isQueued(rig.apply(nx("k", "1", name))));
@@ -59,7 +59,7 @@ suite("machine/locks/nx-requests", (test) => {
     assert.equal(rig.answers(), ["nx-b: granted"]);
   });
 
-  test("a request for several keys waits for a key that has its own value", () => {
+  test("a queued NX request for several keys waits for a key that has its own value", () => {
     const rig = new LockRig(BEFORE_PLACES);
     rig.apply(set("a", "1"), set("b", "other"));
     rig.apply(askingAll(["a", "b"], "1", { ...WAIT, session: nxSessionId("all") }));
@@ -69,7 +69,7 @@ suite("machine/locks/nx-requests", (test) => {
     assert.equal(rig.answers(), ["nx-all: granted"]);
   });
 
-  test("LOCK.ACQUIRE with the same owner neither replaces nor joins a request", () => {
+  test("LOCK.ACQUIRE with the same owner neither replaces nor joins a queued SET NX", () => {
     const rig = new LockRig(BEFORE_PLACES);
     rig.apply(set("k", "holder"), nx("k", "me"));
     rig.acquire("k", "between", WAIT);
@@ -77,7 +77,7 @@ suite("machine/locks/nx-requests", (test) => {
     assert.equal([rig.who("k"), rig.answers()], ["holder < me between me", []]);
   });
 
-  test("a request waits for readers, including one with its value, but not for a semaphore", () => {
+  test("a queued SET NX waits for readers, including one with its value, but not for a semaphore", () => {
     const rig = new LockRig(BEFORE_PLACES);
     rig.acquire("rw", "me", SHARED);
     assert.ok(isQueued(rig.apply(nx("rw", "me"))));
@@ -88,12 +88,12 @@ suite("machine/locks/nx-requests", (test) => {
     assert.match(textOf(rig.apply(nx("semaphore", "me"))), /^WRONGTYPE/);
   });
 
-  test("a withdrawal removes a waiter, but returns a grant instead of releasing it", () => {
+  test("withdrawing a queued SET NX removes the waiter, or reports its grant without releasing it", () => {
     const rig = new LockRig(BEFORE_PLACES);
     const [first, second] = [nx("k", "first"), nx("k", "second")];
     rig.apply(set("k", "holder"), first, second, del("k"));
     assert.is(rig.apply(withdrawal(second)), 1);
-    // A renewal does not hide the grant from its request.
+    // Withdrawing the request still returns its grant after the lock was renewed.
     rig.apply(set("k", "first"));
     assert.instance(rig.apply(withdrawal(first)), Array);
     assert.is(rig.who("k"), "first < ");
@@ -108,7 +108,7 @@ suite("machine/locks/nx-requests", (test) => {
     assert.is(rig.read({ kind: "ttl", db: 0, key: "k", unit: "ms", absolute: false }), 1_000);
   });
 
-  test("requests add no edges to the wait-for graph", () => {
+  test("queued SET NX requests add no edges to the wait-for graph", () => {
     const rig = new LockRig(BEFORE_PLACES);
     rig.apply(set("a", "1"), set("b", "worker"), nx("b", "1"));
     rig.acquire("a", "worker", WAIT);

@@ -8,7 +8,7 @@ import { askingAll, field, permits, SHARED, WAIT, withOptions } from "./lock-rig
 import { runFleet } from "./polling-fleet.ts";
 import { attempt, PollingRig } from "./polling-rig.ts";
 
-/** The key is held, and each value has made two attempts. */
+/** Returns a rig in which the key is held, and a client with each value has tried twice to take it. */
 function contended(values: readonly string[], retryMs = 100): PollingRig {
   const rig = new PollingRig(0);
   rig.poll("holder");
@@ -19,7 +19,7 @@ function contended(values: readonly string[], retryMs = 100): PollingRig {
 }
 
 suite("machine/locks/places", (test) => {
-  test("a free lock is kept for the first client, which takes it with its next attempt", () => {
+  test("a free lock is reserved for the first polling client, which takes it with its next attempt", () => {
     const rig = contended(["a", "b"]);
     rig.acquire("k", "native", WAIT);
     rig.run("del k");
@@ -33,7 +33,7 @@ suite("machine/locks/places", (test) => {
     assert.is(rig.who("k"), "native < new");
   });
 
-  test("all attempts of a client are one wait in the events", () => {
+  test("the events report all attempts of a polling client as one wait", () => {
     const rig = contended(["a"]);
     rig.run("del k");
     rig.after(30).poll("a");
@@ -59,7 +59,7 @@ suite("machine/locks/places", (test) => {
     assert.is(rig.who("k"), "other < native");
   });
 
-  test("a free lock with only idle places is shown as free, except inside a log entry", () => {
+  test("a free lock whose queued clients have all stopped polling is shown as free, except inside a log entry", () => {
     const info = { kind: "lock-info", db: 0, key: "k" } as const;
     const rig = contended(["a"]);
     rig.run("del k");
@@ -70,7 +70,7 @@ suite("machine/locks/places", (test) => {
     assert.is(field(rig.apply(info), "mode"), "exclusive");
   });
 
-  test("any number of absent clients or failed nodes cost less than 700 ms", () => {
+  test("any number of absent polling clients or failed nodes delay a waiter by less than 700 ms", () => {
     const values = Array.from({ length: 50 }, (_, index) => `v${index}`);
     for (const isBlocked of [false, true]) {
       const rig = contended(values, 500);
@@ -82,7 +82,7 @@ suite("machine/locks/places", (test) => {
     }
   });
 
-  test("a client that has missed its turn returns to its position", () => {
+  test("a polling client that misses its reservation of the lock regains its queue position", () => {
     const rig = contended(["a", "b", "c"], 300);
     rig.run("del k");
     rig.wait(NX_TURN_MS_MAX + 1);
@@ -92,13 +92,13 @@ suite("machine/locks/places", (test) => {
     );
   });
 
-  test("no lock is kept for a client that retries slowly", () => {
+  test("no lock is reserved for a client that retries slowly", () => {
     const rig = contended(["slow"], 1_000);
     rig.run("del k");
     assert.ok(rig.poll("other"));
   });
 
-  test("workers with one value share a place between attempts, but not a call", () => {
+  test("workers with the same value share a queue position between attempts, but blocked attempts are woken singly", () => {
     const rig = contended(["1", "1", "1"]);
     assert.is(rig.places(), "1:expected");
     const [first, second] = [attempt("1", 50), attempt("1", 50)];
@@ -108,7 +108,7 @@ suite("machine/locks/places", (test) => {
     assert.instance(rig.apply(first), Array);
   });
 
-  test("all attempts together block for at most a quarter of the TTL", () => {
+  test("a client's SET NX attempts together block for at most a quarter of the TTL", () => {
     const rig = contended([]);
     const blocks = [1, 2, 3].map(() => {
       const reply = rig.apply(attempt("a", 60, 400));
@@ -124,7 +124,7 @@ suite("machine/locks/places", (test) => {
     ]);
   });
 
-  test("a transaction that is rolled back does not use up a place", () => {
+  test("a transaction that is rolled back does not consume a polling client's queue position", () => {
     const rig = contended(["a"]);
     rig.run("del k");
     assert.ok(
@@ -136,7 +136,7 @@ suite("machine/locks/places", (test) => {
     );
   });
 
-  test("a sleeping client cannot cause a deadlock between readers, or through its other keys", () => {
+  test("a polling client between attempts cannot cause a deadlock between readers, or through its other keys", () => {
     const rig = new PollingRig(0);
     rig.acquire("k", "reader", SHARED);
     rig.acquire("held", "worker");
@@ -148,7 +148,7 @@ suite("machine/locks/places", (test) => {
     assert.instance(rig.acquire("free", "worker"), Array);
   });
 
-  test("places add no edges to the wait-for graph", () => {
+  test("the queue positions of polling clients add no edges to the wait-for graph", () => {
     assert.equal(contended(["a", "b"]).read({ kind: "lock-edges", count: 100, waiters: [] }), []);
   });
 

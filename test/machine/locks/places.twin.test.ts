@@ -20,7 +20,7 @@ const KEYS = ["j", "k"];
 
 type Request = LockAcquireOperation | LockAcquireAllOperation;
 
-/** `attempts` lists the NX requests so far, and receives a new one. */
+/** Picks a random next step. `attempts` lists the NX requests so far, and a new one is appended to it. */
 function draw(random: Prng, attempts: Request[]): Operation {
   const [key, value] = [random.pick(KEYS), random.pick(["a", "b", "c", "d", "e"])];
   const terms = {

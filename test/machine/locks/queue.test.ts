@@ -30,7 +30,7 @@ suite("machine/locks/queue", (test) => {
     assert.equal(rig.answers(), ["of b: granted", "of c: granted", "of d: granted"]);
   });
 
-  test("the outcome names the request and what it was granted", () => {
+  test("the outcome of a wait names the request and what it was granted", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     const asked = asking("k", "b", { ...WAIT, node: 3, boot: 7 });
@@ -67,7 +67,7 @@ suite("machine/locks/queue", (test) => {
     assert.is(rig.who("k"), "b+c < d e");
   });
 
-  test("POLICY PRIORITY: the highest first, and 10 s of waiting weigh as much as one step [L2]", () => {
+  test("POLICY PRIORITY grants the highest priority first, and 10 s of waiting add one to the priority [L2]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { ttlMs: 1_000_000 });
     rig.acquire("k", "low", { waitMs: 1_000_000, priority: 0 });
@@ -302,7 +302,7 @@ suite("machine/locks/queue", (test) => {
     assert.equal(new Map(shown?.entries).get("cycle"), ["b", "a", "b"]);
   });
 
-  test("a deadlock verdict is ignored once a newer search has begun", () => {
+  test("the choice of a deadlock victim is ignored once a newer search has begun", () => {
     const rig = new LockRig();
     rig.apply(asking("x", "a"), { kind: "lock-look", look: 5 });
     rig.acquire("x", "b", WAIT);

@@ -95,7 +95,7 @@ suite("machine/locks/repeats", (test) => {
     }
   });
 
-  test("a repeated final confirmation adds only one hold", () => {
+  test("repeating the final confirmation of a provisional grant adds only one hold", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     const asked = askingAll(["k"], "a", { ...OTHER, reentrant: true });
@@ -110,7 +110,7 @@ suite("machine/locks/repeats", (test) => {
     assert.is(holds(rig, "k"), 2);
   });
 
-  test("a late confirmation does not override the binding of a newer request", () => {
+  test("confirming a provisional grant late does not override the session binding of a newer request", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     const asked = askingAll(["k"], "a", { ...OTHER, bind: true });
@@ -160,7 +160,7 @@ suite("machine/locks/repeats", (test) => {
     }
   });
 
-  test("a confirmation overrides a binding that was made while it waited for other groups", () => {
+  test("confirming a provisional grant overrides a session binding that was made while it waited for other groups", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     const asked = askingAll(["k"], "a", OTHER);

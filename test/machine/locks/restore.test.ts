@@ -121,7 +121,7 @@ suite(
       }
     });
 
-    test("a script that took holders away and gave them back leaves no trace in the digest", () => {
+    test("an aborted script that released a holder leaves no trace in the state digest", () => {
       const machine = newMachine();
       const shared = { mode: "shared" } as const;
       const asked = [asking("k", "a", shared), asking("k", "b", shared)];
@@ -134,7 +134,7 @@ suite(
       assert.is(disk.restore().digest(), machine.digest());
     });
 
-    test("FLUSHDB clears the rows of holders away, too, in portions", () => {
+    test("FLUSHDB also deletes the stored rows of holders, in batches", () => {
       const machine = newMachine();
       const asked = ["a", "b", "c", "d"].map((name) => asking(name, "me"));
       machine.apply(localEntry({ nowMs: 5, wallMs: 5, operations: asked }), 1);
@@ -159,7 +159,7 @@ suite(
       }
     });
 
-    test("rows that do not fit together are refused", () => {
+    test("a restore rejects inconsistent checkpoint rows", () => {
       const machine = newMachine();
       const asked = [
         asking("k", "a", { bind: true }),

@@ -374,7 +374,7 @@ suite("machine/locks/sessions", (test) => {
     }
   });
 
-  test("a confirmation limits the lease to the current MAXTTL", () => {
+  test("confirming a provisional grant limits the lease to the current MAXTTL", () => {
     const rig = new LockRig();
     const asked = askingAll(["k", "l"], "a", { provisional: true });
     rig.apply(asked, withOptions("l", { maxTtlMs: 300 }));
@@ -405,7 +405,7 @@ suite("machine/locks/sessions", (test) => {
     }
   });
 
-  test("an existing hold keeps its lease and binding until the final confirmation", () => {
+  test("an existing hold keeps its lease and binding until its owner's multi-group request is finally confirmed", () => {
     const rig = new LockRig();
     rig.acquire("leased", "a", { session: "s" });
     rig.acquire("bound", "a", BOUND);

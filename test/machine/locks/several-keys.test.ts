@@ -255,7 +255,7 @@ suite("machine/locks/several-keys", (test) => {
     assert.equal([rig.who("y"), rig.who("z")], ["c < ", "d < "]);
   });
 
-  test("readers of several keys come in together with other readers", () => {
+  test("a shared multi-key request is granted together with other readers", () => {
     const rig = new LockRig();
     rig.acquire("x", "b", SHARED);
     assert.ok(Array.isArray(rig.apply(askingAll(["x", "y"], "a", SHARED))));

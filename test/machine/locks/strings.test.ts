@@ -46,7 +46,7 @@ suite("machine/locks/strings", (test) => {
     assert.is(rig.who("k"), " < ");
   });
 
-  test("whatever frees a key grants it to the next one, in the same entry [L1]", () => {
+  test("whatever frees a key grants it to the next waiter, in the same entry [L1]", () => {
     const frees: Record<string, Operation> = {
       del: many("delete", "k"),
       getdel: one("getdel", "k"),

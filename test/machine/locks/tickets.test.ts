@@ -76,7 +76,7 @@ suite("machine/locks/tickets", (test) => {
     assert.equal([rig.state(first), rig.state(second)], ["lost", "claimed"]);
   });
 
-  test("withdrawing a claim releases the lock, unless another request has received the grant [L10]", () => {
+  test("withdrawing the claim of a ticket releases the lock, unless another request has received the grant [L10]", () => {
     const rig = new TicketRig();
     const first = rig.acquire("k", "a", ASYNC);
     assert.is(rig.claim(first, 901), "claimed");

@@ -20,7 +20,7 @@ export class Group extends LockRig {
     this.nowMs = [1_000_000, 20, 5_000_000][id] ?? 0;
   }
 
-  /** The sequence number of the last packet that the group sent. */
+  /** The sequence number of the last batch of slots that the group sent. */
   get sent(): number {
     return this.machine.inspect.ownership.facts.sent;
   }
@@ -42,7 +42,7 @@ export class Group extends LockRig {
     return this.apply(moveOperation({ step, number: this.sent }));
   }
 
-  /** Moves the slots, and returns the number of packets that this took. */
+  /** Moves the slots, and returns the number of batches that this took. */
   move(to: Group, slots = KeySlots.ALL): number {
     let packets = 0;
     for (; this.machine.inspect.ownership.slots.intersection(slots).size > 0; packets += 1) {

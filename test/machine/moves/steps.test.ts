@@ -79,7 +79,7 @@ suite("machine/moves", (test) => {
     assert.ok(last <= BigInt(Number.MAX_SAFE_INTEGER));
   });
 
-  test("the first decision to accept or refuse a packet is final, and every step is idempotent", () => {
+  test("the first decision to accept or refuse a batch of moved slots is final, and every step is idempotent", () => {
     const [from, to] = pair();
     from.apply(set("a", "1"));
     from.leave(to, slotsOf("a"));
@@ -107,7 +107,7 @@ suite("machine/moves", (test) => {
     assert.is(from.read(get("a")), null);
   });
 
-  test("a keyless operation runs only inside a guard whose condition holds", () => {
+  test("after a move, a keyless operation runs only with a matching slot or ownership version as its precondition", () => {
     const [from, to] = pair();
     from.apply(set("a", "1"));
     from.move(to, slotsOf("a"));
@@ -120,7 +120,7 @@ suite("machine/moves", (test) => {
     assert.is(to.read(get("a")), null);
   });
 
-  test("no slots leave during a pause", () => {
+  test("no slots leave a group while moves are paused", () => {
     const [from, to] = pair();
     from.apply(moveOperation({ step: "pause" }));
 
@@ -128,7 +128,7 @@ suite("machine/moves", (test) => {
     assert.is(from.pass(MOVES_PAUSE_MS).leave(to)?.number, 1);
   });
 
-  test("below its feature level a step is an unknown command", () => {
+  test("below its feature level a step of a slot move is an unknown command", () => {
     const old = new Rig({ commands: machineCommands, level: FEATURES.moves - 1 });
 
     assert.match(textOf(old.apply(moveOperation({ step: "pause" }))), "ERR unknown command");
@@ -145,7 +145,7 @@ suite("machine/moves", (test) => {
     assert.not.ok(isMoved(reply));
   });
 
-  test("many keys go in packets of bounded size, each key once", () => {
+  test("a move transfers many keys in batches of limited size, each key once", () => {
     const [from, to] = pair();
     const keys = Array.from({ length: 2.5 * PACKET_ROWS }, (_, index) => `key ${index}`);
     from.apply(...keys.slice(0, PACKET_ROWS).map((key) => set(key, key)));
@@ -160,7 +160,7 @@ suite("machine/moves", (test) => {
     );
   });
 
-  test("a slot that no packet has room for stays, and serves", () => {
+  test("a slot that is too large to transfer stays available in its group", () => {
     const [from, to] = pair();
     from.apply(...Array.from({ length: PACKET_ROWS_MAX + 1 }, (_, at) => set(`{a}${at}`, "v")));
 
@@ -169,7 +169,7 @@ suite("machine/moves", (test) => {
     assert.is(from.read(get("{a}7")), "v");
   });
 
-  test("a group without room refuses a packet", () => {
+  test("a group without enough memory refuses incoming slots", () => {
     const [from, to] = [new Group(0), new Group(1, { stateBytesMax: 1_000 })];
     from.apply(set("a", "x".repeat(2_000)));
     from.leave(to);
@@ -271,7 +271,7 @@ suite("machine/moves", (test) => {
     assert.match(textOf(to.apply(set("c", "v", { db }))), "QUOTA");
   });
 
-  test("a tenant cannot exceed its quota by tying its keys to another group", () => {
+  test("a tenant cannot exceed its quota with multi-key commands that move its keys to another group", () => {
     const [from, to] = pair();
     const db = FIRST_TENANT_DATABASE;
     const slots = (key: string) => KeySlots.of([keySlot(db, key)]);
@@ -347,7 +347,7 @@ suite("machine/moves", (test) => {
     );
   });
 
-  test("the golden packet and move rows remain readable", () => {
+  test("the golden bytes of a slot transfer and of its stored rows remain readable", () => {
     const level = FEATURES.compactSlots - 1;
     const [from, to] = [new Group(0, { level }), new Group(1, { level })];
     from.apply(lock("plain", "me", 500), command("hset hash field value", ["hash"]));
