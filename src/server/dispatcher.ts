@@ -310,6 +310,7 @@ export class Dispatcher {
       case "lock-ticket":
       case "lock-session":
       case "lock-deadlocks":
+        this.#nxWaits.flush();
         this.#locks.carryOut(plan, args, connection);
         if (connection.blocker !== null) this.#recheckOnAclChange(args, connection);
         return;

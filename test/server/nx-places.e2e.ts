@@ -41,13 +41,16 @@ const RULES: Record<string, (connect: Connect) => Promise<void>> = {
     connect,
   ) {
     const [one, two, three] = [await connect(1), await connect(2), await connect(3)];
-    for (const [key, command, granted] of [
-      ["set", setNx, "OK"],
-      ["script", redlock, 1],
+    for (const [key, command, granted, mayBlock] of [
+      ["set", setNx, "OK", true],
+      ["script", redlock, 1, true],
+      ["shared", setNx, "OK", false],
     ] as const) {
       await one.call(...command(key, "holder"));
-      await two.call(...command(key, "first"));
+      await (mayBlock ? two.call(...command(key, "first")) : poll(two, command(key, "first")));
       const native = two.call("LOCK.ACQUIREALL", 2, key, "gate", "native", TTL_MS, "WAIT", 60_000);
+      // A failed assertion closes the connection, and that rejection must not hide the cause.
+      native.catch(() => undefined);
       await untilQueued(one, key, 2);
       await poll(three, command(key, "first"));
       // A multi-key request that waits for the lock "gate" reserves the free key for the rest of the test.

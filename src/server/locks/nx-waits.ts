@@ -68,6 +68,11 @@ export class NxWaits {
     return this.#sinkOf(attempt, connection, pending);
   }
 
+  /** Queues the clients whose attempts have just failed. Call this before a lock request, which must not overtake them. */
+  flush(): void {
+    this.#shortWaits.flush();
+  }
+
   #sinkOf(attempt: NxAttempt | null, connection: Connection, pending: PendingReply): RoutedSink {
     this.#shortWaits.flush();
     if (attempt === null) return pending;
