@@ -8,7 +8,10 @@ type Leases = Pick<ClusterCopy, "tenants" | "users" | "longestLeaseMs" | "longes
 /** Matches an ACL key pattern that allows writes. */
 const WRITABLE_KEYS = /(?:^| )(?:%R?W)?~/;
 
-/** Returns the operator's time if there is one, and otherwise the longest possible lease or an error message. */
+/**
+ * Returns how long to freeze writes after a restore: `--hold` if given, otherwise the longest possible lease. Returns
+ * an error message if neither is known.
+ */
 export function freezeFor(copy: Leases, givenMs: Millis | null): Millis | string {
   if (givenMs !== null) return givenMs;
   const reason = whyUnlimited(copy);

@@ -59,7 +59,7 @@ export class OwnerLedger {
     return this.users(acquisition.owner, key).some((user) => user !== acquisition);
   }
 
-  /** Runs `task` after the owner's earlier cleanups, and before its later requests. The result may be ignored. */
+  /** Runs `task` after the owner's earlier cleanups of these keys, and before its later requests for them. */
   cleanUp<T>(acquisition: Acquisition, task: () => Promise<T>): Promise<T> {
     const ids = idsOf(acquisition);
     const result = this.#pending(ids).then(task);

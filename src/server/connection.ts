@@ -141,7 +141,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
   #lingersSinceMs: number | null = null;
   /** The monotonic time at which the unsent output exceeded the soft limit. */
   #overSoftSinceMs: number | null = null;
-  /** The arrival time of the current input chunk. */
+  /** When the current input arrived, or when its processing resumed after a wait. SLOWLOG measures from here. */
   #chunkAtMs = 0;
   /** The blocked command, which delays all later commands. */
   #blocked: PendingReply | null = null;

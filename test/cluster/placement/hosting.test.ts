@@ -145,7 +145,7 @@ suite("cluster/hosting", (test) => {
     assert.not.ok(replies.some(({ kind }) => kind === "accepted"));
   });
 
-  test("[G2] a leader that is replaced behind a partition fails its open writes, and rejoins an idle group", () => {
+  test("[G2] a leader that is removed during a partition answers its pending writes correctly, and can be added back", () => {
     const world = placedWorld();
     // A key with a TTL would make the group log its time, and so catch up with the old leader's open entries.
     assert.is(world.answered(world.node(1).write(1, set("lock", "owner"))), OK);

@@ -112,7 +112,7 @@ export class RestoreOperator {
       const aheadMs = leadMs(plan.floor, plan.nowMs);
       const untilMs = aheadMs === 0 ? 0 : cluster.events.nowMs + aheadMs + 100;
       this.#aheadUntilMs = Math.max(this.#aheadUntilMs, untilMs);
-      // Another outcome means that an earlier command was still at work, possibly with a shorter write freeze.
+      // Repeat the restore if an earlier restore command was still running, because its write freeze may be shorter.
       if ((yield* restoreSteps(copy, plan)).kind !== "restored") return { kind: "repeat" };
     }
     return { kind: "complete" };
