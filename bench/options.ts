@@ -62,7 +62,7 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|fig
   scale          CPU time per lock/unlock pair at the busiest of three and of six nodes
   tenants        one tenant's latency while another one misbehaves in several ways
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
-                 about 11 minutes, and needs Python, Go, Ruby, Java and Maven
+                 about 9 minutes, and needs Python, Go, Ruby, Java and Maven
   peers          Paxlock beside etcd, ZooKeeper, redlock over five Redis, and one Redis;
                  about 18 minutes
   queries        who held a lock at a given time, on ten million events in PostgreSQL;
