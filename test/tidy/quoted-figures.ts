@@ -11,18 +11,18 @@ export interface QuotedFigure {
 const LIMITS = "src/base/limits.ts";
 const BENCHMARKS = "docs/benchmarks.md";
 
-const THROUGHPUT = "pairs per second | 4,790 | 17,038 | 2,671 | 654 | 752 |";
-const FAILOVER = "119 ms | not measured | none needed | 2,079 ms | 1,855 ms |";
+const THROUGHPUT = "pairs per second | 4,400 | 8,588 | 4,031 | 515 | 1,151 |";
+const FAILOVER = "97 ms | not measured | none needed | 2,229 ms | 1,381 ms |";
 
 export const QUOTED_FIGURES: readonly QuotedFigure[] = [
   ...[
-    "| Paxlock, `SET NX PX` | 183 | 670 | 4,790 |",
-    "| One Redis server | 731 | 5,674 | 17,038 |",
-    "| Redlock, five Redis servers | 314 | 1,482 | 2,671 |",
-    "| etcd, Lock RPC | 129 | 254 | 654 |",
-    "| ZooKeeper, lock recipe | 147 | 273 | 752 |",
+    "| Paxlock, `SET NX PX` | 93 | 526 | 4,400 |",
+    "| One Redis server | 413 | 2,058 | 8,588 |",
+    "| Redlock, five Redis servers | 221 | 1,121 | 4,031 |",
+    "| etcd, Lock RPC | 51 | 183 | 515 |",
+    "| ZooKeeper, lock recipe | 136 | 394 | 1,151 |",
   ].map((source) => ({ quoted: THROUGHPUT, file: BENCHMARKS, source })),
-  ...["| Paxlock | 119 |", "| etcd | 2,079 |", "| ZooKeeper | 1,855 |"].map((source) => ({
+  ...["| Paxlock | 97 |", "| etcd | 2,229 |", "| ZooKeeper | 1,381 |"].map((source) => ({
     quoted: FAILOVER,
     file: BENCHMARKS,
     source,
