@@ -10,7 +10,7 @@ import { ClientRoutes } from "../server/client-routes.ts";
 import { Dispatcher } from "../server/dispatcher.ts";
 import { EventMessages } from "../server/event-messages.ts";
 import { LocalClient } from "../server/local-client.ts";
-import { LockChannels } from "../server/locks/lock-channels.ts";
+import { LockChannels } from "../server/lock-channels.ts";
 import type { LockLog } from "../server/locks/lock-log.ts";
 import { LockPlans } from "../server/locks/lock-plans.ts";
 import { NxWaits } from "../server/locks/nx-waits.ts";

@@ -5,7 +5,7 @@
 import type { EventKind } from "../machine/events.ts";
 import { LOCK_KINDS } from "../machine/events.ts";
 import { notificationKinds } from "../machine/keyspace/key-events.ts";
-import { mayMatchLocks } from "./locks/lock-channels.ts";
+import { mayMatchLocks } from "./lock-channels.ts";
 import { TRACKED_KINDS } from "./tracking.ts";
 
 /** Returns the event kinds that the command may subscribe to, or null for any other command. */

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import type { LockEvent } from "../../src/machine/events.ts";
-import { LockChannels, lockMessage, mayMatchLocks } from "../../src/server/locks/lock-channels.ts";
+import { LockChannels, lockMessage, mayMatchLocks } from "../../src/server/lock-channels.ts";
 import type { Frame, Subscriber } from "../../src/server/pubsub.ts";
 import { PubSub } from "../../src/server/pubsub.ts";
 import { suite } from "../support/suite.ts";

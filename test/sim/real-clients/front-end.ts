@@ -9,7 +9,7 @@ import { openHistoryQueries } from "../../../src/node/history-queries.ts";
 import { ClientNodes } from "../../../src/server/client-nodes.ts";
 import { ClientRoutes } from "../../../src/server/client-routes.ts";
 import { Dispatcher } from "../../../src/server/dispatcher.ts";
-import { LockChannels } from "../../../src/server/locks/lock-channels.ts";
+import { LockChannels } from "../../../src/server/lock-channels.ts";
 import type { LockPlans } from "../../../src/server/locks/lock-plans.ts";
 import { NxWaits } from "../../../src/server/locks/nx-waits.ts";
 import { createServerPort } from "../../../src/server/server-port.ts";

@@ -2,14 +2,14 @@
  * Publishes lock events on the channels `__lock@<db>__:<key>`, to this node's Pub/Sub clients and in log order. A
  * channel subscribes to the events of its key, and a pattern to those of all keys.
  */
-import { LOCK_CHANNEL_PREFIX } from "../../commands/redis/pubsub.ts";
-import type { Viewer } from "../../commands/access/visibility.ts";
-import { maySeeLock } from "../../commands/access/visibility.ts";
-import type { EventFilter, EventSource } from "../../group/subscriptions.ts";
-import type { LockEvent } from "../../machine/events.ts";
-import { LOCK_KINDS } from "../../machine/events.ts";
-import { bareName, eventChannel, ownerOf } from "../../machine/namespace.ts";
-import type { Audience, PubSub, SubscriptionKind } from "../pubsub.ts";
+import { LOCK_CHANNEL_PREFIX } from "../commands/redis/pubsub.ts";
+import type { Viewer } from "../commands/access/visibility.ts";
+import { maySeeLock } from "../commands/access/visibility.ts";
+import type { EventFilter, EventSource } from "../group/subscriptions.ts";
+import type { LockEvent } from "../machine/events.ts";
+import { LOCK_KINDS } from "../machine/events.ts";
+import { bareName, eventChannel, ownerOf } from "../machine/namespace.ts";
+import type { Audience, PubSub, SubscriptionKind } from "./pubsub.ts";
 
 const LOCK_CHANNEL = /^__lock@(\d+)__:(.*)$/s;
 
