@@ -21,7 +21,7 @@ const SHARED_FOR_MS: Millis = 2_000;
 /** The longest time for which an update of a client's queue position waits to share a log entry with another write. */
 const PLACE_DELAY_MS: Millis = 10;
 
-/** What the earlier attempts on one connection show about its use. */
+/** Records the recent attempts on one connection, to detect whether several workers share it. */
 export class ConnectionUse {
   failedAtMs: Millis = -Infinity;
   sharedUntilMs: Millis = -Infinity;

@@ -7,7 +7,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import type { Step } from "../sim/checkers/checker.ts";
 import type { Action, Call } from "../sim/history.ts";
 
-/** What a client knows about the result of its request. */
+/** The result of a request, as observed by its client. */
 export type Outcome<Value = unknown> =
   | { readonly kind: "done"; readonly value: Value }
   /** An error whose code promises that the operation has had no effect and never will. */

@@ -158,7 +158,7 @@ suite(
       assert.ok(tally.of("handovers") > 0, "groups did not change hands");
     });
 
-    // The client was told that it held nothing, but its request stayed in the queue.
+    // The reply said that the client held nothing, but its request stayed in the queue.
     test("a waiter stays queued when its node installs an older snapshot", () => {
       const tally = passed("61-168", { lockClients: 12 });
       assert.ok(tally.of("snapshots installed") > 0, "nobody got a snapshot");
