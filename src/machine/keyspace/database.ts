@@ -1,8 +1,8 @@
 /** One group's share of one Redis database. */
 import type { ClientIdentity } from "../../base/client-identity.ts";
+import { DeadlineQueue } from "../../base/deadline-queue.ts";
 import type { SlotRange } from "../../base/hash-slot.ts";
 import { isInRange } from "../../base/hash-slot.ts";
-import { Heap } from "../../base/heap.ts";
 import type { Millis } from "../../base/ids.ts";
 import { CHECKPOINT_ROW_BYTES, LIST_SCANNED_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { bytesOf } from "../state-bytes.ts";
@@ -27,7 +27,7 @@ export interface Dirty {
  */
 export class Database {
   readonly #items = new KeyMap<Item>();
-  readonly #deadlines = new Heap<Item>(expiresBefore);
+  readonly #deadlines = new DeadlineQueue<Item>(expiresBefore);
   readonly rows = new KeyedRows<Item>();
   readonly clients = new ClientTable(this);
   /** The rows that have changed since the last checkpoint, in no particular order. */
