@@ -41,6 +41,7 @@ import type { MachineCommands, ScriptEngine, ScriptOutcome } from "./script/port
 import type { TenantWork } from "./tenant-work.ts";
 import { payerOf } from "./tenant-work.ts";
 import { executeTransaction } from "./transaction.ts";
+import { tryUnlock } from "./unlock-shortcut.ts";
 
 export class Executor implements OperationHost {
   readonly keyspace: Keyspace;
@@ -56,6 +57,7 @@ export class Executor implements OperationHost {
    * They enter the cache when the transaction ends, because the undo journal does not cover the cache.
    */
   #newScripts: Map<string, { readonly db: number; readonly body: string }> | null = null;
+  #lastUnlockBody: string | null = null;
 
   constructor(state: MachineState, engine: ScriptEngine, commands: MachineCommands) {
     this.keyspace = state.keyspace;
@@ -106,6 +108,8 @@ export class Executor implements OperationHost {
   }
 
   evaluate(operation: EvalOperation): Reply {
+    if (this.#isUnlock(operation.sha) && tryUnlock(this.keyspace, operation, this.commands))
+      return 1;
     return this.#runScript(operation, this.keyspace.level >= FEATURES.moves);
   }
 
@@ -125,13 +129,28 @@ export class Executor implements OperationHost {
     return reply;
   }
 
+  /** True if the script is cached and is a standard unlock script. */
+  #isUnlock(sha: string): boolean {
+    const body = this.#scripts.body(sha);
+    if (body === null) return false;
+    if (body === this.#lastUnlockBody) return true;
+    if (this.#engine.isUnlock?.(sha, body) !== true) return false;
+    // Acquire scripts are recognised by patterns, which can also match a comment.
+    if (this.#acquireScripts.includes(sha, body)) return false;
+    this.#lastUnlockBody = body;
+    return true;
+  }
+
   #executeMetered(operation: Operation, sent = operation): Reply {
     const closed = this.keyspace.restoreState.isActive
       ? closedError(this.keyspace, operation)
       : null;
     if (closed !== null) return closed;
     const payer = payerOf(operation);
-    if (payer === null) return this.#apply(operation);
+    return payer === null ? this.#apply(operation) : this.#applyForTenant(payer, operation, sent);
+  }
+
+  #applyForTenant(payer: number, operation: Operation, sent: Operation): Reply {
     return this.#tenantWork.run(payer, { operation, sent }, () => {
       const reply = this.#apply(operation);
       // The tenant also pays for updating the holders of its hashes and sorted sets.

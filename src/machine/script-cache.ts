@@ -99,6 +99,9 @@ export class ScriptCache {
   /** By row id. */
   readonly #dirty = new Map<number, Script>();
   #flushedBelow = 0;
+  /** Caches the last result of {@link body}, because the leader looks up each script call four times. */
+  #lastSha: string | null = null;
+  #lastBody: string | null = null;
   /** Replaced by each flush, so that copies of scripts can be discarded. It is not replicated state. */
   generation: object = {};
 
@@ -129,7 +132,10 @@ export class ScriptCache {
   }
 
   body(sha: string): string | null {
-    return this.#bodies.get(sha)?.body ?? null;
+    if (sha !== this.#lastSha) this.#lastBody = this.#bodies.get(sha)?.body ?? null;
+    // Keep the caller's string even if it is equal, because identical strings compare faster.
+    this.#lastSha = sha;
+    return this.#lastBody;
   }
 
   /** Caches a script from EVAL, unless any owner already has it. This may evict the owner's oldest scripts. */
@@ -242,6 +248,7 @@ export class ScriptCache {
   #link(script: Script): void {
     const { sha, body } = script;
     const pool = this.#poolOf(script);
+    this.#lastSha = null;
     pool.scripts.set(sha, script);
     pool.bytes += body.length;
     const known = this.#bodies.get(sha);
@@ -251,6 +258,7 @@ export class ScriptCache {
 
   #remove(script: Script): void {
     const pool = this.#poolOf(script);
+    this.#lastSha = null;
     pool.scripts.delete(script.sha);
     pool.bytes -= script.body.length;
     const known = present(this.#bodies.get(script.sha), "every script has a body");

@@ -31,13 +31,21 @@ function planEval(
   const keysEnd = 3 + Number(count);
   return {
     kind: "script",
-    sha: form.byHash ? script.toLowerCase() : server.sha1(script),
+    sha: form.byHash ? lowerCased(script) : server.sha1(script),
     body: form.byHash ? null : script,
     keys: args.slice(3, keysEnd),
     args: args.slice(keysEnd),
     readOnly: form.readOnly,
     access: access?.text,
   };
+}
+
+let lastSha = "";
+
+/** Returns the same string for repeated calls of one script, so that V8 hashes it only once. */
+function lowerCased(sha: string): string {
+  if (sha !== lastSha) lastSha = sha.toLowerCase();
+  return lastSha;
 }
 
 const WORST = "How a script uses its keys is not known, so the worst is assumed";

@@ -6,7 +6,7 @@ import { FEATURE_LEVEL, FEATURES } from "../feature-level.ts";
 import type { LuaModule } from "./lua-module.ts";
 import type { ScriptLibraries } from "./lua-prelude.ts";
 import { LuaVm } from "./lua-vm.ts";
-import { LEAVE_TO_LUA, NATIVE_KEYS_MAX, NativeCall } from "./native-programs.ts";
+import { isUnlockProgram, LEAVE_TO_LUA, NATIVE_KEYS_MAX, NativeCall } from "./native-programs.ts";
 import { recognise, type NativeScript } from "./native-scripts.ts";
 import type { ScriptEngine, ScriptHost, ScriptOutcome, ScriptRun } from "./port.ts";
 import { readShebang } from "./shebang.ts";
@@ -67,6 +67,11 @@ class LuaEngine implements ScriptEngine {
     const { image, problem } = vm.compile(run.sha, script.source);
     if (image === null) return { kind: "done", reply: scriptNotCompiled(problem) };
     return vm.run(image, run, host);
+  }
+
+  isUnlock(sha: string, body: string): boolean {
+    const script = this.#script(sha, body);
+    return !("text" in script) && script.native !== null && isUnlockProgram(script.native.program);
   }
 
   #vm(level: number): LuaVm {

@@ -114,7 +114,7 @@ export interface Answers {
 /** Creates a program that runs `action` on `KEYS[1]` if its value equals `ARGV[1]`. `ARGV[2]` is the TTL, if needed. */
 export function compareAnd(action: Action, answers: Answers): NativeProgram {
   const argumentCount = action === "del" || action === "unlink" ? 1 : 2;
-  return (call) => {
+  const program: NativeProgram = (call) => {
     const { keys, args } = call;
     const [key] = keys;
     const [value, time = ""] = args;
@@ -127,6 +127,8 @@ export function compareAnd(action: Action, answers: Answers): NativeProgram {
     const reply = act(call, action, key, { value, time });
     return answers.match === null || isError(reply) ? call.pass(reply, 1) : answers.match;
   };
+  if (action === "del" && (answers.match ?? 1) === 1) unlockPrograms.add(program);
+  return program;
 }
 
 function act(
@@ -229,3 +231,10 @@ export const deleteAllEqual: NativeProgram = (call) => {
   }
   return count;
 };
+
+const unlockPrograms = new Set([deleteAllEqual]);
+
+/** See `ScriptEngine.isUnlock`. */
+export function isUnlockProgram(program: NativeProgram): boolean {
+  return unlockPrograms.has(program);
+}

@@ -69,6 +69,8 @@ export interface ScriptEngine {
   /** Compiles and caches a script. Returns the compilation error, or null. */
   compile(sha: string, body: string, level: number): ErrorReply | null;
   run(run: ScriptRun, host: ScriptHost): ScriptOutcome;
+  /** True if the script, given one key whose value is its first argument, only reads and deletes it and returns 1. */
+  isUnlock?(sha: string, body: string): boolean;
 }
 
 /** The state machine's view of the command table. It is injected because `machine` may not import `commands`. */

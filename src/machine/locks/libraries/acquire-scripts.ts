@@ -117,6 +117,10 @@ export class AcquireScripts {
     }
   }
 
+  includes(sha: string, body: string): boolean {
+    return this.#recognised(sha, body) !== null;
+  }
+
   #recognised(sha: string, body: string): AcquireScript | null {
     let script = this.#bySha.get(sha);
     if (script === undefined) {
