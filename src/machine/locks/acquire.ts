@@ -103,7 +103,10 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
     const memoryError = keyspace.limits.checkGrowth(growth);
     return memoryError ?? replyToHolder(keyspace, operation, downgrade(keyspace, own, operation));
   }
-  return grantOrEnqueue(keyspace, operation, [key]);
+  const keys = [key];
+  if (item !== null || lock !== null) return grantOrEnqueue(keyspace, operation, keys);
+  // The lock is free, and has no queue, delay or options.
+  return checkGrantLimits(keyspace, operation, keys) ?? grantNow(keyspace, operation, keys);
 }
 
 /**

@@ -138,7 +138,9 @@ export class LockTable {
   /** Finishes an operation: updates the rows of the locks that it changed, and drops unused lock records. */
   settle(): void {
     for (const lock of this.#touched) this.#settle(lock);
-    this.#touched = [];
+    // Keep the array's storage in the usual case of one lock.
+    if (this.#touched.length === 1) this.#touched.pop();
+    else this.#touched = [];
     if (this.missedTurns.size > 0) this.missedTurns.clear();
     this.sessions.removeIdle();
     this.tickets.evictOldest();

@@ -147,6 +147,7 @@ export class SequenceTable {
 
   /** Call this when a hold or a wait of the owner ends. */
   touch(db: number, key: string, owner: string): void {
+    if (this.all.size === 0) return;
     for (const record of this.#activeOf(db, key, owner)) this.#touched.add(record);
   }
 

@@ -198,10 +198,11 @@ export class SessionTable {
 
   /** Removes the scheduled sessions that have no holders or waiters. */
   removeIdle(): void {
+    if (this.#idle.size === 0) return;
     for (const session of this.#idle) {
       if (session.waiters === null && session.holders === null) this.#forget(session);
     }
-    if (this.#idle.size > 0) this.#idle.clear();
+    this.#idle.clear();
   }
 
   /** Undoes {@link linkWaiter}. */
