@@ -426,11 +426,8 @@ const EMPTY = new Uint8Array(0);
 /** Decodes the bytes from `start` up to but not including `end` as a string with one character per byte. */
 export function latin1(bytes: Uint8Array, start: number, end: number): string {
   // Build the string in one call. Concatenation creates a rope, which V8 must flatten on first use.
-  if (end - start <= SHORT_TEXT) {
-    const codes = CODES[end - start] as number[];
-    for (let at = 0; at < codes.length; at++) codes[at] = bytes[start + at] as number;
-    return String.fromCharCode.apply(null, codes);
-  }
+  const length = end - start;
+  if (length <= SHORT_TEXT) return (DECODERS[length] ??= decoderOf(length))(bytes, start);
   let text = "";
   for (let position = start; position < end; position += PIECE) {
     const piece = bytes.subarray(position, Math.min(end, position + PIECE));
@@ -441,10 +438,15 @@ export function latin1(bytes: Uint8Array, start: number, end: number): string {
 
 const SHORT_TEXT = 128;
 
-/** Reusable argument arrays, indexed by length. `apply` is much faster with an array than with a typed array. */
-const CODES = Array.from({ length: SHORT_TEXT + 1 }, (_, length) =>
-  new Array<number>(length).fill(0),
-);
+type Decoder = (bytes: Uint8Array, start: number) => string;
+
+const DECODERS = new Array<Decoder | null>(SHORT_TEXT + 1).fill(null);
+
+/** Generates a call with one argument per character, which is about twice as fast as `apply`. */
+function decoderOf(length: number): Decoder {
+  const codes = Array.from({ length }, (_, index) => `bytes[start + ${index}]`);
+  return new Function("bytes", "start", `return String.fromCharCode(${codes.join()});`) as Decoder;
+}
 
 /** Characters per `String.fromCharCode` call, well below the engine's limit on the number of arguments. */
 const PIECE = 4096;

@@ -39,23 +39,6 @@ export function readFlag(reader: ByteReader): boolean {
   return flag === 1;
 }
 
-/** Writes up to eight flags as one byte. The first flag is the lowest bit. */
-export function writeFlags(writer: ByteWriter, flags: readonly boolean[]): void {
-  assert(flags.length <= 8, "flags fit into a byte");
-  let bits = 0;
-  for (let index = 0; index < flags.length; index++) if (flags[index] === true) bits |= 1 << index;
-  writer.u8(bits);
-}
-
-/** Reads `count` flags from one byte. The reader fails if a higher bit is set. */
-export function readFlags(reader: ByteReader, count: number): boolean[] {
-  const bits = reader.u8();
-  if (bits >= 1 << count) reader.fail();
-  const flags: boolean[] = [];
-  for (let index = 0; index < count; index++) flags.push((bits & (1 << index)) !== 0);
-  return flags;
-}
-
 /** Writes the number of strings, followed by the strings. */
 export function writeTexts(writer: ByteWriter, texts: readonly string[]): void {
   writer.varint(texts.length);

@@ -15,11 +15,11 @@ export interface LatinBuffer extends Buffer {
 
 const { latin1Slice } = Buffer.prototype as LatinBuffer;
 
-/** Up to this length, a loop is faster than calling `latin1Slice`. */
-const LOOP_BYTES_MAX = 10;
+/** Up to this length, JavaScript is faster than calling `latin1Slice`. */
+const SHORT_BYTES_MAX = 40;
 
-/** Like {@link latin1}, but twice as fast for typical keys and owner names. */
+/** Like {@link latin1}, but faster for long strings. */
 export function nativeLatin1(bytes: Uint8Array, start: number, end: number): string {
-  if (end - start <= LOOP_BYTES_MAX) return latin1(bytes, start, end);
+  if (end - start <= SHORT_BYTES_MAX) return latin1(bytes, start, end);
   return latin1Slice.call(bytes, start, end);
 }

@@ -1,5 +1,4 @@
 /** Operations that run Lua scripts and manage the script cache. */
-import { readFlags, writeFlags } from "../../base/fields.ts";
 import { FEATURES } from "../feature-level.ts";
 import { evalOperation } from "../operation.ts";
 import { defineOperation } from "./definition.ts";
@@ -20,6 +19,10 @@ import {
 
 const scriptOrNull = nullable(script);
 const slots = listOf(varint);
+
+const IS_READ_ONLY = 1;
+const HAS_ACCESS = 2;
+const IS_CONFINED = 4;
 
 /** EVAL, EVALSHA and their _RO forms. Build these operations with {@link evalOperation}. */
 export const EVAL = defineOperation({
@@ -56,7 +59,11 @@ export const EVAL = defineOperation({
       scriptOrNull.write(writer, call.body);
       texts.write(writer, call.keys);
       texts.write(writer, call.args);
-      writeFlags(writer, [readOnly, access !== undefined, confinedTo !== undefined]);
+      writer.u8(
+        (readOnly ? IS_READ_ONLY : 0) |
+          (access === undefined ? 0 : HAS_ACCESS) |
+          (confinedTo === undefined ? 0 : IS_CONFINED),
+      );
       if (access !== undefined) writer.text(access);
       if (confinedTo !== undefined) slots.write(writer, confinedTo);
     },
@@ -66,9 +73,11 @@ export const EVAL = defineOperation({
       const body = scriptOrNull.read(reader);
       const names = texts.read(reader);
       const args = texts.read(reader);
-      const [readOnly = false, hasAccess = false, isConfined = false] = readFlags(reader, 3);
-      const access = hasAccess ? reader.text() : undefined;
-      const confinedTo = isConfined ? slots.read(reader) : undefined;
+      const flags = reader.u8();
+      if (flags > (IS_READ_ONLY | HAS_ACCESS | IS_CONFINED)) reader.fail();
+      const readOnly = (flags & IS_READ_ONLY) !== 0;
+      const access = (flags & HAS_ACCESS) !== 0 ? reader.text() : undefined;
+      const confinedTo = (flags & IS_CONFINED) !== 0 ? slots.read(reader) : undefined;
       return evalOperation({
         db: index,
         sha,
