@@ -24,6 +24,7 @@ import { EXIT, UsageError, warn } from "./output/complain.ts";
 import { loadProcessConfiguration } from "./own-options.ts";
 import { readyText, tryLine } from "./ready.ts";
 import { onHangup } from "./output/terminal.ts";
+import { tuneCompiler } from "../node/compiler.ts";
 
 /** How long to wait at exit for the last log lines to be read. */
 const LOG_DRAIN_MS = 1_000;
@@ -92,6 +93,7 @@ async function run(
   const { startNode } = await import("../node/node.ts");
   // After the imports, because a changed V8 flag invalidates the code cache of Node's built-in modules.
   tuneGarbageCollector();
+  tuneCompiler();
   try {
     const starting = startNode(configuration, log, process.stdout, autoJoin);
     // Nothing has been acknowledged yet, so a signal can simply abandon a slow or stuck startup.
