@@ -13,10 +13,11 @@ WORKDIR /opt/paxlock
 COPY package.json package-lock.json ./
 RUN npm ci --no-audit --no-fund
 COPY tsconfig.json ./
+COPY .build .build
 COPY src src
 # Keep the MongoDB driver, which the npm package leaves to its users. The lock file selects its version.
 RUN npm pkg set 'dependencies.mongodb=*' && npm pkg delete devDependencies.mongodb
-RUN npm run build && npm prune --omit=dev && rm -rf src tsconfig.json
+RUN npm run build && npm prune --omit=dev && rm -rf .build src tsconfig.json
 
 FROM ${BASE} AS checkout
 WORKDIR /opt/paxlock

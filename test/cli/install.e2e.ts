@@ -25,6 +25,7 @@ const SOURCES = [
   "package.json",
   "package-lock.json",
   "tsconfig.json",
+  ".build",
   "README.md",
   "LICENSE",
   "src",

@@ -48,6 +48,9 @@ export async function releasedBuild(commit: string): Promise<URL> {
     const cwd = mkdtempSync(`${root}-`);
     try {
       const files = ["package.json", "tsconfig.json", "src", "test/upgrade/replay.ts"];
+      // Releases before 0.7.2 have no build scripts.
+      const scripts = await run("git", ["ls-tree", commit, ".build"], { cwd: ROOT });
+      if (scripts.stdout !== "") files.push(".build");
       await run("git", ["archive", "-o", join(cwd, "source.tar"), commit, ...files], { cwd: ROOT });
       await run("tar", ["-xf", "source.tar"], { cwd });
       await run("npm", ["run", "build:programs"], { cwd });

@@ -1,0 +1,34 @@
+/** The build's transformation must not change what a program does, or its line numbers. */
+import * as assert from "uvu/assert";
+import { inFunctionScope } from "../../.build/function-scope.ts";
+import { suite } from "../support/suite.ts";
+
+async function exportsOf(text: string): Promise<object> {
+  return { ...((await import(`data:text/javascript,${encodeURIComponent(text)}`)) as object) };
+}
+
+async function assertEquivalent(before: string, after: string): Promise<void> {
+  assert.is.not(after, before);
+  assert.equal(await exportsOf(after), await exportsOf(before));
+  assert.is(after.split("\n").length, before.split("\n").length);
+}
+
+suite("tidy/build", (test) => {
+  test("a chunk keeps its imports, exports and hoisted functions", async () => {
+    const text = `import {
+        basename as name,
+        sep
+      } from "node:path";
+      var first = later();
+      import os from "node:os";
+      import * as util from "node:util";
+      function later() { return util.format("%s%s", name("a/b"), os.EOL); }
+      export {
+        first,
+        first as second,
+        sep
+      };`;
+
+    await assertEquivalent(text, inFunctionScope("a.js", text));
+  });
+});
