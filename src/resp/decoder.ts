@@ -22,6 +22,7 @@
  * line is complete. Unlike Redis, it treats NUL as an ordinary byte, and sends an error before closing the
  * connection when a request is too large.
  */
+import { assert } from "../base/assert.ts";
 import {
   REQUEST_ARGUMENTS_MAX,
   REQUEST_BULK_BYTES_MAX,
@@ -137,7 +138,7 @@ export class RequestDecoder {
 
   /**
    * Adds received bytes. The decoder does not copy `chunk`, so the caller must not modify it until {@link next} has
-   * returned null.
+   * returned null or {@link detach} was called.
    */
   feed(chunk: Buffer): void {
     if (this.#error !== null || chunk.length === 0) return;
@@ -161,6 +162,16 @@ export class RequestDecoder {
       if (command !== null) return command;
     }
     return null;
+  }
+
+  /** Copies the chunk of the last {@link feed} if it is still needed, so that the caller can reuse its memory. */
+  detach(chunk: Buffer): void {
+    assert(chunk.length <= PIECE_BYTES, "a detached chunk was not split");
+    const queue = this.#queue;
+    if (this.#chunk === chunk) {
+      if (this.#at === chunk.length) this.#advance();
+      else this.#chunk = copyOf(chunk);
+    } else if (queue.length > 0 && queue.at(-1) === chunk) queue[queue.length - 1] = copyOf(chunk);
   }
 
   #enqueue(chunk: LatinBuffer): void {
@@ -434,6 +445,13 @@ export class RequestDecoder {
     this.#carried = 0;
     this.#carryLineEnd = -1;
   }
+}
+
+/** Avoids Node's buffer pool, where a few waiting bytes would keep a whole slab alive. */
+function copyOf(chunk: Buffer): LatinBuffer {
+  const copy = Buffer.allocUnsafeSlow(chunk.length) as LatinBuffer;
+  copy.set(chunk);
+  return copy;
 }
 
 /**

@@ -24,6 +24,7 @@ import { ReplyWriter } from "../resp/encoder.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
+import { descriptorOf, readDirectly, writeDirectly } from "./direct-io.ts";
 import * as errors from "./error-replies.ts";
 import type { Intake, IntakeClient } from "./intake.ts";
 import type { Message, Subscriber } from "./pubsub.ts";
@@ -109,6 +110,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
   readonly session: ClientSession;
   readonly trace: RequestTrace | null;
   readonly #socket: Socket;
+  readonly #descriptor: number;
   readonly #host: ConnectionHost;
   readonly #decoder: RequestDecoder;
   readonly #writer = new ReplyWriter();
@@ -175,8 +177,10 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     this.session = session;
     this.#host = options.host;
     this.#decoder = options.decoder;
-    socket.on("data", (chunk: Buffer) => {
+    this.#descriptor = descriptorOf(socket);
+    readDirectly(socket, (chunk, isBorrowed) => {
       this.#received(chunk);
+      if (isBorrowed === true) this.#decoder.detach(chunk);
     });
     socket.on("drain", () => {
       // A client that is reading its replies is not idle.
@@ -449,7 +453,7 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
       const bytes = this.#writer.take();
       this.session.outputBytes += bytes.length;
       this.#host.counters.outputBytes += bytes.length;
-      this.#socket.write(bytes);
+      writeDirectly(this.#socket, this.#descriptor, bytes);
       if (this.closeIfOverLimit()) return;
       // The write may have made room for queued replies. They are sent in the next event loop iteration.
       this.#writeReady();
