@@ -103,14 +103,14 @@ export class ReplyWriter {
     return true;
   }
 
-  /** Writes any other reply. For an aggregate, writes only the header and pushes the items onto the stack. */
+  /** Writes any other reply. An aggregate may leave its remaining items on the stack. */
   #rare(reply: Exclude<Reply, string | number | null>, protocol: Protocol): void {
     if (typeof reply === "bigint") {
       this.#bigInteger(reply, protocol);
       return;
     }
     if (isArray(reply)) {
-      this.#aggregate(STAR, reply);
+      this.#aggregate(STAR, reply, protocol);
       return;
     }
     switch (reply.kind) {
@@ -125,7 +125,7 @@ export class ReplyWriter {
         return;
       case "map":
         if (protocol === 3 && reply.pairs === true) {
-          this.#aggregate(STAR, reply.entries);
+          this.#aggregate(STAR, reply.entries, protocol);
           return;
         }
         if (protocol === 2) this.#header(STAR, reply.entries.length * 2);
@@ -133,10 +133,10 @@ export class ReplyWriter {
         this.#open.push({ items: reply.entries.flat(1), next: 0 });
         return;
       case "set":
-        this.#aggregate(protocol === 2 ? STAR : 0x7e, reply.items);
+        this.#aggregate(protocol === 2 ? STAR : 0x7e, reply.items, protocol);
         return;
       case "push":
-        this.#aggregate(protocol === 2 ? STAR : 0x3e, reply.items);
+        this.#aggregate(protocol === 2 ? STAR : 0x3e, reply.items, protocol);
         return;
       case "double":
         if (protocol === 2) this.#bulk(formatDouble(reply.value));
@@ -154,9 +154,11 @@ export class ReplyWriter {
     }
   }
 
-  #aggregate(type: number, items: readonly Reply[]): void {
+  #aggregate(type: number, items: readonly Reply[], protocol: Protocol): void {
     this.#header(type, items.length);
-    this.#open.push({ items, next: 0 });
+    let next = 0;
+    while (next < items.length && this.#frequent(items[next] ?? null, protocol)) next += 1;
+    if (next < items.length) this.#open.push({ items, next });
   }
 
   /**

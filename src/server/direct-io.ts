@@ -62,7 +62,12 @@ export function descriptorOf(socket: Socket): number {
 export function writeDirectly(socket: Socket, descriptor: number, bytes: Buffer): void {
   let written = 0;
   // The descriptor of a destroyed socket may belong to another file by now. Only stream writes restart a timeout.
-  if (descriptor >= 0 && socket.writable && socket.writableLength === 0 && socket.timeout === undefined) {
+  if (
+    descriptor >= 0 &&
+    socket.writable &&
+    socket.writableLength === 0 &&
+    socket.timeout === undefined
+  ) {
     try {
       written = writeSync(descriptor, bytes, 0, bytes.length);
       if (written === bytes.length) return;

@@ -233,3 +233,29 @@ suite("resp/decoder memory", (test) => {
     }
   });
 });
+
+suite("resp/decoder detach", (test) => {
+  test("a detached chunk can be overwritten, however much of it has been decoded", () => {
+    const command = fc.array(fc.string({ maxLength: 30, size: "max" }), { minLength: 1 });
+    const read = fc.record({ bytes: fc.integer({ min: 1, max: 200 }), commands: fc.nat(2) });
+    fc.assert(
+      fc.property(fc.array(command), fc.infiniteStream(read), (sent, reads) => {
+        const subject = decoder();
+        const decoded: (string[] | null)[] = [];
+        let rest = Buffer.from(sent.map((args) => multibulk(...args)).join(""), "latin1");
+        for (const { bytes, commands } of reads) {
+          if (rest.length === 0) break;
+          const chunk = rest.subarray(0, bytes);
+          rest = rest.subarray(bytes);
+          subject.feed(chunk);
+          for (let count = 0; count < commands; count += 1) decoded.push(subject.next());
+          const { bufferedBytes } = subject;
+          subject.detach(chunk);
+          chunk.fill("$");
+          assert.is(subject.bufferedBytes, bufferedBytes);
+        }
+        assert.equal([...decoded.filter((args) => args !== null), ...drain(subject)], sent);
+      }),
+    );
+  });
+});
