@@ -132,6 +132,12 @@ export class PeerReports {
     return indexes === null || (indexes?.get(group) ?? -1) >= index;
   }
 
+  /** Returns a log index that all other nodes have reported as applied: 0 if one has not reported, Infinity if there are none. */
+  appliedByAll(nodes: readonly Member[], self: NodeId, group: GroupId): LogIndex {
+    const others = nodes.filter(({ id }) => id !== self);
+    return Math.min(...others.map(({ id }) => this.of(id)?.durableMembers?.get(group) ?? 0));
+  }
+
   /** Returns the disk failure that a node last reported, or an empty string. */
   diskFailureOf(node: NodeId): string {
     return this.#reports.get(node)?.diskFailure ?? "";

@@ -28,6 +28,11 @@ export class CatchUpWindow {
     this.#total += bytes;
   }
 
+  /** Returns the size of the kept entries after a log index. */
+  bytesAfter(index: LogIndex): number {
+    return this.#bytes.slice(Math.max(0, index - this.#cut)).reduce((sum, bytes) => sum + bytes, 0);
+  }
+
   /** Advances the truncation point until the kept entries fit into `max`, and returns its log index. */
   advance(max: Weight): LogIndex {
     let gone = 0;

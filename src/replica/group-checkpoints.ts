@@ -19,10 +19,17 @@ import type { ReplicaOptions } from "./options.ts";
  */
 const STORED_PART = 1 / 8;
 
+/**
+ * The size of the entries that are kept although every member has applied them. A member that crashes restarts from its
+ * last checkpoint, and may need the later entries again. The extra half allows for a checkpoint that was being written.
+ */
+const RESTART_BYTES = 1.5 * CHECKPOINT_LOG_BYTES;
+
 export class GroupCheckpoints {
   /** The log index of the last checkpoint that is known to be on disk. */
   durableIndex: LogIndex;
   readonly #group: GroupState;
+  readonly #appliedByPeers: () => LogIndex;
   readonly #logBytesMax: number;
   readonly #keptEntries: number;
   /** The applied entries that stay in the Paxos log, and the newer ones among them that also stay on disk. */
@@ -36,7 +43,8 @@ export class GroupCheckpoints {
   /** Rows from this number on are in no checkpoint yet. 0 until the first checkpoint after the start. */
   #firstNewRow = 0;
 
-  constructor(group: GroupState, options: ReplicaOptions) {
+  constructor(group: GroupState, options: ReplicaOptions, appliedByPeers: () => LogIndex) {
+    this.#appliedByPeers = appliedByPeers;
     this.#group = group;
     this.#logBytesMax = options.checkpointBytes ?? CHECKPOINT_LOG_BYTES;
     this.#keptEntries = options.keptEntries ?? CATCH_UP_ENTRIES_MAX;
@@ -86,7 +94,8 @@ export class GroupCheckpoints {
     const keep = alone
       ? { operations: 0, bytes: 0 }
       : { operations: this.#keptEntries, bytes: keepBytes };
-    this.#window.advance(keep);
+    const neededBytes = this.#window.bytesAfter(this.#appliedByPeers()) + RESTART_BYTES;
+    this.#window.advance({ operations: keep.operations, bytes: Math.min(keep.bytes, neededBytes) });
     const stored = { operations: keep.operations, bytes: keep.bytes * STORED_PART };
     return {
       group: id,

@@ -134,7 +134,9 @@ export class GroupReplica implements ReplicaPort, GroupState {
       reads: this.reads,
       admission: new Admission(this, host.hooks),
     });
-    this.checkpoints = new GroupCheckpoints(this, host.options);
+    this.checkpoints = new GroupCheckpoints(this, host.options, () =>
+      context.reports.appliedByAll(this.#members, context.self, id),
+    );
     this.#failover = new Failover(this, context, {
       proposals,
       reads: this.reads.pending,

@@ -46,4 +46,26 @@ suite("replica/catch-up-window", (test) => {
     const { appliedIndex } = leader.group(0).machine;
     world.until("the follower has caught up", () => machine.appliedIndex >= appliedIndex);
   });
+
+  test("entries that all members have applied leave memory, except those that a restart needs", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const [leader, restarted] = [world.leader(0), world.follower(0)];
+    const value = "x".repeat(CATCH_UP_BYTES_MAX / 64);
+    const write = (count: number): void => {
+      for (let done = 0; done < count; done += 1) world.answered(leader.write(0, set("a", value)));
+    };
+    // The follower reports its progress just before its next checkpoint is due.
+    write(23);
+    world.pass(2_000);
+    restarted.kill();
+    write(17);
+    for (const node of world.up) assert.ok(node.group(0).paxos.cutIndex >= 10);
+
+    restarted.start();
+
+    const { machine } = restarted.group(0);
+    const { appliedIndex, cutIndex } = leader.group(0).paxos;
+    assert.ok(cutIndex <= machine.appliedIndex);
+    world.until("the follower has caught up", () => machine.appliedIndex >= appliedIndex);
+  });
 });
