@@ -40,6 +40,8 @@ export class GroupCheckpoints {
   /** The group time of the last checkpoint. */
   #takenMs: Millis;
   #logBytes = 0;
+  /** The size of the entries between the durable checkpoint and the last one. */
+  #unwrittenBytes = 0;
   /** Rows from this number on are in no checkpoint yet. 0 until the first checkpoint after the start. */
   #firstNewRow = 0;
 
@@ -63,6 +65,11 @@ export class GroupCheckpoints {
   /** The size of the entries applied since the last checkpoint. */
   get logBytes(): number {
     return this.#logBytes;
+  }
+
+  /** True if a restart would need more applied entries than the peers keep, because a checkpoint is slow. */
+  get isLate(): boolean {
+    return this.#unwrittenBytes + this.#logBytes > RESTART_BYTES;
   }
 
   /** True if enough rows or log bytes have accumulated to justify a checkpoint. */
@@ -90,6 +97,7 @@ export class GroupCheckpoints {
     this.#firstNewRow = checkpoint.meta.nextRow;
     this.#takenIndex = machine.appliedIndex;
     this.#takenMs = machine.nowMs;
+    this.#unwrittenBytes += this.#logBytes;
     this.#logBytes = 0;
     const keep = alone
       ? { operations: 0, bytes: 0 }
@@ -111,6 +119,7 @@ export class GroupCheckpoints {
     const { paxos } = this.#group;
     // A snapshot that was installed in the meantime may be further ahead.
     this.durableIndex = Math.max(this.durableIndex, appliedIndex);
+    if (appliedIndex >= this.#takenIndex) this.#unwrittenBytes = 0;
     const cut = Math.min(cutThrough, this.#window.cut);
     if (cut > paxos.cutIndex) paxos.compact(cut);
   }
@@ -119,6 +128,7 @@ export class GroupCheckpoints {
     this.#takenIndex = index;
     this.durableIndex = index;
     this.#logBytes = 0;
+    this.#unwrittenBytes = 0;
     this.#window.restart(index);
     this.#storedWindow.restart(index);
   }

@@ -162,7 +162,9 @@ export class GroupReplica implements ReplicaPort, GroupState {
   }
 
   get membersDurableThrough(): LogIndex {
-    return this.membersAreDurable ? this.#machine.appliedIndex : this.checkpoints.durableIndex;
+    // Peers also truncate their logs by this index.
+    const { isLate, durableIndex } = this.checkpoints;
+    return this.membersAreDurable && !isLate ? this.#machine.appliedIndex : durableIndex;
   }
 
   get membersAreSettled(): boolean {

@@ -68,4 +68,18 @@ suite("replica/catch-up-window", (test) => {
     assert.ok(cutIndex <= machine.appliedIndex);
     world.until("the follower has caught up", () => machine.appliedIndex >= appliedIndex);
   });
+
+  test("a member whose checkpoint hangs can restart without a snapshot", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const [leader, slow] = [world.leader(0), world.follower(0)];
+    slow.disk.checkpoint = () => undefined;
+    const value = "x".repeat(CATCH_UP_BYTES_MAX / 64);
+
+    for (let count = 0; count < 26; count += 1) {
+      world.answered(leader.write(0, set("a", value)));
+      world.pass(200);
+    }
+
+    assert.ok(leader.group(0).paxos.cutIndex <= slow.group(0).checkpoints.durableIndex);
+  });
 });
