@@ -10,6 +10,7 @@
 import { assert, present } from "../base/assert.ts";
 import { ByteQueue } from "../base/byte-queue.ts";
 import type { Ballot, LogIndex } from "../base/ids.ts";
+import { EntryTable } from "./entry-table.ts";
 import { decodeMembers, isMembersValue } from "./members.ts";
 import type { Member, VoterSet } from "./membership.ts";
 import type { Outbox } from "./outbox.ts";
@@ -65,7 +66,7 @@ export class LogEntry {
 export type MembersCommitted = (index: LogIndex, members: readonly Member[]) => void;
 
 export class Log {
-  readonly #entries = new Map<LogIndex, LogEntry>();
+  readonly #entries: EntryTable<LogEntry>;
   readonly #outbox: Outbox;
   readonly #onMembers: MembersCommitted;
   /** The values of the entries after `cut` up to `#archived`, which are kept for lagging peers. */
@@ -77,6 +78,7 @@ export class Log {
   #last: LogIndex;
 
   constructor(recovered: Recovered, outbox: Outbox, onMembers: MembersCommitted) {
+    this.#entries = new EntryTable(recovered.appliedIndex);
     this.#outbox = outbox;
     this.#onMembers = onMembers;
     this.#archived = recovered.appliedIndex;
@@ -113,17 +115,15 @@ export class Log {
   /** Returns the membership changes after the commit index, whether chosen or not. */
   openMembers(): readonly (readonly Member[])[] {
     const open: (readonly Member[])[] = [];
-    for (const entry of this.#entries.values()) {
-      if (entry.index <= this.#chosen || !isMembersValue(entry.value)) continue;
+    for (const entry of this.#entries.after(this.#chosen)) {
+      if (!isMembersValue(entry.value)) continue;
       open.push(present(decodeMembers(entry.value), "[P10] an accepted membership is well formed"));
     }
     return open;
   }
 
   hasMembersAfter(index: LogIndex): boolean {
-    return [...this.#entries.values()].some(
-      (entry) => entry.index > index && isMembersValue(entry.value),
-    );
+    return this.#entries.after(index).some(({ value }) => isMembersValue(value));
   }
 
   get(index: LogIndex): LogEntry | undefined {
@@ -192,7 +192,7 @@ export class Log {
   /** Truncates the log up to `index`, which a checkpoint must cover. */
   cutThrough(index: LogIndex): void {
     assert(index <= this.#applied, "[P7] only applied entries are cut");
-    for (let gone = this.#cut + 1; gone <= index; gone += 1) this.#entries.delete(gone);
+    this.#entries.cutThrough(index);
     if (index > this.#cut) this.#cut = index;
     this.#trimArchive();
   }
@@ -207,9 +207,7 @@ export class Log {
   /** Moves the log forward to a snapshot that is ahead of the commit index. */
   install(index: LogIndex): void {
     assert(index > this.#chosen, "[P12] a snapshot that replaces is ahead of the log");
-    for (const known of [...this.#entries.keys()]) {
-      if (known <= index) this.#entries.delete(known);
-    }
+    this.#entries.cutThrough(index);
     this.#cut = index;
     this.#applied = index;
     this.#chosen = index;
@@ -244,7 +242,7 @@ export class Log {
     if (index > this.#last) this.#last = index;
     if (known === undefined) {
       const entry = new LogEntry(index, ballot, value);
-      this.#entries.set(index, entry);
+      this.#entries.add(entry);
       return entry;
     }
     assert(ballot >= known.ballot, "[P2] an acceptor's ballot of a log index only rises");

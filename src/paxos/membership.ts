@@ -76,10 +76,15 @@ export class Membership {
   /** Returns the highest value that a majority has reached or exceeded, given one value per voter. */
   reachedByQuorum(values: readonly number[]): number {
     assert(values.length === this.voters.length, "there is one value per voter");
-    const descending = values
-      .slice()
-      .sort((left, right) => (left < right ? 1 : left > right ? -1 : 0));
-    return present(descending[this.quorum - 1], "a majority is not larger than the whole");
+    // With so few voters, counting is several times as fast as sorting.
+    let highest = -Infinity;
+    for (const value of values) {
+      if (value <= highest) continue;
+      let count = 0;
+      for (const other of values) if (other >= value) count += 1;
+      if (count >= this.quorum) highest = value;
+    }
+    return highest;
   }
 
   /** Formats the voters, with those in `set` in brackets: `[1] 2 [3]`. */

@@ -12,21 +12,24 @@ import type { Member } from "./membership.ts";
 import type { PaxosMessage } from "./messages.ts";
 import type { PaxosRecord } from "./records.ts";
 
+const NO_EFFECTS: readonly Effect[] = [];
+
 export class Outbox {
   readonly #self: NodeId;
-  #effects: Effect[] = [];
+  /** Null instead of empty, so that polling an inactive group touches no other memory. */
+  #effects: Effect[] | null = null;
   /** The records of the latest `persist` effect. More can be added until the effect is taken. */
   #open: PaxosRecord[] | null = null;
   #lastMark = 0;
   #storedMark = 0;
   /** The number of the latest disk write that a message has waited for. */
   #awaitedMark = 0;
-  /** This node's messages to itself that wait for a disk write, ordered by mark. The queue starts at `#head`. */
-  #ownMessages: PaxosMessage[] = [];
-  #ownMarks: number[] = [];
-  #head = 0;
+  /** This node's messages to itself that wait for a disk write, ordered by mark. */
+  readonly #ownWaiting: { readonly message: PaxosMessage; readonly after: number }[] = [];
   /** This node's messages to itself that can be delivered immediately. */
-  #ownReady: PaxosMessage[] = [];
+  readonly #ownReady: PaxosMessage[] = [];
+  /** The length of both queues together, which is checked after every input. */
+  #ownCount = 0;
 
   constructor(self: NodeId) {
     this.#self = self;
@@ -49,35 +52,33 @@ export class Outbox {
   record(record: PaxosRecord): void {
     if (this.#open === null) {
       this.#lastMark += 1;
-      this.#open = [];
-      this.#effects.push({ kind: "persist", mark: this.#lastMark, records: this.#open });
-    }
-    this.#open.push(record);
+      this.#open = [record];
+      this.#emit({ kind: "persist", mark: this.#lastMark, records: this.#open });
+    } else this.#open.push(record);
   }
 
   /** Queues a message. Messages to this node are delivered through {@link takeOwn}. */
   send(to: NodeId, message: PaxosMessage, after: number): void {
     if (after > this.#awaitedMark) this.#awaitedMark = after;
     if (to !== this.#self) {
-      this.#effects.push({ kind: "send", to, message, after });
-    } else if (after <= this.#storedMark) {
-      this.#ownReady.push(message);
-    } else {
-      this.#ownMessages.push(message);
-      this.#ownMarks.push(after);
+      this.#emit({ kind: "send", to, message, after });
+      return;
     }
+    this.#ownCount += 1;
+    if (after <= this.#storedMark) this.#ownReady.push(message);
+    else this.#ownWaiting.push({ message, after });
   }
 
   commit(index: LogIndex, value: Uint8Array, members: readonly Member[] | null): void {
-    this.#effects.push({ kind: "commit", index, value, members });
+    this.#emit({ kind: "commit", index, value, members });
   }
 
   role(effect: RoleEffect): void {
-    this.#effects.push(effect);
+    this.#emit(effect);
   }
 
   needSnapshot(from: NodeId, index: LogIndex): void {
-    this.#effects.push({ kind: "needSnapshot", from, index });
+    this.#emit({ kind: "needSnapshot", from, index });
   }
 
   /** Notes that everything up to `mark` is durable. */
@@ -92,26 +93,27 @@ export class Outbox {
 
   /** Returns this node's next message to itself whose records are durable, or null. */
   takeOwn(): PaxosMessage | null {
-    const ready = this.#ownReady.shift();
-    if (ready !== undefined) return ready;
-    if (this.#head === this.#ownMarks.length) return null;
-    const mark = present(this.#ownMarks[this.#head], "the queue has a head");
-    if (mark > this.#storedMark) return null;
-    const message = present(this.#ownMessages[this.#head], "the queue has a head");
-    this.#head += 1;
-    if (this.#head === this.#ownMarks.length) {
-      this.#ownMessages = [];
-      this.#ownMarks = [];
-      this.#head = 0;
+    if (this.#ownCount === 0) return null;
+    let message = this.#ownReady.shift();
+    if (message === undefined) {
+      const head = present(this.#ownWaiting[0], "the queue has a head");
+      if (head.after > this.#storedMark) return null;
+      this.#ownWaiting.shift();
+      message = head.message;
     }
+    this.#ownCount -= 1;
     return message;
   }
 
   /** Returns the effects since the previous call. Later records get a new mark. */
   take(): readonly Effect[] {
-    const taken = this.#effects;
-    this.#effects = [];
+    const taken = this.#effects ?? NO_EFFECTS;
+    this.#effects = null;
     this.#open = null;
     return taken;
+  }
+
+  #emit(effect: Effect): void {
+    (this.#effects ??= []).push(effect);
   }
 }

@@ -74,8 +74,7 @@ export class ReplicaLoop {
       if (group.isClosed) continue;
       this.#context.outbound.stored(group.id, mark);
       group.paxos.stored(mark);
-      this.#collect(group);
-      this.#listNow(group);
+      if (this.#collect(group)) this.#listNow(group);
     }
     this.schedule();
   }
@@ -131,8 +130,11 @@ export class ReplicaLoop {
     });
   }
 
-  #collect(group: GroupReplica): void {
-    for (const effect of group.paxos.takeEffects()) {
+  /** Runs the group's pending Paxos effects. Returns false if there were none. */
+  #collect(group: GroupReplica): boolean {
+    const effects = group.paxos.takeEffects();
+    if (effects.length === 0) return false;
+    for (const effect of effects) {
       switch (effect.kind) {
         case "persist":
           this.#parts.disk.add(group, effect);
@@ -162,6 +164,7 @@ export class ReplicaLoop {
           unreachable(effect);
       }
     }
+    return true;
   }
 
   #applyChosen(): void {
@@ -172,6 +175,8 @@ export class ReplicaLoop {
       const { group } = decided;
       if (group.isClosed) continue;
       group.apply(decided);
+      // The remaining steps are needed only once for consecutive entries of a group.
+      if (index + 1 < chosen.length && chosen[index + 1]?.group === group) continue;
       if (group.isAwaited) this.#awaited.add(group);
       // The window now has room for waiting batches, or the entry has completed a leadership transfer.
       if (!group.idle || group.isLeader !== group.paxos.isLeader) this.list(group);

@@ -51,6 +51,11 @@ const NEEDS_DISK: Readonly<Record<PaxosMessage["kind"], boolean>> = {
   learn: false,
 };
 
+/** True for a vote that arrives after its entry was committed, as half of all votes do if every follower votes. */
+function isLateVote({ paxos }: GroupReplica, message: PaxosMessage): boolean {
+  return message.kind === "accepted" && message.index <= paxos.chosenIndex;
+}
+
 export class Replica implements GroupHost {
   readonly context: PeerContext;
   readonly options: ReplicaOptions;
@@ -243,6 +248,7 @@ export class Replica implements GroupHost {
     if (group === undefined) return;
     switch (message.kind) {
       case "paxos":
+        if (isLateVote(group, message.message)) return;
         this.#step(group, from, message.message);
         break;
       case "forward":

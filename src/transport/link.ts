@@ -18,7 +18,7 @@ import {
 import type { Identity } from "./handshake.ts";
 
 /** Bodies up to this size are copied into one buffer with their header, which is cheaper than writing two buffers. */
-const COPIED_BYTES_MAX = 8 * 1024;
+const COPIED_BYTES_MAX = 32 * 1024;
 
 export interface LinkOptions {
   readonly socket: Socket;
@@ -45,6 +45,8 @@ export class Link {
   readonly #socket: Socket;
   readonly #options: LinkOptions;
   readonly #reader = new FrameReader();
+  /** Reused for each frame that is sent while the socket has no unfinished write. */
+  readonly #frame = Buffer.allocUnsafeSlow(FRAME_HEADER_BYTES + COPIED_BYTES_MAX);
   #open = true;
   #sentSinceTick = true;
   #silentTicks = 0;
@@ -96,7 +98,8 @@ export class Link {
       return false;
     }
     if (body.length <= COPIED_BYTES_MAX) {
-      const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + body.length);
+      const length = FRAME_HEADER_BYTES + body.length;
+      const frame = waiting === 0 ? this.#frame.subarray(0, length) : Buffer.allocUnsafe(length);
       writeFrameHeader(frame, body);
       frame.set(body, FRAME_HEADER_BYTES);
       socket.write(frame);
