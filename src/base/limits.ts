@@ -48,6 +48,15 @@ export const BUSY_ENTRY_OPERATIONS = 16;
 /** Under light load, batches wait only if the best commit time is within this limit, which caps the added latency. */
 export const GATHERING_ENTRY_MS_MAX = 1.5;
 
+/** A leader paces entries (see `replica/pacer.ts`) only if its pending operations would fill two busy entries. */
+export const PACED_OPERATIONS_MIN = 2 * BUSY_ENTRY_OPERATIONS;
+
+/** With more pending operations, entries are large enough without pacing. */
+export const PACED_OPERATIONS_MAX = 192;
+
+/** Slower entries become overdue and overlap, so pacing would add latency. This also limits the length of a wait. */
+export const PACED_COMMIT_MS_MAX = 1.5 * RELAY_INTERVAL_MS;
+
 /** From this many groups on, followers apply small entries in batches: see `replica/commit-lag.ts`. */
 export const COMMIT_LAG_GROUPS_MIN = 32;
 

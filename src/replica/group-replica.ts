@@ -41,6 +41,7 @@ import { GroupTime } from "./group-time.ts";
 import { LeaderReads } from "./leader-reads.ts";
 import { LoadMeter } from "./load-meter.ts";
 import type { RecoveredGroup, ReplicaHooks, ReplicaOptions } from "./options.ts";
+import { Pacer } from "./pacer.ts";
 import type { InFlight } from "./proposals.ts";
 import { Proposals } from "./proposals.ts";
 import { Proposer } from "./proposer.ts";
@@ -125,7 +126,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.#alone = this.#isAlone();
     this.time = new GroupTime(context.clock);
     this.meter = new LoadMeter(context, (operation) => !host.hooks.isSplittable(operation));
-    const proposals = new Proposals(context, () => host.nextProposal());
+    const pacer = new Pacer(context, () => context.wake(id));
+    const proposals = new Proposals(context, pacer, () => host.nextProposal());
     this.proposals = proposals;
     this.proposer = new Proposer(this, context, proposals, host.hooks);
     this.reads = new LeaderReads(this, context, proposals);
@@ -390,7 +392,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
    * heartbeat. A follower that is about to receive a proposal learns the index from that, unless it may lag.
    */
   notifyCommitIndex(): void {
-    const willLearn = this.proposer.isReady && !this.#host.hooks.hasCommitLag();
+    const willLearn =
+      this.proposer.isReady &&
+      !this.proposals.isPaced(this.paxos) &&
+      !this.#host.hooks.hasCommitLag();
     if (this.paxos.isLeader) {
       for (const node of this.#events.awaitedBy)
         if (!willLearn || this.paxos.spares(node)) this.paxos.tell(node);

@@ -33,6 +33,7 @@ import type { PaxosGroup } from "../paxos/group.ts";
 import { encodeEntry } from "../wire/entry-codec.ts";
 import type { OriginName } from "./batch.ts";
 import { Batch } from "./batch.ts";
+import type { Pacer } from "./pacer.ts";
 import { quorumToLog } from "./redlock-quorum.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
@@ -65,6 +66,7 @@ function withoutBody(operation: EvalOperation): EvalOperation {
 
 export class Proposals {
   readonly #context: PeerContext;
+  readonly #pacer: Pacer;
   readonly #nextNumber: () => number;
   /** Oldest first; the last one takes new operations. */
   readonly #waiting: Batch[] = [];
@@ -86,8 +88,11 @@ export class Proposals {
   #scriptChangesInFlight = 0;
   /** The lowest recent commit latency. It reflects the network and the disks, without waits for a CPU. */
   #fastestMs = Infinity;
+  /** True if the next batch can gather behind the latest proposal. Otherwise pacing would add latency. */
+  #mayPace = false;
 
-  constructor(context: PeerContext, nextNumber: () => number) {
+  constructor(context: PeerContext, pacer: Pacer, nextNumber: () => number) {
+    this.#pacer = pacer;
     this.#context = context;
     this.#nextNumber = nextNumber;
   }
@@ -105,10 +110,24 @@ export class Proposals {
    * or the load is high.
    */
   get shouldGather(): boolean {
-    const operations = this.#waiting[0]?.operations.length ?? 0;
+    const operations = this.#waitingOperations;
     if (this.#waiting.length > 1 || operations >= GATHERED_OPERATIONS) return false;
     if ((this.#inFlight[0]?.batch.operations.length ?? 0) >= BUSY_ENTRY_OPERATIONS) return true;
     return this.#fastestMs <= GATHERING_ENTRY_MS_MAX;
+  }
+
+  /** True if the waiting batch should keep filling although all proposals are committed: see {@link Pacer}. */
+  isPaced(paxos: PaxosGroup): boolean {
+    if (!this.#mayPace || this.#waiting.length !== 1 || paxos.chosenIndex < this.#lastIndex)
+      return false;
+    const waiting = this.#waitingOperations;
+    const unapplied = this.#inFlight.at(-1);
+    if (unapplied === undefined) return this.#pacer.delays(waiting);
+    return this.#pacer.wouldWait(unapplied.batch.operations.length + waiting);
+  }
+
+  get #waitingOperations(): number {
+    return this.#waiting[0]?.operations.length ?? 0;
   }
 
   /** The number of proposed entries that are not decided yet. */
@@ -212,7 +231,10 @@ export class Proposals {
     const bytes = encodeEntry(entry);
     const index = paxos.propose(bytes);
     this.#lastIndex = index;
-    this.#inFlight.push({ index, sinceMs: this.#context.clock.monotonicMs(), batch, entry, bytes });
+    const sinceMs = this.#context.clock.monotonicMs();
+    if (this.#mayPace) this.#pacer.proposed(sinceMs);
+    this.#mayPace = paxos.expectsDecision;
+    this.#inFlight.push({ index, sinceMs, batch, entry, bytes });
     if (this.#context.traces) reportStep(batch.sinks, "proposed", { slot: index });
   }
 
@@ -222,6 +244,11 @@ export class Proposals {
     if (flight === undefined) return undefined;
     const tookMs = this.#context.clock.monotonicMs() - flight.sinceMs;
     this.#fastestMs = Math.min(tookMs, this.#fastestMs + LATENCY_DECAY_MS);
+    if (this.#mayPace) {
+      let operations = this.#waitingOperations;
+      for (const { batch } of this.#inFlight) operations += batch.operations.length;
+      this.#pacer.committed(operations, tookMs);
+    }
     this.#removeInFlight(flight);
     return flight;
   }

@@ -109,8 +109,9 @@ export class ReplicaLoop {
     }
   }
 
-  #lead({ alone, proposals, proposer, reads }: GroupReplica): void {
-    if (proposals.hasWaiting && (alone || !this.#parts.disk.isUnhealthy)) proposer.propose();
+  #lead({ alone, paxos, proposals, proposer, reads }: GroupReplica): void {
+    const isDue = proposals.hasWaiting && !proposals.isPaced(paxos);
+    if (isDue && (alone || !this.#parts.disk.isUnhealthy)) proposer.propose();
     reads.serve();
   }
 

@@ -46,7 +46,7 @@ export class Link {
   readonly #options: LinkOptions;
   readonly #reader = new FrameReader();
   /** Reused for each frame that is sent while the socket has no unfinished write. */
-  readonly #frame = Buffer.allocUnsafeSlow(FRAME_HEADER_BYTES + COPIED_BYTES_MAX);
+  readonly #frame = Buffer.alloc(FRAME_HEADER_BYTES + COPIED_BYTES_MAX);
   #open = true;
   #sentSinceTick = true;
   #silentTicks = 0;

@@ -48,6 +48,22 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
+  test("small bodies arrive unchanged when they are sent faster than the socket takes them", async () => {
+    await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
+      await linkAll(nodes);
+      const [one, two] = nodes as [TestNode, TestNode];
+      const bodies = Array.from({ length: 250 }, (_, index) => new Uint8Array(30_000).fill(index));
+
+      for (const body of bodies) assert.ok(one.transport.send(2, body));
+      await until("all arrived", () => two.bodies.length === bodies.length);
+
+      assert.equal(
+        two.bodies.map((body) => crc32c(body)),
+        bodies.map((body) => crc32c(body)),
+      );
+    });
+  });
+
   test("there is one connection per pair, whoever starts first", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
