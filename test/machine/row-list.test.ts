@@ -31,7 +31,7 @@ function listOf(from: number, to: number): { list: RowList<Row>; items: Row[] } 
 suite("machine/row-list", (test) => {
   test("rows are visited in order, after any row id, whatever was removed and put back", () => {
     const change = fc.record({
-      kind: fc.constantFrom("append", "remove", "remove", "insert", "insert"),
+      kind: fc.constantFrom("append", "remove", "remove", "thin", "insert", "insert"),
       at: fc.nat(),
       times: fc.integer({ min: 1, max: 400 }),
     });
@@ -82,7 +82,8 @@ suite("machine/row-list", (test) => {
   });
 
   test("takeLast empties the list in limited batches", () => {
-    const { list } = listOf(1, 300);
+    const { list } = listOf(1, 302);
+    for (const rank of [200, 7]) list.remove(list.at(rank));
     const rows: number[] = [];
     for (let taken = list.takeLast(50); taken.length > 0; taken = list.takeLast(50)) {
       assert.ok(taken.length <= 50);
@@ -130,7 +131,7 @@ suite("machine/row-list", (test) => {
   });
 });
 
-/** Removals come in runs of neighbours, so that chunks empty and merge. */
+/** Removals come in runs of neighbours, so that chunks empty and merge. Thinning leaves gaps in every chunk. */
 function checkAgainstArray(
   list: RowList<Row>,
   changes: readonly { kind: string; at: number; times: number }[],
@@ -147,6 +148,13 @@ function checkAgainstArray(
         present.push(item);
         list.append(item);
       }
+      continue;
+    }
+    if (kind === "thin") {
+      const isRemoved = ({ row }: Row): boolean => (row + at) % (2 + (times % 5)) === 0;
+      for (const item of present.filter(isRemoved)) list.remove(item);
+      absent = [...absent, ...present.filter(isRemoved)];
+      present = present.filter((item) => !isRemoved(item));
       continue;
     }
     const [from, to] = kind === "remove" ? [present, absent] : [absent, present];
