@@ -26,9 +26,13 @@ export class DeadlineQueue<T extends HeapItem> {
   #end = 0;
   #size = 0;
 
-  constructor(before: (a: T, b: T) => boolean, recentMax = RECENT_MAX) {
+  constructor(
+    before: (a: T, b: T) => boolean,
+    rankOf?: (item: T) => number,
+    recentMax = RECENT_MAX,
+  ) {
     this.#before = before;
-    this.#heap = new Heap(before);
+    this.#heap = new Heap(before, rankOf);
     this.#recentMax = recentMax;
   }
 

@@ -24,7 +24,11 @@ suite("base/deadline-queue", (test) => {
     const changes = fc.array(change, { maxLength: 200, size: "max" });
     fc.assert(
       fc.property(changes, fc.constantFrom(2, 8, 64), (list, recentMax) => {
-        const queue = new DeadlineQueue<Lease>((a, b) => compare(a, b) < 0, recentMax);
+        const queue = new DeadlineQueue<Lease>(
+          (a, b) => compare(a, b) < 0,
+          (lease) => lease.deadlineMs,
+          recentMax,
+        );
         const leases: Lease[] = [];
         for (const [id, { kind, at, ttlMs }] of list.entries()) {
           const deadlineMs = (id >> 2) + ttlMs;

@@ -10,6 +10,8 @@ interface Ranked extends HeapItem {
   readonly id: number;
 }
 
+const coarseRank = ({ rank }: Ranked): number => rank >> 1;
+
 const before = (a: Ranked, b: Ranked): boolean =>
   a.rank < b.rank || (a.rank === b.rank && a.id < b.id);
 
@@ -22,7 +24,7 @@ suite("base/heap", (test) => {
     });
     fc.assert(
       fc.property(fc.array(change, { maxLength: 200, size: "max" }), (changes) => {
-        const heap = new Heap<Ranked>(before);
+        const heap = new Heap<Ranked>(before, coarseRank);
         const items: Ranked[] = [];
         for (const [id, { kind, at, rank }] of changes.entries()) {
           const index = at % Math.max(1, items.length);
@@ -59,7 +61,7 @@ suite("base/heap", (test) => {
 
   test("an item is in at most one heap, and no other heap can remove it", () => {
     const item = { rank: 1, id: 1, heapIndex: NOT_IN_HEAP };
-    const heap = new Heap<Ranked>(before);
+    const heap = new Heap<Ranked>(before, coarseRank);
     heap.push(item);
 
     assert.throws(() => {

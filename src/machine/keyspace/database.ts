@@ -27,7 +27,7 @@ export interface Dirty {
  */
 export class Database {
   readonly #items = new KeyMap<Item>();
-  readonly #deadlines = new DeadlineQueue<Item>(expiresBefore);
+  readonly #deadlines = new DeadlineQueue<Item>(expiresBefore, (item) => item.deadlineMs);
   readonly rows = new KeyedRows<Item>();
   readonly clients = new ClientTable(this);
   /** The rows that have changed since the last checkpoint, in no particular order. */
