@@ -142,6 +142,19 @@ export function toItemRow(item: Item): ItemRow {
   return item.content.holds ? COLLECTION_LOCK_ROW(COPY, item) : CONTENT_ROW(COPY, item);
 }
 
+/** Receives the result of {@link prefetch}, so that the compiler keeps its reads. */
+const prefetched = { length: 0 };
+
+/**
+ * Loads items and their strings into the CPU cache. In a loop this short, the CPU waits for several cache misses at
+ * once. A loop that also processes the items waits for each miss in turn.
+ */
+export function prefetch(items: readonly Item[]): void {
+  let length = 0;
+  for (const { key, value, client } of items) length += key.length + value.length + client.length;
+  prefetched.length = length;
+}
+
 /** Returns the size of an item's value in bytes. */
 export function sizeOf({ value, content }: Item): number {
   return content === null ? value.length : content.bytes;

@@ -76,14 +76,20 @@ const COLLECT = fieldsOf((value) => {
   return value;
 });
 
-/** Encodes a row as a JSON array: its kind, followed by its fields in the order of its format. */
-export function encodePacketRow(row: PacketRow): string {
-  collected = [row.kind];
-  FORMATS[row.kind](COLLECT, row);
-  return JSON.stringify(collected);
+/**
+ * Encodes rows as JSON arrays, separated by commas. Each array has the row's kind, followed by its fields in the order
+ * of its format.
+ */
+export function encodePacketRows(rows: readonly PacketRow[]): string {
+  const arrays = rows.map((row) => {
+    collected = [row.kind];
+    FORMATS[row.kind](COLLECT, row);
+    return collected;
+  });
+  return JSON.stringify(arrays).slice(1, -1);
 }
 
-/** Encodes a batch of moving slots. `rows` are results of {@link encodePacketRow}, in any order. */
+/** Encodes a batch of moving slots. `rows` are results of {@link encodePacketRows}, in any order. */
 export function encodePacket(head: PacketHead, rows: readonly string[]): string {
   return `[${JSON.stringify(head)},[${rows.join(",")}]]`;
 }

@@ -3,6 +3,7 @@ import { HASH_SLOTS } from "../../base/hash-slot.ts";
 import type { KeySlot, KeySlots } from "../../base/key-slots.ts";
 import { databasesOf, keySlot, NAMESPACES } from "../../base/key-slots.ts";
 import type { Item } from "../keyspace/item.ts";
+import { prefetch } from "../keyspace/item.ts";
 import { BUCKET_SLOTS } from "../keyspace/keyed-rows.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { keysOfElementWait } from "../locks/pops/pop-command.ts";
@@ -126,12 +127,15 @@ export class SlotContents {
       for (const key of keys) this.#contentsOf({ db, key }).elementWaiters.add(waiter);
     }
     for (const db of this.#usedDatabases(Math.floor(slot / HASH_SLOTS))) {
-      keyspace.database(db).rows.visitBucket(slot % HASH_SLOTS, (item) => {
+      const items: Item[] = [];
+      keyspace.database(db).rows.visitBucket(slot % HASH_SLOTS, (item) => items.push(item));
+      prefetch(items);
+      for (const item of items) {
         const contents = this.#contentsOf(item);
         contents.items.push(item);
         const lock = lockOf(item);
         if (lock !== null) contents.locks.add(lock);
-      });
+      }
       keyspace.locks.records.of(db).visitBucket(slot % HASH_SLOTS, (lock) => {
         this.#contentsOf(lock).locks.add(lock);
       });
@@ -153,9 +157,11 @@ export class SlotContents {
 
   #contentsOf({ db, key }: { readonly db: number; readonly key: string }): Contents {
     const slot = keySlot(db, key);
-    const bucket = this.#buckets.get(bucketOf(slot)) ?? new Map<KeySlot, Contents>();
-    const contents = bucket.get(slot) ?? new Contents();
-    this.#buckets.set(bucketOf(slot), bucket.set(slot, contents));
+    let bucket = this.#buckets.get(bucketOf(slot));
+    if (bucket === undefined)
+      this.#buckets.set(bucketOf(slot), (bucket = new Map<KeySlot, Contents>()));
+    let contents = bucket.get(slot);
+    if (contents === undefined) bucket.set(slot, (contents = new Contents()));
     return contents;
   }
 }

@@ -18,7 +18,7 @@ import type {
 import { toRecordRow } from "../locks/lock-rows.ts";
 import { ticketId } from "../locks/tickets/ticket-id.ts";
 import type { PacketRow } from "./packet.ts";
-import { encodePacketRow } from "./packet.ts";
+import { encodePacketRows } from "./packet.ts";
 import type { Contents } from "./slot-contents.ts";
 import { holdersOf, SlotContents } from "./slot-contents.ts";
 
@@ -27,8 +27,12 @@ export interface ExportedSlots {
   readonly slots: KeySlots;
   /** Slots that stay in the group because they hold too much data to move. */
   readonly tooLarge: KeySlots;
+  /** The encoded rows. One string can contain several rows. */
   readonly rows: readonly string[];
 }
+
+/** The most string keys that share a call of `JSON.stringify`, which costs more than encoding one key. */
+const ROWS_ENCODED_TOGETHER = 64;
 
 type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session | SequenceRecord;
 
@@ -50,6 +54,7 @@ export function exportSlots(
     if (linked.has(slot)) continue;
     const unit = found.unitOf(slot);
     const outcome = builder.add(unit.contents);
+    if (outcome === "added" && !keeps) builder.evictPlainKeys(unit.contents);
     if (outcome === "full") end = slot;
     else for (const one of unit.slots) (outcome === "added" ? linked : tooLarge).add(one);
     // Also stop after an oversized slot, because examining it has used up the time for this step.
@@ -68,6 +73,8 @@ class PacketBuilder {
   readonly #keyspace: Keyspace;
   readonly #contents: Contents[] = [];
   readonly #sessions = new Set<Session>();
+  #count = 0;
+  /** The size of the rows, without the commas between them. */
   #bytes = 0;
 
   constructor(keyspace: Keyspace) {
@@ -75,12 +82,12 @@ class PacketBuilder {
   }
 
   get isFull(): boolean {
-    return this.rows.length >= PACKET_ROWS || this.#bytes >= PACKET_BYTES;
+    return this.#count >= PACKET_ROWS || this.#bytes >= PACKET_BYTES;
   }
 
   /** Adds the records of some slots to the batch. An unusually large set must be the batch's only content. */
   add(contents: Contents): "added" | "full" | "too large" {
-    const isFirst = this.rows.length === 0;
+    const isFirst = this.#count === 0;
     const rowsMax = isFirst ? PACKET_ROWS_MAX : PACKET_ROWS;
     const bytesMax = isFirst ? PACKET_BYTES_MAX : PACKET_BYTES;
     const noRoom = isFirst ? "too large" : "full";
@@ -91,14 +98,22 @@ class PacketBuilder {
     if (records.length > rowsMax) return noRoom;
     const rows: string[] = [];
     let bytes = 0;
-    for (const record of records) {
-      const row = encodePacketRow(this.#rowOf(record));
-      rows.push(row);
-      bytes += row.length;
+    let pending: PacketRow[] = [];
+    for (let at = 0; at < records.length; at += 1) {
+      const row = this.#rowOf(records[at] as MovedRecord);
+      pending.push(row);
+      // Other rows can be very large, so the size is checked after each of them.
+      const mayWait = row.kind === "string" && pending.length < ROWS_ENCODED_TOGETHER;
+      if (mayWait && at < records.length - 1) continue;
+      const text = encodePacketRows(pending);
+      rows.push(text);
+      bytes += text.length - (pending.length - 1);
+      pending = [];
       if (bytes > bytesMax) return noRoom;
     }
     for (const row of rows) this.rows.push(row);
     for (const session of sessions) this.#sessions.add(session);
+    this.#count += records.length;
     this.#bytes += bytes;
     this.#contents.push(contents);
     return "added";
@@ -144,7 +159,18 @@ class PacketBuilder {
     return { ...row, kind: "moved-waiter", ticket: ticketId(group, row.row) };
   }
 
-  /** Removes all added records from the group. */
+  /**
+   * Removes the keys without a lock record from the group and from `items`. No other record refers to them, so they can
+   * be removed while they are still in the CPU cache.
+   */
+  evictPlainKeys({ items }: Contents): void {
+    for (const item of items.splice(0)) {
+      if (item.lock === null) this.#keyspace.evict(item);
+      else items.push(item);
+    }
+  }
+
+  /** Removes the remaining added records from the group. */
   evict(): void {
     const keyspace = this.#keyspace;
     const { locks } = keyspace;

@@ -4,6 +4,7 @@ import { keySlot, KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
 import {
   FIRST_TENANT_DATABASE,
   MOVES_PAUSE_MS,
+  PACKET_BYTES,
   PACKET_ROWS,
   PACKET_ROWS_MAX,
 } from "../../../src/base/limits.ts";
@@ -158,6 +159,25 @@ suite("machine/moves", (test) => {
       [from.machine.inspect.counts(0).keys, to.machine.inspect.counts(0).keys],
       [0, keys.length],
     );
+  });
+
+  test("a batch is full at exactly its size limit, not counting the commas between rows", () => {
+    const [first = "", second = ""] = ["a", "b"].sort((a, b) => keySlot(0, a) - keySlot(0, b));
+    const rowSizes = (padding: number): number[] => {
+      const [from, to] = pair();
+      const keys = Array.from({ length: 100 }, (_, index) => `{${first}}${index}`);
+      from.apply(...keys.map((key) => set(key, '"'.repeat(PACKET_BYTES / 210))));
+      from.apply(set(first, "x".repeat(padding)), set(second, "x"));
+      from.leave(to);
+      const [, rows] = JSON.parse(from.machine.inspect.document("packet")) as [unknown, unknown[]];
+      return rows.map((row) => JSON.stringify(row).length);
+    };
+    const room = rowSizes(0)
+      .slice(0, -1)
+      .reduce((left, size) => left - size, PACKET_BYTES);
+
+    assert.is(rowSizes(room - 1).length, 102);
+    assert.is(rowSizes(room).length, 101);
   });
 
   test("a slot that is too large to transfer stays available in its group", () => {
