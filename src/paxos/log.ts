@@ -20,6 +20,12 @@ import { NO_OP } from "./records.ts";
 /** The newest applied entries keep their buffers, because the leader may still relay them to a follower. */
 const UNARCHIVED_ENTRIES = 8;
 
+/**
+ * A larger entry is archived as soon as it is applied. Applying a few such entries fills the young generation twice,
+ * after which only a full garbage collection could free their buffers.
+ */
+const UNARCHIVED_ENTRY_BYTES_MAX = 32 * 1024;
+
 /** The accepted ballot and value at one log index. The ballot never decreases [P2]. */
 export class LogEntry {
   readonly index: LogIndex;
@@ -183,7 +189,9 @@ export class Log {
     assert(index >= this.#applied, "[P6] entries are applied in order");
     assert(index <= this.#chosen, "[P6] only chosen entries are applied");
     this.#applied = index;
-    while (this.#archived < index - UNARCHIVED_ENTRIES) {
+    if (index <= this.#archived) return;
+    const isLarge = this.#appliedEntry(index).value.length > UNARCHIVED_ENTRY_BYTES_MAX;
+    while (this.#archived < (isLarge ? index : index - UNARCHIVED_ENTRIES)) {
       this.#archived += 1;
       this.#appliedEntry(this.#archived).moveTo(this.#archive);
     }

@@ -34,6 +34,17 @@ function assertValues(log: Log): void {
 }
 
 suite("paxos/log", (test) => {
+  test("a large entry releases its original buffer as soon as it is applied", () => {
+    const log = newLog();
+    const large = new Uint8Array(100_000).fill(7);
+    log.accept(1, BALLOT, large);
+    log.chooseThrough(1, BALLOT);
+    log.apply(1);
+
+    assert.ok(log.get(1)?.value !== large);
+    assert.equal(log.get(1)?.value, large);
+  });
+
   test("an old applied entry keeps its value, but releases its original buffer", () => {
     const log = newLog();
     applyThrough(log, 1);
