@@ -26,7 +26,7 @@ const MOST_KEPT_BYTES = 4 * 1024 * 1024;
 const SHORT_NUMBER_LIMIT = 2 ** 52;
 
 /** Ranges up to this length are copied byte by byte. */
-const SHORT_RANGE = 256;
+const SHORT_RANGE = 32;
 
 /** The first byte of the long `number` encoding. It is odd, whereas the short encoding starts with an even byte. */
 const LONG_NUMBER = 1;

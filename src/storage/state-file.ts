@@ -53,6 +53,12 @@ const STEP_BYTES = 256 * 1024;
 /** The file must grow by this much before a merge is worth its fsyncs, even if the state is small. */
 const MERGE_BYTES = 4 * 1024 * 1024;
 
+/**
+ * A merge starts when the file has doubled, or earlier by up to this fraction of the state. The file's random seed
+ * selects the point, because all replicas write the same rows and would otherwise merge at the same moment.
+ */
+const MERGE_STAGGER = 0.2;
+
 /** A merge writes at least this many bytes for each appended byte, however rarely its steps run. */
 const MERGE_PACE = 4;
 
@@ -70,6 +76,11 @@ interface Amount {
   readonly bytes: number;
 }
 
+/** The average row size from which a block counts as having large rows. */
+const LARGE_ROW_BYTES = 1024;
+
+const NOTHING: Amount = { rows: 0, bytes: 0 };
+
 export class StateFile {
   /** The sorted runs of each table, oldest first. */
   readonly #tables = new Map<number, Block[][]>();
@@ -86,6 +97,12 @@ export class StateFile {
   #largestFrame = 0;
   /** The file size below which no background merge starts. */
   #mergeFrom = 0;
+  /**
+   * The largest state that the file is known to have held. Like the result of a merge, it must be outweighed before the
+   * next merge. Otherwise the first few deletions after a bulk load would rewrite a file with almost no obsolete rows.
+   * Large rows are not included, because deleting a few of them does justify a merge.
+   */
+  #grown = NOTHING;
 
   private constructor(path: string, flags: string) {
     this.#path = path;
@@ -234,30 +251,41 @@ export class StateFile {
   get isMergeDue(): boolean {
     if (this.#end < this.#mergeFrom) return false;
     if ([...this.#tables.values()].some((runs) => runs.length > STATE_RUNS_MAX)) return true;
-    const { rows, bytes } = this.#amount(1);
-    if (this.#end < bytes + MERGE_BYTES) return false;
-    if (this.#end <= 2 * bytes && this.written.rows <= 2 * rows) return false;
-    return this.#end > 2 * this.#liveBytesMin;
+    const oldest = this.#amount(1);
+    const small = this.#liveMin(LARGE_ROW_BYTES);
+    if (small.bytes > this.#grown.bytes) this.#grown = small;
+    const { rows, bytes } = this.#grown.bytes > oldest.bytes ? this.#grown : oldest;
+    if (this.#end < oldest.bytes + MERGE_BYTES) return false;
+    const growth = 2 - (MERGE_STAGGER * this.#seed) / 2 ** 32;
+    if (this.#end <= growth * bytes && this.written.rows <= growth * rows) return false;
+    return this.#end > 2 * this.#liveMin().bytes;
   }
 
   /**
-   * A lower bound on the live bytes, which avoids merging a state that has only grown. A block whose IDs exceed all
+   * A lower bound on the live rows, which avoids merging a state that has only grown. A block whose IDs exceed all
    * earlier ones has only new rows. Each row of any other block replaces at most one row, which is no larger than the
-   * largest block.
+   * largest block. Only blocks with an average row size up to `rowBytesMax` are counted.
    */
-  get #liveBytesMin(): number {
-    let live = 0;
+  #liveMin(rowBytesMax = Infinity): Amount {
+    let [rows, bytes] = [0, 0];
     for (const runs of this.#tables.values()) {
-      let [last, added, ended, largest] = [-1, 0, 0, 0];
-      for (const block of runs.flat()) {
-        if (block.first > last) added += block.bytes;
-        else ended += block.rows;
-        last = Math.max(last, block.last);
-        largest = Math.max(largest, block.bytes);
+      let [last, added, addedRows, ended, largest] = [-1, 0, 0, 0, 0];
+      for (const run of runs) {
+        for (const block of run) {
+          if (block.first <= last) ended += block.rows;
+          else if (block.bytes <= block.rows * rowBytesMax) {
+            added += block.bytes;
+            addedRows += block.rows;
+          }
+          last = Math.max(last, block.last);
+          largest = Math.max(largest, block.bytes);
+        }
       }
-      live += Math.max(0, added - ended * largest);
+      if (added <= ended * largest) continue;
+      bytes += added - ended * largest;
+      rows += Math.max(0, addedRows - ended);
     }
-    return live;
+    return { rows, bytes };
   }
 
   /**
@@ -299,7 +327,7 @@ export class StateFile {
    * nothing has changed.
    */
   *merge(): Generator<void, void, void> {
-    if (this.#free < Math.max(this.#amount(1).bytes, this.#liveBytesMin) + MERGE_BYTES) {
+    if (this.#free < Math.max(this.#amount(1).bytes, this.#liveMin().bytes) + MERGE_BYTES) {
       const message = "ENOSPC: no space left on device to compact the state file";
       throw Object.assign(new Error(message), { code: "ENOSPC" });
     }
@@ -421,6 +449,7 @@ export class StateFile {
   #take({ blocks, sequence, end }: Frame): void {
     for (const block of blocks) {
       const runs = block.rows === 0 ? [] : (this.#tables.get(block.table) ?? []);
+      if (block.rows === 0 && this.has(block.table)) this.#grown = NOTHING;
       const run = runs.at(-1);
       // New rows have higher IDs than all earlier rows, so they extend the newest run instead of starting another.
       if ((run?.at(-1)?.last ?? Infinity) < block.first) run?.push(block);

@@ -187,14 +187,59 @@ suite(
         state.close();
       }));
 
+    const put = (rows: readonly number[], length: number) => (transaction: Transaction) => {
+      const bytes = new Uint8Array(length);
+      for (const row of rows) transaction.row(1, { row, bytes, start: 0, end: length });
+    };
+    const from = (first: number, length: number): number[] =>
+      Array.from({ length }, (_, index) => first + index);
+
+    for (const [seed, isDue] of [
+      [1, false],
+      [0xffff_0000, true],
+    ] as const) {
+      test(`with seed ${seed}, compaction is ${isDue ? "due" : "not due"} shortly before the file has doubled`, () =>
+        withFile((path) => {
+          const state = StateFile.create(path, seed, put(from(1, 10_000), 500));
+          state.append(put(from(1, 9_000), 500));
+          assert.is(state.isMergeDue, isDue);
+          state.close();
+        }));
+    }
+
+    test("after a bulk load, deleting its few large rows starts a compaction", () =>
+      withFile((path) => {
+        const state = StateFile.create(path, SEED, put([1], 100));
+        state.append(put([1], 100));
+        state.append(put(from(10, 1_000), 100));
+        state.append(put(from(2_000, 60), 100_000));
+        assert.not.ok(state.isMergeDue);
+        state.append(put(from(2_000, 60), 0));
+        assert.ok(state.isMergeDue);
+        state.close();
+      }));
+
+    for (const [ending, end] of [
+      ["replaced", put(from(10, 80_000), 100)],
+      ["deleted", put(from(10_010, 70_000), 0)],
+      ["cleared", (transaction: Transaction) => transaction.clear(1)],
+    ] as const) {
+      test(`after a bulk load, a few deletions cause no compaction, but it starts once the rows are ${ending}`, () =>
+        withFile((path) => {
+          const state = StateFile.create(path, SEED, put([1], 100));
+          state.append(put([1], 100));
+          state.append(put(from(10, 80_000), 100));
+          assert.not.ok(state.isMergeDue);
+          state.append(put(from(10, 10_000), 0));
+          assert.not.ok(state.isMergeDue);
+          state.append(end);
+          assert.ok(state.isMergeDue);
+          state.close();
+        }));
+    }
+
     test("the state file is not compacted if it has only grown, but is compacted once a few large rows are deleted", () =>
       withFile((path) => {
-        const put = (rows: readonly number[], length: number) => (transaction: Transaction) => {
-          const bytes = new Uint8Array(length);
-          for (const row of rows) transaction.row(1, { row, bytes, start: 0, end: length });
-        };
-        const from = (first: number, length: number): number[] =>
-          Array.from({ length }, (_, index) => first + index);
         const state = StateFile.create(path, SEED, put([1], 100));
         for (let round = 1; round <= 20; round++) {
           // One old row changes with each checkpoint, like the row of a node's stored replies.
