@@ -31,7 +31,7 @@ export interface ExportedSlots {
   readonly rows: readonly string[];
 }
 
-/** The most string keys that share a call of `JSON.stringify`, which costs more than encoding one key. */
+/** The most string keys that are encoded in one call. The call itself costs more than encoding one key. */
 const ROWS_ENCODED_TOGETHER = 64;
 
 type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session | SequenceRecord;
