@@ -449,7 +449,7 @@ export class RequestDecoder {
 
 /** Avoids Node's buffer pool, where a few waiting bytes would keep a whole slab alive. */
 function copyOf(chunk: Buffer): LatinBuffer {
-  const copy = Buffer.allocUnsafeSlow(chunk.length) as LatinBuffer;
+  const copy = Buffer.alloc(chunk.length) as LatinBuffer;
   copy.set(chunk);
   return copy;
 }

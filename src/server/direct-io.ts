@@ -17,7 +17,7 @@ interface Handle {
 }
 
 /** All sockets read into this buffer. It has the size of Node's own reads. */
-const READ_BUFFER = Buffer.allocUnsafeSlow(64 * 1024);
+const READ_BUFFER = Buffer.alloc(64 * 1024);
 
 const ONREAD_KEYS = findOnreadKeys();
 
