@@ -41,7 +41,7 @@ export function writeFrameHeader(target: Uint8Array, body: Uint8Array): void {
 /**
  * Splits a byte stream into frame bodies. Push a chunk, then call {@link next} until it returns null.
  *
- * A body that lies within one chunk is returned as a view, without copying. This is safe because neither Node
+ * A body that lies within one chunk is returned as a view, without copying. This is safe because neither the link
  * nor this reader reuses the buffer of a read.
  */
 export class FrameReader {

@@ -20,7 +20,15 @@ import type { Identity } from "./handshake.ts";
 /** Bodies up to this size are copied into one buffer with their header, which is cheaper than writing two buffers. */
 const COPIED_BYTES_MAX = 32 * 1024;
 
+/** Socket access that bypasses Node's stream layer where possible: see `server/direct-io.ts`. */
+export interface SocketIo {
+  readDirectly(socket: Socket, received: (chunk: Buffer, isBorrowed?: boolean) => void): void;
+  descriptorOf(socket: Socket): number;
+  writeDirectly(socket: Socket, descriptor: number, bytes: Buffer): void;
+}
+
 export interface LinkOptions {
+  readonly io: SocketIo;
   readonly socket: Socket;
   readonly other: Identity;
   /** The address that was dialled, or null when the other side did. */
@@ -43,6 +51,7 @@ export class Link {
   /** The number of ticks for which the link has been open. */
   ticks = 0;
   readonly #socket: Socket;
+  readonly #descriptor: number;
   readonly #options: LinkOptions;
   readonly #reader = new FrameReader();
   /** Reused for each frame that is sent while the socket has no unfinished write. */
@@ -57,10 +66,12 @@ export class Link {
     this.dialled = options.dialled;
     this.place = options.place;
     this.#options = options;
-    const { socket } = options;
+    const { socket, io } = options;
     this.#socket = socket;
-    socket.on("data", (chunk: Uint8Array) => {
-      this.receive(chunk);
+    this.#descriptor = io.descriptorOf(socket);
+    io.readDirectly(socket, (chunk, isBorrowed) => {
+      // Log entries keep views of the chunk.
+      this.receive(isBorrowed === true ? new Uint8Array(chunk) : chunk);
     });
     socket.on("end", () => {
       this.#fail("it closed the connection");
@@ -102,7 +113,7 @@ export class Link {
       const frame = waiting === 0 ? this.#frame.subarray(0, length) : Buffer.allocUnsafe(length);
       writeFrameHeader(frame, body);
       frame.set(body, FRAME_HEADER_BYTES);
-      socket.write(frame);
+      this.#options.io.writeDirectly(socket, this.#descriptor, frame);
     } else {
       socket.cork();
       socket.write(frameHeader(body));
