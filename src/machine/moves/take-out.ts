@@ -34,6 +34,9 @@ export interface ExportedSlots {
 /** The most string keys that are encoded in one call. The call itself costs more than encoding one key. */
 const ROWS_ENCODED_TOGETHER = 64;
 
+/** Only keys up to this size, including the value, wait for others. This bounds the work beyond a full batch. */
+const SMALL_ROW_BYTES = 1_024;
+
 type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session | SequenceRecord;
 
 /**
@@ -103,7 +106,8 @@ class PacketBuilder {
       const row = this.#rowOf(records[at] as MovedRecord);
       pending.push(row);
       // Other rows can be very large, so the size is checked after each of them.
-      const mayWait = row.kind === "string" && pending.length < ROWS_ENCODED_TOGETHER;
+      const isSmall = row.kind === "string" && row.key.length + row.value.length <= SMALL_ROW_BYTES;
+      const mayWait = isSmall && pending.length < ROWS_ENCODED_TOGETHER;
       if (mayWait && at < records.length - 1) continue;
       const text = encodePacketRows(pending);
       rows.push(text);

@@ -167,6 +167,8 @@ suite("machine/moves", (test) => {
       const [from, to] = pair();
       const keys = Array.from({ length: 100 }, (_, index) => `{${first}}${index}`);
       from.apply(...keys.map((key) => set(key, '"'.repeat(PACKET_BYTES / 210))));
+      // Only small rows are encoded together.
+      from.apply(...keys.slice(0, 70).map((key) => set(key, '"')));
       from.apply(set(first, "x".repeat(padding)), set(second, "x"));
       from.leave(to);
       const [, rows] = JSON.parse(from.machine.inspect.document("packet")) as [unknown, unknown[]];
