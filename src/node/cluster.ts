@@ -10,7 +10,6 @@ import { VERSION } from "../config/version.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { Member } from "../paxos/members.ts";
 import type { NodeEvent } from "../group/node-event.ts";
-import { descriptorOf, readDirectly, writeDirectly } from "../server/direct-io.ts";
 import type { PeerListener } from "../transport/listener.ts";
 import { listenForPeers } from "../transport/listener.ts";
 import { PeerTransport } from "../transport/peer-transport.ts";
@@ -63,7 +62,6 @@ export function createTransport(parts: {
   const { configuration, folder, listener, bootstrap, log, levelInUse, isServing } = parts;
   const { meta, storage, boot } = folder;
   return new PeerTransport({
-    io: { descriptorOf, readDirectly, writeDirectly },
     listener,
     identity: {
       node: meta.nodeId,

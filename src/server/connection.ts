@@ -24,7 +24,7 @@ import { ReplyWriter } from "../resp/encoder.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
-import { descriptorOf, readDirectly, writeDirectly } from "./direct-io.ts";
+import { descriptorOf, readDirectly, writeDirectly } from "../transport/direct-io.ts";
 import * as errors from "./error-replies.ts";
 import type { Intake, IntakeClient } from "./intake.ts";
 import type { Message, Subscriber } from "./pubsub.ts";

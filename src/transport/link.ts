@@ -16,19 +16,12 @@ import {
   writeFrameHeader,
 } from "./frame.ts";
 import type { Identity } from "./handshake.ts";
+import { descriptorOf, readDirectly, writeDirectly } from "./direct-io.ts";
 
 /** Bodies up to this size are copied into one buffer with their header, which is cheaper than writing two buffers. */
 const COPIED_BYTES_MAX = 32 * 1024;
 
-/** Socket access that bypasses Node's stream layer where possible: see `server/direct-io.ts`. */
-export interface SocketIo {
-  readDirectly(socket: Socket, received: (chunk: Buffer, isBorrowed?: boolean) => void): void;
-  descriptorOf(socket: Socket): number;
-  writeDirectly(socket: Socket, descriptor: number, bytes: Buffer): void;
-}
-
 export interface LinkOptions {
-  readonly io: SocketIo;
   readonly socket: Socket;
   readonly other: Identity;
   /** The address that was dialled, or null when the other side did. */
@@ -66,10 +59,10 @@ export class Link {
     this.dialled = options.dialled;
     this.place = options.place;
     this.#options = options;
-    const { socket, io } = options;
+    const { socket } = options;
     this.#socket = socket;
-    this.#descriptor = io.descriptorOf(socket);
-    io.readDirectly(socket, (chunk, isBorrowed) => {
+    this.#descriptor = descriptorOf(socket);
+    readDirectly(socket, (chunk, isBorrowed) => {
       // Log entries keep views of the chunk.
       this.receive(isBorrowed === true ? new Uint8Array(chunk) : chunk);
     });
@@ -113,7 +106,7 @@ export class Link {
       const frame = waiting === 0 ? this.#frame.subarray(0, length) : Buffer.allocUnsafe(length);
       writeFrameHeader(frame, body);
       frame.set(body, FRAME_HEADER_BYTES);
-      this.#options.io.writeDirectly(socket, this.#descriptor, frame);
+      writeDirectly(socket, this.#descriptor, frame);
     } else {
       socket.cork();
       socket.write(frameHeader(body));

@@ -39,7 +39,6 @@ import type { Check, DialOptions, DialOutcome } from "./dialing.ts";
 import { Dial } from "./dialing.ts";
 import type { Identity, Refusal } from "./handshake.ts";
 import { logAnswer, logDial } from "./handshake-log.ts";
-import type { SocketIo } from "./link.ts";
 import { Link } from "./link.ts";
 import type { PeerListener } from "./listener.ts";
 import { sharedLookup } from "./lookup.ts";
@@ -71,7 +70,6 @@ export interface PeerTransportOptions {
   /** Null: no TLS between nodes. */
   readonly tls: TlsIdentity | null;
   readonly queueBytesMax: number;
-  readonly io: SocketIo;
   readonly log: TransportLog;
   readonly timing?: Partial<TransportTiming>;
   /** Receives the result of each handshake that did not end in a link. */
@@ -428,7 +426,6 @@ export class PeerTransport implements Transport {
     }
     const place = dialled ?? placeOf(socket);
     const link: Link = new Link({
-      io: this.#options.io,
       socket,
       other,
       dialled,

@@ -2,7 +2,6 @@
 import type { NodeId } from "../../src/base/ids.ts";
 import type { PeerAddress } from "../../src/base/ports.ts";
 import { formatPeers } from "../../src/base/address.ts";
-import { descriptorOf, readDirectly, writeDirectly } from "../../src/server/direct-io.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
 import type { PeerListener } from "../../src/transport/listener.ts";
 import { listenForPeers } from "../../src/transport/listener.ts";
@@ -65,7 +64,6 @@ export class TestNode {
     const { acquaintances = new Map<NodeId, FolderStart>() } = options;
     const { address } = this.address;
     this.transport = new PeerTransport({
-      io: { descriptorOf, readDirectly, writeDirectly },
       listener,
       identity: {
         node: id,

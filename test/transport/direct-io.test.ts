@@ -4,7 +4,7 @@ import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TLSSocket } from "node:tls";
 import * as assert from "uvu/assert";
-import { descriptorOf, readDirectly, writeDirectly } from "../../src/server/direct-io.ts";
+import { descriptorOf, readDirectly, writeDirectly } from "../../src/transport/direct-io.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 
@@ -44,7 +44,7 @@ function collect(socket: Socket): () => Promise<Buffer> {
   };
 }
 
-suite("server/direct-io", (test) => {
+suite("transport/direct-io", (test) => {
   test("this version of Node supports direct reads and writes", () =>
     withSockets(async (socket, client) => {
       client.write("a");
