@@ -23,39 +23,43 @@ suite("base/heap", (test) => {
       rank: fc.nat(20),
     });
     fc.assert(
-      fc.property(fc.array(change, { maxLength: 200, size: "max" }), (changes) => {
-        const heap = new Heap<Ranked>(before, coarseRank);
-        const items: Ranked[] = [];
-        for (const [id, { kind, at, rank }] of changes.entries()) {
-          const index = at % Math.max(1, items.length);
-          const item = items[index];
-          if (kind === "push" || item === undefined) {
-            const added = { rank, id, heapIndex: NOT_IN_HEAP };
-            items.push(added);
-            heap.push(added);
-          } else if (kind === "remove") {
-            items.splice(index, 1);
-            heap.remove(item);
-            assert.is(item.heapIndex, NOT_IN_HEAP);
-          } else {
-            item.rank = rank;
-            heap.moved(item);
+      fc.property(
+        fc.array(change, { maxLength: 200, size: "max" }),
+        fc.boolean(),
+        (changes, hasRanks) => {
+          const heap = new Heap<Ranked>(before, hasRanks ? coarseRank : undefined);
+          const items: Ranked[] = [];
+          for (const [id, { kind, at, rank }] of changes.entries()) {
+            const index = at % Math.max(1, items.length);
+            const item = items[index];
+            if (kind === "push" || item === undefined) {
+              const added = { rank, id, heapIndex: NOT_IN_HEAP };
+              items.push(added);
+              heap.push(added);
+            } else if (kind === "remove") {
+              items.splice(index, 1);
+              heap.remove(item);
+              assert.is(item.heapIndex, NOT_IN_HEAP);
+            } else {
+              item.rank = rank;
+              heap.moved(item);
+            }
+            assert.is(heap.size, items.length);
           }
-          assert.is(heap.size, items.length);
-        }
 
-        const order: number[] = [];
-        for (let item = heap.peek(); item !== null; item = heap.peek()) {
-          order.push(item.id);
-          heap.remove(item);
-        }
+          const order: number[] = [];
+          for (let item = heap.peek(); item !== null; item = heap.peek()) {
+            order.push(item.id);
+            heap.remove(item);
+          }
 
-        items.sort((a, b) => (before(a, b) ? -1 : 1));
-        assert.equal(
-          order,
-          items.map(({ id }) => id),
-        );
-      }),
+          items.sort((a, b) => (before(a, b) ? -1 : 1));
+          assert.equal(
+            order,
+            items.map(({ id }) => id),
+          );
+        },
+      ),
     );
   });
 

@@ -1,4 +1,5 @@
 /** The steps of a slot move between groups: the transferred data, and each step's reply. */
+import { mock } from "node:test";
 import * as assert from "uvu/assert";
 import { keySlot, KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
 import {
@@ -180,6 +181,20 @@ suite("machine/moves", (test) => {
 
     assert.is(rowSizes(room - 1).length, 102);
     assert.is(rowSizes(room).length, 101);
+  });
+
+  test("large values are encoded one at a time, so that the size limit can end the export", () => {
+    const [from, to] = pair();
+    const value = "x".repeat(PACKET_BYTES);
+    for (let index = 0; index < 20; index += 1) from.apply(set(`{a}${index}`, value));
+    const stringify = mock.method(JSON, "stringify");
+    try {
+      from.leave(to);
+      const longest = Math.max(...stringify.mock.calls.map(({ result }) => result?.length ?? 0));
+      assert.ok(longest > value.length && longest < 2 * value.length, `${longest} bytes`);
+    } finally {
+      stringify.mock.restore();
+    }
   });
 
   test("a slot that is too large to transfer stays available in its group", () => {
