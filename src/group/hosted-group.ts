@@ -26,7 +26,10 @@ export interface HostedGroup {
   readonly alone: boolean;
   /** True if the latest membership change is in a checkpoint on this node's disk. */
   readonly membersAreDurable: boolean;
-  /** Every membership change up to this log index is in a checkpoint on this node's disk. */
+  /**
+   * Every membership change up to this log index is in a checkpoint on this node's disk. Peers also truncate their logs
+   * by it, so it falls back to the durable checkpoint's index while a checkpoint is slow.
+   */
   readonly membersDurableThrough: LogIndex;
   /**
    * True if a majority of the voters has checkpointed the latest membership change. Until then, voters that restart or
