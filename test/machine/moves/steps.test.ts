@@ -1,5 +1,4 @@
 /** The steps of a slot move between groups: the transferred data, and each step's reply. */
-import { mock } from "node:test";
 import * as assert from "uvu/assert";
 import { keySlot, KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
 import {
@@ -187,13 +186,18 @@ suite("machine/moves", (test) => {
     const [from, to] = pair();
     const value = "x".repeat(PACKET_BYTES);
     for (let index = 0; index < 20; index += 1) from.apply(set(`{a}${index}`, value));
-    const stringify = mock.method(JSON, "stringify");
+    const { stringify } = JSON;
+    let longest = 0;
+    JSON.stringify = (...args: unknown[]): string => {
+      const text = Reflect.apply(stringify, JSON, args) as string;
+      longest = Math.max(longest, text.length);
+      return text;
+    };
     try {
       from.leave(to);
-      const longest = Math.max(...stringify.mock.calls.map(({ result }) => result?.length ?? 0));
       assert.ok(longest > value.length && longest < 2 * value.length, `${longest} bytes`);
     } finally {
-      stringify.mock.restore();
+      JSON.stringify = stringify;
     }
   });
 
