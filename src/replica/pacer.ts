@@ -15,7 +15,7 @@ import { PACED_COMMIT_MS_MAX, PACED_OPERATIONS_MAX, PACED_OPERATIONS_MIN } from 
 import type { PeerContext } from "../group/context.ts";
 
 /** A wait ends with this part of the expected operations, so that a few slow clients do not delay the others. */
-const COMPLETE_PART = 0.9;
+export const COMPLETE_PART = 0.9;
 
 /**
  * The longest wait, in commit times. Up to one costs these clients nothing. The rest allows for applying the entry and

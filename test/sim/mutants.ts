@@ -31,6 +31,9 @@ const CIRCLES = ["--lock-clients=12", "--cycles", "--clients=1"] as const;
 /** Small runs with clients that poll under `--nx-wait`. */
 const POLLING = ["--polling", "--lock-clients=3", "--short", "--no-moves", "--faults=none"];
 
+/** Runs in which a leader paces its entries. */
+const PACED = ["--paced", "--groups=1", "--faults=none"] as const;
+
 /** Clients that wait for elements of lists. */
 const ELEMENTS = ["--lock-clients=0", "--element-clients=8"] as const;
 
@@ -179,6 +182,22 @@ export const MUTANTS: readonly Mutant[] = [
     file: "replica/proposer.ts",
     find: "if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));",
     replace: "if (id === self) level = Math.max(level, outbound.featureLevelOf(id));",
+  },
+  {
+    title: "a paced wait never times out",
+    file: "replica/pacer.ts",
+    find: "    if (leftMs <= 0) return false;\n",
+    replace: "",
+    runs: 5,
+    flags: PACED,
+  },
+  {
+    title: "the timer of a paced wait does not wake the group",
+    file: "replica/pacer.ts",
+    find: "      this.#wake();\n",
+    replace: "",
+    runs: 5,
+    flags: PACED,
   },
   {
     title: "an emptied node bootstraps without waiting for the cluster to dial it",

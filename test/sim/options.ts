@@ -75,6 +75,7 @@ export const USAGE = `npm run sim -- [flags]
   --history          nodes export their history to two sinks that fail
   --addresses        an operator changes the addresses of members
   --polling          SET NX clients use --nx-wait; combine it with --lock-clients
+  --paced            a crowd of fast clients makes leaders pace their entries
   --reads=MODE       quorum, lease or mixed: whether leaders take leases. Default: drawn
   --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
@@ -129,6 +130,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         history: { type: "boolean" },
         addresses: { type: "boolean" },
         polling: { type: "boolean" },
+        paced: { type: "boolean" },
         short: { type: "boolean" },
         faults: { type: "string" },
         without: { type: "string" },
@@ -183,6 +185,7 @@ class Reader {
       "cycles",
       "scripts",
       "polling",
+      "paced",
       "history",
       "addresses",
       "preference",

@@ -8,9 +8,11 @@ import * as assert from "uvu/assert";
 import { compile } from "../support/bundle.ts";
 import { suite } from "../support/suite.ts";
 import { SIMULATOR_NODE } from "./simulator-node.ts";
+import { OF_PACING } from "./tally.ts";
 
 const RUNS = 100;
 const CLIENT_RUNS = 150;
+const PACED_RUNS = 5;
 /** A timeout for hangs. The simulations run at low priority, alongside the timed tests. */
 const LIMIT_MS = 1_200_000;
 const root = fileURLToPath(new URL("../../", import.meta.url));
@@ -67,6 +69,16 @@ suite(
         const { code, output } = await simulate(program, ["--real-clients", "--seed=ci", ...flags]);
         assert.is(code, 0, output.slice(-20_000));
       }
+    });
+
+    test(`${PACED_RUNS} runs with pacing pass, and waits complete, time out and meet faults`, async () => {
+      const program = await compile("test/sim/main.ts");
+      const flags = ["--paced", "--seed=ci", `--runs=${PACED_RUNS}`];
+      const { code, output } = await simulate(program, flags);
+      assert.is(code, 0, output.slice(-20_000));
+      // Interrupted waits are too rare for a series of this length.
+      const required = OF_PACING.filter((kind) => kind !== "paced waits interrupted");
+      for (const kind of required) assert.match(output, new RegExp(`^ +${kind} +[1-9]`, "m"));
     });
   },
   { timeoutMs: LIMIT_MS },

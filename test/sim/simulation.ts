@@ -47,6 +47,7 @@ import { LockWatch } from "./checkers/lock-watch.ts";
 import { MovedLeases } from "./checkers/moved-leases.ts";
 import { MovesStick } from "./checkers/moves-stick.ts";
 import { OneLease } from "./checkers/one-lease.ts";
+import { PacedWaits } from "./checkers/paced-waits.ts";
 import { SameEvents } from "./checkers/same-events.ts";
 import { SameState } from "./checkers/same-state.ts";
 import { moveStepOf, SlotOwners } from "./checkers/slot-owners.ts";
@@ -70,6 +71,7 @@ import { Operator } from "./operator.ts";
 import { PlacementRun } from "./placement/placement-run.ts";
 import { holdQuietly } from "./placement/quiet-clients.ts";
 import { COLLECTION_KEYS, CollectionClients } from "./clients/collection-clients.ts";
+import { CROWD_TAG, CrowdClients } from "./clients/crowd-clients.ts";
 import { Places } from "./checkers/places.ts";
 import { PlaceClients } from "./clients/place-clients.ts";
 import { PollingClients } from "./clients/polling-clients.ts";
@@ -83,6 +85,7 @@ import { SplitRun } from "./split/split-run.ts";
 import { TenantClient } from "./clients/tenant-client.ts";
 import type { Swarm } from "./swarm.ts";
 import { drawSwarm, groupsMaxOf } from "./swarm.ts";
+import type { Count } from "./tally.ts";
 import { Tally } from "./tally.ts";
 import type { TraceLevel } from "./trace.ts";
 import { NONE, Trace } from "./trace.ts";
@@ -108,6 +111,8 @@ const SLACK_MS = 500;
 /** One in HOLE_ODDS proposals that follow an undecided entry causes a log gap, up to HOLES_MAX per run. */
 const HOLE_ODDS = 20;
 const HOLES_MAX = 2;
+/** Paced waits are far more frequent than move steps, so only one in this many may attract a fault. */
+const PACED_AIM_ODDS = 2;
 /** Without faults, every group has a leader by this time. */
 const CALM_FROM_MS = 1_500;
 /** Without faults, a deadlock must be detected within a second. */
@@ -171,6 +176,9 @@ export class Simulation implements World, FaultyWorld {
   readonly #linearizable: Linearizable;
   readonly #oneLease = new OneLease();
   readonly #bounds: Bounds;
+  readonly #pacedWaits = new PacedWaits(this.tally, (group) => {
+    if (this.#aim.chance(1, PACED_AIM_ODDS)) this.#aimAt(group, "faults aimed at a paced wait");
+  });
   #running: SimNode | null = null;
   #healed = false;
   /** The start of the fault-free period. */
@@ -301,6 +309,7 @@ export class Simulation implements World, FaultyWorld {
     this.#redlock = new RedlockClients(this, this.#root.split("redlock"), this.#injector);
     const inUse = [
       ...(swarm.collections ? Array.from({ length: 8 }, () => COLLECTION_KEYS).flat() : []),
+      ...(swarm.paced ? Array.from({ length: 40 }, () => CROWD_TAG) : []),
       ...(swarm.redlock ? Array.from({ length: 8 }, () => REDLOCK_KEYS).flat() : []),
       ...[...Object.values({ ...this.clients.keys }).flat(2), ...SOLE_KEYS],
       ...(swarm.lockClients === 0 ? [] : [...LOCK_KEYS, ...LOCK_KEYS]),
@@ -421,6 +430,8 @@ export class Simulation implements World, FaultyWorld {
     if (this.swarm.tenant) this.#tenantClient.start();
     const collections = new CollectionClients(this, this.#root.split("collection clients"));
     if (this.swarm.collections) collections.start();
+    const crowd = new CrowdClients(this, this.#root.split("crowd"));
+    if (this.swarm.paced) crowd.start();
     if (this.swarm.polling) {
       const { returned } = this.#clientsWitness();
       new PollingClients(this, this.#root.split("polling clients"), returned).start();
@@ -446,6 +457,7 @@ export class Simulation implements World, FaultyWorld {
     this.#soleClient.stopped = true;
     this.#tenantClient.stopped = true;
     collections.stopped = true;
+    crowd.stopped = true;
     preference.isStopped = true;
     this.#redlock.stopped = true;
     this.#operator.stop();
@@ -632,12 +644,12 @@ export class Simulation implements World, FaultyWorld {
     this.#injector.makeHole(leader);
   }
 
-  #aimAt(group: GroupId): void {
+  #aimAt(group: GroupId, count: Count = "faults aimed at a move"): void {
     const fault = aimedFault(this.#aim, this.swarm, group);
     if (fault === null) return;
     this.events.in(this.#aim.pick([0, this.#aim.below(2 * this.swarm.delayUsMost)]), () => {
       if (this.#healed) return;
-      this.tally.add("faults aimed at a move");
+      this.tally.add(count);
       this.#injector.inject(fault);
     });
   }
@@ -803,6 +815,7 @@ export class Simulation implements World, FaultyWorld {
       const view = this.#view();
       this.#oneLease.onState(view);
       this.#bounds.onState(view);
+      if (this.swarm.paced) this.#pacedWaits.check(this.#nodes, LOOK_EVERY_MS);
       this.#lookAgain();
     });
   }

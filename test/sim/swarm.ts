@@ -60,6 +60,8 @@ export interface Swarm {
   readonly tenant: boolean;
   /** SET NX clients wait in the queues of the lock clients, see `polling-clients.ts`. */
   readonly polling: boolean;
+  /** A crowd of clients makes leaders pace their entries, see `crowd-clients.ts`. */
+  readonly paced: boolean;
   /** Nodes export their history, see `history-run.ts`. */
   readonly history: boolean;
   /** An operator changes the addresses of members, see `address-changes.ts`. */
@@ -183,7 +185,8 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
   const isFree = [given.moves, given.nodes, given.groups, given.emptyDisks, given.redlock].every(
     (option) => option === undefined,
   );
-  const isDrawn = (placing.chance(1, 8) && isFree) || given.isPlaced === true;
+  const isDrawn =
+    (placing.chance(1, 8) && isFree && given.paced !== true) || given.isPlaced === true;
   const isPlaced = given.placement === undefined ? isDrawn : given.placement !== "off";
   const splitting = random.split("split");
   const maySplit = isPlaced && isFree && given.placement === undefined;
@@ -322,6 +325,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     scripts: given.moves === undefined && moves && random.split("scripts").chance(1, 2),
     tenant: given.moves === undefined && random.split("tenant").chance(1, 8),
     polling: false,
+    paced: false,
     history: false,
     addresses: false,
     preference: false,
@@ -374,7 +378,28 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
   const emptying = random.split("empty disks");
   const isEmptying = emptying.chance(1, 4) && noisy.includes("members");
   const emptied = (given.emptyDisks ?? isEmptying) ? withEmptyDisks(emptying) : {};
-  return { ...drawn, ...late, ...short, ...emptied, ...given };
+  const paced = given.paced === true ? withPacing(random.split("paced")) : {};
+  return { ...drawn, ...late, ...short, ...emptied, ...paced, ...given };
+}
+
+/** Draws the parameters of a run in which commits are fast enough for pacing. The load is costly, so it is short. */
+function withPacing(random: Prng): Partial<Swarm> {
+  return {
+    groups: random.pick([1, 1, 2]),
+    ticks: 1_500,
+    aftermathMs: 200,
+    faultEveryMs: random.pick([250, 600]),
+    moveEveryMs: random.pick([100, 300]),
+    leaseMs: random.pick([120, 240]),
+    clients: 2,
+    thinkMs: 30,
+    clientTimeoutMs: 100,
+    delayUsMost: 1_000,
+    diskUsMost: random.pick([1_000, 3_000]),
+    lateOdds: 0,
+    slowDiskOdds: 0,
+    checkpointBytes: random.pick([100_000, 4_000_000]),
+  };
 }
 
 /**

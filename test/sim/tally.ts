@@ -49,6 +49,14 @@ export const OF_REAL_CLIENTS = [
   "runs without numbers",
 ] as const;
 
+/** These are counted only with `--paced`. A wait is interrupted if its batch leaves without the pacer. */
+export const OF_PACING = [
+  "paced waits completed",
+  "paced waits timed out",
+  "paced waits interrupted",
+  "faults aimed at a paced wait",
+] as const;
+
 const KINDS = [
   "events",
   "operations",
@@ -126,6 +134,7 @@ const KINDS = [
   "Redlock tokens",
   "rolled back",
   "over rate",
+  ...OF_PACING,
   // From here to "remote gaps": only with placement.
   "replica moves",
   "replica moves back",
@@ -234,6 +243,7 @@ const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_SPLITS,
   ...OF_DISASTERS,
   ...OF_REAL_CLIENTS,
+  ...OF_PACING,
   "address changes",
   "SET NX granted in turn",
   "places used",
