@@ -16,6 +16,7 @@ export interface ReleasedCommit {
   readonly featureLevel: number;
 }
 
+/** The baseline of the cost benchmark and of tests that need one earlier release. It need not be the newest. */
 export const LAST_RELEASE: ReleasedCommit = {
   commit: "b19e4db9e9e18ef66e4b336f331b5c3e8c8683f4",
   version: "0.5.1",
@@ -29,6 +30,8 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "a3e3d457b8252c50110e80e26e220e0fb12e141f", version: "0.3.0", featureLevel: 6 },
   { commit: "5aff1c2d2afb2dccee300be3507a2f3d62a413b6", version: "0.4.0", featureLevel: 7 },
   LAST_RELEASE,
+  { commit: "064a038b3dc500d9a47e3b7530a409122890ccae", version: "0.6.0", featureLevel: 9 },
+  { commit: "21d94876437a89a0369a05c528f7dfe21f0be8eb", version: "0.7.1", featureLevel: 10 },
 ];
 
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */
