@@ -10,9 +10,9 @@ import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
-import { until } from "../support/until.ts";
 import type { Ports } from "./feature-load.ts";
 import { answers, FeatureLoad } from "./feature-load.ts";
+import { handOver } from "./hand-over.ts";
 import type { ReleasedCommit } from "./released-build.ts";
 import { releasedBuild, unavailable, UPGRADED_RELEASES } from "./released-build.ts";
 
@@ -65,24 +65,6 @@ async function passLockAround(cluster: PaxlockCluster, tokenBefore: bigint): Pro
     assert.is(await taken(rival, "LOCK.RELEASE", "passed", `node-${id}`), 1);
   }
   return token;
-}
-
-/**
- * Makes the given nodes the leaders of groups 0, 1 and so on. A leader with an old release does not wait for its own
- * transfer to the preferred node, or for a successor whose reply is late.
- */
-async function handOver(cluster: PaxlockCluster, leaders: readonly number[]): Promise<void> {
-  const client = await cluster.node(1).client();
-  for (const [group, id] of leaders.entries()) {
-    await until(`node ${id} takes over group ${group}`, async () => {
-      const reply = textOf(await client.call("PAXOS.HANDOVER", group, id));
-      assert.match(
-        reply,
-        /^(OK$|TRYAGAIN |CLUSTERDOWN |ERR node \d cannot take over group \d now)/,
-      );
-      return reply === "OK";
-    });
-  }
 }
 
 /** Sends commands that become internal operations through each node, and so to leaders of both releases. */
