@@ -105,7 +105,7 @@ async function restartSeconds(
   return seconds;
 }
 
-/** The memory once it has stopped changing: garbage is collected and checkpoints run when idle. */
+/** Returns the memory once it has stopped changing, because an idle node still writes checkpoints. */
 async function settledMemory({ pid }: LockServer, short: boolean): Promise<ProcessMemory> {
   if (short) return processMemory(pid);
   let steady = processMemory(pid);

@@ -1,8 +1,8 @@
 /**
  * The latency of one node and of three nodes that hold a million locks, under the load of `million-load.ts`.
  *
- * The two systems run one after the other, because an idle node would collect garbage and merge its state file while
- * the other system is measured.
+ * The two systems run one after the other, because an idle node would merge its state file while the other system is
+ * measured.
  */
 import { mkdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";

@@ -91,7 +91,6 @@ async function run(
   let node: RunningNode;
   // Imported late, so that an invalid option is reported without delay.
   const { startNode } = await import("../node/node.ts");
-  // After the imports, because a changed V8 flag invalidates the code cache of Node's built-in modules.
   tuneGarbageCollector();
   tuneCompiler();
   try {

@@ -18,7 +18,7 @@ export const EXIT = {
   interrupted: 130,
 } as const;
 
-/** Ends a command. `main.ts` prints the message and sets the exit code. */
+/** Ends a command. `dispatch.ts` prints the message and sets the exit code. */
 export class CommandFailed extends Error {
   readonly exitCode: number;
 
