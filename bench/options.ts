@@ -64,7 +64,7 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|fig
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
                  about 9 minutes, and needs Python, Go, Ruby, Java and Maven
   peers          Paxlock beside etcd, ZooKeeper, redlock over five Redis, and one Redis;
-                 about 18 minutes
+                 about 20 minutes
   queries        who held a lock at a given time, on ten million events in PostgreSQL;
                  about 6 minutes and 6 GB of disk
   history        the CPU time of three nodes per lock/unlock pair, with and without history;

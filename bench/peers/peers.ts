@@ -134,7 +134,7 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
       directory,
       rounds,
       growth: scale.growth,
-      settling: scale.settling.pairs,
+      settling: scale.settling.growth,
       progress,
     };
     const growth = {

@@ -9,7 +9,7 @@ export interface PeersScale {
   /** Run once before the rounds on each system. */
   readonly warmUp: PairsStep | null;
   /** `pairs` and `contended` apply when servers with a just-in-time compiler first get that workload. */
-  readonly settling: Readonly<Record<"pairs" | "contended" | "brief", Settling>>;
+  readonly settling: Readonly<Record<"pairs" | "contended" | "brief" | "growth", Settling>>;
   /** Each runs on a Paxlock cluster that has just started. */
   readonly fresh: { readonly pairs: PairsStep; readonly contended: ContendedStep };
   /** The number of concurrent client processes. Use more than one only in runs that do not check targets. */
@@ -57,6 +57,8 @@ export const FULL_SCALE: PeersScale = {
     // Contention completes few pairs per second, so its code takes longest to be compiled.
     contended: { windowMs: 4_000, windowsMax: 5 },
     brief: { windowMs: 300, windowsMax: 8 },
+    // With many groups, throughput rises for half a minute, and too slowly for short windows to notice.
+    growth: { windowMs: 10_000, windowsMax: 6 },
   },
   fresh: {
     pairs: { kind: "pairs", workers: 100, ...FRESH },
@@ -97,7 +99,7 @@ export const SHORT_SCALE: PeersScale = {
     },
   ],
   warmUp: null,
-  settling: { pairs: MOMENTS, contended: MOMENTS, brief: MOMENTS },
+  settling: { pairs: MOMENTS, contended: MOMENTS, brief: MOMENTS, growth: MOMENTS },
   fresh: {
     pairs: { kind: "pairs", workers: 10, ...MOMENT },
     contended: { kind: "contended", workers: 12, locks: 3, holdMs: 0, ...MOMENT },
