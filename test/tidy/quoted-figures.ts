@@ -11,18 +11,18 @@ export interface QuotedFigure {
 const LIMITS = "src/base/limits.ts";
 const BENCHMARKS = "docs/benchmarks.md";
 
-const THROUGHPUT = "pairs per second | 4,400 | 8,588 | 4,031 | 515 | 1,151 |";
-const FAILOVER = "97 ms | not measured | none needed | 2,229 ms | 1,381 ms |";
+const THROUGHPUT = "pairs per second | 7,723 | 15,099 | 3,409 | 508 | 1,012 |";
+const FAILOVER = "153 ms | not measured | none needed | 2,385 ms | 2,612 ms |";
 
 export const QUOTED_FIGURES: readonly QuotedFigure[] = [
   ...[
-    "| Paxlock, `SET NX PX` | 93 | 526 | 4,400 |",
-    "| One Redis server | 413 | 2,058 | 8,588 |",
-    "| Redlock, five Redis servers | 221 | 1,121 | 4,031 |",
-    "| etcd, Lock RPC | 51 | 183 | 515 |",
-    "| ZooKeeper, lock recipe | 136 | 394 | 1,151 |",
+    "| Paxlock, `SET NX PX` | 271 | 1,279 | 7,723 |",
+    "| One Redis server | 1,005 | 7,193 | 15,099 |",
+    "| Redlock, five Redis servers | 491 | 1,616 | 3,409 |",
+    "| etcd, Lock RPC | 137 | 279 | 508 |",
+    "| ZooKeeper, lock recipe | 179 | 449 | 1,012 |",
   ].map((source) => ({ quoted: THROUGHPUT, file: BENCHMARKS, source })),
-  ...["| Paxlock | 97 |", "| etcd | 2,229 |", "| ZooKeeper | 1,381 |"].map((source) => ({
+  ...["| Paxlock | 153 |", "| etcd | 2,385 |", "| ZooKeeper | 2,612 |"].map((source) => ({
     quoted: FAILOVER,
     file: BENCHMARKS,
     source,
