@@ -19,7 +19,7 @@ const START_DELAY_MS = 2 ** 31 - 1;
  */
 export function disableMemoryReducer(): void {
   setFlagsFromString(
-    Number.parseInt(process.versions.node, 10) >= GC_COUNT_NODE_VERSION
+    Number(process.versions.node.split(".")[0]) >= GC_COUNT_NODE_VERSION
       ? "--memory-reducer-gc-count=0"
       : `--gc-memory-reducer-start-delay-ms=${START_DELAY_MS}`,
   );
