@@ -8,43 +8,44 @@
  *
  * Exports are copied once, so the source must not export a variable that changes. The linter enforces that.
  */
-import ts from "typescript";
+import { transformSync } from "esbuild";
 
-/** Expects the output of esbuild, which lists all exports in the last statement. */
+// Patterns find the statements, because the TypeScript parser would double the CPU time of a rebuild.
+const IMPORTS = /^ *import [^";]*"[^"\n]+";$/gm;
+/** The last statement, which only the source map comment may follow. */
+const EXPORTS = /export \{[^}]*\};(?=\s*(?:\/\/.*\s*)?$)/;
+/** A comment in code, but a syntax error in a template literal. */
+const PROBE = "/* ${ cannot move an import out of a template literal */";
+
+/** Expects the unminified output of esbuild. Every line keeps its number, so that the source map stays valid. */
 export function inFunctionScope(path: string, text: string): string {
-  const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest);
-  const last = source.statements.at(-1);
-  if (last === undefined || !ts.isExportDeclaration(last)) return text;
-  if (last.exportClause === undefined || !ts.isNamedExports(last.exportClause)) return text;
+  const exports = EXPORTS.exec(text)?.[0];
+  if (exports === undefined) return text;
+  transformSync(text.replace(IMPORTS, `$&${PROBE}`), { sourcefile: path });
 
-  const imports = source.statements.filter(ts.isImportDeclaration);
-  const parameters = imports.flatMap(namedImports);
-  const exported = last.exportClause.elements.map(
-    ({ name, propertyName = name }) => propertyName.text,
-  );
+  const imports = text.match(IMPORTS)?.join("") ?? "";
+  const parameters = specifiers(imports).map((name) => name.replace(/.* as /, ""));
+  const exported = specifiers(exports).map((name) => name.replace(/ as .*/, ""));
   const results = [...new Set(exported)].filter((name) => !parameters.includes(name)).join();
-  const oneLine = (node: ts.Node): string => node.getText(source).replaceAll("\n", "");
 
-  const edits = new Map<ts.Node, string>(imports.map((statement) => [statement, ""]));
-  edits.set(last, `return {${results}}; })(${parameters.join()}); ${oneLine(last)}`);
   const opening = `const {${results}} = (function (${parameters.join()}) {`;
-  return imports.map(oneLine).join("") + opening + replaceNodes(source, edits);
+  const closing = `return {${results}}; })(${parameters.join()}); ${oneLine(exports)}`;
+  const body = text
+    .replace(IMPORTS, lineBreaks)
+    .replace(EXPORTS, () => closing + lineBreaks(exports));
+  return oneLine(imports) + opening + body;
 }
 
-function namedImports({ importClause }: ts.ImportDeclaration): string[] {
-  const bindings = importClause?.namedBindings;
-  if (bindings === undefined || !ts.isNamedImports(bindings)) return [];
-  return bindings.elements.map(({ name }) => name.text);
+/** Returns the items between braces, such as `a` and `b as c`. */
+function specifiers(statements: string): string[] {
+  const lists = statements.match(/\{[^}]*\}/g) ?? [];
+  return lists.flatMap((list) => list.match(/[^\s{},]+(?: as [^\s{},]+)?/g) ?? []);
 }
 
-/** Replaces nodes, given in source order. Every line keeps its number, so that the source map stays valid. */
-function replaceNodes(source: ts.SourceFile, edits: ReadonlyMap<ts.Node, string>): string {
-  let result = "";
-  let position = 0;
-  for (const [node, text] of edits) {
-    const lineBreaks = node.getText(source).replaceAll(/[^\n]/g, "");
-    result += source.text.slice(position, node.getStart(source)) + text + lineBreaks;
-    position = node.end;
-  }
-  return result + source.text.slice(position);
+function oneLine(text: string): string {
+  return text.replaceAll("\n", "");
+}
+
+function lineBreaks(text: string): string {
+  return text.replaceAll(/[^\n]/g, "");
 }

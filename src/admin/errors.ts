@@ -98,6 +98,14 @@ export const BACKUP_SNAPSHOT_CLOSED = errorReply(
   "TRYAGAIN the snapshot is closed: its node has restarted, it was not read for five minutes, or too many backups are running",
 );
 
+export const BAD_SCAN_POSITION = errorReply(
+  "ERR the group and the cursor must be non-negative integers",
+);
+
+export function noGroupToScan(group: number): ErrorReply {
+  return errorReply(`ERR this cluster has no group ${group}`);
+}
+
 export const RAISING_LEVEL = errorReply("TRYAGAIN group 0 is raising its feature level");
 
 export function freezeNotLengthened(group: number): ErrorReply {

@@ -138,3 +138,6 @@ export const ABANDON_STATUS = record({
   /** The current step of the recovery, or its reason for waiting. */
   detail: text,
 });
+
+/** PAXOS.VERIFY: the cursor of the next step, or 0 at the end, and the log index of this step. */
+export const VERIFY_STEP = record({ cursor: integer, index: integer });

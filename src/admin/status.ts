@@ -7,6 +7,7 @@
 import type { Reply } from "../base/reply.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
+import { DEGRADATION } from "./health.ts";
 import type { Codec, ValueOf } from "./record.ts";
 import {
   choice,
@@ -28,6 +29,7 @@ export type NodeStatus = ValueOf<typeof STATUS>;
 export type MemberNode = ValueOf<typeof MEMBER_NODE>;
 export type GroupStatus = ValueOf<typeof GROUP>;
 export type GroupMember = ValueOf<typeof GROUP_MEMBER>;
+export type DivergenceStatus = ValueOf<typeof DIVERGENCE>;
 export type RestoreStatus = ValueOf<typeof RESTORE>;
 export type HistoryHealth = ValueOf<typeof HISTORY>;
 export type HistoryLoss = ValueOf<typeof HISTORY_LOSS>;
@@ -81,6 +83,15 @@ const GROUP_MEMBER = record({
   voter: flag,
   /** The member's chosen log index as the reporting node last heard it, or -1 if it is unknown. */
   chosenIndex: named("chosen", { ...integer, fallback: -1 }),
+  /** The highest log index at which the member had the reporting node's fingerprint. Absent if there is none. */
+  agreedIndex: named("agreed", optional(integer)),
+});
+
+/** See `group/agreement.ts`. */
+const DIVERGENCE = record({
+  isEnforced: named("enforced", flag),
+  isQuarantined: named("quarantined", flag),
+  mismatches: list(record({ node: integer, index: integer, isOutvoted: named("outvoted", flag) })),
 });
 
 const GROUP = record({
@@ -108,6 +119,8 @@ const GROUP = record({
   hosted: optional(flag),
   /** Set by a leader that keeps the group only because of PAXOS.HANDOVER. */
   handedOver: marker,
+  /** Absent unless the node's replica differs from another member's. */
+  divergence: optional(DIVERGENCE),
   /** Set by a leader that a majority has recently confirmed, once history has been switched on. Older releases omit it. */
   historyMarks: optional(
     list(record({ stream: text, sequence: required(integer), untilMs: optional(integer) })),
@@ -182,6 +195,14 @@ const STATUS = record({
   isSplitOff: named("split-off", marker),
   /** Set while other nodes must not count on this node's votes, see `cluster/members/stop-permit.ts`. */
   isStopping: named("stopping", marker),
+  /** Absent unless the node is much slower than a majority of the cluster. */
+  degraded: optional(DEGRADATION),
+  /** How often the node has recently lost contact with all peers. Absent unless that has happened repeatedly. */
+  outages: optional(integer),
+  /** Set while the node has `maxclients` connections. */
+  clientsFull: optional(flag),
+  /** The places where the data directory is damaged. Absent if none is known. */
+  diskDamage: optional(text),
   /** Absent if the node does not use TLS. */
   certificates: optional(list(CERTIFICATE)),
   /** The history sinks whose last use by this node failed. Absent if there are none. */

@@ -34,6 +34,11 @@ export interface CopySource {
   readonly address?: string;
   /** At most one per group. Group 0 is required. */
   readonly snapshots: readonly GroupSnapshot[];
+  /**
+   * Other replicas, of which only the leases count [R1]. The longest log may be that of a deposed leader, which lacks
+   * the grants of its successor.
+   */
+  readonly unused?: readonly GroupSnapshot[];
 }
 
 /** The slots that one group owns or is sending, and the tenants that their rows belong to. */
@@ -45,7 +50,7 @@ interface Claim extends CopyPart {
 
 /** Decodes every row once, so the rows of the result can be read without errors. Throws {@link CopyError}. */
 export function buildCopy(source: CopySource): ClusterCopy {
-  const { clusterId, foundingGroups, address = "", snapshots } = source;
+  const { clusterId, foundingGroups, address = "", snapshots, unused = [] } = source;
   const all = [...snapshots]
     .sort((a, b) => a.id - b.id)
     .map((snapshot) => new GroupContents(snapshot, foundingGroups));
@@ -74,6 +79,16 @@ export function buildCopy(source: CopySource): ClusterCopy {
   const missingGroups = ownGroups(map).filter((id) => !heads.some((head) => head.id === id));
   const mark = decodeCounterMark(first.documents.get("counter-mark") ?? "");
   const floors = (map.abandoned ?? []).map(({ floor }) => floor);
+  const omissions = snapshots.flatMap(({ id, omission }) =>
+    belongsTo(map, id) ? (omission ?? []) : [],
+  );
+  const others = unused.filter(({ id }) => belongsTo(map, id));
+  const leases = namespaces.concat(
+    others.flatMap((snapshot) => {
+      const group = new GroupContents(snapshot, foundingGroups);
+      return [...countContents(claimsOf(group), group.head.level).values()];
+    }),
+  );
   return {
     clusterId: map.origin?.cluster ?? clusterId,
     wallMs,
@@ -82,6 +97,7 @@ export function buildCopy(source: CopySource): ClusterCopy {
     counters: [...heads, ...floors, ...(missingGroups.length > 0 ? [mark.counters] : [])],
     countersMs: Math.min(wallMs, ...missingGroups.map((id) => markedTimeOf(mark, id))),
     missingGroups,
+    omissions,
     missingSlots: unclaimed,
     members: first.members,
     address,
@@ -92,11 +108,13 @@ export function buildCopy(source: CopySource): ClusterCopy {
     scripts: scriptsOf(groups, tenants),
     contents,
     longestLeaseMs: Math.max(
-      ...namespaces.map(({ longestLeaseMs }) => longestLeaseMs),
+      ...leases.map(({ longestLeaseMs }) => longestLeaseMs),
+      ...omissions.map(({ leaseMs }) => leaseMs),
+      ...others.map(({ omission }) => omission?.leaseMs ?? 0),
       ...claims.map(({ freezeMs }) => freezeMs),
       ...pendingAbandons(map).map(({ holdMs }) => holdMs),
     ),
-    longestDelayMs: Math.max(0, ...namespaces.map(({ longestDelayMs }) => longestDelayMs)),
+    longestDelayMs: Math.max(0, ...leases.map(({ longestDelayMs }) => longestDelayMs)),
     parts: parts.sort((a, b) => a.group - b.group),
   };
 }

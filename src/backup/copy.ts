@@ -23,6 +23,21 @@ export interface GroupSnapshot {
   readonly meta: Uint8Array;
   /** By ascending row id. It is iterated several times. */
   readonly rows: Iterable<RowWrite>;
+  readonly omission?: Omission;
+}
+
+/** The end of a survivor's log that a copy leaves out, because its first entry is missing or cannot be applied [R4]. */
+export interface Omission {
+  readonly group: GroupId;
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  readonly operations: number;
+  /** The longest lease that those operations request. Another node may have granted it. */
+  readonly leaseMs: Millis;
+  /** If true, {@link leaseMs} may miss a lease that a script requests. */
+  readonly hasScripts: boolean;
+  /** The error of the first entry. Null if it is missing, or contradicts an uncommitted entry of another leader. */
+  readonly failure: string | null;
 }
 
 export interface CopiedGroup {
@@ -80,6 +95,7 @@ export interface ClusterCopy {
   readonly countersMs: WallMillis;
   /** The groups that no survivor hosted, or that a partial backup left out. */
   readonly missingGroups: readonly GroupId[];
+  readonly omissions: readonly Omission[];
   /** The slots of the cluster that are in no part. */
   readonly missingSlots: KeySlots;
   /** The nodes and their peer addresses. Empty if the copy does not know them. */
@@ -96,7 +112,7 @@ export interface ClusterCopy {
   readonly scripts: readonly Pick<Script, "sha" | "body" | "owner" | "loaded">[];
   /** By namespace. Empty namespaces are left out. */
   readonly contents: ReadonlyMap<number, NamespaceContents>;
-  /** The highest {@link NamespaceContents.longestLeaseMs}, or the rest of an earlier restore's freeze if that is longer. */
+  /** The highest {@link NamespaceContents.longestLeaseMs}, {@link Omission.leaseMs} or rest of an earlier restore's freeze. */
   readonly longestLeaseMs: Millis;
   readonly longestDelayMs: Millis;
   /** No slot is in two parts. */

@@ -158,7 +158,7 @@ function judgeOldCluster(
   if (running !== "") {
     return refuse(
       "old-running",
-      `cluster ${clusterId} may still be running: ${running}. Two clusters would grant the same locks, so stop the old nodes first. If they cannot serve the same clients, as in a drill, pass --force`,
+      `cluster ${clusterId} may still be running: ${running}. Two clusters would grant the same locks, so stop the old nodes first. For a rehearsal, pass --drill. If they cannot serve the same clients for another reason, pass --force`,
     );
   }
   return refuse(

@@ -4,35 +4,26 @@
  * The log does not say which entries were committed, so all accepted entries up to the first gap are applied. An entry
  * that was never committed holds only requests whose outcome no client learned, and restore never resumes this log.
  */
-import { BugError } from "../base/assert.ts";
+import { present } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
 import type { GroupId, LogIndex, WallMillis } from "../base/ids.ts";
 import { WINDOW_ENTRIES } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery, RowWrite } from "../base/ports.ts";
 import type { Entry } from "../machine/entry.ts";
 import type { Machine } from "../machine/machine.ts";
-import type { Member } from "../paxos/members.ts";
-import { decodeMembers, isMembersValue } from "../paxos/members.ts";
-import { decodeEntry, featureLevelOf } from "../wire/entry-codec.ts";
+import { decodeEntry } from "../wire/entry-codec.ts";
 import { RowBlocks } from "../wire/row-blocks.ts";
-import {
-  decodeGroupMeta,
-  decodeStateRow,
-  encodeGroupMeta,
-  encodeRows,
-} from "../wire/state-codec.ts";
-import type { GroupSnapshot } from "./copy.ts";
-import { CopyError } from "./copy.ts";
-import { checkLevel } from "./group-contents.ts";
-
-type Checkpoint = Pick<GroupSnapshot, "appliedIndex" | "meta" | "rows">;
+import { decodeGroupMeta, encodeGroupMeta, encodeRows } from "../wire/state-codec.ts";
+import type { CopySource } from "./build-copy.ts";
+import type { GroupSnapshot, Omission } from "./copy.ts";
+import { type Checkpoint, type Replay, replay } from "./replay.ts";
 
 /** The accepted records of one group by log index. */
 type Log = ReadonlyMap<LogIndex, AcceptedRecord>;
 
 /**
  * Returns a snapshot of each group that the node hosted. `obsolete` may list records that checkpoints have replaced,
- * which serve only to date a snapshot. Throws {@link CopyError}, or the storage's error for damaged data.
+ * which serve only to date a snapshot. Throws `CopyError`, or the storage's error for damaged data.
  */
 export function survivorSnapshots(
   recovery: Recovery,
@@ -52,12 +43,16 @@ export function survivorSnapshots(
     const storedIndex = stored?.appliedIndex ?? 0;
     let last = storedIndex;
     while (log.has(last + 1)) last += 1;
+    const afterGap = [...log.keys()].filter((index) => index > last).sort((a, b) => a - b);
+    const valueAt = (index: LogIndex): Uint8Array =>
+      present(log.get(index), "the log has the entry").value;
     const state =
-      stored !== null && last === storedIndex
+      stored !== null && last === storedIndex && afterGap.length === 0
         ? stored
-        : replay(() => newMachine(id), { id, stored, log, last });
+        : replayedCheckpoint({ id, newMachine, stored, valueAt, last, afterGap });
     const members = decodeGroupMeta(state.meta)?.members.length ?? 0;
-    const committed = members === 1 ? last : committedThrough(log, storedIndex, state.appliedIndex);
+    const committed =
+      members === 1 ? state.appliedIndex : committedThrough(log, storedIndex, state.appliedIndex);
     const entry = datingEntry(log, committed, state.appliedIndex);
     snapshots.push({ id, ...state, wallMs: entry?.wallMs ?? 0 });
     membersMax = Math.max(membersMax, members);
@@ -67,11 +62,25 @@ export function survivorSnapshots(
   }
   // A single node misses no entry, so its idle groups are as recent as its busiest one.
   const newestMs = Math.max(...snapshots.map(({ wallMs }) => wallMs));
-  if (membersMax === 1) return snapshots.map((snapshot) => ({ ...snapshot, wallMs: newestMs }));
+  if (membersMax === 1) {
+    return snapshots.map((one) =>
+      one.omission === undefined ? { ...one, wallMs: newestMs } : one,
+    );
+  }
   // An idle group may have no dated entry: it never had one, arrived as a snapshot, or its log has been deleted. It
   // counts as being as old as the cluster, whose start the group times of the others show.
   const startMs = startTimes.length === 0 ? 0 : Math.min(...startTimes);
   return snapshots.map((one) => (one.wallMs === 0 ? { ...one, wallMs: startMs } : one));
+}
+
+/** Selects the newest replica of each group from those of all survivors. */
+export function selectSnapshots(
+  all: readonly GroupSnapshot[],
+): Pick<CopySource, "snapshots" | "unused"> {
+  const newest = new Map<GroupId, GroupSnapshot>();
+  for (const one of all) newest.set(one.id, newerSnapshot(newest.get(one.id) ?? one, one));
+  const unused = all.filter(({ id, rows }) => newest.get(id)?.rows !== rows);
+  return { snapshots: [...newest.values()], unused };
 }
 
 /**
@@ -81,7 +90,23 @@ export function survivorSnapshots(
 export function newerSnapshot(a: GroupSnapshot, b: GroupSnapshot): GroupSnapshot {
   const isSecondNewer = (b.appliedIndex - a.appliedIndex || b.wallMs - a.wallMs) > 0;
   const [newer, older] = isSecondNewer ? [b, a] : [a, b];
-  return newer.wallMs === 0 ? { ...newer, wallMs: older.wallMs } : newer;
+  const dated = newer.wallMs === 0 ? { ...newer, wallMs: older.wallMs } : newer;
+  // Only one of the replicas may have received the entries that are left out.
+  const { omission } = older;
+  if (omission === undefined || omission.last <= newer.appliedIndex) return dated;
+  const failure = omission.first > newer.appliedIndex ? omission.failure : null;
+  const rest = { ...omission, first: newer.appliedIndex + 1, failure };
+  return { ...dated, omission: combined(rest, newer.omission ?? rest) };
+}
+
+/** Combines two omissions that start at the same log index. */
+function combined(a: Omission, b: Omission): Omission {
+  return {
+    ...(a.last > b.last ? a : b),
+    leaseMs: Math.max(a.leaseMs, b.leaseMs),
+    hasScripts: a.hasScripts || b.hasScripts,
+    failure: b.failure ?? a.failure,
+  };
 }
 
 function readCheckpoint(recovery: Recovery, id: GroupId): Checkpoint | null {
@@ -122,66 +147,16 @@ function datingEntry(log: Log, committed: LogIndex, last: LogIndex): Entry | nul
   return null;
 }
 
-interface Replay {
-  readonly id: GroupId;
-  readonly stored: Checkpoint | null;
-  readonly log: Log;
-  /** The last log index to apply. The log has no gap before it. */
-  readonly last: LogIndex;
-}
-
-function replay(newMachine: () => Machine, job: Replay): Checkpoint {
-  const { id, stored, log, last } = job;
-  const machine = newMachine();
-  let members = stored === null ? [] : restore(machine, id, stored);
-  for (let index = machine.appliedIndex + 1; index <= last; index += 1) {
-    const value = log.get(index)?.value ?? new Uint8Array();
-    checkLevel(featureLevelOf(value));
-    const changed = isMembersValue(value) ? decodeMembers(value) : null;
-    const entry = value.length === 0 || changed !== null ? machine.gapEntry() : decodeEntry(value);
-    if (entry === null) throw new CopyError(`log index ${index} of group ${id} cannot be read`);
-    try {
-      machine.apply(entry, index);
-    } catch (thrown) {
-      if (!(thrown instanceof BugError)) throw thrown;
-      // Entries of different leaders may contradict each other if one of them was never committed.
-      return replay(newMachine, { ...job, last: index - 1 });
-    }
-    if (changed === null) continue;
-    const before = members.length > 0 ? members : changed.filter(({ voter }) => voter);
-    machine.changeMembers(idsOf(before), idsOf(changed));
-    members = changed;
-  }
+function replayedCheckpoint(job: Replay): Omit<GroupSnapshot, "id" | "wallMs"> {
+  const { machine, members, omission } = replay(job);
   const { meta, changed, removed } = machine.checkpoints.take(Infinity);
-  const rows = merged(stored?.rows ?? [], encodeRows(changed, removed));
+  const rows = merged(job.stored?.rows ?? [], encodeRows(changed, removed));
   return {
     appliedIndex: machine.appliedIndex,
     meta: encodeGroupMeta({ machine: meta, members }),
     rows: RowBlocks.of(rows, new ByteWriter()),
+    ...(omission === undefined ? {} : { omission }),
   };
-}
-
-function idsOf(members: readonly Member[]): number[] {
-  return members.map(({ id }) => id);
-}
-
-/** Loads a checkpoint into a new machine, and returns its members. */
-function restore(machine: Machine, id: GroupId, stored: Checkpoint): readonly Member[] {
-  const damaged = (reason: string): CopyError =>
-    new CopyError(`the data of group ${id} is damaged: ${reason}`);
-  const meta = decodeGroupMeta(stored.meta);
-  if (meta === null) throw damaged("its metadata cannot be read");
-  checkLevel(meta.machine.level);
-  machine.checkpoints.restoreMeta(meta.machine);
-  for (const { row, bytes } of stored.rows) {
-    const decoded = bytes === null ? null : decodeStateRow(bytes);
-    if (decoded === null || !machine.checkpoints.restoreRow(decoded)) {
-      throw damaged(`row ${row} cannot be loaded`);
-    }
-  }
-  const fault = machine.checkpoints.finishRestore(stored.appliedIndex);
-  if (fault !== null) throw damaged(fault);
-  return meta.members;
 }
 
 /** Applies changes to rows. Both ascend by id, and so does the result. */

@@ -27,3 +27,8 @@ export function present<T>(value: T | undefined | null, message: string): T {
   if (value === undefined || value === null) throw new BugError(message);
   return value;
 }
+
+/** Throws a subclass of {@link BugError} that has details for the operator. */
+export function fail(bug: BugError): never {
+  throw bug;
+}

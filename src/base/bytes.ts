@@ -240,7 +240,7 @@ function plainBytes(bytes: number): Uint8Array {
 export class ByteReader {
   readonly #latin1: typeof latin1;
   #bytes: Uint8Array;
-  #view: DataView;
+  #lazyView: DataView | null = null;
   #position = 0;
   #end: number;
   #failed = false;
@@ -251,8 +251,13 @@ export class ByteReader {
   constructor(bytes: Uint8Array, toText: typeof latin1 = latin1) {
     this.#latin1 = toText;
     this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     this.#end = bytes.length;
+  }
+
+  /** Creating a view is expensive, and many inputs need none. */
+  #view(): DataView {
+    const bytes = this.#bytes;
+    return (this.#lazyView ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength));
   }
 
   /** True if a read has found truncated or malformed input. */
@@ -289,7 +294,7 @@ export class ByteReader {
 
   u32(): number {
     if (!this.#has(4)) return 0;
-    const value = this.#view.getUint32(this.#position, true);
+    const value = this.#view().getUint32(this.#position, true);
     this.#position += 4;
     return value;
   }
@@ -297,7 +302,7 @@ export class ByteReader {
   /** Reads a finite number. NaN and infinities mark the reader as failed, because they are never written. */
   f64(): number {
     if (!this.#has(8)) return 0;
-    const value = this.#view.getFloat64(this.#position, true);
+    const value = this.#view().getFloat64(this.#position, true);
     this.#position += 8;
     if (Number.isFinite(value)) return value;
     this.fail();
@@ -306,7 +311,7 @@ export class ByteReader {
 
   i64(): bigint {
     if (!this.#has(8)) return 0n;
-    const value = this.#view.getBigInt64(this.#position, true);
+    const value = this.#view().getBigInt64(this.#position, true);
     this.#position += 8;
     return value;
   }
@@ -338,8 +343,8 @@ export class ByteReader {
 
   ordered(): number {
     if (!this.#has(8)) return 0;
-    const high = this.#view.getUint32(this.#position);
-    const low = this.#view.getUint32(this.#position + 4);
+    const high = this.#view().getUint32(this.#position);
+    const low = this.#view().getUint32(this.#position + 4);
     this.#position += 8;
     const value = high * 0x100000000 + low;
     if (Number.isSafeInteger(value)) return value;
@@ -382,7 +387,7 @@ export class ByteReader {
   }
 
   #isSame(first: number, second: number, length: number): boolean {
-    const view = this.#view;
+    const view = this.#view();
     let at = 0;
     for (; at + 4 <= length; at += 4) {
       if (view.getInt32(first + at, true) !== view.getInt32(second + at, true)) return false;

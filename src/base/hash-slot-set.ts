@@ -7,6 +7,7 @@ import type { HashSlot } from "./ids.ts";
 
 const WORDS = HASH_SLOTS / 32;
 const HEX_DIGITS_PER_WORD = 8;
+const HEX_DIGITS = "0123456789abcdef";
 
 /** A set with more ranges is written as a bitmap. This is part of the stored format. */
 const LISTED_RANGES_MAX = 256;
@@ -23,7 +24,10 @@ export class HashSlotSet {
   private constructor(words: Int32Array) {
     this.words = words;
     let size = 0;
-    for (const word of words) size += countBits(word);
+    for (let at = 0; at < WORDS; at += 1) {
+      const word = words[at] as number;
+      if (word !== 0) size += word === -1 ? 32 : countBits(word);
+    }
     this.size = size;
   }
 
@@ -44,14 +48,7 @@ export class HashSlotSet {
 
   /** The inverse of {@link text}. */
   static parse(text: string): HashSlotSet {
-    if (text.startsWith("#")) {
-      const words = new Int32Array(WORDS).map((_, index) => {
-        const from = 1 + index * HEX_DIGITS_PER_WORD;
-        const digits = text.slice(from, from + HEX_DIGITS_PER_WORD);
-        return Number.parseInt(digits, 16);
-      });
-      return new HashSlotSet(words);
-    }
+    if (text.startsWith("#")) return new HashSlotSet(parseBitmap(text));
     return HashSlotSet.ofBounds(text === "" ? [] : text.split(",").flatMap(parseRange));
   }
 
@@ -115,11 +112,7 @@ export class HashSlotSet {
 
   #format(): string {
     const bounds = this.bounds(2 * LISTED_RANGES_MAX + 1);
-    if (bounds.length > 2 * LISTED_RANGES_MAX) {
-      const hex = (word: number): string =>
-        (word >>> 0).toString(16).padStart(HEX_DIGITS_PER_WORD, "0");
-      return `#${Array.from(this.words, hex).join("")}`;
-    }
+    if (bounds.length > 2 * LISTED_RANGES_MAX) return formatBitmap(this.words);
     const ranges: string[] = [];
     for (let at = 0; at < bounds.length; at += 2) {
       ranges.push(formatRange(bounds[at] as number, bounds[at + 1] as number));
@@ -137,6 +130,27 @@ export function formatRange(first: number, end: number): string {
 export function parseRange(text: string): [first: number, end: number] {
   const [first = NaN, last = first] = text.split("-").map(Number);
   return [first, last + 1];
+}
+
+/** Avoids `toString(16)`, which is slow enough to dominate the decoding of a fragmented group's summary. */
+function formatBitmap(words: Int32Array): string {
+  const codes: number[] = [];
+  for (const word of words) {
+    for (let shift = 28; shift >= 0; shift -= 4)
+      codes.push(HEX_DIGITS.charCodeAt((word >>> shift) & 15));
+  }
+  return `#${String.fromCharCode(...codes)}`;
+}
+
+/** The inverse of {@link formatBitmap}. The result is arbitrary for any other text. */
+function parseBitmap(text: string): Int32Array {
+  const words = new Int32Array(WORDS);
+  for (let digit = 0; digit < WORDS * HEX_DIGITS_PER_WORD; digit += 1) {
+    const code = text.charCodeAt(1 + digit);
+    // The codes of letters have bit 6 set, and their low bits count from 1.
+    words[digit >> 3] = ((words[digit >> 3] as number) << 4) | ((code & 15) + 9 * (code >> 6));
+  }
+  return words;
 }
 
 function countBits(word: number): number {

@@ -18,6 +18,27 @@ export const ENTRY_BYTES_MAX = 1024 * 1024;
 export const ENTRY_OPERATIONS_MAX = 4096;
 
 /**
+ * Time for which a node runs heavy operations before it returns to the event loop. It is far below the heartbeat
+ * interval, and far above the cost of an iteration.
+ */
+export const SLICE_MS = 20;
+
+/** Size of the replies after which a node returns to the event loop. A connection writes about this much at a time. */
+export const SLICE_REPLY_BYTES = 1024 * 1024;
+
+/** Size of the replies to reads in one turn, or that wait for a confirmation. Further reads go through the log. */
+export const PENDING_READ_BYTES_MAX = 4 * 1024 * 1024;
+
+/** Size of a group's committed entries that wait to be applied, at which the node stops accepting more. */
+export const APPLY_BACKLOG_BYTES_MAX = 32 * 1024 * 1024;
+
+/** The most that the request timeout grows while a group is busy with earlier requests. */
+export const APPLY_PATIENCE_MS_MAX = 60_000;
+
+/** How long heavy operations wait for a peer to read its replies. A frozen peer must not stop the group. */
+export const CONGESTION_WAIT_MS_MAX = 2_000;
+
+/**
  * Log entries in flight in a group with several nodes, so that an entry need not wait for the previous round trip.
  * With 50 clients and a 40 ms round trip, the median latency is 78 ms with one entry, 46 ms with four and 41 ms with
  * eight. Sixteen are no better.
@@ -183,7 +204,13 @@ export const TOKEN_EPOCH_MAX = 31;
 /** Highest node ID. Messages between nodes store the node ID in one byte. */
 export const NODE_ID_MAX = 255;
 
-/** Nodes. Every node connects to all others, and larger majorities slow down writes. Use at most seven nodes. */
+/**
+ * Nodes. Sets of voters are 31-bit masks. Without placement, use at most seven nodes, because larger majorities slow
+ * down writes.
+ */
+export const MEMBERS_MAX = 31;
+
+/** Nodes in `--peers`. Every node connects to all others. Add further nodes with `paxlock member add`. */
 export const CLUSTER_NODES_MAX = 16;
 
 /**
@@ -277,11 +304,14 @@ export const CATCH_UP_ENTRIES_MAX = 8_192;
  */
 export const DISK_BACKLOG_BYTES_MAX = 128 * 1024 * 1024;
 
-/** Size of one snapshot chunk, small enough not to delay heartbeats. */
+/** Size of one snapshot chunk. Chunks are smaller on a slow link. */
 export const SNAPSHOT_CHUNK_BYTES = 256 * 1024;
 
 /** Snapshot chunks in flight. This fills a 1 Gbit/s link with a round trip of 8 ms. */
 export const SNAPSHOT_CHUNKS_IN_FLIGHT = 4;
+
+/** How far the timeout of a stalled snapshot transfer grows. By default, one chunk may then take 40 s. */
+export const SNAPSHOT_PATIENCE_FACTOR_MAX = 8;
 
 /** Snapshots that a node sends at once. Each keeps a read view of the storage open. */
 export const SNAPSHOTS_SENT_MAX = 4;
@@ -541,6 +571,15 @@ export const KEY_BYTES_MAX = 64 * 1024;
  * The worst case is pattern length × key length for each key.
  */
 export const PATTERN_BYTES_MAX = 1024;
+
+/** Comparisons per byte of a name that do not count, so that ordinary patterns can search any number of keys. */
+export const PATTERN_FREE_COMPARISONS = 4;
+
+/**
+ * Pattern comparisons of one read or published message, beyond four per byte of each name. Matching blocks the node. For a
+ * message, the node disconnects the subscribers of the patterns that it could not match within the limit.
+ */
+export const PATTERN_COMPARISONS_MAX = 20_000_000;
 
 /** Length of a client or library name. `CLIENT LIST` returns these names for every connection. */
 export const CLIENT_NAME_BYTES_MAX = 1024;
@@ -1064,6 +1103,13 @@ export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
  */
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
+/**
+ * Steps of a script or transaction, including the work of its commands. Other requests wait meanwhile. Searching a key or
+ * element counts as 2 steps, returning or combining it as 32, and storing or removing it as 64 to 96. Copying a
+ * KB counts as 32 steps, and two comparisons with a pattern as one.
+ */
+export const OPERATION_STEPS_MAX = 20_000_000;
+
 /** Memory for one connection's `WATCH` keys. `EXEC` must replicate the name of every watched key. */
 export const WATCHED_BYTES_MAX = 1024 * 1024;
 
@@ -1104,12 +1150,39 @@ export const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 export const CONNECTION_INPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Script and scan replies buffered for one connection while an earlier pipelined command is still running. A connection
- * that exceeds the limit is closed to free memory.
+ * Replies that wait for one connection. A connection that exceeds the limit is closed to free memory.
  *
- * Other replies do not count, because they share memory with the keys.
+ * Replies that share memory with the keys do not count.
  */
 export const CONNECTION_REPLY_BYTES_MAX = 256 * 1024 * 1024;
+
+/**
+ * Replies that wait for all connections. At the limit, the client with the most is disconnected. On small nodes, the
+ * limit is a quarter of the node's memory.
+ */
+export const CLIENTS_REPLY_BYTES_MAX = 1024 * 1024 * 1024;
+
+/** Waiting replies may use at most the node's memory divided by this number. The heap takes up to half. */
+export const HELD_REPLY_PARTS = 4;
+
+/** A larger reply waits outside the heap, in encoded form. */
+export const HEAP_REPLY_BYTES_MAX = 1024;
+
+/**
+ * Scripts, value reads and collection commands that one connection has in progress. The rest of a pipeline waits. The
+ * limit starts at 8, and grows while replies are small and prompt. Acquiring, renewing and releasing with `SET`,
+ * `LOCK.*` or the standard scripts does not count.
+ */
+export const HEAVY_WINDOW_MAX = 256;
+
+/** The first size of a connection's window. Short pipelines need no second round trip. */
+export const HEAVY_WINDOW_START = 8;
+
+/** The size of the replies that a window aims to have in flight. It fills a 1 Gbit/s link with a 30 ms round trip. */
+export const HEAVY_WINDOW_BYTES = 4 * 1024 * 1024;
+
+/** A slower reply shrinks the window. A forwarded write between continents is faster. */
+export const HEAVY_WINDOW_LATE_MS = 500;
 
 /**
  * Buffered input of all clients that are not reading their replies. At the limit, the client with the most buffered

@@ -79,6 +79,27 @@ export interface StateWrite {
   readonly rows: Iterable<RowWrite>;
   /** Log records of this group with `index` at or below this may be dropped; at most `appliedIndex`. */
   readonly cutThrough: LogIndex;
+  /** Set if every row of the group has been written again since {@link Storage.damage} asked for it. */
+  readonly rewritten?: Rewritten;
+}
+
+export interface Rewritten {
+  /** The {@link StorageDamage.id} that the rewrite began with. */
+  readonly damage: number;
+  /** The number of rows that the group has on disk after this checkpoint. */
+  readonly rows: number;
+}
+
+/** Stored data that no longer matches what was written, and the writes that the storage needs to repair it. */
+export interface StorageDamage {
+  /** Names the files and the places. */
+  readonly reason: string;
+  /** Changes when the rewrite of {@link groups} must start again. */
+  readonly id: number;
+  /** The groups whose checkpoints must write every row again. */
+  readonly groups: readonly GroupId[];
+  /** True if the repair waits for a commit, which may be empty. */
+  readonly needsCommit: boolean;
 }
 
 /** One atomic disk commit, with the records that all of the node's groups produced in this event-loop turn. */
@@ -114,6 +135,8 @@ export type Stored = (failure: Error | null) => void;
 export interface Storage {
   /** The number of durable commits in the life of the data directory. Only a rollback of the directory lowers it [D3]. */
   readonly logEnd: number;
+  /** Null while the files are intact, as far as is known. Absent if the storage does not verify them. */
+  readonly damage?: StorageDamage | null;
   /**
    * Atomically makes `commit` durable, then calls `done`. If the disk fails, `done` receives the error, and
    * no part of the commit may be acknowledged.
@@ -250,6 +273,8 @@ export interface Transport {
   send(to: NodeId, body: Uint8Array): boolean;
   /** True when there is a link to `to`, so that a body of moderate size would not be dropped. */
   isConnected(to: NodeId): boolean;
+  /** True if so much waits to be sent to `to` that the caller should not produce more large bodies. */
+  isCongested?(to: NodeId): boolean;
   /** The feature level that a node reported when it last connected, or undefined if it never has. */
   featureLevelOf(node: NodeId): number | undefined;
   /** The node's `--hold-feature-level` when it last connected, if it had one. */

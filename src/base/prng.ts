@@ -47,11 +47,13 @@ export class Prng {
     assert(Number.isInteger(bound), "a bound is an integer");
     assert(bound >= 1, "a bound is at least 1");
     assert(bound <= WORD, "a bound is at most 2^32");
-    // Draws past the last whole multiple of the bound would favour small results.
-    const limit = WORD - (WORD % bound);
-    let drawn = this.next();
-    while (drawn >= limit) drawn = this.next();
-    return drawn % bound;
+    for (;;) {
+      const drawn = this.next();
+      // This is exact, and faster than `%`, which V8 computes in floating point beyond 31 bits.
+      const multiple = Math.floor(drawn / bound) * bound;
+      // Draws past the last whole multiple of the bound would favour small results.
+      if (multiple + bound <= WORD) return (drawn - multiple) >>> 0;
+    }
   }
 
   /** An integer from `low` to `high`, both included. */

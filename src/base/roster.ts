@@ -23,15 +23,19 @@ export function replacedEntries(cluster: string, directories: Roster["directorie
 }
 
 /**
- * True if a peer belongs to a cluster that this one has replaced through a restore. Unrelated clusters often share the
- * default ID, so the peer's data directory must also match, if one was recorded.
+ * Returns the data directories that the restored copies list for a replaced cluster, or null if this cluster has not
+ * replaced one with that ID. Copies from below feature level 9 list none.
  */
-export function isReplaced(
+export function replacedDirectories(
   { replaces }: Roster,
-  other: { readonly clusterId: string; readonly node: NodeId; readonly incarnation: string },
-): boolean {
-  const prefix = `${other.clusterId} ${other.node} `;
-  const known = replaces.filter((entry) => entry.startsWith(prefix));
-  if (known.length > 0) return known.includes(prefix + other.incarnation);
-  return replaces.includes(other.clusterId);
+  cluster: string,
+): ReadonlyMap<NodeId, string> | null {
+  if (!replaces.includes(cluster)) return null;
+  const entries = replaces.filter((entry) => entry.startsWith(`${cluster} `));
+  return new Map(
+    entries.map((entry) => {
+      const [node, ...id] = entry.slice(cluster.length + 1).split(" ");
+      return [Number(node), id.join(" ")];
+    }),
+  );
 }

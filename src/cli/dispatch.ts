@@ -4,6 +4,7 @@
  * Results go to standard output. An error is printed as one line on standard error.
  */
 import { closest } from "../config/closest.ts";
+import { platformProblem } from "../config/platform.ts";
 import { quote } from "../config/values.ts";
 import { VERSION } from "../config/version.ts";
 import { commandHelp, COMMANDS, generalHelp } from "./help.ts";
@@ -28,9 +29,12 @@ const LOADERS = new Map<string, () => Promise<Run>>([
   ["abandon", async () => (await import("./admin/abandon.ts")).abandon],
   ["backup", async () => (await import("./backup/backup.ts")).backup],
   ["restore", async () => (await import("./restore/restore.ts")).restore],
+  ["verify", async () => (await import("./admin/verify.ts")).verify],
   ["move", async () => (await import("./admin/move.ts")).move],
   ["import", async () => (await import("./import/import.ts")).importLocks],
 ]);
+
+const POSIX_ONLY: ReadonlySet<string> = new Set(["serve", "local", "exec"]);
 
 export async function dispatch(argv: readonly string[]): Promise<void> {
   try {
@@ -62,7 +66,9 @@ async function run(argv: readonly string[]): Promise<void> {
     default: {
       const load = LOADERS.get(command);
       if (load === undefined) throw new UsageError(unknownCommand(command));
+      const problem = POSIX_ONLY.has(command) ? platformProblem(`paxlock ${command}`) : null;
       if (asksForHelp(rest)) help([command]);
+      else if (problem !== null) throw new CommandFailed(problem);
       else await (await load())(rest);
     }
   }

@@ -19,6 +19,7 @@ import {
   SPLIT_COMMAND,
   STATUS_COMMAND,
   TENANTS_COMMAND,
+  VERIFY_COMMAND,
   type OwnCommand,
 } from "./own-commands.ts";
 
@@ -159,6 +160,16 @@ export const PAGES: readonly Page[] = [
       "The cluster performs the move, and this command shows its progress: in one updating line on a terminal, and otherwise in a new line every second. It keeps retrying for 30 seconds while the node is unreachable or a leader is being elected. Ctrl-C stops only the command. To stop the move, use --cancel.",
       WHERE,
       "Exit codes: 0 all slots moved, or --cancel succeeded; 1 the server returned an error, some slots could not move, or the move was cancelled; 2 invalid option; 69 no reply; 130 interrupted. After 69 and 130, a move that has started continues.",
+    ],
+  },
+  {
+    command: VERIFY_COMMAND,
+    does: "compares the whole state of all replicas.",
+    usage: "paxlock verify [--address host:port]",
+    paragraphs: [
+      "The replicas hash their state in short steps, while the cluster keeps serving. A replica that differs from the majority is quarantined, as after any other mismatch.",
+      WHERE,
+      "Exit codes: 0 all replicas are equal; 1 a replica differs or could not be compared, or the server returned an error; 2 invalid option; 69 no reply; 130 interrupted.",
     ],
   },
   {

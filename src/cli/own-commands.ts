@@ -182,6 +182,11 @@ export const EXEC_COMMAND = {
       default: "no limit, or 0 with --min-hold",
     },
     {
+      name: "skip-if-held",
+      meaning:
+        "If the lock is taken, exits at once with code 0 and prints nothing. Other failures are still reported.",
+    },
+    {
       name: "min-hold",
       placeholder: "time",
       meaning:
@@ -386,6 +391,11 @@ export const HISTORY_COMMAND = {
   ],
 } as const satisfies OwnCommand;
 
+export const VERIFY_COMMAND = {
+  name: "verify",
+  options: NODE_OPTIONS,
+} as const satisfies OwnCommand;
+
 export const TENANTS_COMMAND = {
   name: "tenants",
   options: [...NODE_OPTIONS, { name: "json", meaning: "Prints one line of JSON per tenant." }],
@@ -482,9 +492,13 @@ export const RESTORE_COMMAND = {
         "New fencing tokens will be higher than this one. Needed only if the clock cannot give a safe value.",
     },
     {
-      name: "force",
+      name: "drill",
       meaning:
-        "Restores although the old cluster may be running, as in a drill. It overrides no other check.",
+        "Rehearses a restore. The old cluster is neither contacted nor recorded as replaced, so the new one can never stop it.",
+    },
+    {
+      name: "force",
+      meaning: "Restores although the old cluster may be running. It overrides no other check.",
     },
     {
       name: "old-cluster-stopped",

@@ -14,6 +14,7 @@ import type { Logger } from "pino";
 import { BugError } from "../base/assert.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { needsLauncher } from "../config/history-targets.ts";
+import { ApplyError } from "../machine/apply-error.ts";
 import type { AutoJoin } from "../node/auto-join.ts";
 import type { LogSink } from "../node/log.ts";
 import { tuneGarbageCollector } from "../node/memory.ts";
@@ -24,7 +25,6 @@ import { EXIT, UsageError, warn } from "./output/complain.ts";
 import { loadProcessConfiguration } from "./own-options.ts";
 import { readyText, tryLine } from "./ready.ts";
 import { onHangup } from "./output/terminal.ts";
-import { tuneCompiler } from "../node/compiler.ts";
 
 /** How long to wait at exit for the last log lines to be read. */
 const LOG_DRAIN_MS = 1_000;
@@ -92,7 +92,6 @@ async function run(
   // Imported late, so that an invalid option is reported without delay.
   const { startNode } = await import("../node/node.ts");
   tuneGarbageCollector();
-  tuneCompiler();
   try {
     const starting = startNode(configuration, log, process.stdout, autoJoin);
     // Nothing has been acknowledged yet, so a signal can simply abandon a slow or stuck startup.
@@ -184,6 +183,11 @@ function endByBug(thrown: unknown, log: Logger): never {
   try {
     log.fatal({ err: thrown }, "stopped by a bug; acknowledged locks are safe on disk");
     warn(`stopped by a bug: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
+    if (thrown instanceof ApplyError) {
+      warn(
+        "if this repeats at every start, keep the data directory and run paxlock backup --verify on it",
+      );
+    }
   } finally {
     process.exit(EXIT.bug);
   }

@@ -1,7 +1,7 @@
 /** Builds LOCK.ACQUIRE and LOCK.ACQUIREALL commands. */
 import type { Acquisition } from "./acquisition.ts";
 import type { AcquireSettings } from "./options.ts";
-import type { Command } from "./requester.ts";
+import type { Command } from "./attempts.ts";
 
 /** Requests the acquisition's keys with `settings`. If they are already held, the command changes their mode. */
 export function acquireCommand(

@@ -8,7 +8,7 @@
 import { FAILOVER_ID_PREFIX } from "../base/failover-id.ts";
 import { classify, isUnsupported, NoAnswer } from "./failures.ts";
 import type { AcquireSettings } from "./options.ts";
-import type { Command } from "./requester.ts";
+import type { Command } from "./attempts.ts";
 import type { Tools } from "./tools.ts";
 
 /** How long the client omits request numbers (SEQ) after a server has rejected them. */
@@ -81,7 +81,7 @@ export class Acquisition {
           this.#stopNumbering();
         }
       }
-      return unnumbered === null ? null : this.#counted(call(unnumbered));
+      return unnumbered === null ? null : this.#counted(call(unnumbered, "unordered"));
     };
   }
 

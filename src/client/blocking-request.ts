@@ -2,7 +2,7 @@
 import { pause } from "./clock.ts";
 import { quoted } from "./errors.ts";
 import { classify, finalError, timeoutError } from "./failures.ts";
-import type { Answer, Command } from "./requester.ts";
+import type { Command, TimedReply } from "./attempts.ts";
 import { unlessAborted } from "./signals.ts";
 import type { Tools } from "./tools.ts";
 import type { WaitLine } from "./wait-line.ts";
@@ -11,6 +11,8 @@ export interface BlockingRequest {
   /** Describes the request in errors, such as `watching`. */
   readonly verb: string;
   readonly keys: readonly string[];
+  /** The owner that joins the lock's queue, or null for a watch. */
+  readonly owner: string | null;
   /** When the wait ends. Null for a request that needs a session but does not wait. */
   readonly endMs: number | null;
   /** The longest time that one attempt may block. */
@@ -24,10 +26,10 @@ export interface BlockingRequest {
  * the connection's lock session for `requestTimeoutMs`. Time spent waiting at a node does not count towards that limit.
  */
 export async function sendBlocking(
-  { clock, dialer, nodes, settings }: Tools,
+  { clock, dialer, nodes, queues, settings }: Tools,
   line: WaitLine,
-  { verb, keys, endMs, roundMs, command, signal }: BlockingRequest,
-): Promise<Omit<Answer, "doubt">> {
+  { verb, keys, owner, endMs, roundMs, command, signal }: BlockingRequest,
+): Promise<TimedReply> {
   const { attemptTimeoutMs, requestTimeoutMs } = settings;
   const giveUpMs = endMs ?? clock.nowMs() + requestTimeoutMs;
   let outageSinceMs: number | null = null;
@@ -39,9 +41,17 @@ export async function sendBlocking(
       outageSinceMs = null;
       sentMs = clock.nowMs();
       const waitMs = Math.min(roundMs, Math.max(0, Math.ceil((endMs ?? sentMs) - sentMs)));
-      // The group's clock stops during a failover, so the reply may come later than `waitMs`.
-      const reply = command(waitMs)(async (args) => line.call(args, waitMs + requestTimeoutMs));
-      return { sentMs, reply: await nodes.during(line, unlessAborted(reply, signal)) };
+      // The group's clock stops during a failover, so a queued request may end much later than `waitMs`.
+      const timeoutMs = waitMs + (owner === null ? line.timeoutMs : requestTimeoutMs);
+      const sent = unlessAborted(
+        command(waitMs)(async (args) => line.call(args, timeoutMs)),
+        signal,
+      );
+      const reply = await nodes.during(
+        line,
+        owner === null ? sent : queues.during(line, owner, sent),
+      );
+      return { sentMs, reply };
     } catch (thrown) {
       const failure = classify(thrown);
       const doing = `${verb} ${quoted(keys)}`;
@@ -50,7 +60,8 @@ export async function sendBlocking(
       outageSinceMs = failure.retry === "elsewhere" ? (outageSinceMs ?? nowMs) : null;
       const mayHaveWaited = failure.code === "" ? failure.mayHaveRun : failure.code === "TRYAGAIN";
       if (nowMs >= (endMs ?? Infinity) && mayHaveWaited) return { sentMs, reply: null };
-      if (nowMs >= Math.min(giveUpMs, (outageSinceMs ?? Infinity) + requestTimeoutMs)) {
+      const limitMs = Math.min(giveUpMs, (outageSinceMs ?? Infinity) + requestTimeoutMs);
+      if (nowMs >= limitMs || dialer.isMisconfigured(attempt)) {
         throw timeoutError(failure, doing, false);
       }
       // After a long wait, retry immediately to keep the queue position.

@@ -37,6 +37,7 @@ import {
   type LockOptions,
   type LockWaiter,
 } from "./replies.ts";
+import { QueueCheck } from "./queue-check.ts";
 import { Requester, type RequestOptions } from "./requester.ts";
 import { Semaphore } from "./semaphore.ts";
 import { runWhileHeld } from "./run-while-held.ts";
@@ -81,10 +82,11 @@ export class Client implements AsyncDisposable {
       requester,
       lines: new WaitLines(dialer),
       nodes: new NodeWatch(dialer, requester),
+      queues: new QueueCheck(dialer, requester),
       events: new EventSubscription(dialer),
       ledger: new OwnerLedger(clock, settings.requestTimeoutMs),
       server: { unnumberedUntilMs: -Infinity },
-      withdrawals: { pending: 0 },
+      withdrawals: { pending: 0, expectedByMs: -Infinity },
       holdings: new Set(),
       closing: this.#abort.signal,
     };
@@ -258,12 +260,13 @@ export class Client implements AsyncDisposable {
   }
 
   async #closeAll(): Promise<void> {
-    const { holdings, lines, dialer, ledger, clock, settings } = this.#tools;
+    const { holdings, lines, dialer, ledger, clock, settings, withdrawals } = this.#tools;
     this.#abort.abort(new ClientClosedError());
     await Promise.allSettled([...holdings].map(async (holding) => holding.closeDown()));
     // Let the aborted requests start their withdrawals.
     await pause(clock, 1);
-    await waitAtMost(clock, settings.attemptTimeoutMs, ledger.idle());
+    const limitMs = Math.max(settings.attemptTimeoutMs, withdrawals.expectedByMs - clock.nowMs());
+    await waitAtMost(clock, limitMs, ledger.idle());
     lines.close();
     dialer.close();
   }

@@ -1,7 +1,7 @@
 /** One connection to one node. Adds timeouts to a link, and converts its errors to `ServerError` and `NoAnswer`. */
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import { within, type Clock } from "./clock.ts";
-import { NoAnswer, ServerError } from "./failures.ts";
+import { NoAnswer, ServerError, TimedOut } from "./failures.ts";
 import type { Link, RawReply } from "./link.ts";
 import type { ClientSettings } from "./options.ts";
 import type { Platform } from "./platform.ts";
@@ -14,13 +14,15 @@ interface OpenOptions {
   /** Closes the connection at any time. */
   readonly closed: AbortSignal;
   /** Closes the connection only while it is being opened. */
-  readonly giveUp: AbortSignal | undefined;
+  readonly giveUp: AbortSignal;
   /** Called when the node replies WRONGCLUSTER. Returns {@link ServerError.isMisdirected}. */
   readonly onWrongCluster: () => boolean;
 }
 
 export class Connection {
   readonly endpoint: Endpoint;
+  /** How long to wait for a reply: `attemptTimeoutMs`, or longer if the handshake was slow. */
+  timeoutMs = 0;
   /** Receives the messages of subscribed channels. */
   onMessage: ((channel: string, message: string) => void) | undefined;
   readonly #onWrongCluster: OpenOptions["onWrongCluster"];
@@ -54,16 +56,19 @@ export class Connection {
     settings: ClientSettings,
     options: OpenOptions,
   ): Promise<Connection> {
-    const { connectTimeoutMs } = settings;
+    const { clock } = options.platform;
+    const startMs = clock.nowMs();
+    const limitMs = Math.max(settings.connectTimeoutMs, settings.requestTimeoutMs);
     if (options.closed.aborted) throw new NoAnswer(`${formatEndpoint(endpoint)}: ${CLOSED}`, false);
     const connection = new Connection(endpoint, settings, options);
     // A frozen node accepts connections, so the handshake needs a timeout too.
-    const cancel = options.platform.clock.after(connectTimeoutMs, () =>
-      connection.close(`no handshake reply within ${connectTimeoutMs} ms`),
+    const cancel = clock.after(limitMs, () =>
+      connection.close(`no handshake reply within ${limitMs} ms`),
     );
     const unlisten = whenAborted(options.giveUp, () => connection.close(CLOSED));
     try {
       await unlessAborted(connection.#link.ready, connection.ended);
+      connection.timeoutMs = Math.max(settings.attemptTimeoutMs, 2 * (clock.nowMs() - startMs));
       return connection;
     } catch {
       const failure = connection.#failure;
@@ -94,7 +99,11 @@ export class Connection {
       this.#link.call(args).then(resolve, reject);
     });
     this.#rejections.add(rejectCall);
-    const timeout = () => this.#noAnswer(`no reply within ${Math.round(timeoutMs)} ms`, true);
+    const timeout = () =>
+      new TimedOut(
+        `${formatEndpoint(this.endpoint)}: no reply within ${Math.round(timeoutMs)} ms`,
+        true,
+      );
     try {
       return await within(this.#clock, reply, timeoutMs, timeout);
     } catch (thrown) {

@@ -3,6 +3,7 @@
  *
  * A leader steps down by its own clock before its lease expires, so there are never two leaders at once.
  */
+import { pause } from "./clock.ts";
 import type { Tools } from "./tools.ts";
 import { signalByClock, whenAborted } from "./signals.ts";
 import { LockLostError } from "./errors.ts";
@@ -121,8 +122,15 @@ export class Election {
       } catch (thrown) {
         leftMs = Math.ceil(endMs - clock.nowMs());
         if (leftMs <= 0 || !this.#mayRetry(thrown, signal)) throw thrown;
+        await this.#pauseIfMisconfigured(signal);
       }
     }
+  }
+
+  /** Requests fail at once while TLS is misconfigured, which must not cause a busy loop. */
+  async #pauseIfMisconfigured(signal: AbortSignal | undefined): Promise<void> {
+    const { clock, dialer } = this.#tools;
+    if (dialer.isMisconfigured(Infinity)) await pause(clock, dialer.pauseMs(Infinity), signal);
   }
 
   #mayRetry(thrown: unknown, signal: AbortSignal | undefined): boolean {
@@ -177,6 +185,7 @@ export class Election {
         }
       } catch (thrown) {
         if (!this.#mayRetry(thrown, signal)) throw thrown;
+        await this.#pauseIfMisconfigured(signal);
       }
     }
   }

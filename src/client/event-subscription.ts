@@ -104,7 +104,7 @@ export class EventSubscription {
     // A partitioned node delivers no events, which only other requests can detect.
     while (connection.isOpen && this.#isKept() && this.#dialer.choose() === connection.endpoint) {
       try {
-        await connection.call(["ping"], attemptTimeoutMs);
+        await connection.call(["ping"], connection.timeoutMs);
       } catch (thrown) {
         const { retry, message } = classify(thrown);
         if (retry === "elsewhere") connection.close(message);
@@ -125,7 +125,7 @@ export class EventSubscription {
 
   async #sendSubscribe(connection: Connection, channel: string, topic: Topic): Promise<void> {
     try {
-      await connection.call(["subscribe", channel], this.#dialer.settings.attemptTimeoutMs);
+      await connection.call(["subscribe", channel], connection.timeoutMs);
     } catch (thrown) {
       const failure = classify(thrown);
       if (failure.retry === "elsewhere") connection.close(failure.message);

@@ -32,6 +32,9 @@ export class NoAnswer extends Error {
   }
 }
 
+/** The node may be dead, or only slow. */
+export class TimedOut extends NoAnswer {}
+
 /** Callers see an ordinary `RefusedError`. */
 class RateLimitError extends RefusedError {}
 
@@ -58,6 +61,10 @@ const NODE_FAILURES = new Set(["TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MISCONF", 
 const RATE_LIMIT = /^QUOTA .* come back in (\d+) ms$/;
 
 const UNSUPPORTED = /^ERR syntax error/;
+
+/** The errors of OpenSSL and Node.js for a rejected certificate or protocol. */
+const TLS_REJECTION =
+  /[ :]certificate\b(?![.:-])|:wrong version number:|alert (protocol version|unknown ca)/;
 
 export function classify(thrown: unknown): Failure {
   const message = thrown instanceof Error ? thrown.message : "";
@@ -105,6 +112,11 @@ export function finalError(thrown: unknown, doing: string, keys: readonly string
 export function timeoutError(last: Failure, doing: string, doubt: boolean): Error {
   if (last.retry === "later" && !doubt) return new RateLimitError(doing, last.message);
   return new UnavailableError(doing, { said: last.message });
+}
+
+/** True if the TLS settings of the client and one node do not match. Another node may still accept the client. */
+export function isTlsRejection(thrown: unknown): boolean {
+  return thrown instanceof NoAnswer && TLS_REJECTION.test(thrown.message);
 }
 
 /** True for the errors of {@link timeoutError}, after which a later request may succeed. */

@@ -18,7 +18,7 @@ import { abandon, release, withdraw } from "./release.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import type { Releasable } from "./run-while-held.ts";
 import { SessionKeeper } from "./session-keeper.ts";
-import { signalByClock } from "./signals.ts";
+import { signalByClock, unlessAborted } from "./signals.ts";
 import { releaseSurplus } from "./unnumbered.ts";
 
 /** The longest time that a caller waits for a release. */
@@ -64,7 +64,7 @@ export class Holding implements Releasable {
     }
     try {
       tools.closing.throwIfAborted();
-      await holding.#keeper?.confirmed;
+      if (holding.#keeper !== null) await unlessAborted(holding.#keeper.confirmed, settings.signal);
       holding.throwIfLost();
       settings.signal?.throwIfAborted();
       return holding;

@@ -42,7 +42,9 @@ export async function intervene(
     const holders = (await requester.info(key))?.holders ?? [];
     if (!holders.some((holder) => holder.token === token)) return 0;
   }
-  const { reply } = await requester.send(verb, args, { atMostOnce: true });
+  // The only attempt gets all of the time.
+  const attemptMs = tools.settings.requestTimeoutMs;
+  const { reply } = await requester.send(verb, args, { atMostOnce: true, attemptMs });
   if (reply !== null) return readNumber(command, reply);
   throw unknownOutcome(verb, key);
 }

@@ -18,7 +18,7 @@ import type { LeaseSpan } from "./lease.ts";
 import type { AcquireSettings } from "./options.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import { readGrant, readGrants } from "./replies.ts";
-import type { Answer, Command } from "./requester.ts";
+import type { Command, TimedReply } from "./attempts.ts";
 import { LinkedAbort, unlessAborted } from "./signals.ts";
 import type { Tools } from "./tools.ts";
 import type { WaitLine } from "./wait-line.ts";
@@ -110,8 +110,14 @@ export class LockRequest {
   async #ask(timeoutMs: number): Promise<Granted | null> {
     const { signal } = this.#stop;
     const options = { keys: this.#acquisition.keys, timeoutMs, signal };
-    const answer = this.#tools.requester.send("acquiring", this.#command(0), options);
-    const granted = await this.#confirm(await unlessAborted(answer, signal));
+    const { clock, requester, settings, withdrawals } = this.#tools;
+    const sent = requester.send("acquiring", this.#command(0), options);
+    const answer = await unlessAborted(sent, signal);
+    // Another attempt may still be granted. The cluster has replied, so it will also confirm the withdrawal.
+    if (answer.reply === null && answer.doubt) {
+      withdrawals.expectedByMs = clock.nowMs() + settings.requestTimeoutMs;
+    }
+    const granted = await this.#confirm(answer);
     if (granted === null) await this.#onDenied();
     return granted;
   }
@@ -156,6 +162,7 @@ export class LockRequest {
     const { signal } = this.#stop;
     const request = {
       ...{ verb: "acquiring", keys: this.#acquisition.keys, roundMs: WAIT_MS_MAX, signal },
+      owner: this.#acquisition.owner,
       endMs: waitMs === 0 ? null : this.#endMs,
       command: (forMs: number) => this.#command(forMs),
     };
@@ -210,7 +217,7 @@ export class LockRequest {
   }
 
   /** Returns the grant in a reply, renewed if necessary. Returns null if there is none, or if it has already ended. */
-  async #confirm({ reply, sentMs }: Omit<Answer, "doubt">): Promise<Granted | null> {
+  async #confirm({ reply, sentMs }: TimedReply): Promise<Granted | null> {
     const acquisition = this.#acquisition;
     const { keys, together } = acquisition;
     const grant = together ? readGrants(reply, keys) : readGrant("LOCK.ACQUIRE", reply);
@@ -225,13 +232,14 @@ export class LockRequest {
     const withinMs = Math.min(this.#tools.settings.requestTimeoutMs, ttlMs || remainingMs);
     const renew = async (leaseMs: number) =>
       renewAll(acquisition, { tokens, ttlMs: leaseMs, withinMs, signal: this.#stop.signal });
-    const span = await renew(ttlMs).catch(async (thrown: unknown) => {
+    const renewed = renew(ttlMs).catch(async (thrown: unknown) => {
       if (!(thrown instanceof RefusedError) || isTemporary(thrown)) throw thrown;
       // The lock's MAXTTL may have been lowered while the request waited.
       const longestMs = await longestLease(acquisition, withinMs);
       if (longestMs === Infinity) throw thrown;
       return renew(longestMs);
     });
+    const span = await unlessAborted(renewed, this.#stop.signal);
     return span === null ? null : { tokens, line: null, ...span };
   }
 

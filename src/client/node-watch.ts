@@ -48,10 +48,11 @@ export class NodeWatch {
 
   async #run(endpoint: Endpoint, { lines, stop }: Watched): Promise<void> {
     const { clock, settings } = this.#dialer;
+    const timeoutMs = (): number => Math.max(...[...lines].map((line) => line.timeoutMs));
     const fails = async (...args: string[]): Promise<boolean> =>
-      this.#requester.probe(endpoint, args).then(
+      this.#requester.probe(endpoint, args, timeoutMs()).then(
         () => false,
-        (thrown: unknown) => classify(thrown).retry !== "later",
+        (thrown: unknown) => classify(thrown).retry === "elsewhere",
       );
     for (let failedReads = 0; ;) {
       await pause(clock, settings.attemptTimeoutMs / 2, stop.signal);

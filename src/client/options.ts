@@ -1,4 +1,5 @@
 /** Declares and validates the client's options, including their units, limits and defaults. */
+import { hostname } from "node:os";
 import type { ConnectionOptions } from "node:tls";
 import type { Endpoint } from "../base/address.ts";
 import { withoutLogin } from "../base/hide-login.ts";
@@ -24,7 +25,10 @@ export interface ClientOptions {
   readonly tls?: boolean | ConnectionOptions;
   /** The database, from 0 to 15. @default 0 */
   readonly db?: number;
-  /** The client's name in `CLIENT LIST`, in its locks and in the lock history. @default none */
+  /**
+   * The client's name in `CLIENT LIST`, in its locks and in the lock history. An empty string sets no name.
+   * @default the host name and process ID, such as `web-1:4711`
+   */
   readonly name?: string;
   /**
    * How long to retry a request across nodes, in ms. A request that waits for a lock fails if no node can serve it for
@@ -32,10 +36,11 @@ export interface ClientOptions {
    */
   readonly requestTimeoutMs?: number;
   /**
-   * How long to wait for one node before trying the next, in ms. Renewals of short leases switch sooner. @default 2000
+   * How long to wait for one node before also trying the next, in ms. A later reply is still used. Renewals of short
+   * leases switch sooner. @default 2000
    */
   readonly attemptTimeoutMs?: number;
-  /** How long to try to connect to one node, in ms. @default 2000 */
+  /** How long to wait for a connection before also trying the next node, in ms. @default 2000 */
   readonly connectTimeoutMs?: number;
   /**
    * The maximum number of dedicated connections. Each waiting request, watch and bound lock needs one. Further requests
@@ -132,7 +137,6 @@ interface Login {
   readonly userMayBePassword: boolean;
   readonly password: string | undefined;
   readonly tls: ConnectionOptions | undefined;
-  readonly name: string | undefined;
 }
 
 /** The options of a lock request, with defaults filled in. */
@@ -163,7 +167,7 @@ export function clientSettings(options: ClientOptions): ClientSettings {
     password: options.password ?? login.password,
     tls: tlsOptions(tls ?? login.tls ?? false),
     db: whole("db", options.db ?? login.db ?? 0, { min: 0, max: DATABASE_MAX }),
-    name: options.name,
+    name: options.name ?? `${hostname()}:${process.pid}`.replace(/[^!-~]/g, "_"),
     requestTimeoutMs: whole("requestTimeoutMs", options.requestTimeoutMs ?? 10_000, { min: 1 }),
     attemptTimeoutMs: whole("attemptTimeoutMs", options.attemptTimeoutMs ?? 2_000, { min: 1 }),
     connectTimeoutMs: whole("connectTimeoutMs", options.connectTimeoutMs ?? 2_000, { min: 1 }),

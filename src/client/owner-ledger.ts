@@ -11,6 +11,8 @@ import { unlessAborted } from "./signals.ts";
 interface Acquisition {
   readonly owner: string;
   readonly keys: readonly string[];
+  /** The token of the shared hold that an upgrade has suspended, or null. */
+  readonly suspendedToken: bigint | null;
   /** Returns the key's fencing token, or null while a pending request may have received an unknown token. */
   knownToken(key: string): bigint | null;
 }
@@ -57,6 +59,13 @@ export class OwnerLedger {
   /** True if another acquisition of the same owner holds or has requested the key. */
   isShared(acquisition: Acquisition, key: string): boolean {
     return this.users(acquisition.owner, key).some((user) => user !== acquisition);
+  }
+
+  /** True if every acquisition of the owner and key is known to use only newer holds than the one with `token`. */
+  isSuperseded(owner: string, key: string, token: bigint): boolean {
+    return this.users(owner, key).every(
+      (user) => token < (user.suspendedToken ?? user.knownToken(key) ?? 0n),
+    );
   }
 
   /** Runs `task` after the owner's earlier cleanups of these keys, and before its later requests for them. */

@@ -13,7 +13,7 @@ const DISCONNECT_MS = 100;
 
 export function redisLink(
   { host, port }: Endpoint,
-  { username, userMayBePassword, password, tls, db, name, connectTimeoutMs }: ClientSettings,
+  { username, userMayBePassword, password, tls, db, name }: ClientSettings,
   events: LinkEvents,
 ): Link {
   const redis = new Redis({
@@ -21,7 +21,7 @@ export function redisLink(
     ...(userMayBePassword ? {} : { db, username, password, connectionName: name }),
     protocol: 2,
     clientInfoTag: "paxlock",
-    connectTimeout: connectTimeoutMs,
+    connectTimeout: 0,
     disconnectTimeout: DISCONNECT_MS,
     lazyConnect: true,
     enableReadyCheck: false,
@@ -56,8 +56,8 @@ export function redisLink(
 }
 
 /** Logs in with a word that is either the default user's password or the name of a user without a password. */
-async function logIn(redis: Redis, word: string, name: string | undefined): Promise<void> {
+async function logIn(redis: Redis, word: string, name: string): Promise<void> {
   await redis.auth(word).catch(async () => redis.auth(word, ""));
   // The user may lack the permission to name the connection.
-  if (name !== undefined) await redis.client("SETNAME", name).catch(() => null);
+  if (name !== "") await redis.client("SETNAME", name).catch(() => null);
 }

@@ -18,7 +18,7 @@ import {
  */
 export async function release(acquisition: Acquisition, isLost: boolean): Promise<boolean> {
   const { tools, keys, owner, settings } = acquisition;
-  const { isNumbered, isUpgrading, suspendedToken } = acquisition;
+  const { isNumbered, isUpgrading, suspendedToken, unanswered } = acquisition;
   const atMostOnce = settings.reentrant && !isNumbered;
   const send = async (key: string, token: bigint) => {
     const args = ["LOCK.RELEASE", key, owner, "TOKEN", String(token)];
@@ -27,18 +27,28 @@ export async function release(acquisition: Acquisition, isLost: boolean): Promis
   };
   const releaseKey = async (key: string): Promise<boolean> => {
     // The owner's newer acquisition may have received the same grant.
-    if (isLost && !settings.reentrant && tools.ledger.isShared(acquisition, key)) return false;
-    const { reply, doubt } = await send(key, acquisition.token(key));
+    if (isLost && !settings.reentrant && tools.ledger.isShared(acquisition, key)) {
+      // A shared hold that is suspended under that grant would return when the grant expires.
+      const oldest = suspendedToken ?? acquisition.token(key);
+      if (isNumbered && tools.ledger.isSuperseded(owner, key, oldest)) await send(key, oldest);
+      return false;
+    }
+    const { reply, isRepeat } = await send(key, acquisition.token(key));
     const isReleased = readNumber("LOCK.RELEASE", reply ?? 0) > 0;
     if (reply === null) await letReleaseCommit(tools);
     if (!isNumbered && (reply === null || isUpgrading)) await releaseSurplus(acquisition, key, 1);
     // When an upgraded hold expires, the owner falls back to its shared hold if that has a longer lease.
     else if (!isReleased && suspendedToken !== null) await send(key, suspendedToken);
-    // An unanswered attempt may have released the lock.
-    return isReleased || (doubt && !isLost);
+    // An earlier attempt may have released the lock. A later one would have made this attempt stale.
+    return isReleased || (isRepeat && !isLost);
   };
   tools.ledger.leave(acquisition);
-  return (await Promise.all(keys.map(releaseKey))).every(Boolean);
+  const wasHeld = (await Promise.all(keys.map(releaseKey))).every(Boolean);
+  // After an unnoticed loss, a late attempt to acquire the lock may have received a new grant.
+  if (!wasHeld && !isLost && unanswered > 0) {
+    void tools.ledger.cleanUp(acquisition, async () => withdraw(acquisition));
+  }
+  return wasHeld;
 }
 
 /** Removes whatever a failed request has left behind, in the background. */

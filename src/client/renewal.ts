@@ -37,9 +37,12 @@ export async function renewAll(
     if (tokens !== null) args.push("TOKEN", String(tokens[index] ?? ""));
     const options = { ...hurried(tools, withinMs), keys: [key], signal };
     const command = acquisition.command([key], args);
-    const { reply, sentMs } = await tools.requester.send("renewing", command, options);
+    const { reply, sentMs, doubt } = await tools.requester.send("renewing", command, options);
     const renewed = readGrant("LOCK.RENEW", reply);
-    return renewed === null ? null : { sentMs, remainingMs: renewed.remainingMs };
+    if (renewed === null) return null;
+    // A re-entered lock reports its longest lease. Once the other holds are released, a late attempt shortens it.
+    const limitMs = doubt && ttlMs > 0 ? ttlMs : Infinity;
+    return { sentMs, remainingMs: Math.min(renewed.remainingMs, limitMs) };
   });
   // If one key fails, the retries for another must not continue into the next renewal.
   await Promise.allSettled(renewals);

@@ -125,6 +125,7 @@ export class SessionKeeper {
         });
     }
     if (this.#isStopped()) return;
+    line.resetTimeout();
     const span = { sentMs, remainingMs: settings.sessionGraceMs };
     this.#endMs = localDeadlineMs(span, settings.driftRatio);
     this.#end.set(this.#endMs);

@@ -5,6 +5,7 @@ import type { EventSubscription } from "./event-subscription.ts";
 import type { NodeWatch } from "./node-watch.ts";
 import type { ClientSettings } from "./options.ts";
 import type { OwnerLedger } from "./owner-ledger.ts";
+import type { QueueCheck } from "./queue-check.ts";
 import type { Requester } from "./requester.ts";
 import type { WaitLines } from "./wait-line.ts";
 
@@ -16,12 +17,17 @@ export interface Tools {
   readonly requester: Requester;
   readonly lines: WaitLines;
   readonly nodes: NodeWatch;
+  readonly queues: QueueCheck;
   readonly events: EventSubscription;
   readonly ledger: OwnerLedger;
   /** New acquisitions omit request numbers until this time, because the server has rejected them. */
   readonly server: { unnumberedUntilMs: number };
-  /** Counts the failed requests that are being withdrawn in the background. */
-  readonly withdrawals: { pending: number };
+  readonly withdrawals: {
+    /** The number of failed requests that are being withdrawn in the background. */
+    pending: number;
+    /** `close()` waits for them until this time, because the cluster is slow but works. */
+    expectedByMs: number;
+  };
   /** The locks that `close()` must release. */
   readonly holdings: Set<{ readonly owner: string; closeDown(): Promise<void> }>;
   /** Aborted with a `ClientClosedError` when `close()` is called. */

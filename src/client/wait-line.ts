@@ -9,7 +9,7 @@ import type { Endpoint } from "../base/address.ts";
 import type { Connection } from "./connection.ts";
 import type { Dialer } from "./dialer.ts";
 import { ClientClosedError, TooManyWaitsError } from "./errors.ts";
-import { classify, NoAnswer } from "./failures.ts";
+import { classify, NoAnswer, TimedOut } from "./failures.ts";
 import type { RawReply } from "./link.ts";
 import { whenAborted } from "./signals.ts";
 
@@ -20,12 +20,16 @@ const IDLE_MAX = 8;
 export class WaitLine {
   /** The key that is being waited for. A new connection goes to a node that hosts this key. */
   key = "";
+  /** When the line was returned to the pool, or `Infinity` once it is in use again. */
+  idleSinceMs = Infinity;
   readonly #dialer: Dialer;
   readonly #end = new AbortController();
   #connection: Connection | null = null;
   #session: string | null = null;
   /** The number of calls that are in flight, or that may still run on a previously connected node. */
   #unanswered = 0;
+  /** Raises {@link timeoutMs} while the cluster is slow. */
+  #backoffMs = 0;
 
   constructor(dialer: Dialer) {
     this.#dialer = dialer;
@@ -46,12 +50,27 @@ export class WaitLine {
     return this.endpoint !== null && this.#unanswered === 0;
   }
 
+  /** How long to wait for a reply that is due. It doubles with each timeout, so that a slow step succeeds in the end. */
+  get timeoutMs(): number {
+    const { attemptTimeoutMs, requestTimeoutMs } = this.#dialer.settings;
+    const backoffMs = Math.min(this.#backoffMs, requestTimeoutMs);
+    return Math.max(this.#connection?.timeoutMs ?? attemptTimeoutMs, backoffMs);
+  }
+
+  /** Call it after progress. `replyMs` is the time that the cluster has just taken to reply, if known. */
+  resetTimeout(replyMs = 0): void {
+    this.#backoffMs = 2 * replyMs;
+  }
+
   /**
    * Connects if necessary, and resumes the previous session. Returns `new` if there was none to resume. Rejects with
    * `NoAnswer` or `ServerError`.
    */
   async connect(): Promise<"same" | "resumed" | "new"> {
     const { signal } = this.#end;
+    const idleMs = this.#dialer.clock.nowMs() - this.idleSinceMs;
+    this.idleSinceMs = Infinity;
+    if (idleMs > this.timeoutMs) await this.#checkIdle();
     signal.throwIfAborted();
     if (this.endpoint !== null) return "same";
     const endpoint = this.#dialer.choose(this.key);
@@ -78,6 +97,7 @@ export class WaitLine {
       this.#unanswered -= 1;
       return reply;
     } catch (thrown) {
+      if (thrown instanceof TimedOut) this.#backoffMs = 2 * this.timeoutMs;
       const { retry, message } = classify(thrown);
       if (retry !== "elsewhere") this.#unanswered -= 1;
       else if (!this.#end.signal.aborted) {
@@ -91,6 +111,7 @@ export class WaitLine {
   /** Disconnects from a failed node. The next {@link connect} resumes the session on another one. */
   failOver(reason: string): void {
     const { endpoint } = this;
+    this.#backoffMs = 2 * this.timeoutMs;
     this.#connection?.close(reason);
     if (endpoint !== null) this.#dialer.failed(endpoint);
   }
@@ -101,9 +122,18 @@ export class WaitLine {
     this.#connection?.close("the client is closed");
   }
 
+  /** Disconnects if a gateway has dropped the connection while it was in the pool. */
+  async #checkIdle(): Promise<void> {
+    await this.call(["PING"], this.timeoutMs / 2).catch(() => null);
+    if (this.endpoint !== null) return;
+    // A pooled line has no lock or request, so it can start afresh.
+    this.#session = null;
+    this.#unanswered = 0;
+    this.resetTimeout();
+  }
+
   async #enterSession(): Promise<"resumed" | "new"> {
-    const call = async (...args: string[]) =>
-      this.call(["LOCK.SESSION", ...args], this.#dialer.settings.attemptTimeoutMs);
+    const call = async (...args: string[]) => this.call(["LOCK.SESSION", ...args], this.timeoutMs);
     if (this.#session !== null) {
       const resumed = await call("RESUME", this.#session).catch((thrown: unknown) => {
         if (classify(thrown).retry !== "never") throw thrown;
@@ -182,6 +212,8 @@ export class WaitLines {
     if (!this.#used.delete(line)) return;
     const [next] = this.#used.size < this.#dialer.settings.maxWaitConnections ? this.#waiting : [];
     const isKept = !this.#isClosed && line.isReusable && this.#idle.length < IDLE_MAX;
+    line.resetTimeout();
+    line.idleSinceMs = Math.min(line.idleSinceMs, this.#dialer.clock.nowMs());
     if (isKept) this.#idle.push(line);
     else line.close();
     if (next === undefined || this.#isClosed) return;

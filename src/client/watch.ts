@@ -20,8 +20,12 @@ export interface WatchOptions {
   readonly after?: string;
 }
 
-/** How long one request waits for a change before it is sent again. */
-const ROUND_MS = 30_000;
+/**
+ * How long one request waits for a change, as a multiple of `attemptTimeoutMs`. Only the end of a round reveals a
+ * connection that was silently dropped.
+ */
+const ROUND_TIMEOUTS = 2;
+const ROUND_MS_MAX = 30_000;
 
 export async function* watch(
   tools: Tools,
@@ -30,14 +34,16 @@ export async function* watch(
 ): AsyncGenerator<LockState, never> {
   const line = await tools.lines.take(key, manyMayListen(signal));
   const stop = new LinkedAbort(signal, tools.closing);
+  const roundMs = Math.min(ROUND_MS_MAX, ROUND_TIMEOUTS * tools.settings.attemptTimeoutMs);
   try {
     for (let version = after; ;) {
-      const args = ["LOCK.WATCH", key, version, "WAIT", String(ROUND_MS)];
+      const args = ["LOCK.WATCH", key, version, "WAIT", String(roundMs)];
       const { reply } = await sendBlocking(tools, line, {
-        ...{ verb: "watching", keys: [key], endMs: Infinity, roundMs: ROUND_MS },
+        ...{ verb: "watching", keys: [key], owner: null, endMs: Infinity, roundMs },
         command: () => async (call) => call(args),
         signal: stop.signal,
       });
+      line.resetTimeout();
       const state = readWatch(reply);
       if (state === null) continue;
       ({ version } = state);

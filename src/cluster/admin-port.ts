@@ -72,6 +72,7 @@ export class AdminServices {
       self: context.self,
       map: () => context.routes.map,
       level: () => context.group(0).summary.level,
+      hasGroup: (group) => context.groups.some(({ id }) => id === group),
       isMember: (node) => isMember(context, node),
       isConnected: (node) => context.outbound.isConnected(node),
       status: () => ({ ...context.status(), isStopping: this.#stopPermit.isMarked }),

@@ -27,6 +27,7 @@ import type { Outgoing } from "../machine/moves/ownership.ts";
 import { nextFounding } from "./placement/choose-hosts.ts";
 import { bytesMaxToRecord } from "./memory-limit.ts";
 import type { NodeContext } from "../router/node-context.ts";
+import { UNDECIDED_IN_TIME } from "../group/error-replies.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
 import type { Departures, SlotTransfer } from "../router/departures.ts";
 
@@ -58,6 +59,12 @@ const BURST_TIMEOUT_PART = 0.2;
 /** After a multi-key command has needed a slot moved, the group pauses between all batches for this long. */
 const RECENT_TIE_MS = 1_000;
 
+/**
+ * A larger packet may need more than the request timeout on a slow link, and so would every copy of it. After a timeout
+ * it is followed by the small step `refuse`, which returns the target's decision if the packet has arrived.
+ */
+const REPEATED_PACKET_BYTES_MAX = 128 * 1024;
+
 interface Burst {
   readonly startTick: number;
   /** The tick at which the latest batch of slots was requested. */
@@ -69,6 +76,8 @@ export class Mover {
   readonly #departures: Departures;
   /** For each source group, the first tick at which its outgoing slots may be delivered. Infinity during a delivery. */
   readonly #nextDeliveryTick = new Map<GroupId, number>();
+  /** For each source group, the number of the last large packet whose delivery timed out. */
+  readonly #slowPackets = new Map<GroupId, number>();
   readonly #pausedUntilTick = new Map<GroupId, number>();
   readonly #bursts = new Map<GroupId, Burst>();
   readonly #lastTieTick = new Map<GroupId, number>();
@@ -119,19 +128,23 @@ export class Mover {
     const isTie = outgoing.move === 0 && from < this.#context.routes.map.openGroups;
     if (isTie) this.#lastTieTick.set(from, this.#context.tick);
     const fence = outgoing.move !== 0 && this.#departures.canFence ? outgoing.move : undefined;
-    const isCancelled = this.#moveOf(outgoing)?.state === "cancelled";
-    const operation = isCancelled
+    const isWithdrawn =
+      this.#moveOf(outgoing)?.state === "cancelled" || this.#slowPackets.get(from) === number;
+    const packet = group.outgoingPacket();
+    const operation = isWithdrawn
       ? moveOperation({ step: "refuse", from, number })
-      : moveOperation({ step: "enter", from, number, fence }, group.outgoingPacket());
+      : moveOperation({ step: "enter", from, number, fence }, packet);
     this.#context.group(to).write(operation, {
       resolve: (decision) => {
         if (decision !== TAKEN && decision !== REFUSED) {
+          if (decision === UNDECIDED_IN_TIME && !isTie && packet.length > REPEATED_PACKET_BYTES_MAX)
+            this.#slowPackets.set(from, number);
           this.#nextDeliveryTick.set(from, this.#context.tick + 1);
           return;
         }
         if (decision === TAKEN)
           this.#recordArrival(outgoing, Math.ceil(clock.monotonicMs() - startMs));
-        else if (!isCancelled) this.#recordTargetFull(from, outgoing);
+        else if (!isWithdrawn) this.#recordTargetFull(from, outgoing);
         const step = decision === TAKEN ? "forget" : "return";
         this.#context.group(from).write(moveOperation({ step, number }), {
           resolve: (reply) => {

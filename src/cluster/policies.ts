@@ -15,6 +15,7 @@ import { RosterPolicy } from "./members/roster-policy.ts";
 import { BareMajority } from "./placement/bare-majority.ts";
 import { PlacementPolicy } from "./placement/placement-policy.ts";
 import { SplitPolicy } from "./split/split-policy.ts";
+import { TokenPolicy } from "./token-policy.ts";
 
 /** A policy takes the next step towards the stored intent. Neither method is called while the node is stopping. */
 export interface Policy {
@@ -44,6 +45,7 @@ export class Policies {
     this.preference = new PreferencePolicy(context, this.levels);
     this.leadership = new LeadershipPolicy(context);
     this.#all = [
+      new TokenPolicy(context),
       this.abandon,
       new RosterPolicy(context, this.levels),
       this.placement,

@@ -394,6 +394,9 @@ export function moved(slot: number, host: string, port: number): ErrorReply {
   return errorReply(`MOVED ${slot} ${host}:${port}`);
 }
 export const NO_LEADER_HEARD = errorReply("CLUSTERDOWN this node hears no leader: ask another one");
+export function nodeUnready(reason: string): ErrorReply {
+  return errorReply(`CLUSTERDOWN ${reason}; use another node`);
+}
 export const USERS_UNCONFIRMED = errorReply(
   "CLUSTERDOWN this node has restarted and has not yet confirmed its users with a majority; retry, or use another node",
 );

@@ -57,7 +57,7 @@ export type Plan =
       readonly kind: "close";
       readonly reply: Reply | null;
       /** A message to log. If there is a warning and no reply, the connection's unsent replies are discarded. */
-      readonly warning?: string;
+      readonly warning?: ClientWarning;
     }
   /** Shuts the node down gracefully, without a reply (SHUTDOWN). */
   | { readonly kind: "shutdown" }
@@ -222,4 +222,12 @@ export interface ClientNode {
   readonly ports: ReadonlyMap<string, number>;
   /** True for the leader of the first group. */
   readonly leads: boolean;
+  /** Set if the node is too degraded to serve clients. */
+  readonly isUnready?: true;
+}
+
+/** A log message that a client's command has caused. Each kind is throttled separately. */
+export interface ClientWarning {
+  readonly kind: "http" | "internal-error" | "overload";
+  readonly text: string;
 }

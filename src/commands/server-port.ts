@@ -45,6 +45,8 @@ export interface ServerPort {
   metNodes(): Iterable<NodeId>;
   /** Returns the reason why this node does not count towards majorities, or null. */
   votingProblem(): string | null;
+  /** Returns the reason why this node is too degraded to serve clients, or null. */
+  unreadiness(): string | null;
   readonly startedAtMs: number;
   monotonicMs(): number;
   wallMicroseconds(): bigint;

@@ -17,6 +17,10 @@ export interface ServerStatistics {
   readonly commitMicroseconds: number;
   /** False while writes to this node's disk are failing. */
   readonly diskWorks: boolean;
+  /** True while a file in the data directory is known to be damaged. */
+  readonly isDiskDamaged: boolean;
+  /** The number of times that a file was found damaged since the start. */
+  readonly damagedFiles: number;
 }
 
 export interface GroupStatistics {
@@ -31,6 +35,9 @@ export interface GroupStatistics {
   readonly leaderless: boolean;
   /** True if the group rejects writes because too few of its members have a working disk. */
   readonly refusesWrites: boolean;
+  /** The number of members whose state differs from that of the local replica. */
+  readonly mismatches: number;
+  readonly isQuarantined: boolean;
   /** True if the group has failed for all nodes while other groups work. It then does not affect readiness. */
   readonly isDownEverywhere: boolean;
   /** True if this node has a replica of the group. */

@@ -373,7 +373,10 @@ export function denialOf(
 const CLOSE_HTTP: Plan = {
   kind: "close",
   reply: null,
-  warning: "closed a connection that speaks HTTP; a web page may be trying to send commands",
+  warning: {
+    kind: "http",
+    text: "closed a connection that speaks HTTP; a web page may be trying to send commands",
+  },
 };
 
 function isHttp([name = ""]: readonly string[]): boolean {

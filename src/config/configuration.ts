@@ -114,6 +114,7 @@ export interface Configuration extends RuntimeValues {
   readonly awaitsRestore: boolean;
   readonly bootstrapWaitMs: number;
   readonly ties: boolean;
+  readonly enforcesAgreement: boolean;
   /** 0 if the option is not set. */
   readonly replicas: number;
   readonly zone: string;
@@ -233,6 +234,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     bootstrap: text(values, "bootstrap") !== "no",
     awaitsRestore: text(values, "bootstrap") === "restore",
     bootstrapWaitMs: number(values, "bootstrap-wait"),
+    enforcesAgreement: text(values, "replica-mismatch") === "stop",
     ties: boolean(values, "ties"),
     replicas: number(values, "replicas"),
     zone: text(values, "zone"),

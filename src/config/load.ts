@@ -106,7 +106,11 @@ class Loader {
         password,
         workingDirectory: this.#input.workingDirectory,
         ignoredLines: this.#ignoredLines,
-        warnings: [...retention, ...[...settings.values()].flatMap(listWarnings)],
+        warnings: [
+          ...retention,
+          ...passwordWarnings(settings, password),
+          ...[...settings.values()].flatMap(listWarnings),
+        ],
       }),
     };
   }
@@ -258,6 +262,16 @@ function retentionWarnings(settings: Settings): string[] {
   const text = fromBytes(keep.text) ?? "";
   const doubt = retentionDoubt(text, settings.get("history-allow-short-keep")?.value === true);
   return doubt === null ? [] : [`${keep.place}: ${quote(text)} ${doubt}`];
+}
+
+/** Clients may already use such a password, so it is not trimmed. */
+function passwordWarnings(settings: Settings, password: string): string[] {
+  const file = settings.get("requirepass-file")?.value;
+  if (typeof file !== "string" || file === "" || !/^[ \t\r\n]|[ \t\r\n]$/.test(password)) return [];
+  return [
+    `the password in ${file} begins or ends with white space, which clients must send too; only ` +
+      "one final line break is ignored",
+  ];
 }
 
 function listWarnings({ option, text, place }: Setting): string[] {

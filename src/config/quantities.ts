@@ -73,7 +73,7 @@ export function ambiguityOf(text: string): string {
 }
 
 /** Formats a duration, given in `unit`, in its shortest exact form. */
-export function showDuration(amount: number, unit: DurationUnit): string {
+export function showDuration(amount: number, unit: DurationUnit = "milliseconds"): string {
   if (amount <= 0) return String(amount);
   const totalUs = amount * TIME_UNITS[UNIT_SUFFIX[unit]].us;
   const days = totalUs / DAY_US;

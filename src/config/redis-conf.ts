@@ -1,5 +1,5 @@
 /**
- * Classifies `redis.conf` directives that are not Paxlock options as safe or unsafe to ignore.
+ * Classifies Redis and Valkey directives that are not Paxlock options as safe or unsafe to ignore.
  *
  * A node logs and ignores directives that only tune Redis. It refuses to start on directives that restrict
  * access or load more configuration or code, because ignoring those could expose the server or change its
@@ -14,6 +14,7 @@ const NEEDED: ReadonlyMap<string, string | null> = new Map([
   ["cluster-enabled", "no"],
   ["include", null],
   ["loadmodule", null],
+  ["rdma-port", "0"],
   ["rename-command", null],
   ["replicaof", null],
   ["slaveof", null],
@@ -24,7 +25,7 @@ const NEEDED: ReadonlyMap<string, string | null> = new Map([
 
 /** The name prefixes of the directives that are safe to ignore. `ALONE` lists the remaining names. */
 const FAMILIES =
-  /^(acl(-|log)|active-?(defrag|rehash|expire)|ao[f_]|append|auto-aof-|bgsave|bio[-_]|cluster-|commandlog-|enable-|hash-|io-threads|latency-|lazyfree-|lfu-|list-|max-new-|maxmemory|min-(replicas|slaves)-|oom-score-|proc-title-|propagation-|rdb|repl(ica)?-|server[-_]cpulist|set-|shutdown-|slave-|stream-|syslog-|tracking-|unixsocketperm|zset-)/;
+  /^(acl(-|log)|active-?(defrag|rehash|expire)|ao[f_]|append|auto-aof-|bgsave|bio[-_]|cluster-|commandlog-|enable-|hash-|io-threads|latency-|lazyfree-|lfu-|list-|max-new-|maxmemory|min-(replicas|slaves)-|oom-score-|proc-title-|propagation-|rdb|rdma-|repl(ica)?-|server[-_]cpulist|set-|shutdown-|slave-|slot-migration-|stream-|syslog-|tracking-|unixsocket(group|perm)|zset-)/;
 const ALONE: ReadonlySet<string> = new Set(
   (
     "always-show-logo bind-source-addr busy-reply-threshold client-output-buffer-limit crash-log-enabled " +
@@ -33,6 +34,9 @@ const ALONE: ReadonlySet<string> = new Set(
     "ignore-warnings jemalloc-bg-thread locale-collate logfile loglevel lua-time-limit masterauth masteruser " +
     "no-appendfsync-on-rewrite pidfile sanitize-dump-payload save socket-mark-id " +
     "stop-writes-on-bgsave-error supervised tcp-backlog " +
+    // Only Valkey has these.
+    "availability-zone dual-channel-replication-enabled events-per-io-thread extended-redis-compatibility " +
+    "import-mode log-timestamp-format mptcp prefetch-batch-max-size primaryauth primaryuser " +
     // Ignoring these weakens nothing: fewer authorities are trusted, and peers use peer-tls-cert.
     "tls-auto-reload-interval tls-ca-cert-dir tls-client-cert-file tls-client-key-file " +
     "tls-client-key-file-pass tls-session-cache-size"

@@ -13,10 +13,16 @@ export class Settings {
   readonly configuration: Configuration;
   #values: RuntimeValues;
   readonly #listeners: SettingsListener[] = [];
+  readonly #clientsMax: number;
 
-  constructor(configuration: Configuration) {
+  /** `clientsMax` is the highest `maxclients` that the operating system allows. */
+  constructor(configuration: Configuration, clientsMax = Infinity) {
+    this.#clientsMax = clientsMax;
     this.configuration = configuration;
-    this.#values = Object.freeze({ ...configuration });
+    this.#values = Object.freeze({
+      ...configuration,
+      maxClients: Math.min(configuration.maxClients, clientsMax),
+    });
   }
 
   /** The current values. Do not cache the object: it is frozen, and each change replaces it. */
@@ -59,6 +65,9 @@ export class Settings {
       }
       seen.add(parameter.name);
       next = Object.freeze({ ...next, ...change });
+    }
+    if (next.maxClients > this.#clientsMax) {
+      return `ERR CONFIG SET failed (possibly related to argument 'maxclients') - the open-file limit is too low for that many clients, try with ${this.#clientsMax}`;
     }
     this.#values = next;
     for (const listener of this.#listeners) listener(next);

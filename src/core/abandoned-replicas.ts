@@ -5,17 +5,23 @@
  *
  * The inbox drops all messages of an abandoned group, so its replica casts no more votes even before it has stopped.
  */
-import { BugError } from "../base/assert.ts";
+import { type Checkpoint, contradicts, replay } from "../backup/replay.ts";
+import { RequestedLeases } from "../backup/requested-leases.ts";
+import { present } from "../base/assert.ts";
+import { ByteWriter } from "../base/bytes.ts";
 import type { GroupId, LogIndex } from "../base/ids.ts";
-import type { DropMark } from "../base/ports.ts";
+import { SNAPSHOT_CHUNK_BYTES } from "../base/limits.ts";
+import { type DropMark, ReadFailure, type SnapshotView, type StoredRow } from "../base/ports.ts";
 import type { SurvivingReplica } from "../cluster/abandon/survivors.ts";
+import { ApplyError } from "../machine/apply-error.ts";
 import type { AbandonedGroup } from "../machine/cluster-map.ts";
 import type { Machine } from "../machine/machine.ts";
 import { isMembersValue } from "../paxos/members.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { NodeContext } from "../router/node-context.ts";
-import { decodeEntry } from "../wire/entry-codec.ts";
+import { decodeEntry, entryFault } from "../wire/entry-codec.ts";
+import { RowBlocks } from "../wire/row-blocks.ts";
 
 interface AbandonHooks {
   /** Removes the group from this node's routes, and ends its requests. */
@@ -30,7 +36,10 @@ export class AbandonedReplicas {
   readonly #context: NodeContext;
   readonly #replica: Replica;
   readonly #hooks: AbandonHooks;
-  readonly #stopped = new Map<GroupId, { readonly machine: Machine; readonly mark: DropMark }>();
+  readonly #stopped = new Map<
+    GroupId,
+    { readonly machine: Machine | undefined; readonly mark: DropMark }
+  >();
   /** The records that this node has acted on. */
   #records: readonly AbandonedGroup[] = [];
 
@@ -77,8 +86,18 @@ export class AbandonedReplicas {
     const machine = (running ?? this.#stopped.get(group))?.machine;
     if (machine === undefined) return null;
     const { inspect, appliedIndex } = machine;
-    const lastIndex = appliedIndex + (running === undefined ? 0 : acceptedTail(running).length);
-    return { isStopped: running === undefined, lastIndex, state: inspect };
+    const tail = running === undefined ? [] : acceptedTail(running);
+    const requestedLeases = (): RequestedLeases => {
+      const leases = new RequestedLeases(machine);
+      // An entry after a gap is not recovered, but it may have been committed.
+      for (let index = appliedIndex + 1; index < (running?.paxos.nextIndex ?? 0); index += 1) {
+        const value = running?.paxos.acceptedAt(index);
+        if (value !== undefined) leases.add(value);
+      }
+      return leases;
+    };
+    const lastIndex = appliedIndex + tail.length;
+    return { isStopped: running === undefined, lastIndex, requestedLeases, state: inspect };
   }
 
   /**
@@ -86,13 +105,41 @@ export class AbandonedReplicas {
    * its whole log. An uncommitted entry does no harm, because the slots are frozen [R1].
    */
   #stop(group: GroupReplica): void {
-    const { id, paxos, machine } = group;
+    const { id, paxos } = group;
     const mark = { group: id, promised: paxos.promised, through: paxos.nextIndex - 1 };
     group.close();
     this.#hooks.detach(id);
     this.#replica.stopGroup(group);
-    applyAll(machine, acceptedTail(group));
-    this.#stopped.set(id, { machine, mark });
+    this.#stopped.set(id, { machine: this.#finalState(group), mark });
+  }
+
+  #finalState(group: GroupReplica): Machine | undefined {
+    const tail = acceptedTail(group);
+    try {
+      applyAll(group, tail);
+      return group.machine;
+    } catch (thrown) {
+      if (!(thrown instanceof ApplyError)) throw thrown;
+      const { index: first, message: reason } = thrown;
+      const last = tail.at(-1)?.index ?? first;
+      this.#context.onEvent({ kind: "left-out", group: group.id, first, last, reason });
+      return this.#stateBefore(group, first);
+    }
+  }
+
+  /** Builds the state again without a partly applied entry [R4]. Returns undefined if the checkpoint is unreadable. */
+  #stateBefore({ id, paxos }: GroupReplica, index: LogIndex): Machine | undefined {
+    const { storage, newMachine } = this.#replica.options;
+    const valueAt = (at: LogIndex): Uint8Array =>
+      present(paxos.acceptedAt(at), "the log after the checkpoint is kept");
+    try {
+      const view = storage.openSnapshot(id);
+      const stored = view === null ? null : readCheckpoint(view);
+      return replay({ id, newMachine, stored, valueAt, last: index - 1 }).machine;
+    } catch (thrown) {
+      if (!(thrown instanceof ReadFailure)) throw thrown;
+      return undefined;
+    }
   }
 }
 
@@ -101,15 +148,35 @@ interface Accepted {
   readonly value: Uint8Array;
 }
 
-function applyAll(machine: Machine, tail: readonly Accepted[]): void {
-  try {
-    for (const { index, value } of tail) {
-      const entry = value.length === 0 || isMembersValue(value) ? null : decodeEntry(value);
-      if (entry !== null) machine.apply(entry, index);
+/** Throws an {@link ApplyError}, after which the machine is unusable. */
+function applyAll({ id, machine }: GroupReplica, tail: readonly Accepted[]): void {
+  for (const { index, value } of tail) {
+    if (value.length === 0 || isMembersValue(value)) continue;
+    const entry = decodeEntry(value);
+    if (entry === null)
+      throw new ApplyError(id, index, "outside its operations", entryFault(value));
+    if (contradicts(entry, machine)) return;
+    machine.apply(entry, index);
+  }
+}
+
+/** Throws a {@link ReadFailure}. */
+function readCheckpoint(view: SnapshotView): Checkpoint {
+  function* rows(): Generator<StoredRow> {
+    for (;;) {
+      const page = view.next(SNAPSHOT_CHUNK_BYTES);
+      if (page.length === 0) return;
+      yield* page;
     }
-  } catch (thrown) {
-    // Entries of different leaders may contradict each other if one of them was never committed. The rest is not used.
-    if (!(thrown instanceof BugError)) throw thrown;
+  }
+  try {
+    return {
+      appliedIndex: view.appliedIndex,
+      meta: view.meta,
+      rows: RowBlocks.of(rows(), new ByteWriter()),
+    };
+  } finally {
+    view.close();
   }
 }
 

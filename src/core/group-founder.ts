@@ -43,8 +43,8 @@ export class GroupFounder {
     const { map } = routes;
     // After the point of no return, the map that a leaving node has may list new groups of the other cluster.
     if (foundedGroups(map) <= groupCount || partOfNode(map, self) !== undefined) return;
-    const { summary, checkpoints } = this.#replica.group(0);
-    const pending = (this.#pending ??= { map, index: summary.appliedIndex });
+    const { machine, checkpoints } = this.#replica.group(0);
+    const pending = (this.#pending ??= { map, index: machine.appliedIndex });
     if (checkpoints.durableIndex < pending.index) {
       this.#replica.wantCheckpoint(0);
       return;

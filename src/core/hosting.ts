@@ -24,6 +24,7 @@ import type { PaxosMessage } from "../paxos/messages.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";
 import type { GroupSeed } from "../replica/options.ts";
 import type { Replica } from "../replica/replica.ts";
+import type { SnapshotTarget } from "../replica/snapshot-receiver.ts";
 import type { NodeContext } from "../router/node-context.ts";
 
 export interface HostingHooks {
@@ -59,6 +60,8 @@ export class Hosting {
     for (const group of this.#replica.groups.slice(1)) {
       // `AbandonedReplicas` keeps such a replica until its slots have been restored.
       if (this.#context.routes.abandoned.includes(group.id)) continue;
+      // A quarantined replica is evidence [Q3].
+      if (group.agreement.isQuarantined) continue;
       const isOurs = this.#context.routes.knows(group.id);
       const isNeeded = isOurs && !this.#isRemoved(group) && !this.#isUnused(group);
       if (!isNeeded && this.#replica.mayRemove(group)) this.#drop(group);
@@ -80,7 +83,7 @@ export class Hosting {
     if (!isCalled) return;
     const oldest = Math.max(1, mark.through);
     const index = Math.max(oldest, message.kind === "heartbeat" ? message.chosen : 0);
-    this.#replica.fetchSnapshot(from, index, {
+    const target: SnapshotTarget = {
       id: group,
       machine: { appliedIndex: oldest - 1, featureLevel: catalog.releaseLevel },
       requiredMember: self,
@@ -92,7 +95,8 @@ export class Hosting {
         if (this.#context.isStopping || !routes.knows(group)) return;
         this.#hooks.attach({ id: group, members, snapshot: { machine, promised: mark.promised } });
       },
-    });
+    };
+    this.#replica.fetchSnapshot(from, index, target, this.#hooks.announced(group).members);
   }
 
   /**

@@ -18,9 +18,11 @@ import type { PeerMessage } from "../wire/peer-messages.ts";
 import type { Hosting } from "./hosting.ts";
 import type { RestartGate } from "./restart-gate.ts";
 import type { Separation } from "./separation.ts";
+import type { ReplicaChecks } from "../replica/replica-checks.ts";
 
 export interface Recipients extends PeerContext {
   readonly replica: Replica;
+  readonly checks: ReplicaChecks;
   readonly groups: readonly GroupClient[];
   readonly routes: Routes;
   readonly remote: RemoteAccess;
@@ -28,6 +30,7 @@ export interface Recipients extends PeerContext {
   readonly separation: Separation;
   readonly restartGate: RestartGate;
   readonly options: { readonly transport: Transport | null };
+  readonly health: { hasHeard: boolean };
   readonly locks: LockService;
   readonly lostNodes: LostNodes;
   readonly admin: Admin;
@@ -45,6 +48,7 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
   const [first] = messages;
   const { transport } = node.options;
   if (first?.kind === "log-end" && transport?.sawLogEnd?.(from, first.logEnd) === false) return;
+  node.health.hasHeard = true;
   // Status reports do not count as a sign of life: a peer sends one on connecting, before its delayed group
   // messages.
   if (messages.some(({ kind }) => kind !== "admin" && kind !== "log-end")) {
@@ -55,6 +59,7 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
   for (const message of messages) {
     // Lost replicas may come back, and even form a majority among themselves [A1].
     if (abandoned.length > 0 && "group" in message && abandoned.includes(message.group)) continue;
+    if (node.checks.isAlert && "group" in message && node.checks.blocks(from, message)) continue;
     dispatch(node, from, message);
   }
   node.wake();
@@ -85,8 +90,10 @@ function dispatch(node: Recipients, from: NodeId, message: PeerMessage): void {
         node.locks.requests.told(from, message);
       return;
     case "admin":
-      if (node.reports.received(from, message, node.clock.monotonicMs())) node.replica.checkDisks();
-      else if (!node.isStopping) node.admin.received(from, message);
+      if (node.reports.received(from, message, node.clock.monotonicMs())) {
+        node.replica.checkDisks();
+        node.checks.received(from, node.reports.of(from)?.fingerprints ?? "");
+      } else if (!node.isStopping) node.admin.received(from, message);
       return;
     case "client-admin":
       if (!node.isStopping) node.admin.received(from, message);

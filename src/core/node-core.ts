@@ -27,6 +27,7 @@ import { Policies } from "../cluster/policies.ts";
 import { ActivityMeter } from "../cluster/status/activity.ts";
 import { Admin } from "../cluster/admin.ts";
 import { Deadlocks } from "../cluster/deadlocks/deadlocks.ts";
+import { NodeHealth, POLICY_RUNS_PER_REPORT } from "../cluster/health/node-health.ts";
 import { Exporter } from "../cluster/history/exporter.ts";
 import { LostNodes } from "../cluster/members/lost-nodes.ts";
 import { MemoryShares } from "../cluster/memory-limit.ts";
@@ -54,6 +55,7 @@ import type { ForeignPart } from "../machine/cluster-map.ts";
 import type { Member } from "../paxos/members.ts";
 import type { AbsentGroup, Ended, RecoveredGroup, ReplicaHooks } from "../replica/options.ts";
 import { neverHosted } from "../replica/options.ts";
+import { ReplicaChecks } from "../replica/replica-checks.ts";
 import { Replica } from "../replica/replica.ts";
 import { Broadcast } from "../router/broadcast.ts";
 import { Departures } from "../router/departures.ts";
@@ -80,10 +82,10 @@ import type { CoreOptions } from "./options.ts";
 import { RestartGate } from "./restart-gate.ts";
 import { Separation } from "./separation.ts";
 
-/** A healthy node reports to its peers on every fifth run of the policies, which is about once per second. */
-const POLICY_RUNS_PER_REPORT = 5;
-
 const SESSION_CHECKS_PER_TIMEOUT = 8;
+
+/** How long a stopping node waits for elections. The wait is short, because its successor may be stopping too. */
+const STOP_ELECTION_MS: Millis = 300;
 
 const HOUSEKEEPING_MS = 1_000;
 
@@ -133,6 +135,8 @@ export class NodeCore implements NodeContext {
   readonly broadcast: Broadcast;
   readonly subscriptions: SubscriptionQueries;
   readonly remote: RemoteAccess;
+  readonly checks: ReplicaChecks;
+  readonly health: NodeHealth;
   readonly hosting: Hosting;
   readonly separation: Separation;
   readonly restartGate: RestartGate;
@@ -148,7 +152,7 @@ export class NodeCore implements NodeContext {
   #roster = EMPTY_ROSTER;
   #stopTicks: (() => void) | null = null;
   #stopHousekeeping: (() => void) | null = null;
-  /** The tick at which the shutdown began. Null before that, and once the leaderships have been transferred. */
+  /** The tick at which the shutdown began. Null before that. */
   #handoverSinceTick: number | null = null;
 
   constructor(options: CoreOptions) {
@@ -173,6 +177,14 @@ export class NodeCore implements NodeContext {
     );
     this.outbound = new Outbound(options, pin, (to, messages) => this.#dropped(to, messages));
     this.replica = new Replica(this, options, this.#replicaHooks());
+    this.checks = new ReplicaChecks(this.replica, () => this.#report());
+    this.health = new NodeHealth(this, {
+      disk: this.replica.disk,
+      cpuMs: options.cpuMs ?? (() => 0),
+      isCutOffFromLeader: () => this.outages.isCutOffFromLeader,
+      forwardWaitMs: () =>
+        this.timings.tickMs * Math.max(...this.#groups.map(({ forwards }) => forwards.waitTicks)),
+    });
     this.hosted = this.replica.groups;
     this.catalog = this.replica.catalog;
     this.routes = new Routes(this.#groups, this.catalog);
@@ -380,6 +392,7 @@ export class NodeCore implements NodeContext {
   stop(done: Ended): void {
     this.isStopping = true;
     this.#handoverSinceTick = this.tick;
+    this.#report();
     this.history.stop();
     this.router.stop();
     this.#stopHousekeeping?.();
@@ -393,11 +406,14 @@ export class NodeCore implements NodeContext {
   }
 
   #handOverBeforeStop(): void {
-    if (this.#handoverSinceTick === null) return;
+    if (this.#handoverSinceTick === null || this.replica.isDrained) return;
     const stillLeads = this.policies.leadership.giveUpAll();
     const waitedMs = (this.tick - this.#handoverSinceTick) * this.timings.tickMs;
-    if (stillLeads && waitedMs < this.timings.stopHandoverMs) return;
-    this.#handoverSinceTick = null;
+    // A drained node does not vote, and neither does a node that has just restarted. A successor may need one of them.
+    const isElecting =
+      waitedMs < STOP_ELECTION_MS &&
+      this.replica.groups.some(({ alone, paxos }) => !alone && paxos.awaitsElection);
+    if ((stillLeads || isElecting) && waitedMs < this.timings.stopHandoverMs) return;
     this.replica.drain();
   }
 
@@ -462,12 +478,17 @@ export class NodeCore implements NodeContext {
       boot,
       reachableGroups: this.outages.reachableGroups,
       splits: this.routes.foreign.length,
+      quarantined: this.checks.quarantined,
       durableMembers: new Map(this.hosted.map((group) => [group.id, group.membersDurableThrough])),
     };
     for (const { id } of this.members) {
       if (id === this.self || !this.outbound.isConnected(id)) continue;
       const hasCharts = this.outbound.featureLevelOf(id) >= FEATURES.activityReports;
-      this.outbound.add(id, reportMessage({ ...report, activity: hasCharts ? activity : "" }));
+      const own = { activity: hasCharts ? activity : "", fingerprints: this.checks.reportFor(id) };
+      this.outbound.add(
+        id,
+        reportMessage({ ...report, ...own, health: this.health.reportFor(id) }),
+      );
     }
   }
 
@@ -486,6 +507,7 @@ export class NodeCore implements NodeContext {
     this.replica.tick();
     this.remote.tick();
     if (!this.isStopping) {
+      if (this.health.tick()) this.#report();
       this.restartGate.tick();
       this.hosting.tick();
       this.#abandoned.tick();
@@ -521,6 +543,7 @@ export class NodeCore implements NodeContext {
   #runPolicies(): void {
     const { disk } = this.replica;
     this.replica.checkDisks();
+    this.checks.run();
     this.outages.run();
     // Reports are repeated because any one of them may be lost.
     if (disk.isUnhealthy || this.tick % (POLICY_RUNS_PER_REPORT * this.#policyTicks) === 0)

@@ -1,5 +1,5 @@
 /** The options of a `NodeCore`. They include all of its I/O, so the simulator runs the same code as a real node. */
-import type { NodeId } from "../base/ids.ts";
+import type { Millis, NodeId } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import type { NodeHistory } from "../cluster/history/exporter.ts";
@@ -15,6 +15,8 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   readonly boot: number;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  /** Returns the CPU time that the process has used. Without it, every delay of the event loop counts as a stall. */
+  readonly cpuMs?: () => Millis;
   readonly timings?: Partial<Timings>;
   /** The memory limit for all keys and values on this node. @default NODE_STATE_BYTES_MAX */
   readonly stateBytesMax?: number;

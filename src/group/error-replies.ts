@@ -213,6 +213,10 @@ export function lockOptionNotInUse(option: string, level: number): ErrorReply {
   );
 }
 
+export const CLUSTER_STARTING = errorReply(
+  "CLUSTERDOWN the new cluster is waiting for its other nodes; nothing was changed, retry in a moment",
+);
+
 export const NO_HISTORY_IN_TIME = errorReply(
   "CLUSTERDOWN the cluster is waiting for its nodes, so that history can start; nothing was changed, retry in a moment",
 );

@@ -7,6 +7,7 @@ import type { Role } from "../paxos/effects.ts";
 import type { MemberChange } from "../paxos/members.ts";
 import type { GroupSummary } from "./summary.ts";
 import type { GroupQueries } from "./queries.ts";
+import type { Agreement } from "./agreement.ts";
 
 export interface HostedGroup {
   readonly id: GroupId;
@@ -14,6 +15,9 @@ export interface HostedGroup {
   /** Runs queries synchronously. Use `Group.query` instead if the answer is also needed without a local replica. */
   readonly queries: GroupQueries;
   readonly progress: LogProgress;
+  readonly agreement: Agreement;
+  /** The highest fencing token that the applied entries have issued. */
+  readonly lastToken: number;
   /** The history events that await export. A snapshot replaces this object, so do not keep it. */
   readonly outbox: OutboxView;
   /** The queue positions of polling clients. A snapshot replaces this object, so do not keep it. */
@@ -79,4 +83,6 @@ export interface LogProgress {
   readonly isReconfiguring: boolean;
   /** Returns the commit index of a member. Only the leader knows it for other nodes. */
   chosenAt(node: NodeId): LogIndex;
+  /** On the leader, the age of the newest heartbeat that the member has acknowledged. */
+  delayMsOf(member: NodeId): Millis;
 }

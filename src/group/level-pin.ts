@@ -26,6 +26,16 @@ export class LevelPin {
     this.#levelInUse = levelInUse;
   }
 
+  /** True while a new cluster uses the minimum feature level, because some of its nodes have not connected. */
+  get isNewCluster(): boolean {
+    return this.#startedEmpty && !this.isInUse(LEAST_FEATURE_LEVEL + 1);
+  }
+
+  /** True if the level is confirmed, or any group has reached it. */
+  isInUse(level: number): boolean {
+    return this.#released >= level || this.#levelInUse() >= level;
+  }
+
   /**
    * Returns the usable feature level, given what a release supports and the `--hold-feature-level` of this node and a
    * peer.
@@ -38,9 +48,10 @@ export class LevelPin {
   levelUnder(pin: number, releaseLevel: number): number {
     if (pin === Infinity || releaseLevel <= this.#released) return releaseLevel;
     this.release(this.#levelInUse());
-    // A new cluster uses the minimum feature level until all of its nodes have connected.
-    const isNew = this.#startedEmpty && this.#released <= LEAST_FEATURE_LEVEL;
-    return Math.min(releaseLevel, isNew ? pin : Math.max(LEAST_FEATURE_LEVEL, this.#released));
+    return Math.min(
+      releaseLevel,
+      this.isNewCluster ? pin : Math.max(LEAST_FEATURE_LEVEL, this.#released),
+    );
   }
 
   /** Lets this node's next log entries use this feature level, regardless of any node's `--hold-feature-level`. */

@@ -1,9 +1,17 @@
 /** Operational events that a node writes to its log for operators. */
+import type { Degradation } from "../admin/health.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
+import type { Divergence } from "./agreement.ts";
 
 export type NodeEvent =
   /** The leader of a group has changed. 0 means that the group has none. */
   | { readonly kind: "leader"; readonly group: GroupId; readonly leader: NodeId }
+  /** This node has become degraded, has changed its cause or readiness or, with null, has recovered. */
+  | { readonly kind: "health"; readonly node: NodeId; readonly degradation: Degradation | null }
+  /** This node has lost contact with all peers again. */
+  | { readonly kind: "outages"; readonly node: NodeId; readonly count: number }
+  /** Disk writes hang without an error, or have resumed. */
+  | { readonly kind: "disk-stall"; readonly isOver: boolean }
   /** A membership change has taken effect. `members` has the form `1 2 3 (4 learns)`. */
   | { readonly kind: "members"; readonly group: GroupId; readonly members: string }
   /** A node announces a new address. `problem` says why it was not recorded, and is empty if it was. */
@@ -15,8 +23,22 @@ export type NodeEvent =
     }
   /** This node has deleted its replica of a group that now runs on other nodes. */
   | { readonly kind: "dropped"; readonly group: GroupId }
+  /** The comparison of the local replica with the other members has a new result. */
+  | ({
+      readonly kind: "divergence";
+      readonly group: GroupId;
+      readonly isEnforced: boolean;
+    } & Divergence)
   /** Abandoning a group has reached a new stage. */
   | { readonly kind: "abandoned"; readonly group: GroupId; readonly isRestored: boolean }
+  /** The surviving replica of an abandoned group cannot apply the log entries from `first` on. */
+  | {
+      readonly kind: "left-out";
+      readonly group: GroupId;
+      readonly first: number;
+      readonly last: number;
+      readonly reason: string;
+    }
   /** This node has carried out a split. `cluster` is its own cluster from now on. */
   | { readonly kind: "split"; readonly cluster: string; readonly other: string }
   /** The value of `--replicas` has no effect on the cluster. */

@@ -75,6 +75,11 @@ export class Outbound {
     return this.#transport?.featureLevelOf(node) ?? LEAST_FEATURE_LEVEL;
   }
 
+  /** True if the node has announced its release since this node started. */
+  hasMet(node: NodeId): boolean {
+    return this.#transport?.featureLevelOf(node) !== undefined;
+  }
+
   /** Returns the node's `--hold-feature-level`, or Infinity. */
   pinnedLevelOf(node: NodeId): number {
     return this.#transport?.pinnedLevelOf?.(node) ?? Infinity;

@@ -1,5 +1,5 @@
 /**
- * Each node reports its disk health and memory limit to its peers, so that a leader does not ask more of a node than it
+ * Each node reports its health and memory limit to its peers, so that a leader does not ask more of a node than it
  * can do. It also reports the request rates of tenants, whose limits apply to the whole cluster.
  *
  * A report is an admin command with name/value pairs, and its reply is ignored. A node skips names that it does not
@@ -9,6 +9,8 @@ import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { Member } from "../paxos/members.ts";
 import { Membership } from "../paxos/membership.ts";
 import type { AdminMessage } from "../wire/peer-messages.ts";
+import type { HealthReport } from "./health-report.ts";
+import { encodeHealth, parseHealth } from "./health-report.ts";
 
 const REPORT = "PAXOS.REPORT";
 
@@ -18,25 +20,33 @@ const NO_TASK = 0;
 export interface NodeReport {
   /** The reason why the disk is unhealthy, or an empty string. */
   readonly diskFailure: string;
+  /** Null from releases before 0.8.0, and while the node is disconnected. */
+  readonly health: HealthReport | null;
   /** The node's memory limit for keys and values. */
   readonly stateBytesMax: number;
   /** The request rates of tenants, encoded by `server/tenants/tenant-rates.ts`. */
   readonly tenantDemand: string;
   /** The counters of `cluster/status/activity.ts`, or an empty string. */
   readonly activity: string;
+  /** The fingerprints of the replicas that the two nodes share, see `agreement.ts`. */
+  readonly fingerprints?: string;
+  /** The groups whose replica on the node is quarantined [Q3]. */
+  readonly quarantined?: readonly GroupId[];
   /** The node's `--zone`, or an empty string. */
   readonly zone: string;
   /** The node's `--replicas`, or 0. */
   readonly replicas: number;
   /** The node's boot counter. It is 0 while placement is off. */
   readonly boot: number;
-  /** The groups whose leader the node can reach. Empty while placement is off. */
+  /** The groups whose leader the node can reach. Releases before 0.8.0 report them only with placement. */
   readonly reachableGroups: readonly GroupId[];
   /** The number of splits that the node has carried out. */
   readonly splits: number;
   /** `HostedGroup.membersDurableThrough` for each replica of the node. Null from releases before 0.4.0. */
   readonly durableMembers: ReadonlyMap<GroupId, LogIndex> | null;
 }
+
+type ReceivedReport = NodeReport & { readonly atMs: Millis };
 
 /** Parses `group:index,group:index`. */
 function parseIndexes(text: string | undefined): ReadonlyMap<GroupId, LogIndex> | null {
@@ -47,7 +57,7 @@ function parseIndexes(text: string | undefined): ReadonlyMap<GroupId, LogIndex> 
 }
 
 export class PeerReports {
-  readonly #reports = new Map<NodeId, NodeReport & { readonly atMs: Millis }>();
+  readonly #reports = new Map<NodeId, ReceivedReport>();
 
   /** Stores a report. Returns false if the message is a different admin command. */
   received(from: NodeId, { args }: AdminMessage, nowMs: Millis): boolean {
@@ -59,9 +69,12 @@ export class PeerReports {
     const stateBytesMax = Number(fields.get("state-bytes-max") ?? NaN);
     this.#reports.set(from, {
       diskFailure: fields.get("disk-failure") ?? "",
+      health: parseHealth(fields.get("health")),
       stateBytesMax: stateBytesMax > 0 ? stateBytesMax : Infinity,
       tenantDemand: fields.get("tenant-demand") ?? "",
       activity: fields.get("activity") ?? "",
+      fingerprints: fields.get("fingerprints") ?? "",
+      quarantined: fields.get("quarantined")?.split(",").map(Number) ?? [],
       zone: fields.get("zone") ?? "",
       replicas: Number(fields.get("replicas") ?? 0),
       boot: Number(fields.get("boot") ?? 0),
@@ -74,7 +87,7 @@ export class PeerReports {
   }
 
   /**
-   * Forgets the node's disk failure, activity, request rates and reachable groups. Its memory limit is kept, because the node is
+   * Forgets the node's health, activity, request rates and reachable groups. Its memory limit is kept, because the node is
    * expected to return.
    */
   disconnected(node: NodeId): void {
@@ -83,6 +96,7 @@ export class PeerReports {
       this.#reports.set(node, {
         ...report,
         diskFailure: "",
+        health: null,
         tenantDemand: "",
         activity: "",
         reachableGroups: [],
@@ -91,7 +105,7 @@ export class PeerReports {
   }
 
   /** Returns the node's latest report, or undefined if it has sent none since this node started. */
-  of(node: NodeId): NodeReport | undefined {
+  of(node: NodeId): ReceivedReport | undefined {
     return this.#reports.get(node);
   }
 
@@ -138,6 +152,16 @@ export class PeerReports {
     return Math.min(...others.map(({ id }) => this.of(id)?.durableMembers?.get(group) ?? 0));
   }
 
+  /** True if the node's replica takes no part in the group, although the node may be connected. */
+  isQuarantined(node: NodeId, group: GroupId): boolean {
+    return this.#reports.get(node)?.quarantined?.includes(group) === true;
+  }
+
+  /** Returns the node's own judgement of its health. An older release counts as healthy. */
+  healthOf(node: NodeId): HealthReport["state"] {
+    return this.#reports.get(node)?.health?.state ?? "healthy";
+  }
+
   /** Returns the disk failure that a node last reported, or an empty string. */
   diskFailureOf(node: NodeId): string {
     return this.#reports.get(node)?.diskFailure ?? "";
@@ -175,8 +199,11 @@ export function reportMessage(report: NodeReport): AdminMessage {
   const { diskFailure, stateBytesMax, tenantDemand, zone, replicas, boot, reachableGroups } =
     report;
   const args = [REPORT, "disk-failure", diskFailure, "state-bytes-max", String(stateBytesMax)];
+  if (report.health !== null) args.push("health", encodeHealth(report.health));
   if (tenantDemand !== "") args.push("tenant-demand", tenantDemand);
   if (report.activity !== "") args.push("activity", report.activity);
+  if (report.fingerprints) args.push("fingerprints", report.fingerprints);
+  if (report.quarantined?.length) args.push("quarantined", report.quarantined.join());
   if (zone !== "") args.push("zone", zone);
   if (replicas !== 0) args.push("replicas", String(replicas));
   if (boot !== 0) args.push("boot", String(boot));

@@ -66,7 +66,7 @@ export interface ForwardPort {
   /** Sends the requests that are ready. Called whenever the replica loop processes the group. */
   flush(): void;
   /** Handles timeouts and retries. Called once per tick. */
-  expire(): void;
+  expire(graceTicks: number): void;
   /**
    * Returns the client-tracking listener of a forwarded write that is being applied. Call it in sequence number
    * order.

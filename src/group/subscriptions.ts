@@ -1,8 +1,8 @@
 /**
  * The subscription table of a node. It delivers the events of all groups (`machine/events.ts`) to their consumers.
  *
- * A listener is called once per log entry, with its matching events in log order. It receives each event once, even
- * if it has several matching subscriptions.
+ * A listener is called once per log entry, or per slice of an expensive one, with its matching events in log order. It
+ * receives each event once, even if it has several matching subscriptions.
  */
 import type { GroupId, LogIndex } from "../base/ids.ts";
 import type { EventDemand, EventKind, EventOf, GroupEvent } from "../machine/events.ts";

@@ -24,7 +24,10 @@ export interface GroupSummary {
   /** The feature level at which the group applies entries. */
   readonly level: number;
   readonly chosenIndex: LogIndex;
+  /** The last entry that is completely applied. */
   readonly appliedIndex: LogIndex;
+  /** True if the local replica's state also contains a part of the next entry. */
+  readonly isMidEntry?: boolean;
   /** The group time of the last applied entry. */
   readonly nowMs: Millis;
   /** The version that LOCK.WATCH reports for the applied state. */
@@ -52,9 +55,22 @@ export interface GroupSummary {
  * The state of a group as of the last entry whose events were delivered on this node. An event listener must use this
  * instead of the summary: without a local replica, the summary may be ahead of the events or behind them.
  */
-export type DeliveredState = Pick<GroupSummary, "level" | "lockVersion" | "slots"> & {
+export type DeliveredState = Pick<
+  GroupSummary,
+  "level" | "lockVersion" | "slots" | "isMidEntry"
+> & {
   readonly ownership: Pick<OwnershipFacts, "version">;
 };
+
+/** Returns the last entry that has had any effect on the state. */
+export function startedIndex({ appliedIndex, isMidEntry }: GroupSummary): LogIndex {
+  return isMidEntry === true ? appliedIndex + 1 : appliedIndex;
+}
+
+/** Returns the lock version of the last entry that has had any effect on the state. */
+export function startedVersion({ lockVersion, isMidEntry }: DeliveredState): number {
+  return isMidEntry === true ? lockVersion + 1 : lockVersion;
+}
 
 /** The contents of one database in one group. */
 export interface GroupCounts {

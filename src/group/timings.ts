@@ -15,6 +15,8 @@ export const DEFAULT_TIMINGS = {
   storagePatienceMs: STORAGE_PATIENCE_MS,
   /** If a commit takes longer than this, the disk counts as unhealthy and the node gives up leadership. */
   diskPatienceMs: 2_000,
+  /** How long a node must be much slower than the others to count as degraded, and as fast to count as recovered. */
+  healthMs: 3_000,
   /** The interval at which the leadership and membership policies run. */
   policyMs: 200,
   /** How long a preferred leader must be connected and caught up before leadership returns to it. */

@@ -237,12 +237,16 @@ export const optionsSet = ofCommand({
 
 export const ticket = ofCommand({ 200: said("The state of the ticket", ticketState) });
 
-const member = object("GroupMember", {
-  node: number,
-  voter: flag,
-  chosenSlot: orNull(number),
-  behind: orNull(number),
-});
+const member = object(
+  "GroupMember",
+  {
+    node: number,
+    voter: flag,
+    chosenSlot: orNull(number),
+    behind: orNull(number),
+  },
+  { diverged: flag },
+);
 
 const certificate = object("Certificate", {
   kind: { ...text, enum: Object.keys(CERTIFICATE_OPTIONS) },

@@ -20,7 +20,7 @@ export interface Readiness {
  */
 export function readiness(
   phase: Phase,
-  node: Pick<ServerPort, "groupStatistics" | "usersState"> | null,
+  node: Pick<ServerPort, "groupStatistics" | "usersState" | "unreadiness"> | null,
   wasReady: boolean,
 ): Readiness {
   if (phase !== "serving" || node === null) {
@@ -30,6 +30,8 @@ export function readiness(
     ({ leader, leaderless }) => leaderless || (leader === 0 && !wasReady),
   );
   if (lost.length === 0) {
+    const unreadiness = node.unreadiness();
+    if (unreadiness !== null) return { isReady: false, text: unreadiness };
     const isReady = node.usersState(DEFAULT_USER) === "confirmed";
     return { isReady, text: isReady ? "ready" : "the users are not yet confirmed with a majority" };
   }

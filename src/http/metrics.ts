@@ -21,6 +21,7 @@ import type { LockEventKind } from "../machine/events.ts";
 import { LOCK_KINDS } from "../machine/events.ts";
 import { LockTimer } from "./lock-times.ts";
 import { TimeHistogram, type Times } from "./time-histogram.ts";
+import { HEALTH_CAUSES } from "../admin/health.ts";
 
 export interface MetricsSource {
   readonly server: ServerPort;
@@ -45,6 +46,7 @@ const LABELS = [
   "peer",
   "certificate",
   "reason",
+  "cause",
 ] as const;
 type Labels = Readonly<Partial<Record<(typeof LABELS)[number], string | number>>>;
 type Sample = readonly [value: number, labels?: Labels];
@@ -63,10 +65,13 @@ const LONG_SECONDS = [0.001, 0.01, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 1_800, 7_200
 /** The limit on cached upper- and lower-case spellings of command names. Real clients use one or two each. */
 const SPELLINGS_MAX = 1_000;
 
-/** A metric that is read on each scrape. A name that ends in `_total` is a counter, and any other name is a gauge. */
-interface Row {
+interface Description {
   readonly name: string;
   readonly help: string;
+}
+
+/** A metric that is read on each scrape. A name that ends in `_total` is a counter, and any other name is a gauge. */
+interface Row extends Description {
   readonly read: (server: ServerPort) => readonly Sample[];
 }
 
@@ -156,6 +161,16 @@ const ROWS: readonly Row[] = [
     read: groups(({ refusesWrites }) => Number(refusesWrites)),
   },
   {
+    name: "paxlock_group_mismatches",
+    help: "Members of the group whose state differs from this node's replica",
+    read: groups(({ mismatches }) => mismatches),
+  },
+  {
+    name: "paxlock_group_quarantined",
+    help: "1 if this node's replica no longer serves because no majority agrees with it",
+    read: groups(({ isQuarantined }) => Number(isQuarantined)),
+  },
+  {
     name: "paxlock_group_applied_entries_total",
     help: "Log entries of the group that this node has applied; absent if the node does not host the group",
     read: groups(({ isHosted, appliedIndex }) => (isHosted ? appliedIndex : null)),
@@ -171,9 +186,32 @@ const ROWS: readonly Row[] = [
     read: groups(({ isHosted }) => Number(isHosted)),
   },
   {
+    name: "paxlock_degraded",
+    help: "1 if this node is much slower than a majority of the nodes, by cause: disk, cpu, link or lag",
+    read: (server) => {
+      const { degraded } = server.status();
+      return HEALTH_CAUSES.map((cause) => [Number(cause === degraded?.cause), { cause }]);
+    },
+  },
+  {
+    name: "paxlock_repeated_outages",
+    help: "Recent losses of contact with all peers, if there were several and they still keep this node from leading",
+    read: (server) => [[server.status().outages ?? 0]],
+  },
+  {
     name: "paxlock_disk_works",
     help: "0 if the last write to this node's disk failed, otherwise 1",
     read: (server) => [[Number(server.statistics().diskWorks)]],
+  },
+  {
+    name: "paxlock_disk_damaged",
+    help: "1 while a file in the data directory is damaged and not yet repaired",
+    read: (server) => [[Number(server.statistics().isDiskDamaged)]],
+  },
+  {
+    name: "paxlock_disk_damaged_files_total",
+    help: "Files in the data directory that were found damaged",
+    read: (server) => [[server.statistics().damagedFiles]],
   },
   {
     name: "paxlock_disk_commits_total",
@@ -217,7 +255,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_history_dropped_events",
-    help: "Events that a full buffer has dropped since the history sink was added, in the groups that this node hosts",
+    help: "Events lost in gaps since the history sink was added, in the groups that this node hosts",
     read: sinks(({ dropped }) => dropped),
   },
   {
@@ -297,23 +335,39 @@ const ROWS: readonly Row[] = [
   },
 ];
 
-/** The names of Paxlock's own metrics, without those of the Node.js runtime. */
-export const METRIC_NAMES: readonly string[] = [
-  ...ROWS.map(({ name }) => name),
-  "paxlock_command_seconds",
-  "paxlock_lock_events_total",
-  "paxlock_group_lock_events_total",
-  "paxlock_lock_wait_seconds",
-  "paxlock_lock_hold_seconds",
-  "paxlock_redlock_conflicts_total",
+/** The help texts of the metrics that are counted as events happen. */
+const COUNTED = {
+  paxlock_command_seconds:
+    "Command latency from arrival to reply, excluding commands that waited for a lock",
+  paxlock_lock_events_total:
+    "Lock events in the groups that this node hosts; several nodes count each event, so do not sum over nodes",
+  paxlock_group_lock_events_total:
+    "Lock events per hosted group; for the cluster total, take the maximum per group and sum over groups",
+  paxlock_lock_wait_seconds: "Time that granted requests spent in the queue, in hosted groups",
+  paxlock_lock_hold_seconds:
+    "Time from the grant of a lock to the end of the hold, in hosted groups",
+  paxlock_redlock_conflicts_total:
+    "Times that a name was locked through both the Redlock ports and the main port, in hosted groups; such a lock can have two holders",
+} as const;
+type CountedName = keyof typeof COUNTED;
+
+function described(name: CountedName): Description {
+  return { name, help: COUNTED[name] };
+}
+
+/** Paxlock's own metrics, without those of the Node.js runtime. `docs/reference/metrics.md` is generated from them. */
+export const METRICS: readonly Description[] = [
+  ...ROWS,
+  ...Object.entries(COUNTED).map(([name, help]) => ({ name, help })),
 ];
+
+export const METRIC_NAMES: readonly string[] = METRICS.map(({ name }) => name);
 
 export class Metrics {
   readonly #registry = new Registry();
   readonly #source: MetricsSource;
   readonly #commands = new TimeHistogram(this.#registry, {
-    name: "paxlock_command_seconds",
-    help: "Command latency from arrival to reply, excluding commands that waited for a lock",
+    ...described("paxlock_command_seconds"),
     label: "command",
     bounds: SECONDS,
   });
@@ -326,17 +380,19 @@ export class Metrics {
 
   constructor(source: MetricsSource) {
     this.#source = source;
-    const histogram = (name: string, help: string): ((seconds: number) => void) => {
-      const times = new TimeHistogram(this.#registry, { name, help, bounds: LONG_SECONDS }).of();
+    const histogram = (name: CountedName): ((seconds: number) => void) => {
+      const times = new TimeHistogram(this.#registry, {
+        ...described(name),
+        bounds: LONG_SECONDS,
+      }).of();
       return (seconds) => {
         times.add(seconds);
       };
     };
     const events = this.#events;
-    const countEvents = (name: string, help: string, { byGroup }: { byGroup: boolean }): Counter =>
+    const countEvents = (name: CountedName, { byGroup }: { byGroup: boolean }): Counter =>
       new Counter({
-        name,
-        help,
+        ...described(name),
         labelNames: ["event", "group"],
         registers: [this.#registry],
         collect() {
@@ -347,29 +403,14 @@ export class Metrics {
           }
         },
       });
-    countEvents(
-      "paxlock_lock_events_total",
-      "Lock events in the groups that this node hosts; several nodes count each event, so do not sum over nodes",
-      { byGroup: false },
-    );
-    countEvents(
-      "paxlock_group_lock_events_total",
-      "Lock events per hosted group; for the cluster total, take the maximum per group and sum over groups",
-      { byGroup: true },
-    );
+    countEvents("paxlock_lock_events_total", { byGroup: false });
+    countEvents("paxlock_group_lock_events_total", { byGroup: true });
     this.#timer = new LockTimer({
-      waited: histogram(
-        "paxlock_lock_wait_seconds",
-        "Time that granted requests spent in the queue, in hosted groups",
-      ),
-      held: histogram(
-        "paxlock_lock_hold_seconds",
-        "Time from the grant of a lock to the end of the hold, in hosted groups",
-      ),
+      waited: histogram("paxlock_lock_wait_seconds"),
+      held: histogram("paxlock_lock_hold_seconds"),
     });
     const conflicts = new Counter({
-      name: "paxlock_redlock_conflicts_total",
-      help: "Times that a name was locked through both the Redlock ports and the main port, in hosted groups; such a lock can have two holders",
+      ...described("paxlock_redlock_conflicts_total"),
       registers: [this.#registry],
     });
     const filter = { kinds: ["redlock-conflict"], hostedOnly: true } as const;

@@ -7,6 +7,7 @@ import { LockRestore } from "./locks/lock-restore.ts";
 import { markOfRecord, toRecordRow } from "./locks/lock-rows.ts";
 import type { MachineState } from "./machine-state.ts";
 import type { Checkpoint, MachineMeta, StateRow } from "./state.ts";
+import { touchAllRows } from "./touch-rows.ts";
 
 export class Checkpoints {
   readonly #state: MachineState;
@@ -25,14 +26,14 @@ export class Checkpoints {
   dirtyRows(): number {
     const { keyspace, scripts, replyWindows, rows } = this.#state;
     return (
-      keyspace.dirtySize +
+      keyspace.checkpoint.dirtySize +
       keyspace.locks.ledger.dirtySize +
       scripts.dirtySize +
       keyspace.documents.dirtySize +
       keyspace.history.chunks.dirtySize +
       replyWindows.dirtySize +
       rows.removedSize +
-      Math.min(keyspace.leftoversSize, CHECKPOINT_LEFTOVERS_MAX)
+      Math.min(keyspace.checkpoint.leftoversSize, CHECKPOINT_LEFTOVERS_MAX)
     );
   }
 
@@ -48,7 +49,7 @@ export class Checkpoints {
   take(leftoversMax: number = CHECKPOINT_LEFTOVERS_MAX): Checkpoint {
     assert(this.#restore === null, "a restore must be finished first");
     const { keyspace, scripts, replyWindows, rows } = this.#state;
-    const changed: StateRow[] = keyspace.takeChanged(leftoversMax);
+    const changed: StateRow[] = keyspace.checkpoint.takeChanged(leftoversMax);
     for (const script of scripts.takeChanged()) changed.push(script);
     for (const document of keyspace.documents.takeChanged()) changed.push(document);
     for (const chunk of keyspace.history.chunks.takeChanged()) changed.push(chunk);
@@ -65,6 +66,11 @@ export class Checkpoints {
     return { meta: this.#meta(), changed, removed };
   }
 
+  /** See {@link touchAllRows}. */
+  touchAll(): Iterator<number, void, void> {
+    return touchAllRows(this.#state);
+  }
+
   /** Starts to restore a new machine. Then call {@link restoreRow} for each row, and finally {@link finishRestore}. */
   restoreMeta(meta: MachineMeta): void {
     const state = this.#state;
@@ -72,8 +78,9 @@ export class Checkpoints {
     assert(state.appliedIndex === 0 && this.#restore === null, "only a new machine is restored");
     state.nowMs = meta.nowMs;
     state.lastProposal = meta.lastProposal;
+    state.fingerprint = meta.fingerprint ?? 0;
     rows.next = meta.nextRow;
-    keyspace.restoreMeta(meta);
+    keyspace.checkpoint.restoreMeta(meta);
     scripts.restoreFlushedBelow(meta.scriptsFlushedBelow);
     tenantWork.restore(meta.tenantDebts ?? []);
     keyspace.locks.restoreDeadlocks(meta.deadlocks);
@@ -93,7 +100,7 @@ export class Checkpoints {
       case "string":
       case "content":
       case "collection-lock":
-        return keyspace.restoreRow(row);
+        return keyspace.checkpoint.restoreRow(row);
       case "script":
       case "tenant-script":
         return scripts.restoreRow(row);
@@ -151,10 +158,11 @@ export class Checkpoints {
       tokenEpoch: keyspace.tokenEpoch,
       tokenCounter: keyspace.tokenCounter,
       lastProposal: last && { node: last.node, boot: last.boot, number: last.number },
-      flushedBelow: [...keyspace.flushedBelow],
+      flushedBelow: [...keyspace.checkpoint.flushedBelow],
       scriptsFlushedBelow: scripts.flushedBelow,
       stateBytesMax: level < FEATURES.keptStateBytesMax ? 0 : keyspace.limits.entryBytesMax,
       ...(tenantDebts.length === 0 ? {} : { tenantDebts }),
+      ...(level < FEATURES.replicaChecks ? {} : { fingerprint: this.#state.fingerprint }),
       deadlocks: keyspace.locks.deadlocks,
       deadlockLook: keyspace.locks.deadlockLook,
       storedRows: rows.storedRows,

@@ -3,9 +3,12 @@
 export class Digest {
   #high = 0x2545f491;
   #low = 0x4f6cdd1d;
+  /** The number of characters and 32-bit words added so far, as a measure of work. */
+  words = 0;
 
   addString(text: string): void {
     this.#mix(text.length);
+    this.words += text.length;
     // Local variables stay in registers; the fields would be read and written for every character.
     let high = this.#high;
     let low = this.#low;
@@ -24,6 +27,11 @@ export class Digest {
     this.#mix(Math.floor(value / 0x1_0000_0000));
   }
 
+  /** The upper 32 bits. */
+  toNumber(): number {
+    return scramble(this.#high ^ this.#low) >>> 0;
+  }
+
   /** 16 hexadecimal digits. */
   toString(): string {
     const high = scramble(this.#high ^ this.#low);
@@ -32,6 +40,7 @@ export class Digest {
   }
 
   #mix(word: number): void {
+    this.words += 1;
     this.#high = mixHigh(this.#high, word);
     this.#low = mixLow(this.#low, word);
   }

@@ -88,6 +88,11 @@ export class Documents {
     this.#onChange(name);
   }
 
+  /** Marks every row as changed. */
+  touchAll(): void {
+    for (const document of this.#byName.values()) this.#dirty.add(document);
+  }
+
   takeChanged(): DocumentRow[] {
     const changed = [...this.#dirty].map((document) => {
       const mark = markOfDocument(document);

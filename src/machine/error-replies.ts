@@ -9,6 +9,7 @@ import {
   SCRIPT_MESSAGES_MAX,
   SCRIPT_REPLACED_BYTES_MAX,
   TRANSACTION_REPLY_BYTES_MAX,
+  OPERATION_STEPS_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply, limitReply } from "../base/reply.ts";
@@ -84,6 +85,14 @@ export function tenantInDebt({ name, rate }: Bound<"rate">, retryMs: number): Er
 
 export const TOO_MUCH_WORK = limitReply(
   "LIMIT the request is more work than its tenant's RATE allows at once; split it, read less, or use a simpler pattern",
+);
+
+export const TOO_MANY_STEPS = limitReply(
+  `LIMIT the script or transaction takes more than ${OPERATION_STEPS_MAX} steps with its commands, and has no effect; split it`,
+);
+
+export const PATTERN_TOO_SLOW = limitReply(
+  "LIMIT matching the pattern takes too many comparisons; use a simpler pattern, or scan fewer names at a time",
 );
 
 export function scriptRolledBack({ text }: ErrorReply): ErrorReply {
@@ -436,4 +445,8 @@ export const NOT_A_LOADED_RECORD = errorReply(
 
 export const COPY_TOO_LARGE = errorReply(
   "OOM the restored keys exceed the memory limit of the cluster; restart its nodes with more memory, and run the restore again",
+);
+
+export const NO_FINGERPRINT = errorReply(
+  "TRYAGAIN the group is below feature level 11, which it reaches once its leader has connected to all members",
 );

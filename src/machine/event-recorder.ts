@@ -16,7 +16,7 @@ const NO_SENDER: Sender = { node: 0, boot: 0 };
 export class EventRecorder {
   readonly group: GroupId;
   demand: Readonly<EventDemand> = demandFor([]);
-  /** The events of the current entry. Each entry gets a new list, so a consumer may keep an old one. */
+  /** The events of the current slice. Each slice gets a new list, so a consumer may keep an old one. */
   list: GroupEvent[] = [];
   /** The log index of the current entry. */
   index: LogIndex = 0;

@@ -3,6 +3,7 @@
  * Scripts and transactions run inside an undo journal, so that one that exceeds a limit has no effect.
  */
 import type { KeySlot } from "../base/key-slots.ts";
+import { OPERATION_STEPS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
 import {
@@ -10,6 +11,7 @@ import {
   SCRIPT_BODY_NEEDED,
   scriptRolledBack,
   TOO_MANY_SCRIPTS,
+  TOO_MANY_STEPS,
   TOO_MUCH_WORK,
   WHOLE_KEYSPACE,
 } from "./error-replies.ts";
@@ -42,12 +44,16 @@ import type { TenantWork } from "./tenant-work.ts";
 import { payerOf } from "./tenant-work.ts";
 import { executeTransaction } from "./transaction.ts";
 import { tryUnlock } from "./unlock-shortcut.ts";
+import { scanState } from "./state-scan.ts";
 
 export class Executor implements OperationHost {
   readonly keyspace: Keyspace;
   readonly commands: MachineCommands;
   readonly replyWindows: ReplyWindows;
   readonly messages = new MessageBudget();
+  /** The standard unlock script that ran last. It is cheap whatever its arguments. */
+  lastUnlockSha = "";
+  readonly #state: MachineState;
   readonly #scripts: ScriptCache;
   readonly #tenantWork: TenantWork;
   readonly #engine: ScriptEngine;
@@ -62,6 +68,7 @@ export class Executor implements OperationHost {
   constructor(state: MachineState, engine: ScriptEngine, commands: MachineCommands) {
     this.keyspace = state.keyspace;
     this.replyWindows = state.replyWindows;
+    this.#state = state;
     this.#scripts = state.scripts;
     this.#tenantWork = state.tenantWork;
     this.#engine = engine;
@@ -102,6 +109,10 @@ export class Executor implements OperationHost {
     return this.#scripts.addLoaded(sha, body, tenant) ? sha : TOO_MANY_SCRIPTS;
   }
 
+  scanState(cursor: number): readonly number[] {
+    return scanState(this.#state, cursor);
+  }
+
   flushScripts(): Reply {
     this.#scripts.flush();
     return OK;
@@ -110,14 +121,18 @@ export class Executor implements OperationHost {
   evaluate(operation: EvalOperation): Reply {
     if (this.#isUnlock(operation.sha) && tryUnlock(this.keyspace, operation, this.commands))
       return 1;
-    return this.#runScript(operation, this.keyspace.level >= FEATURES.moves);
+    return this.#withStepLimit(() =>
+      this.#runScript(operation, this.keyspace.level >= FEATURES.moves),
+    );
   }
 
   /** A transaction has no effect if a limit rejects one of its commands. */
   runTransaction(transaction: TransactionOperation): Reply {
     const { keyspace } = this;
     const run = (): Reply =>
-      executeTransaction(keyspace, transaction, (part) => this.#executePart(part));
+      this.#withStepLimit(() =>
+        executeTransaction(keyspace, transaction, (part) => this.#executePart(part)),
+      );
     if (keyspace.reading || keyspace.level < FEATURES.limitRollback) return run();
     const newScripts = new Map<string, { readonly db: number; readonly body: string }>();
     this.#newScripts = newScripts;
@@ -126,6 +141,15 @@ export class Executor implements OperationHost {
     this.#keepOrUndo({ kind: isError(reply) ? "aborted" : "done", reply });
     this.#newScripts = null;
     for (const [sha, { db, body }] of newScripts) this.#cacheScript(db, sha, body);
+    return reply;
+  }
+
+  /** A script or transaction is atomic, so a slice cannot end inside it. */
+  #withStepLimit(run: () => Reply): Reply {
+    const { work, level } = this.keyspace;
+    if (level >= FEATURES.operationSteps) work.limitTotal(OPERATION_STEPS_MAX);
+    const reply = run();
+    work.limitTotal(Infinity);
     return reply;
   }
 
@@ -138,6 +162,7 @@ export class Executor implements OperationHost {
     // Acquire scripts are recognised by patterns, which can also match a comment.
     if (this.#acquireScripts.includes(sha, body)) return false;
     this.#lastUnlockBody = body;
+    this.lastUnlockSha = sha;
     return true;
   }
 
@@ -215,6 +240,7 @@ export class Executor implements OperationHost {
     // The script was already charged for the elements that its commands scanned.
     keyspace.scanned = 0;
     if (keyspace.work.isCutShort) outcome = { kind: "aborted", reply: TOO_MUCH_WORK };
+    else if (keyspace.work.isOverTotal) outcome = { kind: "aborted", reply: TOO_MANY_STEPS };
     else if (script.limitError !== null && !readOnly && level >= FEATURES.limitRollback) {
       outcome = { kind: "aborted", reply: scriptRolledBack(script.limitError) };
     }
@@ -233,17 +259,17 @@ export class Executor implements OperationHost {
   }
 
   #beginUndo(operation: EvalOperation | TransactionOperation): void {
-    this.keyspace.beginUndo(payerOf(operation));
+    this.keyspace.undo.begin(payerOf(operation));
     this.messages.beginUndo();
   }
 
   /** Rolls back an aborted script. As in Redis, a script that fails with an error of its own keeps its writes. */
   #keepOrUndo(outcome: ScriptOutcome): Reply {
     if (outcome.kind === "aborted") {
-      this.keyspace.undo();
+      this.keyspace.undo.rollBack();
       this.messages.undo();
     } else {
-      this.keyspace.keep();
+      this.keyspace.undo.keep();
     }
     return outcome.reply;
   }

@@ -192,6 +192,14 @@ export const FEATURES = {
   historyLosses: 10,
   /** History shortens long keys, limits the events of one command, and charges them to the tenant. */
   boundedHistory: 10,
+
+  // Level 11.
+  /** Checkpoints store a fingerprint, which replicas compare. PAXOS.VERIFY exists. */
+  replicaChecks: 11,
+  /** The total work of a script or transaction is limited, including that of its commands. */
+  operationSteps: 11,
+  /** Scripts convert every NaN to the same text, whatever the CPU architecture. */
+  portableNan: 11,
 } as const;
 
 /** The highest feature level that this build supports. */

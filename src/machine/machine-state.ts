@@ -4,6 +4,7 @@ import { DATABASE_KEYS_MAX } from "../base/limits.ts";
 import { Digest } from "./digest.ts";
 import type { ProposalName } from "./entry.ts";
 import { FEATURES } from "./feature-level.ts";
+import { effectsOf } from "./fingerprint.ts";
 import { Keyspace } from "./keyspace/keyspace.ts";
 import { digestLocks } from "./locks/lock-rows.ts";
 import type { ReplyWindowLimits } from "./reply-window.ts";
@@ -42,6 +43,8 @@ export class MachineState {
   appliedIndex: LogIndex = 0;
   /** The proposal ID of the last executed entry that had one. */
   lastProposal: ProposalName | null = null;
+  /** See `fingerprint.ts`. */
+  fingerprint = 0;
 
   constructor(options: StateOptions) {
     const { tokenEpoch = 0, group = 0, groups = 1, limits = {} } = options;
@@ -71,6 +74,10 @@ export class MachineState {
     digest.addNumber(lastProposal?.number ?? 0);
     // Level 0 is left out, so that the digest matches that of releases without feature levels.
     if (keyspace.level > 0) digest.addNumber(keyspace.level);
+    // Every test that compares digests then also checks the inputs of the fingerprint [Q1].
+    if (keyspace.level >= FEATURES.replicaChecks) {
+      for (const effect of effectsOf(keyspace)) digest.addNumber(effect);
+    }
     keyspace.digest(digest);
     digestLocks(digest, keyspace.locks);
     this.scripts.digest(digest);

@@ -11,18 +11,23 @@
  * 1. Up to `EXPIRED_PER_ENTRY_MAX` keys expire, earliest deadline first.
  * 2. The operations run in order, and waiters are served after each one. An operation first expires any overdue key
  *    that it touches, so only `DBSIZE` and `RANDOMKEY` can observe a backlog of expiries.
+ *
+ * With a {@link Budget}, step 2 may stop before an operation and continue later. The part that one call runs is a
+ * **slice**. Replicas stop at different operations, so stopping must have no effect on the result.
  */
-import { assert } from "../base/assert.ts";
+import { assert, fail, present } from "../base/assert.ts";
 import type { Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
-import { EXPIRED_PER_ENTRY_MAX } from "../base/limits.ts";
+import { EXPIRED_PER_ENTRY_MAX, PATTERN_COMPARISONS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
+import { ApplyError } from "./apply-error.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import type { Entry, OperationOrigin } from "./entry.ts";
 import { NO_ORIGINS } from "./entry.ts";
-import { SCRIPT_BODY_NEEDED } from "./error-replies.ts";
+import { PATTERN_TOO_SLOW, SCRIPT_BODY_NEEDED } from "./error-replies.ts";
 import type { EventDemand, GroupEvent } from "./events.ts";
 import { Executor } from "./executor.ts";
 import { FEATURE_LEVEL, FEATURES, levelRefusal } from "./feature-level.ts";
+import { chainAfter } from "./fingerprint.ts";
 import { Inspector } from "./inspector.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { fenceVotes } from "./keyspace/redlock-votes.ts";
@@ -32,8 +37,10 @@ import { grantWaiters } from "./locks/grant-waiters.ts";
 import type { StateOptions } from "./machine-state.ts";
 import { MachineState } from "./machine-state.ts";
 import type { Operation } from "./operation.ts";
+import { isHeavy } from "./operations/heavy.ts";
 import { isWrite } from "./operations/table.ts";
 import type { MachineCommands, ScriptEngine } from "./script/port.ts";
+import { ScriptPreview } from "./script-preview.ts";
 
 export interface MachineOptions extends StateOptions {
   /** Overrides the highest supported feature level, for tests. */
@@ -54,6 +61,16 @@ export interface PlacedRead {
   reply: Reply;
 }
 
+/** Decides where a slice ends. Only heavy operations are charged, and a slice ends only before one. */
+export interface Budget {
+  readonly isSpent: boolean;
+  start(): void;
+  /** Charges the operation that has run since {@link start}. */
+  charge(reply: Reply): void;
+}
+
+const UNLIMITED: Budget = { isSpent: false, start: () => undefined, charge: () => undefined };
+
 const NO_READS: readonly PlacedRead[] = [];
 
 export class Machine {
@@ -61,10 +78,20 @@ export class Machine {
   readonly featureLevel: number;
   readonly inspect: Inspector;
   readonly checkpoints: Checkpoints;
+  readonly preview: ScriptPreview;
+  /** True between two slices of an entry. The state then contains only a part of the entry at {@link appliedIndex}. */
+  isMidEntry = false;
+  /** The number of the latest entry's placed reads that have their reply. */
+  readsDone = 0;
   readonly #state: MachineState;
   readonly #keyspace: Keyspace;
   readonly #executor: Executor;
   readonly #expiredPerEntryMax: number;
+  /** The position of the running operation in its entry, or -1 outside the operations. */
+  #position = -1;
+  #operationsDone = 0;
+  #originsDone = 0;
+  #unfinished: { readonly entry: Entry; readonly reads: readonly PlacedRead[] } | null = null;
 
   constructor(options: MachineOptions) {
     this.#state = new MachineState(options);
@@ -72,6 +99,7 @@ export class Machine {
     this.#executor = new Executor(this.#state, options.scripts, options.commands);
     this.inspect = new Inspector(this.#state);
     this.checkpoints = new Checkpoints(this.#state);
+    this.preview = new ScriptPreview(options.scripts, options.commands);
     this.featureLevel = options.featureLevel ?? FEATURE_LEVEL;
     this.#expiredPerEntryMax = options.limits?.expiredPerEntryMax ?? EXPIRED_PER_ENTRY_MAX;
   }
@@ -81,8 +109,14 @@ export class Machine {
     return this.#state.nowMs;
   }
 
+  /** The last entry that was begun. */
   get appliedIndex(): LogIndex {
     return this.#state.appliedIndex;
+  }
+
+  /** The last entry that is completely applied. */
+  get finishedIndex(): LogIndex {
+    return this.isMidEntry ? this.#state.appliedIndex - 1 : this.#state.appliedIndex;
   }
 
   /** The feature level in force: the highest that any executed entry has carried. */
@@ -90,7 +124,12 @@ export class Machine {
     return this.#keyspace.level;
   }
 
-  /** The events of the last applied entry, including those of its membership change. */
+  /** See `fingerprint.ts`. Null below the feature `replicaChecks`. */
+  get fingerprint(): number | null {
+    return this.#keyspace.level < FEATURES.replicaChecks ? null : this.#state.fingerprint;
+  }
+
+  /** The events of the last slice, including those of a membership change. */
   get events(): readonly GroupEvent[] {
     return this.#keyspace.events.list;
   }
@@ -119,9 +158,17 @@ export class Machine {
   /**
    * Applies the entry at log index `index`. Returns one reply per operation, or none if the entry is skipped (see
    * {@link isVoid}). Log indexes must increase but may have gaps. `reads` must be sorted by position, and empty
-   * for a skipped entry.
+   * for a skipped entry. Throws an {@link ApplyError} if the entry meets a bug.
+   *
+   * If the budget runs out, it returns the replies so far and sets {@link isMidEntry}; see {@link resume}.
    */
-  apply(entry: Entry, index: LogIndex, reads: readonly PlacedRead[] = NO_READS): Reply[] {
+  apply(
+    entry: Entry,
+    index: LogIndex,
+    reads: readonly PlacedRead[] = NO_READS,
+    budget = UNLIMITED,
+  ): Reply[] {
+    assert(!this.isMidEntry, "the previous entry is finished");
     assert(!this.checkpoints.isRestoring, "a restore must be finished first");
     assert(index > this.#state.appliedIndex, "entries are applied in order, each once");
     const { events } = this.#keyspace;
@@ -131,39 +178,83 @@ export class Machine {
       assert(reads.length === 0, "a void entry has no reads");
       return [];
     }
-    this.#begin(entry);
-    this.#keyspace.restoreState.expire();
-    expireDue(this.#keyspace, this.#expiredPerEntryMax);
-    this.#serveWaiters();
+    this.#operationsDone = 0;
+    this.#originsDone = 0;
+    this.readsDone = 0;
+    return this.#applySlice(entry, reads, budget);
+  }
+
+  /** Applies the next slice of the unfinished entry, and returns the replies of that slice. */
+  resume(budget: Budget): Reply[] {
+    const { entry, reads } = present(this.#unfinished, "an entry is unfinished");
+    this.#keyspace.events.list = [];
+    // A read between the slices has set its own time.
+    this.#keyspace.begin(entry, false);
+    return this.#applySlice(entry, reads, budget);
+  }
+
+  #applySlice(entry: Entry, reads: readonly PlacedRead[], budget: Budget): Reply[] {
+    try {
+      if (!this.isMidEntry) this.#begin(entry);
+      const replies = this.#runOperations(entry, reads, budget);
+      this.isMidEntry =
+        this.#operationsDone < entry.operations.length || this.readsDone < reads.length;
+      this.#unfinished = this.isMidEntry ? { entry, reads } : null;
+      if (this.isMidEntry) assert(budget.isSpent, "every read has a place in the entry");
+      else this.#end(entry);
+      return replies;
+    } catch (thrown) {
+      const operation = entry.operations[this.#position];
+      const step =
+        operation === undefined
+          ? "outside its operations"
+          : `operation ${this.#position + 1} of ${entry.operations.length} (${operation.kind})`;
+      return fail(new ApplyError(this.#keyspace.ownership.group, this.appliedIndex, step, thrown));
+    }
+  }
+
+  #runOperations(entry: Entry, reads: readonly PlacedRead[], budget: Budget): Reply[] {
+    const { events } = this.#keyspace;
     const { operations, origins } = entry;
     const clients = this.level < FEATURES.clientIdentity ? undefined : entry.clients;
     const replies: Reply[] = [];
-    let nextRead = 0;
-    let nextOrigin = 0;
-    for (const operation of operations) {
-      if (nextRead < reads.length)
-        nextRead = this.#runReads(reads, nextRead, entry, replies.length);
-      const origin = nextOrigin < origins.length ? origins[nextOrigin] : undefined;
-      const isForwarded = origin?.index === replies.length;
-      events.beginOperation(replies.length, isForwarded ? origin : entry.proposal);
-      if (clients !== undefined) this.#keyspace.client = clients[replies.length] ?? "";
-      if (isForwarded) {
-        nextOrigin += 1;
-        replies.push(this.#executeOnce(operation, origin));
-      } else {
-        replies.push(this.#executor.execute(operation));
-      }
+    for (; ; this.#operationsDone += 1) {
+      const position = this.#operationsDone;
+      if (this.readsDone < reads.length && !this.#runReads(entry, reads, budget)) return replies;
+      if (position === operations.length) return replies;
+      const operation = operations[position] as Operation;
+      const isCharged =
+        operation.kind === "eval"
+          ? operation.sha !== this.#executor.lastUnlockSha
+          : isHeavy(operation);
+      if (isCharged && budget.isSpent) return replies;
+      if (isCharged) budget.start();
+      this.#position = position;
+      const origin = this.#originsDone < origins.length ? origins[this.#originsDone] : undefined;
+      const isForwarded = origin?.index === position;
+      events.beginOperation(position, isForwarded ? origin : entry.proposal);
+      if (clients !== undefined) this.#keyspace.client = clients[position] ?? "";
+      if (isForwarded) this.#originsDone += 1;
+      const reply = isForwarded
+        ? this.#executeOnce(operation, origin)
+        : this.#executor.execute(operation);
+      replies.push(reply);
       this.#keyspace.collections.settle();
       this.#keyspace.votes.settle();
       events.endOperation();
       this.#keyspace.client = "";
       this.#serveWaiters();
+      this.#position = -1;
+      if (isCharged) budget.charge(reply);
     }
-    assert(nextOrigin === origins.length, "every origin is that of an operation");
-    nextRead = this.#runReads(reads, nextRead, entry, replies.length);
-    assert(nextRead === reads.length, "every read has a place in the entry");
+  }
+
+  #end(entry: Entry): void {
+    assert(this.#originsDone === entry.origins.length, "every origin is that of an operation");
     if (this.#keyspace.history.isOn) this.#keyspace.history.endEntry();
-    return replies;
+    if (this.#keyspace.level >= FEATURES.replicaChecks) {
+      this.#state.fingerprint = chainAfter(this.#state.fingerprint, entry, this.#keyspace);
+    }
   }
 
   /**
@@ -193,7 +284,12 @@ export class Machine {
     const nowMs = Math.max(context.nowMs, this.#state.nowMs);
     this.#keyspace.begin({ nowMs, wallMs: context.wallMs }, true);
     this.#keyspace.sawDue = false;
-    return this.#executor.execute(operation);
+    const { work } = this.#keyspace;
+    work.comparisonsLeft = PATTERN_COMPARISONS_MAX;
+    const reply = this.#executor.execute(operation);
+    const isComplete = work.comparisonsLeft >= 0;
+    work.comparisonsLeft = Infinity;
+    return isComplete ? reply : PATTERN_TOO_SLOW;
   }
 
   /** True if the last {@link read} found an overdue key. */
@@ -209,7 +305,7 @@ export class Machine {
     return this.#state.digest();
   }
 
-  /** Takes the time, the feature level, the memory limit and the Redlock quorum from an entry. */
+  /** Takes the time, the feature level, the memory limit and the Redlock quorum from an entry, and expires keys. */
   #begin(entry: Entry): void {
     const state = this.#state;
     assert(entry.nowMs >= state.nowMs, "group time never goes back");
@@ -225,6 +321,9 @@ export class Machine {
     if (levelBefore < FEATURES.lockView && this.level >= FEATURES.lockView) {
       this.#keyspace.collections.adoptAll();
     }
+    this.#keyspace.restoreState.expire();
+    expireDue(this.#keyspace, this.#expiredPerEntryMax);
+    this.#serveWaiters();
   }
 
   #raiseLevel(level: number): void {
@@ -254,20 +353,20 @@ export class Machine {
     } while (serveBlockedPops(keyspace, this.#executor.commands) || !keyspace.votes.isSettled);
   }
 
-  /**
-   * Runs the pipelined reads that follow exactly `done` of the entry's operations, beginning with `reads[next]`.
-   * Returns the index of the first read that it did not run.
-   */
-  #runReads(reads: readonly PlacedRead[], next: number, entry: Entry, done: number): number {
+  /** Runs the placed reads that precede the next operation. Returns false if the budget ran out first. */
+  #runReads(entry: Entry, reads: readonly PlacedRead[], budget: Budget): boolean {
     const { events } = this.#keyspace;
-    let index = next;
-    for (let read = reads[index]; read !== undefined && read.after === done; read = reads[index]) {
-      events.beginOperation(entry.operations.length + index, null);
+    for (; ; this.readsDone += 1) {
+      const read = reads[this.readsDone];
+      if (read?.after !== this.#operationsDone) return true;
+      const isCharged = isHeavy(read.operation);
+      if (isCharged && budget.isSpent) return false;
+      if (isCharged) budget.start();
+      events.beginOperation(entry.operations.length + this.readsDone, null);
       read.reply = this.read(read.operation, entry);
       events.endOperation();
-      index += 1;
+      this.#keyspace.begin(entry, false);
+      if (isCharged) budget.charge(read.reply);
     }
-    if (index > next) this.#keyspace.begin(entry, false);
-    return index;
   }
 }

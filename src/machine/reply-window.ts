@@ -159,6 +159,11 @@ export class ReplyWindows {
     if (window?.boot === SHUT) this.#begin(window, 0, 0);
   }
 
+  /** Marks every row as changed. */
+  touchAll(): void {
+    for (const window of this.#windows.values()) this.#dirty.add(window);
+  }
+
   /** Returns the changed rows and marks them clean. */
   takeChanged(): ReplyWindowRow[] {
     const changed: ReplyWindowRow[] = [];
@@ -195,7 +200,7 @@ export class ReplyWindows {
   }
 
   /** Adds the replicated state of the windows to the digest. */
-  digest(digest: Digest): void {
+  digest(digest: Digest, { withReplies = true } = {}): void {
     digest.addNumber(this.#windows.size);
     for (const window of this.#windows.values()) {
       digest.addNumber(window.row);
@@ -204,6 +209,7 @@ export class ReplyWindows {
       digest.addNumber(window.floor);
       digest.addNumber(window.executed);
       digest.addNumber(window.replies.size);
+      if (!withReplies) continue;
       for (const { sequence, reply } of sorted(window)) {
         digest.addNumber(sequence);
         digest.addNumber(reply === undefined ? 0 : 1);

@@ -6,6 +6,7 @@ import { isLimitError, OK } from "../base/reply.ts";
 import {
   FOREIGN_KEY,
   NOT_FROM_SCRIPT,
+  TOO_MANY_STEPS,
   TOO_MUCH_WORK,
   WHOLE_KEYSPACE,
   WRITE_IN_READ_ONLY_SCRIPT,
@@ -14,7 +15,7 @@ import { exists } from "./keyspace/key-operations.ts";
 import { valueOf } from "./keyspace/string-operations.ts";
 import { FEATURES } from "./feature-level.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
-import { SCANNED_STEPS } from "./keyspace/work-counter.ts";
+import { COPIED_STEP_BYTES, SCANNED_STEPS } from "./keyspace/work-counter.ts";
 import { nameIn } from "./namespace.ts";
 import type { EvalOperation, Operation } from "./operation.ts";
 import type { OperationHost } from "./operations/definition.ts";
@@ -65,6 +66,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
 
   call(args: readonly string[]): Reply {
     const reply = this.#noteLimit(this.#call(args));
+    this.#keyspace.work.addToTotal(copySteps(reply));
     this.#keyspace.work.take(SCANNED_STEPS * this.#keyspace.scanned);
     return reply;
   }
@@ -89,6 +91,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
   #call(args: readonly string[]): Reply {
     this.#keyspace.scanned = 0;
     if (this.#keyspace.work.isCutShort) return TOO_MUCH_WORK;
+    if (this.#keyspace.work.isOverTotal) return TOO_MANY_STEPS;
     const command = this.#host.commands.parse(args, this.#db, this.#keyspace.level, this.#access);
     switch (command.kind) {
       case "reply":
@@ -233,6 +236,16 @@ export class RunningScript implements ScriptHost, DirectCommands {
     }
     return applyOperation(this.#keyspace, inScript(operation), this.#host);
   }
+}
+
+/** Returns the steps for passing a reply to Lua. */
+function copySteps(reply: Reply): number {
+  if (typeof reply === "string") return Math.floor(reply.length / COPIED_STEP_BYTES);
+  if (typeof reply !== "object" || reply === null) return 0;
+  if (!("kind" in reply))
+    return reply.reduce<number>((steps, item) => steps + SCANNED_STEPS + copySteps(item), 0);
+  if (reply.kind === "map") return copySteps(reply.entries);
+  return reply.kind === "set" ? copySteps(reply.items) : 0;
 }
 
 /** Converts a blocking operation to a non-blocking one, because scripts never block [L14]. */

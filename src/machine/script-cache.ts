@@ -128,7 +128,7 @@ export class ScriptCache {
 
   /** Returns the scripts that SCRIPT LOAD has added, in the same order on all replicas. */
   loaded(): readonly Script[] {
-    return this.#all().filter(({ loaded }) => loaded);
+    return this.all().filter(({ loaded }) => loaded);
   }
 
   body(sha: string): string | null {
@@ -159,16 +159,21 @@ export class ScriptCache {
 
   /** Removes all scripts. The cache is small enough to delete them one by one. */
   flush(): void {
-    for (const script of this.#all()) this.#remove(script);
+    for (const script of this.all()) this.#remove(script);
     this.#flushedBelow = this.#rows.next;
     this.generation = {};
+  }
+
+  /** Marks every row as changed. */
+  touchAll(): void {
+    for (const script of this.all()) this.#dirty.set(script.row, script);
   }
 
   /** Returns the rows that changed since the last checkpoint. */
   takeChanged(): (ScriptRow | TenantScriptRow)[] {
     const changed: (ScriptRow | TenantScriptRow)[] = [];
     for (const script of this.#dirty.values()) {
-      this.#rows.store(NOT_STORED, scriptMark(script.row));
+      if (!script.stored) this.#rows.store(NOT_STORED, scriptMark(script.row));
       script.stored = true;
       changed.push((script.owner === COMMON ? SCRIPT_ROW : TENANT_SCRIPT_ROW)(COPY, script));
     }
@@ -200,7 +205,7 @@ export class ScriptCache {
 
   /** Adds the replicated state of the cache to the digest. */
   digest(digest: Digest): void {
-    const scripts = this.#all();
+    const scripts = this.all();
     digest.addNumber(this.#flushedBelow);
     digest.addNumber(scripts.length);
     for (const script of scripts) {
@@ -211,7 +216,7 @@ export class ScriptCache {
     }
   }
 
-  #all(): Script[] {
+  all(): Script[] {
     return [...this.#pools]
       .sort(([one], [other]) => one - other)
       .flatMap(([, { evaluated, loaded }]) => [

@@ -78,6 +78,8 @@ export interface MachineMeta {
   readonly stateBytesMax: number;
   /** The tenants' rate-limit debts (see `tenant-work.ts`), by ascending database. Absent if there are none. */
   readonly tenantDebts?: readonly TenantDebt[];
+  /** See `fingerprint.ts`. Absent below the feature `replicaChecks`. */
+  readonly fingerprint?: number;
   /** The last deadlocks that were broken, oldest first. */
   readonly deadlocks: readonly DeadlockRecord[];
   /** The number of the latest deadlock search that reached the group, or 0. */

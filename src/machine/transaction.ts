@@ -6,6 +6,7 @@ import {
   NOT_READ_IN_TRANSACTION,
   NOT_TOLD_IN_TRANSACTION,
   execRefused,
+  TOO_MANY_STEPS,
   TOO_MUCH_WORK,
 } from "./error-replies.ts";
 import { versionOf } from "./keyspace/key-operations.ts";
@@ -25,12 +26,14 @@ export function executeTransaction(
   { watched, operations }: TransactionOperation,
   execute: (operation: Operation) => Reply,
 ): Reply {
+  // Reads, which only the leader runs, have also added to this counter.
+  keyspace.scanned = 0;
   const hasChanged = ({ db, key, version }: WatchedKey): boolean =>
     versionOf(keyspace, db, key) !== version;
   if (watched.some(hasChanged)) return NIL_ARRAY;
   let room = TRANSACTION_REPLY_BYTES_MAX;
   let isFull = false;
-  const canRollBack = keyspace.undoRecords !== null;
+  const canRollBack = keyspace.undo.records !== null;
   const replies: Reply[] = [];
   for (const operation of operations) {
     const writes = isWrite(operation);
@@ -42,7 +45,7 @@ export function executeTransaction(
     if (canRollBack && isLimitError(reply)) return execRefused(reply);
     const mayGoOn = keyspace.work.take(SCANNED_STEPS * keyspace.scanned);
     keyspace.scanned = 0;
-    if (!mayGoOn) return execRefused(TOO_MUCH_WORK);
+    if (!mayGoOn) return execRefused(keyspace.work.isCutShort ? TOO_MUCH_WORK : TOO_MANY_STEPS);
     const bytes = replyBytes(reply, room);
     if (bytes > room) {
       isFull = true;

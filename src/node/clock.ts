@@ -11,6 +11,12 @@ export const systemClock: Clock = new SuspendAwareClock({
   uptimeMs: () => (process.platform === "linux" ? uptime() * 1000 : performance.now()),
 });
 
+/** Returns the CPU time that all threads of this process have used. */
+export function processCpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1000;
+}
+
 /** The longest delay of a Node timer, 24.8 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 

@@ -19,6 +19,8 @@ import type { Bootstrap } from "./bootstrap.ts";
 import type { DataFolder } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
 import { listenError, StartError } from "./start-error.ts";
+import { localProblem } from "../admin/divergence.ts";
+import { describeDegradation, describeOutages } from "../admin/health.ts";
 
 /** Binds the peer port. Returns null for a single node. */
 export async function listenToPeers(
@@ -157,15 +159,41 @@ export function logEvent(log: Logger, event: NodeEvent): void {
       else log.info({ group, leader }, "a node leads the group");
       return;
     }
+    case "health": {
+      const { node, degradation } = event;
+      if (degradation === null) log.info(`node ${node} is no longer degraded`);
+      else log.warn({ cause: degradation.cause }, describeDegradation(node, degradation));
+      return;
+    }
+    case "outages":
+      log.warn(describeOutages(event.node, event.count));
+      return;
+    case "disk-stall":
+      if (event.isOver) log.info("the disk responds again");
+      else log.error("the disk does not respond: a write or fsync has hung for several seconds");
+      return;
     case "members": {
       const { group, members } = event;
       log.info({ group, members }, "the group's membership changed");
+      return;
+    }
+    case "divergence": {
+      const { group, mismatches, isQuarantined } = event;
+      if (isQuarantined || mismatches.length > 0)
+        log.error({ group, mismatches }, localProblem(event));
+      else log.info({ group }, "no member differs from the local replica any more");
       return;
     }
     case "dropped":
       log.info(
         { group: event.group },
         "deleted the local replica of a group that runs on other nodes",
+      );
+      return;
+    case "left-out":
+      log.error(
+        { group: event.group },
+        `the abandoned group is recovered without log indexes ${event.first} to ${event.last}: ${event.reason}`,
       );
       return;
     case "abandoned":

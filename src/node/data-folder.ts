@@ -32,7 +32,7 @@ const START_CODES: Readonly<Record<StorageOpenCode, StartErrorCode>> = {
  */
 export async function openDataFolder(
   configuration: Configuration,
-  told: Pick<StorageOptions, "onFatal" | "onKill">,
+  told: Pick<StorageOptions, "onFatal" | "onKill" | "onReport">,
 ): Promise<DataFolder> {
   const { directory, clusterId, nodeId, groups, peers, join, given } = configuration;
   try {

@@ -71,11 +71,16 @@ interface Glue {
   readonly allocated: { value: number };
   readonly allocate: Callable;
   readonly hook: Callable;
+  readonly format: Callable;
+  readonly hidesNanSign: { value: number };
   readonly [name: `f${number}`]: Callable;
 }
 
 /** The number of bytes around the end of the heap that a memory image includes. */
 const TAIL_BYTES = 256;
+
+/** The table index of the C library's `fmt_fp`, through which every `printf` formats a floating-point number. */
+const FORMAT_INDEX = 175;
 
 /** `unwind` throws this to abort a running script. It is always caught in this file. */
 const UNWINDING = new Error("the script was ended");
@@ -111,6 +116,7 @@ class WebAssemblyLua implements LuaInstance {
   readonly scratchBytes = 1024 * 1024;
   readonly #lua: LuaExports;
   readonly #allocated: { value: number };
+  readonly #hidesNanSign: { value: number };
   readonly #bytes: Latin1Buffer;
   readonly #view: DataView;
   /** Where the C data begins and ends, and the heap begins. The C stack lies between. */
@@ -160,6 +166,12 @@ class WebAssemblyLua implements LuaInstance {
     table.set(this.hookIndex, glue.hook);
     this.allocatorIndex = this.hookIndex + 1;
     table.set(this.allocatorIndex, glue.allocate);
+    table.set(FORMAT_INDEX, glue.format);
+    this.#hidesNanSign = glue.hidesNanSign;
+  }
+
+  hideNanSign(isHidden: boolean): void {
+    this.#hidesNanSign.value = Number(isHidden);
   }
 
   allocatedBytes(): number {
@@ -282,10 +294,12 @@ function instantiateLua(module: CompiledModule, memoryFull: () => void): LuaExpo
 }
 
 const I32 = 0x7f;
+const F64 = 0x7c;
 
 /**
  * Wraps the JavaScript callbacks in typed WebAssembly functions, as the function table requires. Also adds the
- * allocator, which wraps `realloc`, counts the requested bytes and calls `exhausted` above the limit.
+ * allocator, which wraps `realloc`, counts the requested bytes and calls `exhausted` above the limit, and a wrapper
+ * of the number formatter that can give every NaN the same sign.
  */
 function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
   const count = library.functions.length;
@@ -294,6 +308,7 @@ function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
     exhausted: library.allocatedTooMuch,
     free: lua.free,
     realloc: lua.realloc,
+    format: lua.__indirect_function_table.get(FORMAT_INDEX),
   };
   for (const [at, call] of library.functions.entries())
     imports[`f${at}`] = call satisfies LuaFunction;
@@ -303,6 +318,7 @@ function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
   const freeFunction = 3;
   const reallocFunction = 4;
   const exhaustedFunction = 5;
+  const formatFunction = 6;
   const names = [...library.functions.keys()].map((at) => `f${at}`);
   const imported: [string, number][] = [
     ...names.map((name): [string, number] => [name, cFunction]),
@@ -310,12 +326,15 @@ function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
     ["exhausted", exhaustedFunction],
     ["free", freeFunction],
     ["realloc", reallocFunction],
+    ["format", formatFunction],
   ];
   const hook = count;
   const exhausted = count + 1;
   const free = count + 2;
   const realloc = count + 3;
-  const allocate = count + 4;
+  const libraryFormat = count + 4;
+  const allocate = count + 5;
+  const format = count + 6;
   const limit = signed(library.allocationBytesMax);
   // allocate(userData, block, oldSize, newSize)
   // prettier-ignore
@@ -330,6 +349,16 @@ function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
       0x10, ...unsigned(exhausted), 0x0b,                      //   exhausted()
     0x20, 1, 0x20, 3, 0x10, ...unsigned(realloc), 0x0b,        // realloc(block, newSize)
   ];
+  // format(file, number, width, precision, flags, type)
+  // prettier-ignore
+  const formatCode = [
+    0,                                                         // no locals
+    0x20, 1, 0x20, 1, 0x62, 0x23, 1, 0x71, 0x04, 0x40,         // if number != number and hidesNanSign
+      0x20, 1, 0x99, 0x9a, 0x21, 1, 0x0b,                      //   number = -abs(number)
+    0x20, 0, 0x20, 1, 0x20, 2, 0x20, 3, 0x20, 4, 0x20, 5,
+    0x10, ...unsigned(libraryFormat), 0x0b,                    // libraryFormat(all arguments)
+  ];
+  const mutableZero = [I32, 1, 0x41, 0, 0x0b];
   const bytes = [
     ...[0x00, 0x61, 0x73, 0x6d, 1, 0, 0, 0],
     ...section(1, [
@@ -339,20 +368,26 @@ function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
       signature([I32], []),
       signature([I32, I32], [I32]),
       signature([], []),
+      signature([I32, F64, I32, I32, I32, I32], [I32]),
     ]),
     ...section(
       2,
       imported.map(([name, type]) => [...text("env"), ...text(name), 0, type]),
     ),
-    ...section(3, [[allocatorFunction]]),
-    ...section(6, [[I32, 1, 0x41, 0, 0x0b]]),
+    ...section(3, [[allocatorFunction], [formatFunction]]),
+    ...section(6, [mutableZero, mutableZero]),
     ...section(7, [
       ...names.map((name, at) => [...text(name), 0, ...unsigned(at)]),
       [...text("hook"), 0, ...unsigned(hook)],
       [...text("allocate"), 0, ...unsigned(allocate)],
       [...text("allocated"), 3, 0],
+      [...text("format"), 0, ...unsigned(format)],
+      [...text("hidesNanSign"), 3, 1],
     ]),
-    ...section(10, [[...unsigned(code.length), ...code]]),
+    ...section(
+      10,
+      [code, formatCode].map((body) => [...unsigned(body.length), ...body]),
+    ),
   ];
   const module = new WebAssembly.Module(Uint8Array.from(bytes));
   return new WebAssembly.Instance(module, { env: imports }).exports as Glue;

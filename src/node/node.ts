@@ -28,6 +28,7 @@ import { serveClients } from "./serve-clients.ts";
 import type { StartedCore } from "./start-core.ts";
 import { startCore } from "./start-core.ts";
 import type { Traces } from "./traces.ts";
+import { clientsWithinFileLimit } from "./open-files.ts";
 
 /** How long a stopping node waits for clients to read their last replies. */
 const STOP_GRACE_MS = 2_000;
@@ -56,10 +57,7 @@ export async function startNode(
   stdout: Writable,
   autoJoin: AutoJoin | null = null,
 ): Promise<RunningNode> {
-  const settings = new Settings(configuration);
-  settings.onChange((values) => {
-    log.level = values.logLevel;
-  });
+  const settings = createSettings(configuration, log);
   const memory = memoryLimits();
   seedKeyMaps(randomBytes(4).readInt32LE());
   const server = new Server({
@@ -91,6 +89,7 @@ export async function startNode(
     // If a storage thread dies, no write can succeed until the process restarts, so the node stops.
     folder = await openDataFolder(opening, {
       onFatal: rejectStopped,
+      onReport: (level, message) => log[level](message),
       onKill: (reason) => {
         log.fatal(reason);
       },
@@ -179,6 +178,20 @@ export async function startNode(
     stop,
     stopped,
   };
+}
+
+function createSettings(configuration: Configuration, log: Logger): Settings {
+  const settings = new Settings(configuration, clientsWithinFileLimit());
+  settings.onChange((values) => {
+    log.level = values.logLevel;
+  });
+  const { maxClients } = settings.values;
+  if (maxClients < configuration.maxClients) {
+    log.warn(
+      `maxclients is lowered from ${configuration.maxClients} to ${maxClients} to fit in the open-file limit; raise ulimit -n`,
+    );
+  }
+  return settings;
 }
 
 /** Logs the memory limit for keys and returns it. Warns if the stored data may not fit in the heap. */

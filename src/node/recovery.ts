@@ -18,7 +18,7 @@ import type { GroupOptions } from "../paxos/options.ts";
 import type { AbsentGroup, GroupSeed, RecoveredGroup } from "../replica/options.ts";
 import { neverHosted } from "../replica/options.ts";
 import { featureLevelOf } from "../wire/entry-codec.ts";
-import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
+import { decodeGroupMeta, decodeStateRow, isNewerMeta } from "../wire/state-codec.ts";
 import { StartError } from "./start-error.ts";
 
 /** The inputs of a state machine that are not stored on disk. */
@@ -127,6 +127,12 @@ export function recoverGroup(options: RecoveryOptions): Recovered {
   const appliedIndex = checkpoint === null ? 0 : checkpoint.appliedIndex;
   let members = options.initialMembers;
   if (checkpoint !== null) {
+    if (isNewerMeta(checkpoint.meta)) {
+      throw new StartError(
+        "folder-has-newer-format",
+        "the data directory has a checkpoint from a later release; start the newest release that the cluster has run",
+      );
+    }
     const meta = decodeGroupMeta(checkpoint.meta);
     assert(meta !== null, "the storage has verified the checkpoint's bytes");
     checkLevel(meta.machine.level, machine);

@@ -74,6 +74,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
   });
   server.paceTenants((db) => serverPort.tenants.rate(db));
   server.tlsError = (error) => core.routes.tlsError(error);
+  server.isUnready = () => core.health.unreadiness !== null;
   server.intake.writesInFlight = () => core.load.operations;
   server.intake.backlog.onPersistent = () => {
     log.warn("connections arrive faster than this node accepts them, so new clients may time out");

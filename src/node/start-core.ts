@@ -18,10 +18,11 @@ import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { TlsIdentity } from "../transport/tls.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 import { prepareBootstrap, startPeers } from "./bootstrap.ts";
-import { systemClock, systemScheduler } from "./clock.ts";
+import { processCpuMs, systemClock, systemScheduler } from "./clock.ts";
 import { otherPorts } from "./client-ports.ts";
 import { createTransport, foundingMembers, loadPeerIdentity, logEvent } from "./cluster.ts";
 import type { DataFolder } from "./data-folder.ts";
+import { divergenceFiles } from "./divergence-files.ts";
 import { loadLua } from "./load-lua.ts";
 import type { Logger } from "./log.ts";
 import type { GroupParts, MachineParts } from "./recovery.ts";
@@ -92,6 +93,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       transport,
       clock: systemClock,
       scheduler: systemScheduler,
+      cpuMs: processCpuMs,
       timings: {
         tickMs: configuration.tickMs,
         requestTimeoutMs: configuration.requestTimeoutMs,
@@ -115,10 +117,14 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       zone: configuration.zone,
       replicas: configuration.replicas,
       pinnedLevel: configuration.pinnedLevel,
+      divergences: divergenceFiles(configuration.directory, log),
+      enforcesAgreement: configuration.enforcesAgreement,
       ties: configuration.ties,
       awaitsRestore: configuration.awaitsRestore && !configuration.join,
       startedEmpty: bootstrap.isEmpty,
       rescuesDefaultUser: configuration.rescueDefaultUser,
+      diskDamage: () => folder.storage.damage?.reason ?? "",
+      clientsFull: () => server.excessClients >= 0,
       certificates: () =>
         [parts.clientTls, tls].flatMap(
           (each) => each?.certificates((line) => log.warn(line)) ?? [],

@@ -22,15 +22,13 @@ import { setGlobalErrorHandler, W3CTraceContextPropagator } from "@opentelemetry
 import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-http";
 import { resourceFromAttributes } from "@opentelemetry/resources";
 import { BatchSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
+import { WarningThrottle } from "../base/warning-throttle.ts";
 import type { SlowEntry } from "../commands/statistics.ts";
 import type { HttpRequestInfo, HttpTrace, HttpTraces } from "../http/request-traces.ts";
 import type { RequestStep } from "../group/request-trace.ts";
 
 /** How long a node that stops waits for the collector. */
 const STOP_MS = 2_000;
-
-/** Limits the warnings, because exports to an unreachable collector fail every few seconds. */
-const WARNING_INTERVAL_MS = 60_000;
 
 /** Limits the spans for slow commands, because under load every command may be slow. */
 const SLOW_SPANS_PER_SECOND = 100;
@@ -50,7 +48,7 @@ export class Traces implements HttpTraces {
   readonly #tracer: Tracer;
   readonly #propagator = new W3CTraceContextPropagator();
   readonly #warn: (text: string) => void;
-  #warnedAtMs = -Infinity;
+  readonly #exportWarning = new WarningThrottle();
   #slowSecond = 0;
   #slowSpans = 0;
   /** The number of slow commands that were skipped since the last span. */
@@ -125,9 +123,7 @@ export class Traces implements HttpTraces {
   }
 
   #warnRarely(text: string): void {
-    const now = performance.now();
-    if (now - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
-    this.#warnedAtMs = now;
+    if (!this.#exportWarning.allows(performance.now())) return;
     this.#warn(text);
   }
 }

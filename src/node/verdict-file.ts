@@ -81,7 +81,7 @@ function explain(configuration: Configuration, { kind, peer, reason }: Verdict):
       return `the data directory ${directory} is an old copy or snapshot: node ${peer} reports that ${evidence}. Serving could grant a lock twice. If the current directory is elsewhere, use that one. Otherwise ${replace}`;
     }
     case "replaced":
-      return `the cluster of node ${nodeId} has been replaced: ${reason}. Both clusters would grant the same locks. Disable this node's service, point its clients at the new cluster, and delete ${directory} when you no longer need it`;
+      return `the cluster of node ${nodeId} has been replaced: ${reason}. Both clusters would grant the same locks. If the restored cluster is in service, disable this node's service and point its clients there. If it has never served these clients, as in a drill, keep ${directory}: stop the restored cluster's node, delete ${VERDICT_FILE} and restart this node`;
     case "duplicate":
       return `${reason}: ${directory}. The copy lacks the newer votes of the running node, so serving could grant a lock twice. Delete the copy. To move a node, stop it first, and then copy its directory`;
   }

@@ -2,6 +2,7 @@
  * Fetches missing log entries from a peer, one page at a time. Requests a snapshot if the peer has truncated
  * those entries.
  */
+import { backOff } from "../base/backoff.ts";
 import type { NodeId, LogIndex } from "../base/ids.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { Log } from "./log.ts";
@@ -11,19 +12,34 @@ import type { GroupSettings } from "./options.ts";
 import type { Outbox } from "./outbox.ts";
 import type { AcceptedEntry } from "./records.ts";
 
+/** With the default timing, a lost request is repeated after at most 3.2 s. */
+const BACKOFF_FACTOR_MAX = 16;
+
+/**
+ * How much a tick counts towards the timeout while the peer is silent. Its heartbeats are then probably queued behind
+ * the page, which can be as large as the largest entry.
+ */
+const SILENT_TICK_WEIGHT = 1 / 16;
+
 export class CatchUp {
   readonly #settings: GroupSettings;
   readonly #log: Log;
   readonly #acceptor: Acceptor;
   readonly #outbox: Outbox;
+  #tick = 0;
   /** The commit index that a peer last reported, and that peer. */
   #known: LogIndex = 0;
   #source: NodeId | null = null;
-  #tick = 0;
-  /** The tick and commit index at the last progress or request. */
-  #stuckSinceTick = 0;
+  /** The tick of that report. */
+  #heardTick = 0;
+  /** The commit index at the last progress or request, and the weighted ticks since then. */
   #stuckAt: LogIndex = 0;
-  #asked = false;
+  #waitedTicks = 0;
+  /** The number of requests for the current page, and the peers that received them. */
+  #requests = 0;
+  readonly #askedPeers = new Set<NodeId>();
+  /** How often the wait for a page has doubled. It carries over to the next page, which the same link will carry. */
+  #timeouts = 0;
   /** The last tick in which the commit index advanced, and its value then. */
   #progressTick = -Infinity;
   #progressAt: LogIndex = 0;
@@ -64,6 +80,12 @@ export class CatchUp {
     if (chosen <= this.#log.chosen) return;
     this.#known = chosen;
     this.#source = source;
+    this.#heardTick = this.#tick;
+  }
+
+  /** Reports a closed link. A request on it is lost rather than slow. */
+  disconnected(node: NodeId): void {
+    if (this.#askedPeers.delete(node)) this.#timeouts = 0;
   }
 
   /** Stops expecting entries from a node whose link has closed; see {@link getsOn}. */
@@ -73,10 +95,11 @@ export class CatchUp {
     this.#progressTick = -Infinity;
   }
 
-  /** Like {@link heard}, but requests the missing entries immediately. */
+  /** Like {@link heard}, but requests the missing entries immediately, unless that peer has a request already. */
   askNow(source: NodeId, chosen: LogIndex): void {
     this.heard(source, chosen);
-    if (this.behind) this.#ask();
+    const isPending = this.#requests > 0 && this.#stuckAt === this.#log.chosen;
+    if (this.behind && !(isPending && this.#askedPeers.has(source))) this.#ask();
   }
 
   /**
@@ -91,29 +114,17 @@ export class CatchUp {
     }
     if (!this.behind || this.#stuckAt !== this.#log.chosen) {
       this.#stuckAt = this.#log.chosen;
-      this.#stuckSinceTick = tick;
-      this.#asked = false;
+      this.#waitedTicks = 0;
+      this.#requests = 0;
+      if (!this.behind) this.#timeouts = 0;
       return;
     }
-    const patience = this.#asked ? this.#settings.retransmitTicks : 1;
-    if (tick - this.#stuckSinceTick >= patience) this.#ask();
-  }
-
-  /** Sends one page of chosen entries to a lagging peer. */
-  learn(from: NodeId, message: LearnMessage): void {
-    const { pageEntries, pageBytes } = this.#settings;
-    const { cut, chosen } = this.#log;
-    const entries: AcceptedEntry[] = [];
-    let bytes = 0;
-    for (let index = message.from; index <= chosen; index += 1) {
-      const entry = this.#log.get(index);
-      if (entry === undefined || entries.length === pageEntries) break;
-      if (entries.length > 0 && bytes >= pageBytes) break;
-      const { value } = entry;
-      entries.push({ index, ballot: entry.ballot, value });
-      bytes += value.length;
-    }
-    this.#outbox.send(from, { kind: "learned", from: message.from, entries, chosen, cut }, 0);
+    if (this.#source !== null && !this.#askedPeers.has(this.#source)) this.#timeouts = 0;
+    const isSilent = tick - this.#heardTick > this.#settings.heartbeatTicks;
+    this.#waitedTicks += isSilent ? SILENT_TICK_WEIGHT : 1;
+    if (this.#requests > 0 && this.#waitedTicks < this.#patience) return;
+    if (this.#requests > 0 && 2 ** this.#timeouts < BACKOFF_FACTOR_MAX) this.#timeouts += 1;
+    this.#ask();
   }
 
   /**
@@ -121,6 +132,7 @@ export class CatchUp {
    * node until it has learned a membership.
    */
   learned(from: NodeId, message: LearnedMessage, knowsMembers: boolean): void {
+    this.#adaptPatience(message);
     const removal = knowsMembers ? null : leadingRemoval(message.entries);
     if (removal !== null) {
       this.heard(from, message.chosen);
@@ -135,11 +147,25 @@ export class CatchUp {
     else if (message.entries.length > 0 && this.#stuckAt !== this.#log.chosen) this.#ask();
   }
 
+  get #patience(): number {
+    return backOff(this.#settings.retransmitTicks, this.#timeouts, BACKOFF_FACTOR_MAX);
+  }
+
+  /** Halves the wait after a prompt reply. A reply to a repeated request may be the slow reply to the first one. */
+  #adaptPatience({ from, entries }: LearnedMessage): void {
+    if (from !== this.#stuckAt + 1 || this.#timeouts === 0) return;
+    const isPrompt = 4 * this.#waitedTicks < this.#patience;
+    if (entries.length === 0) this.#timeouts = 0;
+    else if (isPrompt && this.#requests === 1) this.#timeouts -= 1;
+  }
+
   #ask(): void {
     if (this.#source === null) return;
-    this.#asked = true;
+    this.#requests = this.#stuckAt === this.#log.chosen ? this.#requests + 1 : 1;
+    if (this.#requests === 1) this.#askedPeers.clear();
+    this.#askedPeers.add(this.#source);
     this.#stuckAt = this.#log.chosen;
-    this.#stuckSinceTick = this.#tick;
+    this.#waitedTicks = 0;
     const message: LearnMessage = { kind: "learn", from: this.#log.chosen + 1 };
     this.#outbox.send(this.#source, message, 0);
   }

@@ -10,26 +10,26 @@
  * its majority. The target of a leadership transfer skips probing.
  *
  * This class does no I/O and reads no clock. It delegates to `acceptor`, `log`, `candidacy` (phase 1),
- * `leadership` (phase 2), `lease`, `catch-up`, `outbox` (effects) and `membership` (quorums). `README.md` in
- * this directory lists the invariants.
+ * `leadership` (phase 2), `lease`, `catch-up`, `election-timer`, `candidate-timer`, `outbox` (effects) and
+ * `membership` (quorums). `README.md` in this directory lists the invariants.
  *
  * To add a message, update `messages.ts` and its diagram, `#dispatch` below, the codec in `wire`, and the
  * simulator's checkers.
  */
 import { assert, unreachable } from "../base/assert.ts";
 import type { Ballot, Millis, NodeId, LogIndex } from "../base/ids.ts";
-import type { Prng } from "../base/prng.ts";
 import { Acceptor } from "./acceptor.ts";
-import { ballotAbove, describeBallot, nodeOf } from "./ballot.ts";
+import { ballotAbove, ballotOf, describeBallot, nodeOf, roundOf } from "./ballot.ts";
 import { Candidacy } from "./candidacy.ts";
+import { CandidateTimer } from "./candidate-timer.ts";
 import { CatchUp } from "./catch-up.ts";
 import type { Effect, Role } from "./effects.ts";
+import { ElectionTimer } from "./election-timer.ts";
 import { Leadership } from "./leadership.ts";
 import { LeaseBond } from "./lease.ts";
 import { Log } from "./log.ts";
 import type { Member } from "./membership.ts";
 import type { MemberChange } from "./members.ts";
-import { changed } from "./members.ts";
 import { Membership } from "./membership.ts";
 import type {
   AcceptedMessage,
@@ -37,6 +37,7 @@ import type {
   HandoverMessage,
   HeartbeatMessage,
   LearnedMessage,
+  LearnMessage,
   NackMessage,
   PaxosMessage,
   PrepareMessage,
@@ -47,9 +48,11 @@ import type {
 import type { GroupOptions, GroupSettings } from "./options.ts";
 import { settle } from "./options.ts";
 import { Outbox } from "./outbox.ts";
+import { PageSender } from "./page-sender.ts";
 import type { Recovered } from "./records.ts";
 import type { Campaigning, Following, RoleState } from "./roles.ts";
 import { Probe } from "./roles.ts";
+import { validateChange } from "./validate-change.ts";
 
 /** Not re-entrant. After each call, the owner must run the effects from {@link takeEffects}. */
 export class PaxosGroup {
@@ -57,12 +60,14 @@ export class PaxosGroup {
   readonly #isConfiguredThrifty: boolean;
   /** The membership that applies to entries after the last chosen one. */
   #membership: Membership;
-  readonly #random: Prng;
   readonly #outbox: Outbox;
   readonly #log: Log;
   readonly #bond: LeaseBond;
   readonly #acceptor: Acceptor;
   readonly #catchUp: CatchUp;
+  readonly #pages: PageSender;
+  readonly #electionTimer: ElectionTimer;
+  readonly #candidateTimer: CandidateTimer;
   #state: RoleState = { kind: "follower", probe: null };
   /** The current ballot, in which this node is leader, candidate or follower. */
   #ballot: Ballot;
@@ -73,13 +78,10 @@ export class PaxosGroup {
   #started = false;
   #nowMs: Millis = -Infinity;
   #tick = 0;
-  /** The last tick in which this node heard from a leader or candidate. */
-  #heardTick = 0;
-  #electionTicks: number;
   /** The last tick in which {@link #askAround} ran. */
   #askedTick = -Infinity;
-  /** True if the connection to the leader was lost; see {@link suspect}. */
-  #suspects = false;
+  /** The node to which this one has transferred the leadership, until a new leader is known. */
+  #successor: NodeId | null = null;
   /**
    * True if this node is the only voter and has accepted no membership change. No other node can then hold a
    * lease, so this node need not wait for one to expire [P8].
@@ -91,7 +93,8 @@ export class PaxosGroup {
     this.#settings = settle(options);
     this.#isConfiguredThrifty = this.#settings.thrifty;
     this.#membership = new Membership(options.members);
-    this.#random = this.#settings.random.split("election");
+    this.#electionTimer = new ElectionTimer(this.#settings);
+    this.#candidateTimer = new CandidateTimer(this.#settings, this.#electionTimer);
     this.#outbox = new Outbox(options.self);
     this.#log = new Log(recovered, this.#outbox, (index, members) => {
       this.#adopt(index, members);
@@ -104,9 +107,9 @@ export class PaxosGroup {
     const promises = { ballot: promised, recorded: recovered.promised };
     this.#acceptor = new Acceptor(this.#settings, parts, promises);
     this.#catchUp = new CatchUp(this.#settings, { ...parts, acceptor: this.#acceptor });
+    this.#pages = new PageSender(this.#settings, parts);
     this.#ballot = promised;
     this.#highestBallot = promised;
-    this.#electionTicks = this.#drawElectionTicks();
     this.#isAlone = this.#membership.isAlone(options.self) && this.#log.openMembers().length === 0;
   }
 
@@ -136,7 +139,13 @@ export class PaxosGroup {
    * joining node can use this to learn that it was added.
    */
   get hearsLeader(): boolean {
-    return this.#leader !== null && this.#tick - this.#heardTick <= this.#settings.electionTicksMax;
+    const silentTicks = this.#tick - this.#electionTimer.heardTick;
+    return this.#leader !== null && silentTicks <= this.#settings.electionTicksMax;
+  }
+
+  /** True if this node is a candidate, or has transferred the leadership and knows no new leader yet. */
+  get awaitsElection(): boolean {
+    return this.#state.kind === "candidate" || this.#successor !== null;
   }
 
   /** True if the group campaigns at its start, without waiting for an election timeout. */
@@ -248,6 +257,12 @@ export class PaxosGroup {
     return this.#state.kind === "leader" ? this.#state.leadership.chosenAt(member) : 0;
   }
 
+  /** The age of the newest heartbeat that `member` has acknowledged; `Infinity` if this node is not the leader. */
+  delayMsOf(member: NodeId): Millis {
+    if (this.#state.kind !== "leader") return Infinity;
+    return this.#nowMs - this.#state.leadership.lease.sentMsOf(member);
+  }
+
   /**
    * True if a vote or promise is waiting for an fsync. Other pending records hold values that are already chosen,
    * and can be written later.
@@ -323,16 +338,25 @@ export class PaxosGroup {
   /**
    * Reports that the connection to `node` was lost. If `node` is the leader, this node starts an election at once, or
    * as soon as the lease that it granted expires. A false report costs only a rejected pre-vote, because the nodes
-   * that still hear the leader stay bound to it.
+   * that still hear the leader stay bound to it. A leader that loses its successor resumes the leadership.
    */
   suspect(node: NodeId): void {
     this.#bond.release(node);
-    if (this.#state.kind !== "follower" || this.#leader !== node) return;
-    this.#suspects = true;
+    this.#catchUp.disconnected(node);
+    this.#pages.disconnected(node);
+    if (this.#state.kind === "leader") this.#state.leadership.cancelHandover(node);
+    if (this.#state.kind !== "follower" || (this.#leader ?? this.#successor) !== node) return;
+    this.#electionTimer.suspects = true;
     if (this.#bond.isLease) return;
     this.#catchUp.lost(node);
     this.#probe(this.#state);
     this.#takeOwn();
+  }
+
+  /** Steps down and forgets the leader. Without further ticks and messages, the node is then like one that has crashed. */
+  withdraw(): void {
+    this.#follow(this.#ballot, null);
+    this.#successor = null;
   }
 
   /** Advances the timeouts by one tick. Must be called at regular intervals. */
@@ -347,9 +371,12 @@ export class PaxosGroup {
       case "candidate":
         this.#tickCandidate(this.#state);
         break;
-      case "leader":
-        if (!this.#state.leadership.tick(this.#tick, this.#nowMs)) this.#follow(this.#ballot, null);
+      case "leader": {
+        const factor = this.#electionTimer.factor(this.#tick);
+        if (!this.#state.leadership.tick(this.#tick, this.#nowMs, factor))
+          this.#follow(this.#ballot, null);
         break;
+      }
       default:
         unreachable(this.#state);
     }
@@ -437,26 +464,8 @@ export class PaxosGroup {
   changeMembers(change: MemberChange): string | null {
     if (this.#state.kind !== "leader") return "this node does not lead the group; ask the leader";
     const { leadership } = this.#state;
-    if (leadership.isChanging) return "a change of membership is under way; wait for its end";
-    if (leadership.handoverTo !== null) {
-      return `the group is being handed over to node ${leadership.handoverTo}; ask that one`;
-    }
-    const { self } = this.#settings;
-    const members = changed(this.#membership.members, change);
+    const members = validateChange(change, this.#settings.self, this.#membership, leadership);
     if (typeof members === "string") return members;
-    if ((change.kind === "remove" || change.kind === "demote") && change.id === self) {
-      return `node ${self} leads the group; hand it over to another node first`;
-    }
-    const next = new Membership(members);
-    if (change.kind === "promote" || this.#membership.has(change.id)) {
-      const alive = leadership.aliveOf(next);
-      if (alive.length < next.quorum) {
-        return (
-          `of the voters ${next.voters.join(", ")} only ${alive.join(", ")} answered lately, ` +
-          "which is no majority; see to it that more of them run"
-        );
-      }
-    }
     leadership.change(members);
     this.#takeOwn();
     return null;
@@ -489,8 +498,8 @@ export class PaxosGroup {
 
   /**
    * Starts a leadership transfer, which does not wait for the lease to expire. This node stops taking proposals,
-   * and steps down once the pending ones are applied. The transfer is abandoned after an election timeout.
-   * Returns false, with no effect, if {@link mayHandOver} is false.
+   * and steps down once the pending ones are applied. The transfer is abandoned after an election timeout,
+   * which doubles with each abandoned transfer. Returns false, with no effect, if {@link mayHandOver} is false.
    */
   handOver(to: NodeId): boolean {
     if (!this.mayHandOver(to) || this.#state.kind !== "leader") return false;
@@ -556,7 +565,7 @@ export class PaxosGroup {
         this.#onNack(from, message);
         break;
       case "learn":
-        this.#catchUp.learn(from, message);
+        this.#onLearn(from, message);
         break;
       case "learned":
         this.#onLearned(from, message);
@@ -571,7 +580,7 @@ export class PaxosGroup {
 
   #onProbe(from: NodeId, message: ProbeMessage): void {
     const { ballot } = message;
-    const granted = this.#acceptor.wouldPromise(ballot, this.#nowMs);
+    const granted = !this.#isStoringPromise && this.#acceptor.wouldPromise(ballot, this.#nowMs);
     const { promised } = this.#acceptor;
     const chosen = this.#log.chosen;
     this.#outbox.send(from, { kind: "probe-ack", ballot, granted, promised, chosen }, 0);
@@ -596,7 +605,7 @@ export class PaxosGroup {
     if (from === this.#settings.self) return;
     if (isNew) this.#follow(message.ballot, null);
     // The candidate is still fetching entries, so do not interrupt it with another election.
-    this.#heardTick = this.#tick;
+    this.#electionTimer.heardTick = this.#tick;
   }
 
   #onPromise(from: NodeId, message: PromiseMessage): void {
@@ -605,15 +614,15 @@ export class PaxosGroup {
     // Promises that arrive after a majority must not change what this ballot proposes [P5].
     if (restoring !== null || !this.#membership.has(from)) return;
     if (!candidacy.promise(from, message)) return;
-    this.#state.progressTick = this.#tick;
+    this.#candidateTimer.progressed(this.#tick);
     if (candidacy.hasMajority) this.#endCandidacy(candidacy);
     else if (message.next !== 0) this.#sendPrepare(candidacy, from);
   }
 
   #onAccept(from: NodeId, message: AcceptMessage): void {
     this.#spokenOf(message.ballot);
-    if (!this.#acceptor.accept(from, message)) return;
-    this.#hear(message);
+    if (this.#acceptor.accept(from, message)) this.#hear(message);
+    else this.#electionTimer.outlasted(message.ballot, message.value.length, this.#tick);
   }
 
   #onAccepted(from: NodeId, message: AcceptedMessage): void {
@@ -621,7 +630,7 @@ export class PaxosGroup {
     if (this.#state.kind === "leader") {
       this.#state.leadership.accepted(from, message.index);
     } else if (this.#state.kind === "candidate" && this.#state.restoring !== null) {
-      this.#state.progressTick = this.#tick;
+      this.#candidateTimer.progressed(this.#tick);
       this.#state.restoring.accepted(from, message.index);
       this.#resume(this.#state);
     }
@@ -647,6 +656,7 @@ export class PaxosGroup {
         break;
       case "lease":
         // The candidate keeps retrying, and the lease may expire before the election times out.
+        if (this.#state.kind === "candidate") this.#candidateTimer.rejectedForLease(from);
         break;
       case "cut":
         if (this.#state.kind !== "candidate") break;
@@ -658,6 +668,11 @@ export class PaxosGroup {
     }
   }
 
+  #onLearn(from: NodeId, message: LearnMessage): void {
+    const leadership = this.#state.kind === "leader" ? this.#state.leadership : null;
+    this.#pages.send(from, message, this.#tick, leadership);
+  }
+
   #onLearned(from: NodeId, message: LearnedMessage): void {
     // Leaders and candidates learn missing entries from a majority in phase 1 instead.
     if (this.#state.kind !== "follower") return;
@@ -665,7 +680,8 @@ export class PaxosGroup {
     this.#catchUp.learned(from, message, this.#membership.members.length > 0);
     // A pre-vote fails while this node is behind. Repeat it now, rather than with the next tick.
     const hasCaughtUp = wasBehind && !this.#catchUp.behind;
-    if (hasCaughtUp && this.#suspects && !this.#bond.isLease) this.#probe(this.#state);
+    if (hasCaughtUp && this.#electionTimer.suspects && !this.#bond.isLease)
+      this.#probe(this.#state);
   }
 
   #onHandover(from: NodeId, message: HandoverMessage): void {
@@ -687,7 +703,7 @@ export class PaxosGroup {
     this.#follow(this.#ballot, null);
     // The higher ballot may come from a failed election, so the former leader starts a pre-vote immediately. If a
     // new leader exists, its followers reject the pre-vote.
-    if (led) this.#heardTick = this.#tick - this.#electionTicks;
+    if (led) this.#electionTimer.skipTimeout(this.#tick);
   }
 
   #campaign(released: Ballot): void {
@@ -695,15 +711,9 @@ export class PaxosGroup {
     const ballot = this.#nextBallot();
     const from = this.#log.chosen + 1;
     const candidacy = new Candidacy(this.#membership, { ballot, from, released });
-    const tick = this.#tick;
-    this.#state = {
-      kind: "candidate",
-      candidacy,
-      progressTick: tick,
-      sentTick: tick,
-      restoring: null,
-    };
-    this.#electionTicks = this.#drawElectionTicks();
+    this.#state = { kind: "candidate", candidacy, restoring: null };
+    this.#candidateTimer.restart(this.#tick);
+    this.#electionTimer.drawTimeout();
     this.#announce(ballot, null);
     // Prepares to peers wait until this node's own promise is durable, so that a restart cannot reuse the ballot
     // [P1].
@@ -778,10 +788,10 @@ export class PaxosGroup {
 
   /** Becomes a follower in `ballot`. `leader` is null if the leader is not yet known. */
   #follow(ballot: Ballot, leader: NodeId | null): void {
+    if (this.#state.kind === "leader")
+      this.#electionTimer.outlasted(this.#ballot, this.#state.leadership.pendingBytes, this.#tick);
     this.#state = { kind: "follower", probe: null };
-    this.#suspects = false;
-    this.#heardTick = this.#tick;
-    this.#electionTicks = this.#drawElectionTicks();
+    this.#electionTimer.restart(this.#tick);
     this.#announce(ballot, leader);
   }
 
@@ -792,8 +802,8 @@ export class PaxosGroup {
     // Ignore a delayed message from an earlier leader when deciding which node to follow.
     if (ballot >= this.#ballot || this.#state.kind !== "follower") {
       if (ballot !== this.#ballot || leader !== this.#leader) this.#follow(ballot, leader);
-      this.#heardTick = this.#tick;
-      this.#suspects = false;
+      this.#electionTimer.heardTick = this.#tick;
+      this.#electionTimer.suspects = false;
       if (this.#state.kind === "follower") this.#state.probe = null;
     }
     this.#log.chooseThrough(chosen, ballot);
@@ -805,6 +815,7 @@ export class PaxosGroup {
     const { leadership } = this.#state;
     const to = leadership.handoverTo;
     if (to === null || !leadership.readyToHandOver) return;
+    this.#successor = to;
     // Step down, and so stop relying on the lease, before notifying the successor.
     this.#follow(leadership.ballot, null);
     this.#outbox.send(to, { kind: "handover", ballot: leadership.ballot }, 0);
@@ -814,6 +825,10 @@ export class PaxosGroup {
     const role = this.#state.kind;
     this.#ballot = ballot;
     this.#leader = leader;
+    if (leader !== null) {
+      this.#candidateTimer.resetBackOff();
+      this.#successor = null;
+    }
     const summary = `${role} ${ballot} ${leader ?? "-"}`;
     if (summary === this.#announced) return;
     this.#announced = summary;
@@ -822,28 +837,28 @@ export class PaxosGroup {
 
   // ── Timeouts ───────────────────────────────────────────────────────────────────────────────────
 
+  /** True while an election waits for this node's disk. A higher ballot would only make it start again. */
+  get #isStoringPromise(): boolean {
+    return this.#leader === null && this.#outbox.awaitsDisk;
+  }
+
   #tickFollower(state: Following): void {
     this.#catchUp.tick(this.#tick);
-    const silentTicks = this.#tick - this.#heardTick;
+    if (this.#isStoringPromise) this.#electionTimer.heardTick = this.#tick;
     if (!this.#membership.has(this.#settings.self)) {
-      const sinceAsked = this.#tick - Math.max(this.#askedTick, this.#heardTick);
-      if (sinceAsked >= this.#electionTicks) this.#askAround();
+      const sinceAsked = this.#tick - Math.max(this.#askedTick, this.#electionTimer.heardTick);
+      if (sinceAsked >= this.#electionTimer.timeoutTicks) this.#askAround();
       return;
     }
-    if (silentTicks >= this.#settings.electionTicksMax) this.#suspects = false;
-    if (!this.#suspects && silentTicks < this.#electionTicks) return;
-    const waited = state.probe === null ? Infinity : this.#tick - state.probe.sentTick;
-    // The followers' leases to a failed leader expire within a tick or two of each other, so retry quickly.
-    if (waited < (this.#suspects ? 1 : this.#settings.retransmitTicks)) return;
-    this.#probe(state);
+    if (this.#electionTimer.tick(this.#tick, state.probe)) this.#probe(state);
   }
 
   /** Starts a pre-vote, unless this node may not vote for itself or is busy fetching entries. */
   #probe(state: Following): void {
     if (!this.#membership.has(this.#settings.self) || this.#catchUp.getsOn) return;
-    const ballot = this.#nextBallot();
+    const ballot = this.#probeBallot();
     if (!this.#acceptor.wouldPromise(ballot, this.#nowMs)) return;
-    if (this.#askedTick <= this.#heardTick && this.#askAround()) return;
+    if (this.#askedTick <= this.#electionTimer.heardTick && this.#askAround()) return;
     if (this.#tick - this.#askedTick < this.#settings.retransmitTicks) return;
     state.probe = new Probe(this.#membership, ballot, this.#tick);
     for (const voter of this.#membership.voters) {
@@ -871,20 +886,21 @@ export class PaxosGroup {
     return true;
   }
 
-  #tickCandidate(state: Campaigning): void {
-    if (this.#tick - state.progressTick >= this.#electionTicks) {
+  #tickCandidate({ candidacy, restoring }: Campaigning): void {
+    // The requests leave only after this node's own promise is durable, and a new ballot would need another fsync.
+    if (restoring === null && this.#isStoringPromise) {
+      this.#candidateTimer.waitForDisk(this.#tick);
+      return;
+    }
+    const action = this.#candidateTimer.tick(this.#tick);
+    if (action === "wait") return;
+    if (action === "give-up") {
       this.#follow(this.#ballot, null);
-      return;
-    }
-    if (this.#tick - state.sentTick < this.#settings.retransmitTicks) return;
-    state.sentTick = this.#tick;
-    if (state.restoring !== null) {
-      state.restoring.repeat(this.#tick);
-      return;
-    }
-    for (const voter of this.#membership.voters) {
-      // This node's own promise needs no retry; it arrives when the disk write completes.
-      if (voter !== this.#settings.self) this.#sendPrepare(state.candidacy, voter);
+    } else if (restoring === null) {
+      const voters = this.#candidateTimer.takeDueVoters(this.#tick, this.#membership.voters);
+      for (const voter of voters) this.#sendPrepare(candidacy, voter);
+    } else {
+      restoring.repeat(this.#tick);
     }
   }
 
@@ -906,8 +922,12 @@ export class PaxosGroup {
     return ballotAbove(above, this.#settings.self);
   }
 
-  #drawElectionTicks(): number {
-    const { electionTicksMin, electionTicksMax } = this.#settings;
-    return this.#random.between(electionTicksMin, electionTicksMax);
+  /**
+   * Replies name only the ballot, so it rises during a long silence. Otherwise a grant that was delayed on a slow link
+   * would depose a leader that was elected long ago. A candidate still uses {@link #nextBallot}.
+   */
+  #probeBallot(): Ballot {
+    const extraRounds = this.#electionTimer.extraProbeRounds(this.#tick);
+    return ballotOf(roundOf(this.#nextBallot()) + extraRounds, this.#settings.self);
   }
 }

@@ -10,6 +10,7 @@
  * the leader sends a proposal to all followers (a *race*) to find out which are currently fastest.
  */
 import { assert } from "../base/assert.ts";
+import { backOff } from "../base/backoff.ts";
 import type { Ballot, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { Candidacy } from "./candidacy.ts";
@@ -51,6 +52,12 @@ interface Handover {
 const RACE_TICKS = 4;
 const RACE_ENTRIES = 3;
 
+/** A proposal or page up to this size fits in one network packet, and is repeated at a fixed interval like a heartbeat. */
+export const SMALL_VALUE_BYTES = 1024;
+
+/** With the default timing, a proposal is repeated after at most 1.6 s, and a leadership transfer may take 4.8 s. */
+const BACKOFF_FACTOR_MAX = 8;
+
 export class Leadership {
   readonly ballot: Ballot;
   /** The last log index recovered from earlier ballots. The state may be stale until this entry is applied [P9]. */
@@ -83,7 +90,13 @@ export class Leadership {
   #narrowRound = 0;
   /** The other voters that were the first to confirm the latest round. Empty until then. */
   #confirmers: readonly NodeId[] = [];
+  /** For each voter, the heartbeat round after which large proposals were last repeated. */
+  readonly #resentRounds = new Map<NodeId, number>();
+  /** The commit index at the last tick, and the last tick before it advanced. */
+  #tickedIndex: LogIndex;
+  #commitTick = -Infinity;
   #handover: Handover | null = null;
+  #abandonedHandovers = 0;
   #change: Change | null = null;
 
   /**
@@ -101,6 +114,7 @@ export class Leadership {
     this.#nextIndex = this.recoveredIndex + 1;
     this.#tick = at.tick;
     this.#roundTick = at.tick;
+    this.#tickedIndex = this.#log.chosen;
     const { leaseMs, clockDriftPpm, self } = this.#settings;
     this.#lease = new LeaseRounds(this.#membership, {
       self,
@@ -119,13 +133,38 @@ export class Leadership {
     return this.#handover === null ? null : this.#handover.to;
   }
 
-  get lease(): Pick<LeaseRounds, "isValid" | "validUntilMs" | "confirmedRound" | "heardTick"> {
+  get lease(): Pick<
+    LeaseRounds,
+    "isValid" | "validUntilMs" | "confirmedRound" | "heardTick" | "sentMsOf"
+  > {
     return this.#lease;
   }
 
   /** Returns the commit index that `member` reported in its last heartbeat acknowledgement. */
   chosenAt(member: NodeId): LogIndex {
     return this.#chosenAt.get(member) ?? 0;
+  }
+
+  /** The size of the proposals that are not committed yet. */
+  get pendingBytes(): number {
+    let bytes = 0;
+    for (let index = this.#log.chosen + 1; index < this.#nextIndex; index += 1)
+      bytes += this.#log.get(index)?.value.length ?? 0;
+    return bytes;
+  }
+
+  /** The newest heartbeat round. */
+  get round(): number {
+    return this.#round;
+  }
+
+  /**
+   * True if a message that was sent after heartbeat `round` may still be on its way to `node`. A link delivers in order,
+   * so the message has arrived or is lost once a later round is acknowledged.
+   */
+  mayBeInTransit(node: NodeId, round: number): boolean {
+    // Only members get heartbeats, and a candidate that commits a membership change sends none.
+    return this.#round > 0 && this.#membership.includes(node) && this.#lease.roundOf(node) <= round;
   }
 
   /** True while a membership change is waiting or proposed. */
@@ -298,9 +337,13 @@ export class Leadership {
   }
 
   /** Sends heartbeats and retransmissions that are due. Returns false if the leader has lost its majority. */
-  tick(tick: number, nowMs: Millis): boolean {
+  tick(tick: number, nowMs: Millis, timeoutFactor: number): boolean {
+    // On a slow link, heartbeats queue behind proposals. A commit also shows that a majority is listening.
+    if (this.#log.chosen > this.#tickedIndex) this.#commitTick = this.#tick;
+    this.#tickedIndex = this.#log.chosen;
     this.#tick = tick;
-    if (tick - this.#lease.heardTick > this.#settings.electionTicksMax) return false;
+    const heardTick = Math.max(this.#lease.heardTick, this.#commitTick);
+    if (tick - heardTick > timeoutFactor * this.#settings.electionTicksMax) return false;
     const isDue = tick - this.#roundTick >= this.#settings.heartbeatTicks;
     if (isDue || this.#narrowRound > this.#lease.confirmedRound) this.sendHeartbeat(nowMs);
     if (tick % RACE_TICKS === 0 && this.#spared.size > 0) {
@@ -330,6 +373,11 @@ export class Leadership {
   handOver(to: NodeId): void {
     this.#handover = { to, sinceTick: this.#tick };
     this.spareNobody();
+  }
+
+  /** Takes proposals again if a transfer to `node` is in progress. */
+  cancelHandover(node: NodeId): void {
+    if (this.handoverTo === node) this.#handover = null;
   }
 
   /** True if a leadership transfer has begun and all proposals are applied, so the next leader may start. */
@@ -382,7 +430,9 @@ export class Leadership {
       if (id !== self && !this.#spared.has(id)) this.#outbox.send(id, message, 0);
     }
     const entry = this.#log.get(index);
-    if (entry !== undefined) entry.sentTick = this.#tick;
+    if (entry === undefined) return;
+    entry.sentTick = this.#tick;
+    entry.sentRound = this.#round;
   }
 
   get #isThrifty(): boolean {
@@ -423,33 +473,45 @@ export class Leadership {
   }
 
   #repeat(): void {
-    const due = this.#tick - this.#settings.retransmitTicks;
+    const served: NodeId[] = [];
     for (let index = this.#log.chosen + 1; index < this.#nextIndex; index += 1) {
       const entry = this.#log.get(index);
-      if (entry === undefined || entry.chosen || entry.sentTick > due) continue;
-      this.#resend(entry);
+      if (entry === undefined || entry.chosen) continue;
+      const wait = backOff(this.#settings.retransmitTicks, entry.resends, BACKOFF_FACTOR_MAX);
+      if (this.#tick - entry.sentTick >= wait) served.push(...this.#resend(entry));
     }
+    for (const voter of served) this.#resentRounds.set(voter, this.#round);
   }
 
-  #resend(entry: LogEntry): void {
+  /** Returns the voters that were sent a large proposal. */
+  #resend(entry: LogEntry): readonly NodeId[] {
     const { ballot } = this;
     const { index, value } = entry;
     const chosen = this.#log.chosen;
     const message: AcceptMessage = { kind: "accept", ballot, index, value, chosen };
     entry.sentTick = this.#tick;
+    const isLarge = value.length > SMALL_VALUE_BYTES;
+    const served: NodeId[] = [];
     // Learners are skipped: no commit waits for them, and they request missing entries themselves.
     for (const voter of this.#membership.voters) {
       // This node's own vote needs no retry; it arrives when the disk write completes.
       if (voter === this.#settings.self) continue;
-      if ((entry.votes & this.#membership.only(voter)) === 0) {
-        this.#outbox.send(voter, message, 0);
-      }
+      if ((entry.votes & this.#membership.only(voter)) !== 0) continue;
+      const round = Math.max(entry.sentRound, this.#resentRounds.get(voter) ?? 0);
+      if (isLarge && this.mayBeInTransit(voter, round)) continue;
+      if (isLarge) served.push(voter);
+      this.#outbox.send(voter, message, 0);
     }
+    if (served.length > 0) entry.resends += 1;
+    return served;
   }
 
   #giveUpSlowHandover(): void {
     if (this.#handover === null) return;
     const waited = this.#tick - this.#handover.sinceTick;
-    if (waited > this.#settings.electionTicksMin) this.#handover = null;
+    const { electionTicksMin } = this.#settings;
+    if (waited <= backOff(electionTicksMin, this.#abandonedHandovers, BACKOFF_FACTOR_MAX)) return;
+    this.#handover = null;
+    this.#abandonedHandovers += 1;
   }
 }

@@ -148,6 +148,16 @@ export class LeaseRounds {
     return (this.#answers.get(node)?.round ?? 0) >= this.#confirmedRound;
   }
 
+  /** Returns the newest round that a member has acknowledged. */
+  roundOf(node: NodeId): number {
+    return this.#answers.get(node)?.round ?? 0;
+  }
+
+  /** Returns the send time of that round. */
+  sentMsOf(node: NodeId): Millis {
+    return this.#answers.get(node)?.sentMs ?? -Infinity;
+  }
+
   /** The last tick in which a majority had been heard from. */
   get heardTick(): number {
     return this.#heardTickOfQuorum;

@@ -35,6 +35,9 @@ export class LogEntry {
   votes: VoterSet = 0;
   /** The tick in which the entry was last sent. Used only by the leader of `ballot`. */
   sentTick = 0;
+  /** The heartbeat round after which the leader first sent the entry, and how often it has sent it again. */
+  sentRound = 0;
+  resends = 0;
   #value: Uint8Array | ByteQueue;
   /** The offset and length of the value once it is archived. */
   #position = 0;
@@ -258,6 +261,7 @@ export class Log {
     known.ballot = ballot;
     known.value = value;
     known.votes = 0;
+    known.resends = 0;
     return known;
   }
 }

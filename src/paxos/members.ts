@@ -11,7 +11,7 @@
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Member } from "./membership.ts";
-import { MEMBERS_MAX } from "./membership.ts";
+import { MEMBERS_MAX } from "../base/limits.ts";
 
 export type { Member } from "./membership.ts";
 

@@ -6,9 +6,7 @@
  */
 import { assert, present } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
-
-/** Voter sets are 32-bit masks, and the sign bit is not used. */
-export const MEMBERS_MAX = 31;
+import { MEMBERS_MAX } from "../base/limits.ts";
 
 /** A node of a group. */
 export interface Member {

@@ -14,10 +14,6 @@ export interface Following {
 export interface Campaigning {
   readonly kind: "candidate";
   readonly candidacy: Candidacy;
-  /** The tick in which the election started or last made progress. */
-  progressTick: number;
-  /** When the candidate's prepare messages were last sent. */
-  sentTick: number;
   /**
    * Set if phase 1 found a membership change. The candidate commits the log up to that change without becoming the
    * leader, and then repeats phase 1 among the new members [P11].

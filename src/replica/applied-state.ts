@@ -59,7 +59,11 @@ export class LocalSummary implements GroupSummary {
   }
 
   get appliedIndex(): LogIndex {
-    return this.#group.machine.appliedIndex;
+    return this.#group.machine.finishedIndex;
+  }
+
+  get isMidEntry(): boolean {
+    return this.#group.machine.isMidEntry;
   }
 
   get nowMs(): Millis {
@@ -67,7 +71,8 @@ export class LocalSummary implements GroupSummary {
   }
 
   get lockVersion(): number {
-    return this.#group.machine.inspect.lockVersion;
+    const { inspect, isMidEntry } = this.#group.machine;
+    return isMidEntry ? inspect.lockVersion - 1 : inspect.lockVersion;
   }
 
   get slots(): KeySlots {
@@ -108,10 +113,9 @@ export class LocalSummary implements GroupSummary {
 
   counts(db: number): GroupCounts {
     const { machine } = this.#group;
-    const { deadlineSumMs, ...counts } = machine.inspect.counts(db);
-    const averageMs =
-      counts.withDeadline === 0 ? 0 : deadlineSumMs / counts.withDeadline - machine.nowMs;
-    return { ...counts, averageTtlMs: Math.max(0, Math.floor(averageMs)) };
+    const { keys, withDeadline, deadlineSumMs, bytes, waiters } = machine.inspect.counts(db);
+    const averageMs = withDeadline === 0 ? 0 : deadlineSumMs / withDeadline - machine.nowMs;
+    return { keys, withDeadline, bytes, waiters, averageTtlMs: Math.max(0, Math.floor(averageMs)) };
   }
 }
 

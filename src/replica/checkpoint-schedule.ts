@@ -94,7 +94,7 @@ export class CheckpointSchedule {
    */
   start(): boolean {
     for (const group of this.#changed) {
-      if (this.#blocked.has(group.id)) continue;
+      if (this.#blocked.has(group.id) || group.machine.isMidEntry) continue;
       this.#changed.delete(group);
       if (!this.#isDue(group)) continue;
       // Deleting the rows of a flushed database may take several checkpoints, so the group rejoins the end of the

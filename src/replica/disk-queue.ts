@@ -51,6 +51,7 @@ export class DiskQueue {
   #gathering = new PendingCommit();
   #committing = false;
   #committingSinceMs: Millis = 0;
+  #lastCommitMs: Millis = 0;
   #checkpointing = false;
   /** The error from the last attempt of the commit in flight, or null. */
   #commitFailure: Error | null = null;
@@ -85,6 +86,16 @@ export class DiskQueue {
     return [...this.#dropFailures.values()][0] ?? null;
   }
 
+  /** The duration of the last commit, or of the one in flight if that is longer. Infinity while a write fails. */
+  get commitMs(): Millis {
+    if (this.failure !== null) return Infinity;
+    return Math.max(this.#lastCommitMs, this.#committing ? this.#busyMs : 0);
+  }
+
+  get #busyMs(): Millis {
+    return this.#context.clock.monotonicMs() - this.#committingSinceMs;
+  }
+
   /** True if the disk is failing or so slow that this node should not be a leader. */
   get isUnhealthy(): boolean {
     return this.failure !== null || this.#slow;
@@ -108,8 +119,7 @@ export class DiskQueue {
   get #slow(): boolean {
     if (!this.#committing) return false;
     if (this.#gathering.bytes > DISK_BACKLOG_BYTES_MAX) return true;
-    const busyMs = this.#context.clock.monotonicMs() - this.#committingSinceMs;
-    return busyMs > this.#context.timings.diskPatienceMs;
+    return this.#busyMs > this.#context.timings.diskPatienceMs;
   }
 
   /** Adds records to the next commit. */
@@ -134,7 +144,12 @@ export class DiskQueue {
    */
   commitIfIdle(atOnce: boolean): void {
     if (this.#committing || this.#isClosed || this.#gathering.marks.size === 0) return;
-    if (!atOnce && !this.#isDue()) return;
+    if (atOnce || this.#isDue()) this.commitNow();
+  }
+
+  /** Starts a commit, even an empty one, unless one is in flight. */
+  commitNow(): void {
+    if (this.#committing || this.#isClosed) return;
     const commit = this.#gathering;
     this.#gathering = new PendingCommit();
     this.#committing = true;
@@ -193,6 +208,8 @@ export class DiskQueue {
     this.#storage.commit(commit, (failure) => {
       if (failure === null) {
         this.#committing = false;
+        // The time that was spent on failed attempts says nothing about the speed of the disk.
+        if (this.#commitFailure === null) this.#lastCommitMs = this.#busyMs;
         const failedBefore = this.failure !== null;
         this.#commitFailure = null;
         this.#reportRestore(failedBefore);

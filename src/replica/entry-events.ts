@@ -28,6 +28,7 @@ export class EntryEvents {
   readonly #beforePublish: () => void;
   /** The last log index that was on disk at startup. Entries up to here may have been announced before the restart. */
   readonly #replayedThrough: LogIndex;
+  #witnesses = NO_WITNESSES;
 
   constructor(
     group: GroupState,
@@ -42,15 +43,17 @@ export class EntryEvents {
     this.#replayedThrough = group.paxos.nextIndex - 1;
   }
 
-  /** As in Redis, invalidations and messages precede the replies. `batch` is null unless this node proposed the entry. */
-  beforeReplies(entry: Entry, batch: Batch | null, replyCount: number): void {
+  /** Call this before an entry that is not void. `batch` is null unless this node proposed the entry. */
+  beforeEntry(entry: Entry, batch: Batch | null): void {
+    const isTracking = this.#context.events.demand["key-changed"] > 0;
+    this.#witnesses = isTracking ? this.#witnessesOf(entry, batch) : NO_WITNESSES;
+  }
+
+  /** As in Redis, invalidations and messages precede the replies. */
+  beforeReplies(): void {
     const table = this.#context.events;
-    // A skipped entry has no replies. Its operations will be resent, so keep their client-tracking state.
-    const hasRun = replyCount + (batch?.reads.length ?? 0) > 0;
-    const witnesses =
-      hasRun && table.demand["key-changed"] > 0 ? this.#witnesses(entry, batch) : NO_WITNESSES;
     const events = this.#events();
-    table.deliver("invalidate", events, witnesses);
+    table.deliver("invalidate", events, this.#witnesses);
     if (events.some(isPublished)) this.#beforePublish();
     table.deliver("publish", events);
   }
@@ -62,7 +65,7 @@ export class EntryEvents {
   }
 
   /** Call this last, because applying a membership change may add events. */
-  afterEntry(): void {
+  afterSlice(): void {
     const events = this.#events();
     if (this.#group.isLeader) this.#noteAwaitingNodes(events);
     this.#context.events.deliver("resume", events);
@@ -82,7 +85,7 @@ export class EntryEvents {
    * Returns the client-tracking listener of each operation in the entry, then those of the reads pipelined
    * between them.
    */
-  #witnesses(entry: Entry, batch: Batch | null): Witnesses {
+  #witnessesOf(entry: Entry, batch: Batch | null): Witnesses {
     if (batch !== null) {
       return [...batch.sinks, ...batch.readSinks].map((sink) => sink.context?.witness ?? null);
     }

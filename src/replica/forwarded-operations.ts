@@ -20,6 +20,10 @@ import type { Admission } from "./admission.ts";
 import type { GroupState } from "./group-state.ts";
 import type { LeaderReads } from "./leader-reads.ts";
 import type { Proposals } from "./proposals.ts";
+import type { TurnBudgets } from "./turn-budgets.ts";
+
+/** Smaller replies cannot fill a link's queue, because a node forwards a limited number of requests. */
+const LARGE_REPLY_BYTES = 1024;
 
 /** The operations in progress that one node has sent since its last start. */
 interface Origin {
@@ -27,6 +31,8 @@ interface Origin {
   readonly running: SequenceMap<ForwardedSink>;
   /** The number of writes in `running`. */
   writes: number;
+  /** The sequence number of the latest read that had to join a batch. Later reads must not overtake it. */
+  loggedRead: number;
 }
 
 /** Sends the reply to one operation back to its origin. */
@@ -70,6 +76,7 @@ interface Parts {
   readonly proposals: Proposals;
   readonly reads: LeaderReads;
   readonly admission: Admission;
+  readonly budgets: TurnBudgets;
 }
 
 export class ForwardedOperations {
@@ -78,9 +85,15 @@ export class ForwardedOperations {
   readonly #proposals: Proposals;
   readonly #reads: LeaderReads;
   readonly #admission: Admission;
+  readonly #budgets: TurnBudgets;
   readonly #origins = new Map<NodeId, Origin>();
 
-  constructor(group: GroupState, context: PeerContext, { proposals, reads, admission }: Parts) {
+  constructor(
+    group: GroupState,
+    context: PeerContext,
+    { proposals, reads, admission, budgets }: Parts,
+  ) {
+    this.#budgets = budgets;
     this.#admission = admission;
     this.#group = group;
     this.#context = context;
@@ -98,7 +111,7 @@ export class ForwardedOperations {
     }
     let origin = this.#origins.get(from);
     if (origin === undefined || origin.boot < boot) {
-      origin = { boot, running: new SequenceMap(), writes: 0 };
+      origin = { boot, running: new SequenceMap(), writes: 0, loggedRead: 0 };
       this.#origins.set(from, origin);
     }
     const name = { node: from, boot, sequence, floor };
@@ -112,15 +125,22 @@ export class ForwardedOperations {
     if (!read) {
       origin.writes += 1;
       this.#context.load.add(1, this.#proposals.building().addForwarded(operation, sink, name));
-    } else if (origin.writes > 0) this.#reads.readBehindWrites(operation, sink);
-    else this.#reads.read(operation, sink);
+      return;
+    }
+    const isBehind = origin.writes > 0 || origin.running.has(origin.loggedRead);
+    const isLogged = isBehind
+      ? this.#reads.readBehindWrites(operation, sink)
+      : this.#reads.read(operation, sink);
+    if (isLogged) origin.loggedRead = sequence;
   }
 
   /** Sends the reply, unless the origin has restarted in the meantime. */
   finish(sink: ForwardedSink, outcome: ForwardedMessage["outcome"], reply: Reply): void {
     if (!this.forget(sink)) return;
     const { origin, boot, sequence, attempt } = sink;
-    const isLong = replyBytes(reply, PEER_REPLY_BYTES_MAX) > PEER_REPLY_BYTES_MAX;
+    const bytes = replyBytes(reply, PEER_REPLY_BYTES_MAX);
+    const isLong = bytes > PEER_REPLY_BYTES_MAX;
+    if (bytes > LARGE_REPLY_BYTES) this.#budgets.sentLargeReply(origin);
     this.#context.outbound.add(origin, {
       kind: "forwarded",
       group: this.#group.id,

@@ -1,4 +1,5 @@
 /** Tracks how far a group's state has moved past its last checkpoint, and encodes the next checkpoint. */
+import { assert } from "../base/assert.ts";
 import type { Millis, LogIndex } from "../base/ids.ts";
 import {
   CATCH_UP_ENTRIES_MAX,
@@ -25,6 +26,9 @@ const STORED_PART = 1 / 8;
  */
 const RESTART_BYTES = 1.5 * CHECKPOINT_LOG_BYTES;
 
+/** The rows that a checkpoint writes again for a repair, as a fraction of the log bytes that make a checkpoint due. */
+const REWRITTEN_PART = 1 / 8;
+
 export class GroupCheckpoints {
   /** The log index of the last checkpoint that is known to be on disk. */
   durableIndex: LogIndex;
@@ -44,6 +48,8 @@ export class GroupCheckpoints {
   #unwrittenBytes = 0;
   /** Rows from this number on are in no checkpoint yet. 0 until the first checkpoint after the start. */
   #firstNewRow = 0;
+  /** The rewrite of all rows that damage to the state file has made necessary. */
+  #rewrite: { readonly damage: number; readonly steps: Iterator<number, void, void> } | null = null;
 
   constructor(group: GroupState, options: ReplicaOptions, appliedByPeers: () => LogIndex) {
     this.#appliedByPeers = appliedByPeers;
@@ -89,9 +95,29 @@ export class GroupCheckpoints {
     this.#logBytes += bytes;
   }
 
+  /** Makes each of the next checkpoints write some unchanged rows again, until all are written. Idempotent. */
+  rewrite(damage: number): void {
+    if (this.#rewrite?.damage === damage) return;
+    this.#rewrite = { damage, steps: this.#group.machine.checkpoints.touchAll() };
+  }
+
+  /** Returns the ID of the damage if the next checkpoint completes its rewrite. */
+  #continueRewrite(): number | null {
+    if (this.#rewrite === null) return null;
+    const { damage, steps } = this.#rewrite;
+    for (let bytes = 0; bytes <= this.#logBytesMax * REWRITTEN_PART;) {
+      const step = steps.next();
+      if (step.done === true) return damage;
+      bytes += step.value;
+    }
+    return null;
+  }
+
   /** Encodes the changes since the last checkpoint. The log is truncated to at most `keepBytes` of applied entries. */
   take(keepBytes: number): StateWrite {
     const { id, machine, members, alone } = this.#group;
+    assert(!machine.isMidEntry, "a checkpoint contains whole entries");
+    const damage = this.#continueRewrite();
     const checkpoint = machine.checkpoints.take();
     const rows = encodeRows(checkpoint.changed, checkpoint.removed, this.#firstNewRow);
     this.#firstNewRow = checkpoint.meta.nextRow;
@@ -111,12 +137,14 @@ export class GroupCheckpoints {
       meta: encodeGroupMeta({ machine: checkpoint.meta, members }),
       rows,
       cutThrough: this.#storedWindow.advance(stored),
+      ...(damage === null ? {} : { rewritten: { damage, rows: checkpoint.meta.storedRows } }),
     };
   }
 
   /** Records that a checkpoint is durable, and drops the truncated entries from memory. */
-  written({ appliedIndex, cutThrough }: StateWrite): void {
+  written({ appliedIndex, cutThrough, rewritten }: StateWrite): void {
     const { paxos } = this.#group;
+    if (rewritten?.damage === this.#rewrite?.damage) this.#rewrite = null;
     // A snapshot that was installed in the meantime may be further ahead.
     this.durableIndex = Math.max(this.durableIndex, appliedIndex);
     if (appliedIndex >= this.#takenIndex) this.#unwrittenBytes = 0;
@@ -125,6 +153,7 @@ export class GroupCheckpoints {
   }
 
   snapshotInstalled(index: LogIndex): void {
+    this.#rewrite = null;
     this.#takenIndex = index;
     this.durableIndex = index;
     this.#logBytes = 0;

@@ -10,6 +10,7 @@
 import { assert, present } from "../base/assert.ts";
 import type { OutboxView } from "../base/history-sink.ts";
 import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
+import { ENTRY_BYTES_MAX } from "../base/limits.ts";
 import type { SnapshotView } from "../base/ports.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -31,7 +32,10 @@ import type { Member, MemberChange } from "../paxos/members.ts";
 import { decodeEntry, entryFault } from "../wire/entry-codec.ts";
 import { Admission } from "./admission.ts";
 import { localQueries, LocalSummary } from "./applied-state.ts";
-import type { Batch } from "./batch.ts";
+import type { Decided } from "./apply-backlog.ts";
+import { ApplyBacklog } from "./apply-backlog.ts";
+import { BatchReplies } from "./batch-replies.ts";
+import { Comparison } from "./comparison.ts";
 import { EntryEvents } from "./entry-events.ts";
 import { Failover } from "./failover.ts";
 import { ForwardedOperations } from "./forwarded-operations.ts";
@@ -45,20 +49,14 @@ import { Pacer } from "./pacer.ts";
 import type { InFlight } from "./proposals.ts";
 import { Proposals } from "./proposals.ts";
 import { Proposer } from "./proposer.ts";
-
-/** A committed log entry. */
-export interface Decided {
-  readonly index: LogIndex;
-  readonly value: Uint8Array;
-  /** The members from the next log index on, or null if this entry does not change them. */
-  readonly members: readonly Member[] | null;
-}
+import type { TurnBudgets } from "./turn-budgets.ts";
 
 /** The parts that all replicas on a node share. */
 export interface GroupHost {
   readonly context: PeerContext;
   readonly options: ReplicaOptions;
   readonly hooks: ReplicaHooks;
+  readonly budgets: TurnBudgets;
   readonly disk: { hurry(): void };
   /** Returns a proposal number that is unique within this run of the node. */
   nextProposal(): number;
@@ -82,6 +80,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
   readonly reads: LeaderReads;
   readonly peerRequests: ForwardedOperations;
   readonly checkpoints: GroupCheckpoints;
+  readonly agreement: Comparison;
+  readonly backlog: ApplyBacklog;
   diskRefusal: ErrorReply | null = null;
   /** True while the group is queued for the next round of the replica loop. */
   listed = false;
@@ -91,6 +91,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   readonly #host: GroupHost;
   readonly #failover: Failover;
   readonly #events: EntryEvents;
+  readonly #replies: BatchReplies;
   #machine: Machine;
   #members: readonly Member[];
   #alone: boolean;
@@ -109,8 +110,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
   #ledTick: number;
   /** The forwarded operations that the last entry executed. Empty if that entry was skipped. */
   #lastOrigins = NO_ORIGINS;
-  /** The entries that were committed while a snapshot is being installed. Null at all other times. */
-  #deferred: Decided[] | null = null;
+  /** True while a snapshot is being installed. */
+  #isPaused = false;
+  /** The entry of which the machine has applied only a part. */
+  #unfinished: Decided | null = null;
 
   constructor({ id, paxos, machine }: RecoveredGroup, forwards: ForwardPort, host: GroupHost) {
     const { context } = host;
@@ -124,16 +127,18 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.#members = paxos.members;
     this.#membersIndex = machine.appliedIndex;
     this.#alone = this.#isAlone();
+    this.agreement = new Comparison(this, context, host.options);
     this.time = new GroupTime(context.clock);
     this.meter = new LoadMeter(context, (operation) => !host.hooks.isSplittable(operation));
     const pacer = new Pacer(context, () => context.wake(id));
     const proposals = new Proposals(context, pacer, () => host.nextProposal());
     this.proposals = proposals;
     this.proposer = new Proposer(this, context, proposals, host.hooks);
-    this.reads = new LeaderReads(this, context, proposals);
+    this.reads = new LeaderReads(this, context, proposals, host.budgets.reads);
     this.peerRequests = new ForwardedOperations(this, context, {
       proposals,
       reads: this.reads,
+      budgets: host.budgets,
       admission: new Admission(this, host.hooks),
     });
     this.checkpoints = new GroupCheckpoints(this, host.options, () =>
@@ -146,6 +151,12 @@ export class GroupReplica implements ReplicaPort, GroupState {
     });
     // After a crash, the messages of an entry that is not yet on disk would be published again.
     this.#events = new EntryEvents(this, context, forwards, () => host.disk.hurry());
+    this.#replies = new BatchReplies(this, context, {
+      reads: this.reads,
+      events: this.#events,
+      hooks: host.hooks,
+    });
+    this.backlog = new ApplyBacklog(context);
     machine.buildEventsFor(context.events.demand);
   }
 
@@ -166,7 +177,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   get membersDurableThrough(): LogIndex {
     // Peers also truncate their logs by this index.
     const { isLate, durableIndex } = this.checkpoints;
-    return this.membersAreDurable && !isLate ? this.#machine.appliedIndex : durableIndex;
+    return this.membersAreDurable && !isLate ? this.summary.appliedIndex : durableIndex;
   }
 
   get membersAreSettled(): boolean {
@@ -196,6 +207,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return this.#leader;
   }
 
+  get isApplying(): boolean {
+    return this.#unfinished !== null || !(this.#isPaused || this.backlog.isEmpty);
+  }
+
   get leaderless(): boolean {
     const { tick, timings } = this.#context;
     const silentMs = (tick - this.#ledTick) * timings.tickMs;
@@ -214,6 +229,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   get progress(): LogProgress {
     return this.paxos;
+  }
+
+  get lastToken(): number {
+    return Number(this.#machine.inspect.lastToken);
   }
 
   get restoreStage(): "none" | "awaiting" | "loading" | "finished" {
@@ -247,6 +266,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
    * does not wait for a majority that has gone.
    */
   get settled(): boolean {
+    if (this.#replies.isOpen) return false;
     if (this.#alone) return this.idle;
     return this.forwards.size === 0 && this.reads.pending.size === 0 && !this.proposals.hasClients;
   }
@@ -323,14 +343,16 @@ export class GroupReplica implements ReplicaPort, GroupState {
   expire(): void {
     const { tick, requestTicks } = this.#context;
     if (this.#hasWorkingLeader()) this.#ledTick = tick;
+    if (this.isApplying) this.backlog.countBusyTick();
     if (this.idle && !this.forwards.held) return;
-    const lateTick = tick - requestTicks;
+    const { graceTicks } = this.backlog;
+    const lateTick = tick - requestTicks - graceTicks;
     this.proposals.expire(lateTick, {
       waiting: this.#alone ? errors.DISK_TOO_SLOW : errors.NO_LEADER_IN_TIME,
       inFlight: this.diskRefusal === null ? errors.UNDECIDED_IN_TIME : errors.UNSTORED_IN_TIME,
     });
     this.reads.expire(lateTick);
-    this.forwards.expire();
+    this.forwards.expire(graceTicks);
     this.#failover.retryLost();
     if (this.forwards.held) this.forwards.proposeNoOp();
   }
@@ -345,19 +367,58 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   // ── consensus ─────────────────────────────────────────────────────────────────────────────────
 
-  /** Applies a committed entry and replies to its requests. */
+  /** Applies a committed entry and replies to its requests. While {@link isApplying}, call {@link applyMore}. */
   apply(decided: Decided): void {
-    if (this.#deferred !== null) {
-      this.#deferred.push(decided);
-      return;
+    if (this.#isPaused || this.isApplying) this.backlog.push(decided);
+    else this.#beginEntry(decided);
+  }
+
+  /** Applies the next slice. A last slice ends the group's turn, so that a checkpoint can start between two entries. */
+  applyMore(): void {
+    if (this.#unfinished === null) this.#applyBacklog(ENTRY_BYTES_MAX);
+    else this.#sliceApplied(this.#unfinished, this.#machine.resume(this.#host.budgets.entries));
+  }
+
+  #applyBacklog(bytesMax: number): void {
+    for (let bytes = 0; bytes < bytesMax && this.#unfinished === null && !this.#isPaused;) {
+      const decided = this.backlog.shift();
+      if (decided === undefined) return;
+      bytes += decided.value.length;
+      this.#beginEntry(decided);
     }
-    const { index, value, members } = decided;
+  }
+
+  #beginEntry(decided: Decided): void {
+    const { index, value } = decided;
     // Paxos may have reported the entry before a snapshot that includes it was installed.
     if (index <= this.#installedIndex) return;
-    const flight = this.proposals.decided(index);
-    if (flight === undefined) this.#run(this.#decode(value), index);
-    else this.#applyFlight(flight, decided);
+    const own = this.#ownFlight(decided);
+    const entry = own?.entry ?? this.#decode(value);
+    const batch = own?.batch ?? null;
+    // The operations of a void entry will be resent, so keep their client-tracking state.
+    const isVoid = own === null && this.#machine.isVoid(entry);
+    if (!isVoid) this.#events.beforeEntry(entry, batch);
+    this.#lastOrigins = isVoid ? NO_ORIGINS : entry.origins;
+    if (batch !== null) {
+      if (this.#context.traces) reportStep(batch.sinks, "chosen", { group: this.id, slot: index });
+      this.#replies.begin(batch);
+    }
+    const replies = this.#machine.apply(entry, index, batch?.reads, this.#host.budgets.entries);
+    this.#sliceApplied(decided, replies);
+  }
+
+  #sliceApplied(decided: Decided, replies: readonly Reply[]): void {
+    this.#unfinished = this.#machine.isMidEntry ? decided : null;
+    this.#events.beforeReplies();
+    this.#replies.send(replies, decided.index);
     this.#events.afterReplies();
+    if (this.#unfinished === null) this.#entryApplied(decided);
+    this.#host.hooks.entryApplied(this.id, this.#machine.events, this.#lastOrigins);
+    this.#events.afterSlice();
+  }
+
+  #entryApplied({ index, value, members }: Decided): void {
+    this.agreement.recent.add(index, this.#machine.fingerprint);
     this.paxos.applied(index);
     this.checkpoints.entryApplied(value.length);
     if (members !== null) {
@@ -370,8 +431,6 @@ export class GroupReplica implements ReplicaPort, GroupState {
     }
     this.#startTimeIfRecovered(index);
     if (this.proposals.hasLost || this.forwards.held) this.#failover.retryLost();
-    this.#host.hooks.entryApplied(this.id, this.#machine.events, this.#lastOrigins);
-    this.#events.afterEntry();
   }
 
   roleChanged({ role, leader }: Extract<Effect, { kind: "role" }>): void {
@@ -382,7 +441,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     if (this.#isLeader) {
       this.#recoveredThrough = this.paxos.nextIndex - 1;
       this.#failover.becomeLeader();
-      this.#startTimeIfRecovered(this.#machine.appliedIndex);
+      this.#startTimeIfRecovered(this.summary.appliedIndex);
     } else this.#failover.becomeFollower(wasLeader);
     if (this.#leader !== 0) this.#host.hooks.leaderElected(this.id, this.#leader);
   }
@@ -407,13 +466,13 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   /** Defers committed entries while a snapshot is made durable, until {@link install} or {@link resumeApplying}. */
   pauseApplying(): void {
-    this.#deferred = [];
+    this.#isPaused = true;
   }
 
   resumeApplying(): void {
-    const deferred = this.#deferred ?? [];
-    this.#deferred = null;
-    for (const decided of deferred) this.apply(decided);
+    this.#isPaused = false;
+    this.#applyBacklog(Infinity);
+    if (this.isApplying) this.#context.wake(this.id);
   }
 
   /** Replaces the state with a newer snapshot, which must be durable. */
@@ -422,6 +481,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
     assert(index > this.#machine.appliedIndex, "a snapshot is ahead of the state it replaces");
     this.#machine = machine;
     machine.buildEventsFor(this.#context.events.demand);
+    this.agreement.stateReplaced();
+    this.#unfinished = null;
     this.#installedIndex = index;
     this.#membersIndex = index;
     this.checkpoints.snapshotInstalled(index);
@@ -431,6 +492,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.#host.hooks.snapshotInstalled(this.id);
     // The snapshot shows the outcome of lock requests. The outcome of other skipped requests stays unknown.
     this.#context.events.deliverGap(this.id, index);
+    this.#replies.forget(errors.UNDECIDED_IN_TIME);
     for (const batch of skipped) batch.forget(errors.UNDECIDED_IN_TIME);
     this.resumeApplying();
     this.#startTimeIfRecovered(index);
@@ -439,53 +501,16 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   // ── internals ─────────────────────────────────────────────────────────────────────────────────
 
-  #applyFlight(flight: InFlight, { index, value }: Decided): void {
-    const { batch, entry, bytes } = flight;
+  /** Returns this node's proposal if the entry executes it. Any other proposal for the log index is lost. */
+  #ownFlight({ index, value }: Decided): InFlight | null {
+    const flight = this.proposals.decided(index);
+    if (flight === undefined) return null;
+    const { entry, bytes } = flight;
     if (bytes === value || sameBytes(bytes, value)) {
-      if (!this.#machine.isVoid(entry)) {
-        if (this.#context.traces)
-          reportStep(batch.sinks, "chosen", { group: this.id, slot: index });
-        this.#reply(batch, this.#run(entry, index, batch), index);
-        return;
-      }
+      if (!this.#machine.isVoid(entry)) return flight;
     }
-    this.#run(this.#decode(value), index);
     this.proposals.lose(flight);
-  }
-
-  #run(entry: Entry, index: LogIndex, batch: Batch | null = null): readonly Reply[] {
-    const replies = this.#machine.apply(entry, index, batch?.reads);
-    this.#lastOrigins = replies.length > 0 ? entry.origins : NO_ORIGINS;
-    this.#events.beforeReplies(entry, batch, replies.length);
-    return replies;
-  }
-
-  #reply(batch: Batch, replies: readonly Reply[], index: LogIndex): void {
-    this.reads.confirmThrough(index);
-    if (!batch.claimReplies()) return;
-    const { operations, sinks, origins, abandoned } = batch;
-    this.meter.countAll(operations);
-    let nextOrigin = 0;
-    for (let position = 0; position < sinks.length; position += 1) {
-      const sink = present(sinks[position], "each operation has a sink");
-      const reply = replies[position];
-      assert(reply !== undefined, "each operation has a reply");
-      const origin = origins[nextOrigin];
-      const forwarded = origin?.index === position;
-      const operation = operations[position];
-      if (!this.#alone && operation !== undefined) {
-        const node = forwarded ? origin.node : this.#context.self;
-        this.#host.hooks.writeApplied(operation, node, reply);
-      }
-      // EVALSHA inside MULTI looks the script up in the replica of the client's node.
-      if (operation?.kind === "script-load" || operation?.kind === "script-flush") {
-        this.#events.awaitEverywhere();
-      }
-      if (forwarded) nextOrigin += 1;
-      else if (abandoned) continue;
-      sink.resolve(reply);
-    }
-    if (batch.readSinks.length > 0) this.reads.replyTo(batch, index);
+    return null;
   }
 
   #decode(value: Uint8Array): Entry {

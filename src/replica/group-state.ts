@@ -8,7 +8,10 @@ import type { Member } from "../paxos/members.ts";
 import type { GroupTime } from "./group-time.ts";
 import type { LoadMeter } from "./load-meter.ts";
 
-export interface GroupState extends Pick<HostedGroup, "isLeader" | "leads" | "alone"> {
+export interface GroupState extends Pick<
+  HostedGroup,
+  "isLeader" | "leads" | "alone" | "agreement" | "lastToken"
+> {
   readonly id: GroupId;
   readonly paxos: PaxosGroup;
   /** Do not keep a reference: installing a snapshot replaces the machine. */
@@ -17,6 +20,8 @@ export interface GroupState extends Pick<HostedGroup, "isLeader" | "leads" | "al
   readonly meter: LoadMeter;
   /** The members as of the last applied entry. */
   readonly members: readonly Member[];
+  /** True while committed operations wait for a later slice. The state may then be behind that of a follower. */
+  readonly isApplying: boolean;
   readonly leader: NodeId;
   readonly leaderless: boolean;
   readonly diskRefusal: ErrorReply | null;

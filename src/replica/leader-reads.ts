@@ -4,9 +4,12 @@
  * 1. The leader has a valid lease or is the only member: the applied state is read immediately.
  * 2. The read must follow a log entry: it joins a batch and runs at its position in that entry.
  * 3. Otherwise the state is read now, and the result is returned once a majority confirms the leadership.
+ *
+ * A heavy read also takes the second path once the turn's budget is spent, because entries are applied in slices.
  */
 import { present } from "../base/assert.ts";
 import type { LogIndex } from "../base/ids.ts";
+import { PENDING_READ_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
@@ -15,11 +18,14 @@ import { isOriginSink } from "../group/request.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import { upgrade } from "../machine/legacy/json-commands.ts";
 import type { Operation } from "../machine/operation.ts";
+import { isHeavy } from "../machine/operations/heavy.ts";
+import { replyBytes } from "../resp/reply-size.ts";
 import type { Batch } from "./batch.ts";
 import type { GroupState } from "./group-state.ts";
 import type { Proposals } from "./proposals.ts";
 import type { PendingRead } from "./read-index.ts";
 import { ReadIndexQueue } from "./read-index.ts";
+import type { SliceBudget } from "./slice-budget.ts";
 
 export class LeaderReads {
   /** The reads that wait for a majority. */
@@ -27,8 +33,10 @@ export class LeaderReads {
   readonly #group: GroupState;
   readonly #context: PeerContext;
   readonly #proposals: Proposals;
+  readonly #budget: SliceBudget;
 
-  constructor(group: GroupState, context: PeerContext, proposals: Proposals) {
+  constructor(group: GroupState, context: PeerContext, proposals: Proposals, budget: SliceBudget) {
+    this.#budget = budget;
     this.#group = group;
     this.#context = context;
     this.#proposals = proposals;
@@ -49,29 +57,41 @@ export class LeaderReads {
   tryRead(operation: Operation): Reply | undefined {
     const { leads, alone, paxos, meter } = this.#group;
     if (!leads || !(alone || paxos.takesLeases)) return undefined;
+    if (this.#group.agreement.isSuspended) return undefined;
+    const reply = this.#readIfAffordable(operation);
+    if (reply === undefined) return undefined;
     meter.count(operation);
-    const reply = this.#readState(operation);
+    // Only a turn of the replica loop renews the budget, and these reads cause none.
+    if (this.#budget.isHalfSpent) this.#context.wake();
     return this.hasLease() && !this.#sawExpiredKey ? reply : undefined;
   }
 
-  read(operation: Operation, sink: ReplySink): void {
+  /** Returns true if the read has joined a batch. */
+  read(operation: Operation, sink: ReplySink): boolean {
     const { leads, meter, paxos } = this.#group;
     if (leads) meter.count(operation);
-    const reply = leads ? this.#readState(operation) : undefined;
+    const mayRead = leads && !this.#group.agreement.isSuspended;
+    const reply = mayRead ? this.#readIfAffordable(operation) : undefined;
     if (reply === undefined || this.#sawExpiredKey) {
       this.#proposals.building().addRead(operation, sink);
-    } else if (this.hasLease()) {
+      return true;
+    }
+    if (this.hasLease()) {
       sink.resolve(reply);
     } else {
       const sinceTick = this.#context.tick;
-      this.pending.add({ operation, sink, sinceTick, reply, nextIndex: paxos.nextIndex });
+      const bytes = replyBytes(reply, PENDING_READ_BYTES_MAX);
+      this.pending.add({ operation, sink, sinceTick, reply, bytes, nextIndex: paxos.nextIndex });
     }
+    return false;
   }
 
-  readBehindWrites(operation: Operation, sink: ReplySink): void {
+  /** Returns true if the read has joined a batch. */
+  readBehindWrites(operation: Operation, sink: ReplySink): boolean {
     const { newest } = this.#proposals;
-    if (newest === null || newest.closedToReads) this.read(operation, sink);
-    else newest.addRead(operation, sink);
+    if (newest === null || newest.closedToReads) return this.read(operation, sink);
+    newest.addRead(operation, sink);
+    return true;
   }
 
   /** Starts a heartbeat round for new pending reads, and replies to those whose round has completed. */
@@ -81,7 +101,7 @@ export class LeaderReads {
     this.pending.begin(paxos, this.#context.clock.monotonicMs());
     if (!this.#group.leads) return;
     for (;;) {
-      const reads = this.pending.takeRound(paxos);
+      const reads = this.pending.takeRound(paxos, this.#group.isApplying);
       if (reads === null) return;
       this.#resolve(reads);
     }
@@ -93,24 +113,38 @@ export class LeaderReads {
   }
 
   /**
-   * Replies to the reads of a batch that was just applied at `index`. A read that joined before the batch was proposed
+   * Replies to the reads of a slice that was just applied at `index`. A read that joined before the batch was proposed
    * is ordered by the log, like a write. A read that joined later needs proof that no other leader had committed
    * further entries by then.
    *
    * All reads fail if this node has lost the leadership since, even if it leads again. It cannot get that proof, and an
    * earlier read of the same pipeline may have been repeated on a newer state.
    */
-  replyTo({ reads, readSinks, proposedReads, abandoned, sinceTick }: Batch, index: LogIndex): void {
+  replyTo(
+    { reads, readSinks, proposedReads, abandoned, sinceTick }: Batch,
+    index: LogIndex,
+    { from, to }: { readonly from: number; readonly to: number },
+  ): void {
     const hasLease = this.hasLease();
     const orderedReads = this.#group.leads ? proposedReads : 0;
-    for (let position = 0; position < readSinks.length; position += 1) {
-      const { operation, reply } = present(reads[position], "each sink has a read");
+    for (let position = from; position < to; position += 1) {
+      const read = present(reads[position], "each sink has a read");
+      const { operation, reply } = read;
+      // The batch lives until its last slice.
+      read.reply = null;
       const sink = present(readSinks[position], "each read has a sink");
       const isForwarded = isOriginSink(sink);
       if (abandoned && !isForwarded) continue;
       if (position < orderedReads || hasLease) sink.resolve(this.#refreshed(operation, reply));
       else if (this.#group.leads)
-        this.pending.add({ operation, sink, sinceTick, reply, nextIndex: index + 1 });
+        this.pending.add({
+          operation,
+          sink,
+          sinceTick,
+          reply,
+          bytes: replyBytes(reply, PENDING_READ_BYTES_MAX),
+          nextIndex: index + 1,
+        });
       else if (isForwarded) sink.refused(errors.NOT_LEADING);
       else sink.resolve(errors.READ_LOST);
     }
@@ -133,6 +167,18 @@ export class LeaderReads {
     return this.#group.leads && upgrade(operation, FEATURE_LEVEL).kind === "lock-requests"
       ? this.#readState(operation)
       : reply;
+  }
+
+  /** Returns undefined if the read must go through the log. While no entry can be stored, it never waits for a budget. */
+  #readIfAffordable(operation: Operation): Reply | undefined {
+    if (this.#group.isApplying) return undefined;
+    if (!isHeavy(operation)) return this.#readState(operation);
+    const isOverBudget = this.#budget.isSpent || this.pending.isFull;
+    if (isOverBudget && this.#group.diskRefusal === null) return undefined;
+    this.#budget.start();
+    const reply = this.#readState(operation);
+    this.#budget.charge(reply);
+    return reply;
   }
 
   #readState(operation: Operation): Reply {

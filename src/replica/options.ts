@@ -8,6 +8,8 @@ import type { Machine } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
 import type { Member } from "../paxos/members.ts";
+import type { DivergenceStore } from "../group/agreement.ts";
+import type { SliceLimits } from "./slice-budget.ts";
 
 /** A group as it was loaded from disk, or newly created. */
 export interface RecoveredGroup {
@@ -43,6 +45,12 @@ export interface ReplicaOptions {
   readonly checkpointBytes?: number;
   /** The number of entries that the log keeps before a checkpoint, for slow followers. @default CATCH_UP_ENTRIES_MAX */
   readonly keptEntries?: number;
+  /** Keeps mismatches between replicas across restarts. Only tests omit it. */
+  readonly divergences?: DivergenceStore | undefined;
+  /** False if a replica keeps serving after a mismatch. @default true */
+  readonly enforcesAgreement?: boolean;
+  /** Replaces the budgets for heavy operations, for tests. */
+  readonly slice?: SliceLimits;
   /** Creates an empty state machine into which a snapshot is loaded. */
   readonly newMachine: (group: GroupId) => Machine;
   /** Called after a batch of replies, so that the server can write to each connection once. */

@@ -234,7 +234,9 @@ export class Proposals {
     const sinceMs = this.#context.clock.monotonicMs();
     if (this.#mayPace) this.#pacer.proposed(sinceMs);
     this.#mayPace = paxos.expectsDecision;
-    this.#inFlight.push({ index, sinceMs, batch, entry, bytes });
+    // With `index` first, V8 would share this literal's hidden class prefix with `OperationOrigin`. A log index beyond
+    // 31 bits then makes it deoptimise the code that reads origins over and over.
+    this.#inFlight.push({ batch, entry, bytes, index, sinceMs });
     if (this.#context.traces) reportStep(batch.sinks, "proposed", { slot: index });
   }
 

@@ -1,9 +1,10 @@
 /** Decides when the leader of a group proposes an entry, and stamps it with the time, feature level and memory limit. */
 import type { Millis, NodeId } from "../base/ids.ts";
 import { LONE_WINDOW_ENTRIES } from "../base/limits.ts";
+import { BOOTSTRAP_LEVEL, BOOTSTRAP_WAIT_MS, bootstrapLevel } from "../group/bootstrap-level.ts";
 import type { PeerContext } from "../group/context.ts";
 import { disksBlockingQuorum } from "../group/peer-reports.ts";
-import { FEATURES } from "../machine/feature-level.ts";
+import { FEATURES, LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { MemberChange } from "../paxos/members.ts";
 import { changed } from "../paxos/members.ts";
 import type { GroupState } from "./group-state.ts";
@@ -15,6 +16,8 @@ export class Proposer {
   readonly #context: PeerContext;
   readonly #proposals: Proposals;
   readonly #hooks: ReplicaHooks;
+  /** When this node first proposed an entry at the minimum feature level. */
+  #waitingSinceMs: Millis | null = null;
 
   constructor(group: GroupState, context: PeerContext, proposals: Proposals, hooks: ReplicaHooks) {
     this.#group = group;
@@ -32,6 +35,9 @@ export class Proposer {
   get isReady(): boolean {
     const { leads, alone, paxos } = this.#group;
     if (!this.#proposals.hasWaiting || !leads || !paxos.canPropose()) return false;
+    if (this.#group.agreement.isSuspended) return false;
+    // The script cache may be about to change, and the timestamp would be old by the time that it is applied.
+    if (this.#group.isApplying) return false;
     if (alone) return this.#proposals.inFlight < LONE_WINDOW_ENTRIES;
     return !paxos.expectsDecision || !this.#proposals.shouldGather;
   }
@@ -118,6 +124,15 @@ export class Proposer {
     ) {
       level = Math.max(level, this.#hooks.historyLevel());
     }
+    if (machine.level <= LEAST_FEATURE_LEVEL && level < BOOTSTRAP_LEVEL && this.#hasWaited()) {
+      level = Math.max(level, bootstrapLevel(this.#context, machine.featureLevel));
+    }
     return Math.max(level, floor);
+  }
+
+  #hasWaited(): boolean {
+    const nowMs = this.#context.clock.monotonicMs();
+    this.#waitingSinceMs ??= nowMs;
+    return nowMs - this.#waitingSinceMs >= BOOTSTRAP_WAIT_MS;
   }
 }

@@ -4,6 +4,7 @@
  * The reads of one turn share a round.
  */
 import type { LogIndex } from "../base/ids.ts";
+import { PENDING_READ_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
@@ -15,6 +16,8 @@ export interface PendingRead {
   readonly sinceTick: number;
   /** The result is computed on arrival, before later writes are applied. The majority only confirms it. */
   readonly reply: Reply;
+  /** The size of the reply. */
+  readonly bytes: number;
   /** The log index of the first entry that is proposed after the read arrived. */
   readonly nextIndex: LogIndex;
 }
@@ -29,6 +32,7 @@ interface Round {
 const NONE: readonly PendingRead[] = [];
 
 export class ReadIndexQueue {
+  #bytes = 0;
   #gathering: PendingRead[] = [];
   /** The oldest round first. */
   #rounds: Round[] = [];
@@ -38,9 +42,15 @@ export class ReadIndexQueue {
     return this.#size;
   }
 
+  /** True if the waiting replies are so large that no more should be built. */
+  get isFull(): boolean {
+    return this.#bytes >= PENDING_READ_BYTES_MAX;
+  }
+
   add(read: PendingRead): void {
     this.#gathering.push(read);
     this.#size += 1;
+    this.#bytes += read.bytes;
   }
 
   /** Starts a heartbeat round for the reads that have none yet. */
@@ -51,13 +61,24 @@ export class ReadIndexQueue {
     this.#gathering = [];
   }
 
-  /** Removes and returns the reads of the oldest round if it is confirmed, and otherwise returns null. */
-  takeRound({ confirmedRound, appliedIndex }: PaxosGroup): readonly PendingRead[] | null {
+  /**
+   * Removes and returns the reads of the oldest round if it is confirmed, and otherwise returns null. With `isApplying`,
+   * the reads do not wait for the log, whose next slice may be waiting for them.
+   */
+  takeRound(
+    { confirmedRound, appliedIndex }: PaxosGroup,
+    isApplying = false,
+  ): readonly PendingRead[] | null {
     const [round] = this.#rounds;
-    if (round === undefined || round.number > confirmedRound || round.index > appliedIndex)
+    if (
+      round === undefined ||
+      round.number > confirmedRound ||
+      (round.index > appliedIndex && !isApplying)
+    )
       return null;
     this.#rounds.shift();
     this.#size -= round.reads.length;
+    for (const { bytes } of round.reads) this.#bytes -= bytes;
     return round.reads;
   }
 
@@ -82,6 +103,7 @@ export class ReadIndexQueue {
     const keep = (read: PendingRead): boolean => {
       if (!isSelected(read)) return true;
       taken.push(read);
+      this.#bytes -= read.bytes;
       return false;
     };
     for (const round of this.#rounds) round.reads = round.reads.filter(keep);

@@ -11,11 +11,16 @@
 import { present, unreachable } from "../base/assert.ts";
 import { BUSY_RELAY_INTERVAL_MS, RELAY_INTERVAL_MS } from "../base/limits.ts";
 import type { PeerContext } from "../group/context.ts";
+import type { Decided } from "./apply-backlog.ts";
 import type { CheckpointSchedule } from "./checkpoint-schedule.ts";
 import type { DiskQueue, Marks } from "./disk-queue.ts";
 import type { ExpiryTimer } from "./expiry-timer.ts";
-import type { Decided, GroupReplica } from "./group-replica.ts";
+import type { GroupReplica } from "./group-replica.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
+import type { TurnBudgets } from "./turn-budgets.ts";
+
+/** How often the loop checks whether the replies that delay the next slice have left. */
+const CONGESTION_POLL_MS = 2;
 
 interface Chosen extends Decided {
   readonly group: GroupReplica;
@@ -26,6 +31,7 @@ export interface TurnParts {
   readonly expiry: ExpiryTimer;
   readonly receiver: SnapshotReceiver;
   readonly checkpoints: CheckpointSchedule;
+  readonly budgets: TurnBudgets;
   readonly beforeSend: () => void;
   readonly afterTurn: () => void;
 }
@@ -37,6 +43,9 @@ export class ReplicaLoop {
   #listed: GroupReplica[] = [];
   /** Committed entries that have not been applied yet, in log order within each group. */
   readonly #chosen: Chosen[] = [];
+  /** The groups with more slices to apply, in the order in which they get the budget. */
+  readonly #applying = new Set<GroupReplica>();
+  #isPolling = false;
   /** The groups whose followers must be sent the commit index at the end of this round. */
   readonly #awaited = new Set<GroupReplica>();
   /** The groups with entries that were sent to only a majority. A timer relays them to the remaining followers. */
@@ -90,7 +99,10 @@ export class ReplicaLoop {
     if (disk.isClosed) return;
     this.#proposeAndCollect();
     disk.commitIfIdle(this.#context.isStopping);
+    this.#parts.budgets.renew();
+    if (this.#applying.size > 0) this.#applySlices();
     this.#applyChosen();
+    if (this.#applying.size > 0) this.#scheduleSlices();
     beforeSend();
     this.#context.outbound.flush();
     afterTurn();
@@ -103,6 +115,7 @@ export class ReplicaLoop {
       group.listed = false;
       if (group.isClosed) continue;
       if (group.isLeader) this.#lead(group);
+      if (group.isApplying) this.#applying.add(group);
       this.#collect(group);
       group.forwards.flush();
       if (group.paxos.mustRelay) this.#relayLater(group);
@@ -159,7 +172,7 @@ export class ReplicaLoop {
           break;
         case "needSnapshot":
           if (!this.#context.isStopping)
-            this.#parts.receiver.needed(group, effect.from, effect.index);
+            this.#parts.receiver.needed(group, effect.from, effect.index, group.members);
           break;
         default:
           unreachable(effect);
@@ -168,8 +181,41 @@ export class ReplicaLoop {
     return true;
   }
 
+  #applySlices(): void {
+    // Heartbeats and their acknowledgements must not wait for another slice.
+    this.#context.outbound.flush();
+    for (const group of [...this.#applying]) {
+      if (this.#parts.budgets.entries.isSpent) return;
+      if (group.reads.pending.isFull) continue;
+      this.#applying.delete(group);
+      if (group.isClosed) continue;
+      group.applyMore();
+      this.#applied(group);
+    }
+  }
+
+  #scheduleSlices(): void {
+    const isReady = [...this.#applying].some(({ reads }) => !reads.pending.isFull);
+    if (isReady && !this.#parts.budgets.isWithheld) this.schedule();
+    else if (!this.#isPolling) {
+      this.#isPolling = true;
+      this.#context.scheduler.after(CONGESTION_POLL_MS, () => {
+        this.#isPolling = false;
+        this.schedule();
+      });
+    }
+  }
+
+  #applied(group: GroupReplica): void {
+    if (group.isApplying) this.#applying.add(group);
+    if (group.isAwaited) this.#awaited.add(group);
+    // The window now has room for waiting batches, or the entry has completed a leadership transfer.
+    if (!group.idle || group.isLeader !== group.paxos.isLeader) this.list(group);
+    this.#parts.expiry.watch(group);
+    this.#parts.checkpoints.changed(group);
+  }
+
   #applyChosen(): void {
-    const { expiry, checkpoints } = this.#parts;
     const chosen = this.#chosen;
     for (let index = 0; index < chosen.length; index += 1) {
       const decided = present(chosen[index], "within bounds");
@@ -178,11 +224,7 @@ export class ReplicaLoop {
       group.apply(decided);
       // The remaining steps are needed only once for consecutive entries of a group.
       if (index + 1 < chosen.length && chosen[index + 1]?.group === group) continue;
-      if (group.isAwaited) this.#awaited.add(group);
-      // The window now has room for waiting batches, or the entry has completed a leadership transfer.
-      if (!group.idle || group.isLeader !== group.paxos.isLeader) this.list(group);
-      expiry.watch(group);
-      checkpoints.changed(group);
+      this.#applied(group);
     }
     chosen.length = 0;
     if (this.#awaited.size === 0) return;

@@ -18,6 +18,7 @@ import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import { disksBlockingQuorum } from "../group/peer-reports.ts";
 import type { ForwardPort } from "../group/ports.ts";
+import type { Member } from "../paxos/members.ts";
 import type { PaxosMessage } from "../paxos/messages.ts";
 import type { PeerMessage, SnapshotRequestMessage } from "../wire/peer-messages.ts";
 import { localCatalog } from "./applied-state.ts";
@@ -32,6 +33,7 @@ import { ReplicaLoop } from "./replica-loop.ts";
 import type { SnapshotTarget } from "./snapshot-receiver.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
+import { TurnBudgets } from "./turn-budgets.ts";
 
 type ReplicaMessage = Extract<PeerMessage, { kind: "paxos" | "forward" | `snapshot-${string}` }>;
 
@@ -69,6 +71,7 @@ export class Replica implements GroupHost {
     () => this.context.outbound.pin,
   );
   readonly disk: DiskQueue;
+  readonly budgets: TurnBudgets;
   /** The wall time of the last durable checkpoint, or of the start if there has been none. */
   lastCheckpointWallMs: number;
   readonly #checkpoints: CheckpointSchedule;
@@ -90,6 +93,7 @@ export class Replica implements GroupHost {
     this.context = context;
     this.options = options;
     this.hooks = hooks;
+    this.budgets = new TurnBudgets(context.clock, options);
     this.disk = new DiskQueue(context, options.storage, {
       stored: (marks) => this.#loop.stored(marks),
       checkpointed: (write) => this.#checkpointed(write),
@@ -110,6 +114,7 @@ export class Replica implements GroupHost {
       expiry: this.#expiry,
       receiver: this.#receiver,
       checkpoints: this.#checkpoints,
+      budgets: this.budgets,
       beforeSend: () => hooks.beforeSend(),
       afterTurn: () => {
         options.onAnswered();
@@ -147,9 +152,9 @@ export class Replica implements GroupHost {
     return group;
   }
 
-  /** False while the replica leads the group, or its state is being written to the disk. */
-  mayRemove({ id, isLeader, paxos }: GroupReplica): boolean {
-    if (isLeader || paxos.isLeader) return false;
+  /** False while the replica leads the group or applies slices, or its state is being written to the disk. */
+  mayRemove({ id, isLeader, isApplying, paxos }: GroupReplica): boolean {
+    if (isLeader || paxos.isLeader || isApplying) return false;
     return !this.#checkpoints.isWriting(id) && !this.#receiver.isBusy(id);
   }
 
@@ -177,9 +182,14 @@ export class Replica implements GroupHost {
   }
 
   /** Requests a snapshot that includes log index `index`, for a group that is not hosted here or starts a new log. */
-  fetchSnapshot(from: NodeId, index: LogIndex, target: SnapshotTarget): void {
+  fetchSnapshot(
+    from: NodeId,
+    index: LogIndex,
+    target: SnapshotTarget,
+    others: readonly Member[] = [],
+  ): void {
     if (!this.context.isStopping && !this.disk.isUnhealthy)
-      this.#receiver.needed(target, from, index);
+      this.#receiver.needed(target, from, index, others);
   }
 
   startGroup(id: GroupId): void {
@@ -214,7 +224,10 @@ export class Replica implements GroupHost {
     this.#sender.close();
   }
 
-  /** Lets the shutdown proceed. Call it when the leaderships have been transferred, or the time for that is up. */
+  /**
+   * Lets the shutdown proceed. Call it when the leaderships have been transferred, or the time for that is up. Repeat
+   * it until {@link isDrained}, because a transfer to this node suspends the shutdown.
+   */
   drain(): void {
     this.#isDraining = true;
     this.#loop.schedule();
@@ -271,7 +284,7 @@ export class Replica implements GroupHost {
     this.#receiver.disconnected(peer);
     for (const group of this.#groups) {
       group.paxos.suspect(peer);
-      if (group.paxos.leader === peer) this.#loop.list(group);
+      if ((group.paxos.leader ?? peer) === peer) this.#loop.list(group);
     }
   }
 
@@ -280,7 +293,7 @@ export class Replica implements GroupHost {
     for (const group of this.#groups) {
       // A sole member whose log contains a membership change is elected by timeout, like any other member.
       const needsTicks = !group.alone || !(group.isLeader || group.paxos.startedAlone);
-      if (needsTicks) group.paxos.tick(nowMs);
+      if (needsTicks && !group.agreement.isQuarantined) group.paxos.tick(nowMs);
       group.expire();
       this.#checkpoints.changed(group);
       if (needsTicks || !group.idle) this.#loop.list(group);
@@ -289,6 +302,7 @@ export class Replica implements GroupHost {
       this.#snapshotRequested(group, ...request);
     this.#receiver.expire();
     this.#sender.expire();
+    this.#repairStorage();
   }
 
   /** Advances group time in idle groups, and limits the size of the log. An idle node empties its log. */
@@ -335,11 +349,12 @@ export class Replica implements GroupHost {
       this.#earlyRequests.set(group, [from, request]);
       if (!this.disk.isUnhealthy) group.openEntry();
       this.#loop.list(group);
-    } else this.#sender.requested(from, request);
+    } else this.#sender.requested(from, request, group.summary);
   }
 
   #step(group: GroupReplica, from: NodeId, message: PaxosMessage): void {
     if (NEEDS_DISK[message.kind] && this.disk.isBlocked(group)) return;
+    if (group.backlog.isFull && (message.kind === "accept" || message.kind === "learned")) return;
     // The feature level can rise while a removed node of an older release is still connected. That node could not apply
     // the newer entries.
     if (
@@ -347,12 +362,28 @@ export class Replica implements GroupHost {
       this.context.outbound.releaseLevelOf(from) < group.machine.level
     )
       return;
-    // A stopping node must not accept the leadership: the group would soon need another election.
-    if (message.kind === "handover" && this.context.isStopping) return;
+    if (message.kind === "handover" && this.context.isStopping) {
+      // The sender resumes when this node's link closes. But the link stays open while a request waits for a leader,
+      // so this node must then take the group and pass it on.
+      if (group.settled) return;
+      this.#isDraining = false;
+    }
     const mayLag = message.kind === "accept" && this.hooks.hasCommitLag();
     const stepped = mayLag ? withCommitLag(message, group, this.context.events.demand) : message;
     // The clock must be read after the message has arrived [P8].
     group.paxos.step(from, stepped, this.context.clock.monotonicMs());
+  }
+
+  /** Makes the writes with which the storage replaces damaged files. One step per tick leaves time for clients. */
+  #repairStorage(): void {
+    const { damage = null } = this.options.storage;
+    if (damage === null || this.context.isStopping) return;
+    if (damage.needsCommit) this.disk.commitNow();
+    for (const group of this.#groups) {
+      if (!damage.groups.includes(group.id)) continue;
+      group.checkpoints.rewrite(damage.id);
+      this.wantCheckpoint(group.id);
+    }
   }
 
   #isIdle(): boolean {

@@ -7,8 +7,9 @@
  *
  * The old state remains valid until the swap is durable. No entries are applied during the swap.
  */
+import { backOff } from "../base/backoff.ts";
 import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
-import { SNAPSHOTS_RECEIVED_MAX } from "../base/limits.ts";
+import { SNAPSHOT_PATIENCE_FACTOR_MAX, SNAPSHOTS_RECEIVED_MAX } from "../base/limits.ts";
 import type { SnapshotInstall } from "../base/ports.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { NodeEvent } from "../group/node-event.ts";
@@ -64,6 +65,10 @@ export class SnapshotReceiver {
   readonly #downloads = new Map<GroupId, Download>();
   /** The groups whose download was aborted during a disk write. They are cleaned up when the write completes. */
   readonly #aborting = new Set<GroupId>();
+  /** For each group, the nodes whose snapshots stalled or were invalid. */
+  readonly #failedSources = new Map<GroupId, readonly NodeId[]>();
+  /** For each group, the number of downloads that were too slow since one was installed. */
+  readonly #stalls = new Map<GroupId, number>();
 
   constructor(context: PeerContext, options: ReplicaOptions, checkpoints: CheckpointSchedule) {
     this.#context = context;
@@ -76,10 +81,11 @@ export class SnapshotReceiver {
     return this.#downloads.has(group) || this.#aborting.has(group);
   }
 
-  /** Requests a snapshot that includes log index `index` from node `from`. */
-  needed(group: SnapshotTarget, from: NodeId, index: LogIndex): void {
+  /** Requests a snapshot that includes log index `index` from node `named`, or from one of `others` if `named` has failed. */
+  needed(group: SnapshotTarget, named: NodeId, index: LogIndex, others: readonly Member[]): void {
     if (this.isBusy(group.id)) return;
     if (this.#downloads.size >= SNAPSHOTS_RECEIVED_MAX) return;
+    const from = this.#sourceFor(group.id, named, others);
     const download: Download = {
       group,
       from,
@@ -97,11 +103,13 @@ export class SnapshotReceiver {
 
   received(from: NodeId, chunk: SnapshotChunkMessage): void {
     const download = this.#downloads.get(chunk.group);
+    // The reply to an abandoned request shows that the link is slow.
+    if (download?.from !== from && chunk.index === 0) this.#countStall(chunk.group);
     if (download?.from !== from || download.writing === "swap") return;
     if (chunk.index !== download.nextIndex + download.chunks.length) return;
     const snapshot = download.snapshot ?? this.#begin(download.group, chunk);
     if (typeof snapshot === "string") {
-      this.#abort(download, snapshot);
+      this.#sourceFailed(download, snapshot);
       return;
     }
     if (chunk.transfer !== snapshot.transfer || chunk.appliedIndex !== snapshot.appliedIndex)
@@ -127,11 +135,16 @@ export class SnapshotReceiver {
   /** Aborts the downloads that have stalled. */
   expire(): void {
     const { tick, timings } = this.#context;
-    const late = tick - timings.snapshotPatienceMs / timings.tickMs;
+    const patience = timings.snapshotPatienceMs / timings.tickMs;
     for (const download of [...this.#downloads.values()]) {
+      const { group, progressTick, writing, snapshot } = download;
       // Time spent waiting for the local disk does not count as a stall.
-      if (download.progressTick < late && download.writing === null)
-        this.#abort(download, "no data arrived in time");
+      if (writing !== null) continue;
+      const stalls = this.#stalls.get(group.id) ?? 0;
+      if (tick - progressTick <= backOff(patience, stalls, SNAPSHOT_PATIENCE_FACTOR_MAX)) continue;
+      // A busy sender ignores requests, so an unanswered request is no sign of a slow link.
+      if (snapshot !== null) this.#countStall(group.id);
+      this.#sourceFailed(download, "no data arrived in time");
     }
   }
 
@@ -139,6 +152,29 @@ export class SnapshotReceiver {
   close(): void {
     for (const download of [...this.#downloads.values()])
       this.#abort(download, "the node is stopping");
+  }
+
+  #countStall(group: GroupId): void {
+    this.#stalls.set(group, (this.#stalls.get(group) ?? 0) + 1);
+  }
+
+  /** Tries each connected voter once, and then starts again with `named`. */
+  #sourceFor(group: GroupId, named: NodeId, others: readonly Member[]): NodeId {
+    const { self, outbound } = this.#context;
+    const failed = this.#failedSources.get(group) ?? [];
+    if (!failed.includes(named)) return named;
+    const other = others.find(
+      ({ id, voter }) => voter && id !== self && !failed.includes(id) && outbound.isConnected(id),
+    );
+    if (other === undefined) this.#failedSources.delete(group);
+    return other?.id ?? named;
+  }
+
+  #sourceFailed(download: Download, reason: string): void {
+    const { group, from } = download;
+    if (reason === NOT_NEEDED) this.#failedSources.delete(group.id);
+    else this.#failedSources.set(group.id, [...(this.#failedSources.get(group.id) ?? []), from]);
+    this.#abort(download, reason);
   }
 
   /** Validates the first chunk. Returns the snapshot, or the reason why it cannot be used. */
@@ -175,7 +211,7 @@ export class SnapshotReceiver {
         stateRow.row !== row ||
         !snapshot.machine.checkpoints.restoreRow(stateRow)
       ) {
-        this.#abort(download, `row ${row} is incomplete`);
+        this.#sourceFailed(download, `row ${row} is incomplete`);
         return;
       }
     }
@@ -214,7 +250,7 @@ export class SnapshotReceiver {
     const isBehind = group.machine.appliedIndex < appliedIndex;
     const fault = machine.checkpoints.finishRestore(appliedIndex) ?? (isBehind ? null : NOT_NEEDED);
     if (fault !== null) {
-      this.#abort(download, fault);
+      this.#sourceFailed(download, fault);
       return;
     }
     download.writing = "swap";
@@ -222,6 +258,8 @@ export class SnapshotReceiver {
     install.finish({ appliedIndex, meta, cutThrough: appliedIndex }, (failure) => {
       this.#downloads.delete(group.id);
       if (failure === null) {
+        this.#failedSources.delete(group.id);
+        this.#stalls.delete(group.id);
         this.#checkpoints.unblock(group.id);
         group.install(machine, snapshot.members);
         this.#report(download, "installed", `log index ${appliedIndex}`);

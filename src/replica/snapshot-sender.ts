@@ -1,28 +1,37 @@
 /**
  * Sends a snapshot of a group to a node that is too far behind to catch up from the log. The chunks come from a stable
- * view of the latest durable checkpoint, and only a few are unacknowledged at a time.
+ * view of the latest durable checkpoint, and a {@link BulkWindow} limits the unacknowledged bytes.
  */
+import { backOff } from "../base/backoff.ts";
+import { BulkWindow } from "../base/bulk-window.ts";
 import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import {
   SNAPSHOT_CHUNK_BYTES,
   SNAPSHOT_CHUNKS_IN_FLIGHT,
+  SNAPSHOT_PATIENCE_FACTOR_MAX,
   SNAPSHOTS_SENT_MAX,
 } from "../base/limits.ts";
 import { ReadFailure, type SnapshotView, type Storage, type StoredRow } from "../base/ports.ts";
 import type { SnapshotAckMessage, SnapshotRequestMessage } from "../wire/peer-messages.ts";
 import type { PeerContext } from "../group/context.ts";
+import type { GroupSummary } from "../group/summary.ts";
 
 interface Transfer {
   readonly group: GroupId;
   readonly to: NodeId;
   /** The snapshot must include at least this log index. */
   readonly index: LogIndex;
+  /** The log index that the snapshot should include if a checkpoint reaches it soon, or 0. */
+  freshIndex: LogIndex;
   /** Null while the transfer waits for a recent enough checkpoint. `number` is 0 until then. */
   view: SnapshotView | null;
   number: number;
   nextIndex: number;
   acknowledged: number;
-  /** The rows of the next chunk. They are read in advance to find out whether the current chunk is the last. */
+  readonly window: BulkWindow;
+  /** For each unacknowledged chunk, when it was sent and the size of the window then. */
+  readonly inFlight: { readonly tick: number; readonly windowBytes: number }[];
+  /** The first row of the next chunk. It is read in advance to find out whether the current chunk is the last. */
   ahead: readonly StoredRow[];
   done: boolean;
   progressTick: number;
@@ -30,12 +39,19 @@ interface Transfer {
 
 const NO_META = new Uint8Array(0);
 
+const WINDOW_BYTES_MAX = SNAPSHOT_CHUNKS_IN_FLIGHT * SNAPSHOT_CHUNK_BYTES;
+
+/** How long a transfer waits for a new checkpoint if an older one would do, as a fraction of its timeout. */
+const FRESH_WAIT_PART = 1 / 5;
+
 export class SnapshotSender {
   readonly #context: PeerContext;
   readonly #storage: Storage;
   readonly #wantCheckpoint: (group: GroupId) => void;
   #transfers: Transfer[] = [];
   #nextNumber = 1;
+  /** For each peer, the number of transfers that have stalled since one was completed. */
+  readonly #stalls = new Map<NodeId, number>();
 
   constructor(context: PeerContext, storage: Storage, wantCheckpoint: (group: GroupId) => void) {
     this.#context = context;
@@ -43,18 +59,28 @@ export class SnapshotSender {
     this.#wantCheckpoint = wantCheckpoint;
   }
 
-  /** Starts a transfer. A repeated request restarts it. */
-  requested(from: NodeId, { group, index }: SnapshotRequestMessage): void {
+  /**
+   * Starts a transfer. A repeated request restarts it. A large state is checkpointed first: the entries after an older
+   * checkpoint could be truncated during the transfer, and the peer would then need a second snapshot.
+   */
+  requested(
+    from: NodeId,
+    { group, index }: SnapshotRequestMessage,
+    state: Pick<GroupSummary, "appliedIndex" | "stateBytes">,
+  ): void {
     this.#drop((transfer) => transfer.to === from && transfer.group === group);
     if (this.#transfers.length >= SNAPSHOTS_SENT_MAX) return;
     const transfer: Transfer = {
       group,
       to: from,
       index,
+      freshIndex: state.stateBytes > WINDOW_BYTES_MAX ? state.appliedIndex : 0,
       view: null,
       number: 0,
       nextIndex: 0,
       acknowledged: 0,
+      window: new BulkWindow(WINDOW_BYTES_MAX),
+      inFlight: [],
       ahead: [],
       done: false,
       progressTick: this.#context.tick,
@@ -69,9 +95,12 @@ export class SnapshotSender {
     );
     if (transfer === undefined || index < transfer.acknowledged) return;
     if (index >= transfer.nextIndex) return;
+    for (const sent of transfer.inFlight.splice(0, index + 1 - transfer.acknowledged))
+      transfer.window.acknowledged(sent.windowBytes, this.#context.tick - sent.tick);
     transfer.acknowledged = index + 1;
     transfer.progressTick = this.#context.tick;
     if (transfer.done && transfer.acknowledged === transfer.nextIndex) {
+      this.#stalls.delete(from);
       this.#drop((other) => other === transfer);
     } else {
       this.#advance(transfer);
@@ -83,7 +112,8 @@ export class SnapshotSender {
     for (const transfer of this.#transfers) {
       if (transfer.group !== group || transfer.view !== null) continue;
       // If the checkpoint is still too old, the receiver will repeat its request.
-      if (!this.#advance(transfer)) this.#drop((other) => other === transfer);
+      if (!this.#advance(transfer) && transfer.freshIndex === 0)
+        this.#drop((other) => other === transfer);
     }
   }
 
@@ -93,14 +123,29 @@ export class SnapshotSender {
   }
 
   disconnected(peer: NodeId): void {
+    this.#stalls.delete(peer);
     this.#drop(({ to }) => to === peer);
   }
 
   /** Aborts the transfers that have stalled. */
   expire(): void {
     const { tick, timings } = this.#context;
-    const late = tick - timings.snapshotPatienceMs / timings.tickMs;
-    this.#drop(({ progressTick }) => progressTick < late);
+    const patience = timings.snapshotPatienceMs / timings.tickMs;
+    for (const transfer of this.#transfers) {
+      const { to, view, freshIndex, progressTick } = transfer;
+      const stalls = this.#stalls.get(to) ?? 0;
+      if (tick - progressTick > backOff(patience, stalls, SNAPSHOT_PATIENCE_FACTOR_MAX)) {
+        if (view !== null && !transfer.done) this.#stalls.set(to, stalls + 1);
+        this.#drop((other) => other === transfer);
+      } else if (
+        view === null &&
+        freshIndex > 0 &&
+        tick - progressTick > patience * FRESH_WAIT_PART
+      ) {
+        transfer.freshIndex = 0;
+        this.#advance(transfer);
+      }
+    }
   }
 
   /** Aborts all transfers. */
@@ -128,7 +173,7 @@ export class SnapshotSender {
 
   #begin(transfer: Transfer): SnapshotView | null {
     const view = this.#storage.openSnapshot(transfer.group);
-    if (view === null || view.appliedIndex < transfer.index) {
+    if (view === null || view.appliedIndex < Math.max(transfer.index, transfer.freshIndex)) {
       view?.close();
       return null;
     }
@@ -136,19 +181,21 @@ export class SnapshotSender {
     transfer.number = this.#nextNumber;
     transfer.progressTick = this.#context.tick;
     this.#nextNumber += 1;
-    transfer.ahead = view.next(SNAPSHOT_CHUNK_BYTES);
+    transfer.ahead = view.next(1);
     return view;
   }
 
   #sendMore(transfer: Transfer, view: SnapshotView): void {
     const { group, to, number } = transfer;
-    while (
-      !transfer.done &&
-      transfer.nextIndex - transfer.acknowledged < SNAPSHOT_CHUNKS_IN_FLIGHT
-    ) {
+    const windowBytes = transfer.window.bytes;
+    // Few large chunks need fewer disk writes than many small ones.
+    const chunkBytes = Math.min(windowBytes, SNAPSHOT_CHUNK_BYTES);
+    while (!transfer.done && transfer.inFlight.length * chunkBytes < windowBytes) {
       const index = transfer.nextIndex;
-      const rows = transfer.ahead;
-      transfer.ahead = rows.length === 0 ? [] : view.next(SNAPSHOT_CHUNK_BYTES);
+      const room = chunkBytes - (transfer.ahead[0]?.bytes.length ?? chunkBytes);
+      const rows = room > 0 ? [...transfer.ahead, ...view.next(room)] : transfer.ahead;
+      transfer.ahead = rows.length === 0 ? [] : view.next(1);
+      transfer.inFlight.push({ tick: this.#context.tick, windowBytes });
       transfer.done = transfer.ahead.length === 0;
       transfer.nextIndex += 1;
       this.#context.outbound.add(to, {

@@ -15,6 +15,7 @@
  * replaces it: see `Proposals.replace`.
  */
 import { present, unreachable } from "../base/assert.ts";
+import { backOff } from "../base/backoff.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { FORWARDED_OPERATIONS_MAX, STRANGER_WAIT_MS } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
@@ -26,6 +27,7 @@ import type { Operation } from "../machine/operation.ts";
 import type { ForwardedMessage } from "../wire/peer-messages.ts";
 import type { ReplySink, RequestContext } from "../group/request.ts";
 import { IGNORE_REPLY } from "../group/request.ts";
+import { isHeavy } from "../machine/operations/heavy.ts";
 import { sizeOf } from "../machine/operations/table.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
@@ -33,6 +35,9 @@ import type { InFlightLimit } from "../group/in-flight-limit.ts";
 import type { KeyWitness } from "../group/key-witness.ts";
 import { NO_OP } from "../group/no-op.ts";
 import type { ForwardPort, ForwardRequest, ForwardVisitor, SentRequest } from "../group/ports.ts";
+
+/** Each resend repeats the whole queue. With the default timing, a silent leader receives one every 8 s. */
+const RESEND_FACTOR_MAX = 4;
 
 /**
  * A request in the forward queue. If this node becomes the leader, the object also receives the reply from the
@@ -44,6 +49,7 @@ class PendingForward implements SentRequest {
   readonly read: boolean;
   readonly sinceTick: number;
   readonly bytes: number;
+  readonly isHeavy: boolean;
   /** 0 until it is sent for the first time. */
   sequence = 0;
   /** The number of copies that were sent and not rejected. Any of them may have been executed. */
@@ -62,6 +68,7 @@ class PendingForward implements SentRequest {
     this.sinceTick = request.sinceTick;
     this.#sink = request.sink;
     this.bytes = sizeOf(request.operation);
+    this.isHeavy = isHeavy(request.operation);
   }
 
   /** The operation to send. It becomes a no-op once the client has abandoned the request. */
@@ -149,6 +156,10 @@ export class ForwardQueue implements ForwardPort {
   /** Delays a resend, so that two nodes that each take the other for the leader do not loop. */
   #resendFromTick = 0;
   #progressTick = 0;
+  /** The number of resends for silence since the leader last replied or the queue was empty. */
+  #silences = 0;
+  /** The last tick in which the oldest request was heavy and got its reply. */
+  #heavyReplyTick = -Infinity;
   #noOp: PendingForward | null = null;
   held = false;
 
@@ -170,6 +181,13 @@ export class ForwardQueue implements ForwardPort {
     return this.#leader;
   }
 
+  /** The number of ticks for which the oldest sent request has waited, as its timeout counts them. */
+  get waitTicks(): number {
+    const oldest = this.#sent.get(this.#floor);
+    if (oldest === undefined) return 0;
+    return this.#context.tick - Math.max(oldest.sinceTick, this.#heavyReplyTick);
+  }
+
   add(operation: Operation, read: boolean, sink: ReplySink): void {
     this.#push({ operation, read, sink, sinceTick: this.#context.tick });
   }
@@ -185,6 +203,7 @@ export class ForwardQueue implements ForwardPort {
     this.#leader = leader;
     this.resendAll();
     this.#resendFromTick = 0;
+    this.#silences = 0;
   }
 
   /** Makes the next {@link flush} resend all unanswered requests, which may have been lost. */
@@ -205,7 +224,10 @@ export class ForwardQueue implements ForwardPort {
     if (this.held || this.#unsent.length === 0) return;
     // The state machine would reject operations from a node that is not a member.
     if (this.#context.membership !== "member") return;
-    if (this.#sent.size === 0) this.#progressTick = this.#context.tick;
+    if (this.#sent.size === 0) {
+      this.#progressTick = this.#context.tick;
+      this.#silences = 0;
+    }
     let sent = 0;
     for (; sent < this.#unsent.length && this.#windowHasRoom; sent += 1) {
       const item = present(this.#unsent[sent], "within bounds");
@@ -239,7 +261,9 @@ export class ForwardQueue implements ForwardPort {
     const item = this.#sent.get(message.sequence);
     if (item === undefined) return;
     this.#progressTick = this.#context.tick;
+    this.#silences = 0;
     if (message.outcome === "reply") {
+      if (item.sequence === this.#floor && item.isHeavy) this.#heavyReplyTick = this.#context.tick;
       const isTraced = this.#context.traces && !item.read;
       if (isTraced) item.context?.trace?.reached("chosen", { group: this.#group });
       item.resolve(message.reply, message.attempt);
@@ -311,10 +335,12 @@ export class ForwardQueue implements ForwardPort {
     this.#send(this.#leader, noOp);
   }
 
-  expire(): void {
+  /** `graceTicks` extends the timeout of the requests that were sent. */
+  expire(graceTicks = 0): void {
     const { tick, requestTicks, timings } = this.#context;
     for (const item of this.#sentInOrder()) {
-      if (tick - item.sinceTick < requestTicks) break;
+      // The leader may be working through heavy operations that this node does not run, or has already run.
+      if (tick - Math.max(item.sinceTick + graceTicks, this.#heavyReplyTick) < requestTicks) break;
       const undecided = !item.read && item.exposures > 0;
       this.settle(item, undecided ? this.#undecidedError : this.#noLeaderError);
     }
@@ -329,7 +355,10 @@ export class ForwardQueue implements ForwardPort {
     if (late > 0) this.#unsent.splice(0, late);
     if (this.#sent.size === 0) this.#progressTick = tick;
     this.#cancelAbandoned();
-    if ((tick - this.#progressTick) * timings.tickMs >= timings.forwardRetryMs) this.resendAll();
+    const waitMs = backOff(timings.forwardRetryMs, this.#silences, RESEND_FACTOR_MAX);
+    if (this.#mustResend || (tick - this.#progressTick) * timings.tickMs < waitMs) return;
+    this.#silences += 1;
+    this.resendAll();
   }
 
   /**

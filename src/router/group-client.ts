@@ -1,9 +1,11 @@
 /** Sends the requests for one group to the local replica if that is the leader, and otherwise to the leader's node. */
-import type { Ballot, GroupId } from "../base/ids.ts";
+import type { Ballot, GroupId, Millis } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
+import { BOOTSTRAP_WAIT_MS, bootstrapLevel } from "../group/bootstrap-level.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { Group } from "../group/group.ts";
+import { NO_OP } from "../group/no-op.ts";
 import type { ReplicaPort } from "../group/ports.ts";
 import type { QueryArguments, QueryName, QueryResult } from "../group/queries.ts";
 import { runQuery } from "../group/queries.ts";
@@ -41,6 +43,10 @@ export class GroupClient implements Group {
   #closedError: ErrorReply | null = null;
   /** The ballot of the leader that {@link followSummary} last saw. */
   #ballot: Ballot = 0;
+  /** When a request first had to wait for the feature level of a new cluster. */
+  #waitingSinceMs: Millis | null = null;
+  /** When such a request first arrived after the leader's wait must have ended. */
+  #dueSinceMs: Millis | null = null;
 
   constructor(context: ClientContext, id: GroupId, hosted: ReplicaPort | null, parts: ClientParts) {
     this.id = id;
@@ -147,7 +153,22 @@ export class GroupClient implements Group {
     );
     if (isSupported) return null;
     if (!operation.kind.startsWith("lock-")) return errors.levelNotInUse(level);
+    if (this.#awaitBootstrapLevel(level)) return errors.CLUSTER_STARTING;
     return errors.lockOptionNotInUse("sequence" in operation ? "SEQ" : "TOKEN", level);
+  }
+
+  /** Prompts the leader of a new cluster to raise the level without the missing members. False if it will not. */
+  #awaitBootstrapLevel(level: number): boolean {
+    const { catalog, clock } = this.#context;
+    if (bootstrapLevel(this.#context, catalog.releaseLevel) < level) return false;
+    if (this.summary.leader === 0) return true;
+    const nowMs = clock.monotonicMs();
+    this.#waitingSinceMs ??= nowMs;
+    if (nowMs - this.#waitingSinceMs > BOOTSTRAP_WAIT_MS) this.#dueSinceMs ??= nowMs;
+    // Only a log entry raises the level.
+    this.write(NO_OP, { resolve: () => undefined });
+    // A leader that runs an older release or has restarted keeps waiting. Clients must then omit the option.
+    return nowMs - (this.#dueSinceMs ?? nowMs) < BOOTSTRAP_WAIT_MS;
   }
 
   read(operation: Operation, sink: ReplySink): void {

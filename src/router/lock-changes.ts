@@ -8,6 +8,7 @@ import { keySlot } from "../base/key-slots.ts";
 import { LOCK_CHANGES_KEPT_MAX } from "../base/limits.ts";
 import type { Group } from "../group/group.ts";
 import type { EventFilter, EventSource } from "../group/subscriptions.ts";
+import { startedVersion } from "../group/summary.ts";
 import type { EventOf } from "../machine/events.ts";
 import { listingDatabase } from "../machine/namespace.ts";
 
@@ -140,7 +141,7 @@ export class LockChanges {
 
   #recordChange(name: string): void {
     this.#changedAt.delete(name);
-    this.#changedAt.set(name, this.#group.delivered.lockVersion);
+    this.#changedAt.set(name, startedVersion(this.#group.delivered));
     if (this.#changedAt.size <= LOCK_CHANGES_KEPT_MAX) return;
     for (const [oldest, version] of this.#changedAt) {
       this.#changedAt.delete(oldest);
@@ -150,9 +151,9 @@ export class LockChanges {
   }
 
   #forgetHistory(): void {
-    const { lockVersion, ownership } = this.#group.delivered;
-    this.#since = lockVersion;
-    this.#ownershipVersion = ownership.version;
+    const { delivered } = this.#group;
+    this.#since = startedVersion(delivered);
+    this.#ownershipVersion = delivered.ownership.version;
     this.#changedAt.clear();
   }
 }

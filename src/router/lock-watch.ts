@@ -21,6 +21,7 @@ import type { LockChanges } from "./lock-changes.ts";
 import type { NodeContext } from "./node-context.ts";
 import { NO_GROUP } from "./routes.ts";
 import { NO_OP } from "../group/no-op.ts";
+import { startedVersion } from "../group/summary.ts";
 import { versionOf } from "./lock-version.ts";
 
 /** At its deadline, a watch checks at this interval, and at most this many times, whether this node has caught up. */
@@ -65,7 +66,8 @@ export class LockWatch extends BlockedRequest {
     const { operation, version, waitMs } = plan;
     const onChange = (): void => {
       // A change that this node applies late may already be included in the client's version.
-      if (this.#appliedVersion > version || this.#currentGroup !== group) this.#changed();
+      const changedAt = startedVersion(host.context.group(group).delivered);
+      if (changedAt > version || this.#currentGroup !== group) this.#changed();
     };
     // A key that is in transit between groups cannot be watched.
     const changes = group === NO_GROUP ? null : host.changesOf(group);

@@ -1,6 +1,7 @@
 /** The view of a node that `router/` and `cluster/` have. `NodeCore` implements it. */
 import type { GroupId } from "../base/ids.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
+import type { Degradation } from "../admin/health.ts";
 import type { ClientPorts, NodeStatus } from "../admin/status.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -45,6 +46,10 @@ export interface RouterOptions {
   readonly version?: string;
   readonly clients?: ClientPorts;
   readonly rescuesDefaultUser?: boolean;
+  /** Returns the places where the data directory is damaged, or an empty string. */
+  readonly diskDamage?: () => string;
+  /** Returns true while the node has `maxclients` connections. */
+  readonly clientsFull?: () => boolean;
   readonly certificates?: () => readonly CertificateStatus[];
 }
 
@@ -56,6 +61,8 @@ export interface NodeContext extends PeerContext {
   readonly hosted: readonly HostedGroup[];
   readonly catalog: Catalog;
   readonly routes: Routes;
+  /** See `NodeHealth`. */
+  readonly health: { readonly degradation: Degradation | null; readonly repeatedOutages: number };
   /** Sends an operation to the group that owns its keys, even if they are being moved: see `Router`. */
   readonly router: {
     send(group: GroupId, operation: Operation, method: SendMethod, sink: RoutedSink): void;

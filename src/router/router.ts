@@ -104,6 +104,11 @@ export class Router {
     this.#advanceAll();
   }
 
+  /** See {@link ScriptReach.isLua}. */
+  isLua(operation: Operation): boolean {
+    return this.#reach.isLua(operation);
+  }
+
   tick(): void {
     this.#everyGroup.retry();
     const lateTick = this.#context.tick - this.#context.requestTicks;

@@ -29,7 +29,7 @@ export class ScriptReach {
   of(request: RoutedRequest): Reach {
     const { operation, lane } = request;
     if (operation.kind === "transaction") {
-      return operation.operations.some((part) => this.#isLua(part)) ? "any" : "declared";
+      return operation.operations.some((part) => this.isLua(part)) ? "any" : "declared";
     }
     if (operation.kind !== "eval") return "declared";
     const kind = this.#kindOf(operation);
@@ -45,7 +45,8 @@ export class ScriptReach {
     this.#remember(sha, "undeclared");
   }
 
-  #isLua(operation: Operation): boolean {
+  /** True for a script that is not one of the well-known lock scripts. */
+  isLua(operation: Operation): boolean {
     return operation.kind === "eval" && this.#kindOf(operation) !== "native";
   }
 

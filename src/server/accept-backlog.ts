@@ -7,6 +7,7 @@
  */
 import type { Millis } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
+import { WarningThrottle } from "../base/warning-throttle.ts";
 
 /** The waiting commands run after this many iterations, so that a flood of connections cannot starve them. */
 export const YIELD_ITERATIONS_MAX = 128;
@@ -16,8 +17,6 @@ export const YIELD_MS_MAX = 100;
 
 /** A backlog that lasts this long is reported, because many clients time out after it. */
 export const BACKLOG_WARNING_MS = 2_000;
-
-const WARNING_INTERVAL_MS = 60_000;
 
 export class AcceptBacklog {
   /** True while commands must wait. */
@@ -33,7 +32,7 @@ export class AcceptBacklog {
   /** When commands last ran, and the iterations since then. */
   #ranMs: Millis = 0;
   #iterations = 0;
-  #warnedMs: Millis = -Infinity;
+  readonly #warning = new WarningThrottle();
 
   constructor(
     ports: { readonly clock: Clock; readonly scheduler: Scheduler },
@@ -75,8 +74,6 @@ export class AcceptBacklog {
 
   #warnIfPersistent(nowMs: Millis): void {
     const lastedMs = nowMs - (this.#sinceMs ?? nowMs);
-    if (lastedMs < BACKLOG_WARNING_MS || nowMs - this.#warnedMs < WARNING_INTERVAL_MS) return;
-    this.#warnedMs = nowMs;
-    this.onPersistent();
+    if (lastedMs >= BACKLOG_WARNING_MS && this.#warning.allows(nowMs)) this.onPersistent();
   }
 }

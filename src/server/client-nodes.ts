@@ -12,21 +12,28 @@ import type { NodeStatus } from "../admin/status.ts";
 import { readStatus } from "../admin/status.ts";
 import type { ClientNode } from "../commands/plan.ts";
 import type { NodeCore } from "../core/node-core.ts";
+import { hasLeader } from "../group/group.ts";
 
 /** How long to wait for other nodes. A healthy node replies much sooner. */
 const STATUS_TIMEOUT_MS: Millis = 500;
 /** How long the node list is cached. Clients request it often, and all at once after a node fails. */
 const CACHE_MS: Millis = 250;
-/** How often the node list is refreshed in the background, to detect a new master or new slot shares. */
+/** How often the node list is refreshed in the background, to detect nodes that no longer reply. */
 const WATCH_MS: Millis = 1_000;
 
-/** How often a node with a Cluster port checks whether a peer has connected or disconnected. The check is local. */
-const LINKS_CHECK_MS: Millis = 50;
+/** How often a node checks whether its links or the leader have changed. The check is local. */
+const CHECK_MS: Millis = 50;
 
 type NodesListener = (nodes: readonly ClientNode[]) => void;
 
 function addressOf({ host, ports }: ClientNode): string {
   return `${host} ${ports.get("plain") ?? 0}`;
+}
+
+/** Omits the nodes that are not ready, unless no other node remains. */
+export function preferReady(nodes: readonly ClientNode[]): readonly ClientNode[] {
+  const ready = nodes.filter(({ isUnready }) => isUnready !== true);
+  return ready.length > 0 ? ready : nodes;
 }
 
 export class ClientNodes {
@@ -35,9 +42,11 @@ export class ClientNodes {
   /** The callbacks that wait for the refresh in progress, or null if there is none. */
   #waiting: (() => void)[] | null = null;
   #onRefresh: NodesListener | null = null;
-  /** The leader at the last poll that found one. */
+  #onSwitch: ((addresses: string) => void) | null = null;
+  #isWatching = false;
+  /** The leader at the last check that found one. */
   #leader: ClientNode | null = null;
-  /** The addresses that clients may be using as the master: `#leader`, and any node reported since that poll. */
+  /** The addresses that clients may be using as the master: `#leader`, and any node reported since that check. */
   readonly #masters = new Set<string>();
 
   constructor(node: NodeCore) {
@@ -62,8 +71,18 @@ export class ClientNodes {
   }
 
   /**
+   * Like {@link ask}, but uses the list that {@link watchMaster} maintains, once a leader is known. Sentinel clients
+   * ask when a node has failed, and waiting for that node's status would use up their timeout.
+   */
+  lookUp(own: string, done: NodesListener): void {
+    if (this.#leader === null) this.ask(own, done);
+    else done(this.#linkedNodes(own));
+  }
+
+  /**
    * Returns the node to report as the master: the current leader, or the previous one during an election. Falls back to
    * the first reachable node if there was no previous leader, or if this node reaches a majority but not that leader.
+   * A former leader that knows no successor may be cut off, so it returns null and its clients ask another node.
    *
    * Call it only for a reply that contains the result. Reporting any node but the leader causes an announcement, and
    * some clients then reconnect and lose their bound locks.
@@ -76,37 +95,33 @@ export class ClientNodes {
       .filter((id) => id === self || outbound.isConnected(id));
     const isGone =
       last === null || (!reached.includes(last.node) && 2 * reached.length > members.length);
-    const master = nodes.find(({ leads }) => leads) ?? (isGone ? nodes[0] : last) ?? null;
+    const previous = last?.node === self ? null : last;
+    const master =
+      nodes.find(({ leads }) => leads) ?? (isGone ? preferReady(nodes)[0] : previous) ?? null;
     if (master !== null) this.#masters.add(addressOf(master));
     return master;
   }
 
   /**
    * Calls `switched` with `old-host old-port new-host new-port` whenever clients may be using a master other than
-   * the leader. That includes a node that was reported during an election or only between two polls, because its
+   * the leader. That includes a node that was reported during an election or only between two checks, because its
    * clients would not be notified if it failed.
    */
   watchMaster(switched: (addresses: string) => void): void {
-    const poll = (): void => {
-      this.ask("", (nodes) => {
-        const leader = nodes.find(({ leads }) => leads);
-        if (leader !== undefined && leader.host !== "") {
-          const address = addressOf(leader);
-          const before = [...this.#masters].find((other) => other !== address);
-          this.#leader = leader;
-          this.#masters.clear();
-          this.#masters.add(address);
-          if (before !== undefined) switched(`${before} ${address}`);
-        }
-        this.#node.scheduler.after(WATCH_MS, poll);
-      });
-    };
-    poll();
+    this.#onSwitch = switched;
+    this.#watch();
   }
 
   /** Keeps the list of nodes current, and calls `listener` with each new list. Commands report the same list. */
   watchNodes(listener: NodesListener): void {
     this.#onRefresh = listener;
+    if (this.#cached !== null) listener(this.#nodes(this.#cached.statuses, ""));
+    this.#watch();
+  }
+
+  #watch(): void {
+    if (this.#isWatching) return;
+    this.#isWatching = true;
     let askedLinks = "";
     const check = (): void => {
       const { members, outbound } = this.#node;
@@ -117,9 +132,28 @@ export class ClientNodes {
         this.#waiting = [];
         run(this.#refresh());
       }
-      this.#node.scheduler.after(LINKS_CHECK_MS, check);
+      if (this.#onSwitch !== null) this.#announceLeader(this.#onSwitch);
+      this.#node.scheduler.after(CHECK_MS, check);
     };
     check();
+  }
+
+  #announceLeader(switched: (addresses: string) => void): void {
+    const leader = this.#linkedNodes("").find(({ leads }) => leads);
+    if (leader === undefined || leader.host === "") return;
+    const address = addressOf(leader);
+    const before = [...this.#masters].find((other) => other !== address);
+    this.#leader = leader;
+    this.#masters.clear();
+    this.#masters.add(address);
+    if (before !== undefined) switched(`${before} ${address}`);
+  }
+
+  /** The nodes of the last refresh that are still connected. */
+  #linkedNodes(own: string): ClientNode[] {
+    const { outbound, self } = this.#node;
+    const nodes = this.#nodes(this.#cached?.statuses ?? [], own);
+    return nodes.filter(({ node }) => node === self || outbound.isConnected(node));
   }
 
   *#refresh(): Task {
@@ -138,9 +172,10 @@ export class ClientNodes {
 
   #nodes(statuses: readonly NodeStatus[], own: string): ClientNode[] {
     const [self] = statuses;
-    const leader = self?.groups[0]?.leader ?? 0;
+    const group = this.#node.group(0);
+    const leader = hasLeader(group) ? group.summary.leader : 0;
     return statuses
-      .map(({ node, clients }): ClientNode => {
+      .map(({ node, clients, degraded }): ClientNode => {
         const host = clients.host === "" ? this.#hostOf(node, self) : clients.host;
         return {
           node,
@@ -148,6 +183,7 @@ export class ClientNodes {
           host: host === "" ? own.replace(/^::ffff:(?=[0-9]+\.)/, "") : host,
           ports: clients.ports,
           leads: node === leader,
+          ...(degraded?.isReady === false ? { isUnready: true } : {}),
         };
       })
       .sort((a, b) => a.node - b.node);

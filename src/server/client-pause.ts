@@ -69,7 +69,7 @@ export class ClientPause implements PausePort {
     this.#paused.add(connection);
     connection.session.blocked = true;
     connection.holdBack(() => {
-      if (!connection.ending) dispatch(args, connection);
+      if (!connection.lifecycle.isEnding) dispatch(args, connection);
     });
     return true;
   }

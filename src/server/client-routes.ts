@@ -10,6 +10,7 @@ import { findGroup } from "../group/group.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { hostsOf, placementVersion } from "../machine/placement.ts";
 import type { NodeContext } from "../router/node-context.ts";
+import { preferReady } from "./client-nodes.ts";
 import type { GroupRoute } from "./slot-table.ts";
 import { slotTable } from "./slot-table.ts";
 
@@ -32,7 +33,7 @@ interface Table {
 export class ClientRoutes implements ClientRoutesPort {
   readonly #context: NodeContext;
   readonly #redirects: boolean;
-  /** The reachable nodes that have a Cluster port. */
+  /** The ready nodes that have a Cluster port. */
   #nodes: readonly ClientNode[] = [];
   #refreshes = 0;
   /** By namespace. Computed on demand. */
@@ -45,7 +46,7 @@ export class ClientRoutes implements ClientRoutesPort {
 
   /** Call this regularly with the reachable nodes, sorted by id, if this node has a Cluster port. */
   setNodes(nodes: readonly ClientNode[]): void {
-    this.#nodes = nodes.filter(({ ports }) => ports.has("cluster"));
+    this.#nodes = preferReady(nodes.filter(({ ports }) => ports.has("cluster")));
     this.#refreshes += 1;
   }
 

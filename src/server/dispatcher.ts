@@ -11,14 +11,22 @@ import { gather } from "../base/gather.ts";
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_SHOWN_BYTES } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
+import { WarningThrottle } from "../base/warning-throttle.ts";
 import { noteScriptDenial } from "../commands/access/acl-log.ts";
-import type { EveryGroupPlan, GroupPlan, Plan, ScriptPlan } from "../commands/plan.ts";
+import type {
+  ClientWarning,
+  EveryGroupPlan,
+  GroupPlan,
+  Plan,
+  ScriptPlan,
+} from "../commands/plan.ts";
 import { scriptOperation } from "../commands/plans.ts";
 import { publish } from "../commands/redis/pubsub.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { planCommand } from "../commands/table.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import { NO_HISTORY_IN_TIME } from "../group/error-replies.ts";
+import { isHeavy } from "../machine/operations/heavy.ts";
 import { isWrite, keyNames, needsGuard } from "../machine/operations/table.ts";
 import { namesIn } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -46,7 +54,7 @@ import type { Tracking } from "./tracking.ts";
 /** Replaces the plan of a command whose client has already disconnected, see `StaleInput`. */
 const CLIENT_LEFT: Plan = { kind: "reply", reply: errors.CLIENT_LEFT };
 
-/** The commands that an overloaded node rejects. Others, such as AUTH, SELECT and MULTI, set up later commands. */
+/** The commands that an overloaded or degraded node rejects. Others, such as AUTH, SELECT and MULTI, set up later commands. */
 const SHED_PLANS: ReadonlySet<Plan["kind"]> = new Set(["operation", "script", "lock-wait"]);
 
 /** The commands that may cause history events. */
@@ -60,11 +68,12 @@ const RECORDED_PLANS: ReadonlySet<Plan["kind"]> = new Set([
 
 const OVERLOADED: Plan = { kind: "reply", reply: errors.OVERLOADED };
 
-const OVERLOAD_WARNING =
-  "this node is overloaded: commands arrive faster than it can run them, and the excess gets TRYAGAIN";
+const DEGRADED: Plan = { kind: "reply", reply: errors.DEGRADED };
 
-/** The minimum time between warnings that clients can trigger, so that they cannot flood the log. */
-const WARNING_INTERVAL_MS = 60_000;
+const OVERLOAD_WARNING: ClientWarning = {
+  kind: "overload",
+  text: "this node is overloaded: commands arrive faster than it can run them, and the excess gets TRYAGAIN",
+};
 
 const SHA1_LENGTH = 40;
 
@@ -82,11 +91,15 @@ export class Dispatcher {
   readonly #nxWaits: NxWaits;
   readonly #counters: Counters;
   readonly #shutdown: (caller: Connection) => void;
-  readonly #nodes: Pick<ClientNodes, "ask" | "reportMaster">;
+  readonly #nodes: Pick<ClientNodes, "ask" | "lookUp" | "reportMaster">;
   readonly #warn: (text: string, address: string) => void;
   readonly #lockLog: LockLog | null;
   readonly #catchUp: CatchUp;
-  #warnedAtMs = -Infinity;
+  readonly #throttles: Record<ClientWarning["kind"], WarningThrottle> = {
+    http: new WarningThrottle(),
+    "internal-error": new WarningThrottle(),
+    overload: new WarningThrottle(),
+  };
 
   constructor(options: {
     readonly node: NodeCore;
@@ -96,7 +109,7 @@ export class Dispatcher {
     readonly locks: LockPlans;
     readonly nxWaits: NxWaits;
     readonly counters: Counters;
-    readonly nodes: Pick<ClientNodes, "ask" | "reportMaster">;
+    readonly nodes: Pick<ClientNodes, "ask" | "lookUp" | "reportMaster">;
     readonly shutdown: (caller: Connection) => void;
     /** Logs a warning about the client at `address`. */
     readonly warn: (text: string, address: string) => void;
@@ -158,9 +171,11 @@ export class Dispatcher {
     const { tracking } = session;
     if (tracking !== null) connection.tracked = tracking.command(this.#tracking);
     let plan = connection.hasLeft ? CLIENT_LEFT : this.#plan(args, connection);
-    if (connection.isOverdue) plan = this.#shed(plan, connection);
+    if (connection.isOverdue) plan = this.#shed(plan, OVERLOADED, connection);
+    else if (this.#node.health.refusesRequests) plan = this.#shed(plan, DEGRADED, connection);
     // Plain operations are never audited. Excluding them first saves lock commands a lookup.
-    const mayAdminister = plan.kind !== "operation" && plan !== CLIENT_LEFT && plan !== OVERLOADED;
+    const mayAdminister =
+      plan.kind !== "operation" && plan !== CLIENT_LEFT && plan !== OVERLOADED && plan !== DEGRADED;
     if (mayAdminister) plan = this.#audited(plan, args, connection);
     if (this.#node.history.gate.isClosed && RECORDED_PLANS.has(plan.kind))
       this.#awaitHistory(plan, args, connection);
@@ -170,13 +185,14 @@ export class Dispatcher {
     tracking.commandEnds(session);
   }
 
-  /** Returns the plan of a command that has waited too long to start because the node is overloaded. */
-  #shed(plan: Plan, connection: Connection): Plan {
+  /** Replaces the plan of a command that needs a group with `refusal`. */
+  #shed(plan: Plan, refusal: Plan, connection: Connection): Plan {
     // EXEC is planned behind a pipeline barrier.
-    if (plan.kind === "alone") return { ...plan, plan: () => this.#shed(plan.plan(), connection) };
+    if (plan.kind === "alone")
+      return { ...plan, plan: () => this.#shed(plan.plan(), refusal, connection) };
     if (!SHED_PLANS.has(plan.kind)) return plan;
-    this.#warnRateLimited(OVERLOAD_WARNING, connection);
-    return OVERLOADED;
+    if (refusal === OVERLOADED) this.#warnRateLimited(OVERLOAD_WARNING, connection);
+    return refusal;
   }
 
   #audited(plan: Plan, args: readonly string[], { session }: Connection): Plan {
@@ -232,6 +248,7 @@ export class Dispatcher {
         return;
       case "steps": {
         const pending = connection.defer(args, undefined, true);
+        connection.countHeavy(pending, false);
         runSteps(
           this.#node,
           plan,
@@ -296,7 +313,8 @@ export class Dispatcher {
       }
       case "nodes": {
         const pending = connection.defer(args, undefined, true);
-        this.#nodes.ask(hostOf(connection.session.localAddress), (nodes) => {
+        const { listener, localAddress } = connection.session;
+        this.#nodes[listener === "sentinel" ? "lookUp" : "ask"](hostOf(localAddress), (nodes) => {
           pending.resolve(plan.merge(nodes, () => this.#nodes.reportMaster(nodes)));
         });
         return;
@@ -344,9 +362,8 @@ export class Dispatcher {
     };
   }
 
-  #warnRateLimited(text: string, connection: Connection): void {
-    if (connection.commandAtMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
-    this.#warnedAtMs = connection.commandAtMs;
+  #warnRateLimited({ kind, text }: ClientWarning, connection: Connection): void {
+    if (!this.#throttles[kind].allows(connection.commandAtMs)) return;
     this.#warn(text, connection.session.address);
   }
 
@@ -359,15 +376,23 @@ export class Dispatcher {
     const { operation, finish } = plan;
     if (isWrite(operation)) {
       this.#lockLog?.noteRequest(connection.session, operation);
-      const pending = connection.defer(args, finish, false);
+      const heavy = isHeavy(operation);
+      const pending = connection.defer(args, finish, heavy);
+      if (heavy) connection.countHeavy(pending, true);
       const sink = this.#nxWaits.sinkOfWrite(operation, connection, pending);
       this.#router.send(group, operation, "write", sink);
       return;
     }
     connection.tracked?.keysRead(keyNames(operation));
-    const shown = locksListed(operation);
-    connection.expect(shown * LOCK_SHOWN_BYTES);
-    this.#read(group, { operation, finish, fresh: shown > 0 }, from);
+    connection.expect(locksListed(operation) * LOCK_SHOWN_BYTES);
+    this.#read(group, { operation, finish }, from);
+  }
+
+  /** True if the reply to a read will only refer to values that this node stores anyway. */
+  #sharesValues(group: GroupId, { kind }: Operation, connection: Connection): boolean {
+    if ((kind !== "get" && kind !== "mget") || connection.hasHeavyWrites) return false;
+    const groups = group === NO_GROUP ? this.#node.groups : [this.#node.group(group)];
+    return groups.every(({ hosted }) => hosted?.isLeader === true);
   }
 
   #read(
@@ -375,16 +400,18 @@ export class Dispatcher {
     read: {
       readonly operation: Operation;
       readonly finish: ((reply: Reply) => Reply) | undefined;
-      readonly fresh: boolean;
     },
     { args, connection }: { readonly args: readonly string[]; readonly connection: Connection },
   ): void {
-    const { operation, finish, fresh } = read;
+    const { operation, finish } = read;
     const isFirst = connection.pendingReplies === 0;
     const reply =
       isFirst && group !== NO_GROUP ? this.#node.group(group).tryRead(operation) : undefined;
     if (reply === undefined || isMoved(reply)) {
+      const heavy = isHeavy(operation);
+      const fresh = heavy && !this.#sharesValues(group, operation, connection);
       const pending = connection.defer(args, finish, fresh);
+      if (heavy) connection.countHeavy(pending, false);
       this.#router.send(group, operation, isFirst ? "read" : "readBehindWrites", pending);
       return;
     }
@@ -404,6 +431,7 @@ export class Dispatcher {
         ? "read"
         : "readBehindWrites";
     const pending = connection.defer(args, undefined, true);
+    if (isHeavy(operation)) connection.countHeavy(pending, way === "write");
     if (plan.changesAccess) connection.accessChange = pending;
     sendToGroup(
       this.#node,
@@ -417,7 +445,11 @@ export class Dispatcher {
     const refusal = isWrite(plan.operation) ? this.#node.refusalOfAll() : null;
     connection.expect(locksListed(plan.operation) * LOCK_SHOWN_BYTES);
     if (refusal !== null) connection.reply(refusal, args);
-    else sendToAll(this.#node, plan, connection.defer(args, undefined, true));
+    else {
+      const pending = connection.defer(args, undefined, true);
+      if (isHeavy(plan.operation)) connection.countHeavy(pending, false);
+      sendToAll(this.#node, plan, pending);
+    }
   }
 
   #submitScript(plan: ScriptPlan, args: readonly string[], connection: Connection): void {
@@ -455,12 +487,13 @@ export class Dispatcher {
     if (!isRead) {
       this.#lockLog?.noteRequest(session, operation);
       const pending = connection.defer(args, finish, true);
+      if (this.#router.isLua(operation)) connection.countHeavy(pending, true);
       const sink = this.#nxWaits.sinkOfScript(plan, body, connection, pending);
       this.#router.send(group, operation, "write", sink);
       return;
     }
     connection.tracked?.keysRead(namesIn(session.db, plan.keys));
-    this.#read(group, { operation, finish, fresh: true }, { args, connection });
+    this.#read(group, { operation, finish }, { args, connection });
   }
 
   /**

@@ -63,3 +63,11 @@ export const SUBSCRIPTIONS_FULL = errorReply(
 export const GROUP_UNREACHABLE = errorReply(
   "TRYAGAIN this node cannot reach a replica of every group; retry in a moment, or on another node",
 );
+
+export const FOREIGN_SESSION = errorReply(
+  "NOPERM this session belongs to another user; log in as that user to resume it",
+);
+
+export const DEGRADED = errorReply(
+  "TRYAGAIN this node is degraded and its requests time out; nothing was done, retry on another node",
+);

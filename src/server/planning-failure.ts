@@ -16,7 +16,10 @@ export function planAfterFailure(thrown: unknown, command: string): Plan {
   return {
     kind: "close",
     reply: errors.INTERNAL_ERROR,
-    warning: `closed a connection after an internal error in the command '${command}'; please report this bug: ${cause}`,
+    warning: {
+      kind: "internal-error",
+      text: `closed a connection after an internal error in the command '${command}'; please report this bug: ${cause}`,
+    },
   };
 }
 

@@ -9,6 +9,7 @@ import type { SlotRange } from "../base/hash-slot.ts";
 import { isInRanges } from "../base/hash-slot.ts";
 import { isWithinShare } from "../base/fair-share.ts";
 import {
+  PATTERN_COMPARISONS_MAX,
   PATTERNS_MAX,
   SENTINEL_SUBSCRIPTIONS_BYTES_MAX,
   SUBSCRIPTION_OVERHEAD_BYTES,
@@ -60,6 +61,8 @@ export interface Subscriber {
   };
   /** Sends a message, or drops it if the connection is closing. */
   push(frame: Frame): void;
+  /** Closes the connection, so that the client knows that it may have missed a message. */
+  kill?(): void;
 }
 
 export type SubscriptionKind = "channel" | "pattern" | "shardChannel";
@@ -229,8 +232,16 @@ export class PubSub implements Subscriptions {
       const frame = new Frame(["message", shown, message]);
       receivers += send(this.#recipients(subscribers, channel, message), frame, accepts);
     }
+    const budget = { comparisonsLeft: PATTERN_COMPARISONS_MAX };
     for (const [pattern, listeners] of this.#patterns) {
-      if (ownerOf(pattern) !== owner || !matchesChannel(bareName(pattern), shown)) continue;
+      if (ownerOf(pattern) !== owner) continue;
+      const isMatch = matchesChannel(bareName(pattern), shown, budget);
+      if (budget.comparisonsLeft < 0) {
+        // The remaining patterns still get their free comparisons.
+        budget.comparisonsLeft = 0;
+        for (const listener of [...listeners]) listener.kill?.();
+      }
+      if (!isMatch) continue;
       message ??= make(subject);
       const frame = new Frame(["pmessage", bareName(pattern), shown, message]);
       receivers += send(this.#recipients(listeners, channel, message), frame, accepts);

@@ -29,8 +29,12 @@ export class PendingReply implements RoutedSink, ClientContext {
   done = false;
   /** True for a Pub/Sub message or a subscription confirmation, which is written even after CLIENT REPLY OFF. */
   push = false;
-  /** The size of the reply, or 0 if it is not counted: see {@link fresh}. */
+  /** The size of the queued reply, or 0 if it is not counted: see {@link fresh}. */
   replyBytes = 0;
+  /** Replaces a large {@link reply} that has to wait. */
+  encoded: Uint8Array | null = null;
+  /** True if the command counts against the connection's `HeavyWindow`. */
+  isHeavy = false;
   readonly #owner: ReplyOwner;
   /** Kept for the slow log, and cleared once the command is done. */
   args: readonly string[];
@@ -165,6 +169,7 @@ export class ReplyQueue {
     this.#length -= 1;
     this.#requestBytes -= head.requestBytes;
     this.#replyBytes -= head.replyBytes;
+    head.replyBytes = 0;
     if (head.push) this.#pushes -= 1;
     return head;
   }

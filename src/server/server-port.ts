@@ -29,7 +29,12 @@ export interface ServerPortOptions {
   readonly server: Server;
   readonly node: NodeCore;
   readonly storage: {
-    statistics(): { readonly commits: number; readonly totalCommitUs: number };
+    statistics(): {
+      readonly commits: number;
+      readonly totalCommitUs: number;
+      readonly isDamaged?: boolean;
+      readonly damagedFiles?: number;
+    };
     peerStarts(): ReadonlyMap<NodeId, unknown>;
   };
   readonly locks: LockPlans;
@@ -73,6 +78,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       ...options.storage.peerStarts().keys(),
       ...node.catalog.roster.directories.keys(),
     ],
+    unreadiness: () => node.health.unreadiness,
     votingProblem: () => voting.problem(),
     startedAtMs: clock.monotonicMs(),
     monotonicMs: () => clock.monotonicMs(),
@@ -140,6 +146,8 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
         commits: storage.commits,
         commitMicroseconds: Math.floor(storage.totalCommitUs),
         diskWorks: node.diskFailure === "",
+        isDiskDamaged: storage.isDamaged ?? false,
+        damagedFiles: storage.damagedFiles ?? 0,
       };
     },
     groupStatistics: () => {
@@ -158,6 +166,8 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
           leader: summary.leaderless ? 0 : summary.leader,
           leaderless: summary.leaderless,
           refusesWrites: summary.refusesWrites,
+          mismatches: hosted?.agreement.mismatches.length ?? 0,
+          isQuarantined: hosted?.agreement.isQuarantined ?? false,
           isDownEverywhere: failed.has(id),
           isHosted: hosted !== null,
           logBytes: hosted?.logBytes ?? 0,

@@ -7,15 +7,19 @@ import { formatEndpoint, isLoopback } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import {
   CLIENTS_HELD_INPUT_BYTES_MAX,
+  CLIENTS_REPLY_BYTES_MAX,
   DATABASES,
   HELD_INPUT_PARTS,
+  HELD_REPLY_PARTS,
   REDLOCK_DATABASES,
   TENANT_REQUEST_BYTES,
 } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { ErrorReply } from "../base/reply.ts";
+import { WarningThrottle } from "../base/warning-throttle.ts";
 import { defaultUser, findUser, needsLogin } from "../commands/access/acl-user.ts";
 import type { ListenerKind } from "../commands/session.ts";
+import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { Settings } from "../config/settings.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { UsersState } from "../commands/access/unconfirmed-users.ts";
@@ -24,7 +28,8 @@ import { defaultDecoderLimits, RequestDecoder } from "../resp/decoder.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import { ClientPause } from "./client-pause.ts";
 import { ClientQuota } from "./tenants/client-quota.ts";
-import type { ConnectionHost, OutputLimits } from "./connection.ts";
+import type { OutputLimits } from "./connection-output.ts";
+import type { ConnectionHost } from "./connection.ts";
 import { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
 import { Intake } from "./intake.ts";
@@ -47,9 +52,6 @@ const IDLE_SWEEP_MS = 1_000;
 const PATIENCE_TICKS = 4;
 
 const NO_LIMITS: OutputLimits = { outputBytesMax: 0, outputSoftBytesMax: 0, outputSoftSeconds: 0 };
-
-/** The minimum time between warnings that clients can trigger, so that they cannot flood the log. */
-const WARNING_INTERVAL_MS = 60_000;
 
 /** The user on whose behalf an in-process client, such as the HTTP API, runs commands. */
 export interface LocalUser {
@@ -80,7 +82,7 @@ export class Server {
   readonly #listeners: NetServer[] = [];
   readonly #dirty: Connection[] = [];
   readonly #host: ConnectionHost;
-  readonly #staleInput: StaleInput<Connection>;
+  readonly #staleInput: StaleInput<Connection["input"]>;
   /** Shared by all decoders, so that CONFIG SET also affects open connections. */
   readonly #decoderLimits = defaultDecoderLimits();
   #dispatch: Dispatch | null = null;
@@ -95,6 +97,8 @@ export class Server {
   #isAlone = (): boolean => true;
   /** Adapts the addresses in an error to a client that uses TLS. */
   tlsError = (error: ErrorReply): ErrorReply => error;
+  /** True while this node is too degraded to deliver the messages of log entries in time. */
+  isUnready = (): boolean => false;
   /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
   #pacer: TenantPacer | null = null;
@@ -105,7 +109,8 @@ export class Server {
   #subscriberLimits: OutputLimits = NO_LIMITS;
   /** The total input that is buffered for clients that are not reading their replies. */
   #heldBytes = 0;
-  #warnedAtMs = -Infinity;
+  #encodedBytes = 0;
+  readonly #overLimitWarning = new WarningThrottle();
   readonly #warn: (text: string, address: string) => void;
   #stopSweep: () => void = () => undefined;
 
@@ -122,6 +127,7 @@ export class Server {
   }) {
     const { memoryBytes = Infinity } = options;
     const heldBytesMax = Math.min(CLIENTS_HELD_INPUT_BYTES_MAX, memoryBytes / HELD_INPUT_PARTS);
+    const encodedBytesMax = Math.min(CLIENTS_REPLY_BYTES_MAX, memoryBytes / HELD_REPLY_PARTS);
     this.#warn = options.warn;
     this.#clock = options.clock;
     this.#scheduler = options.scheduler;
@@ -138,12 +144,14 @@ export class Server {
     this.#staleInput = new StaleInput(options, {
       patienceMs,
       // The clients of a single node cannot have moved to another node.
-      connections: () => (this.#isAlone() ? [] : this.#connections.values()),
+      connections: () =>
+        this.#isAlone() ? [] : Array.from(this.#connections.values(), ({ input }) => input),
     });
     this.#host = {
       counters: this.counters,
       slowLog: this.slowLog,
       intake: this.intake,
+      heavy: { inFlight: 0 },
       patienceMs,
       nowMs: () => this.#clock.monotonicMs(),
       wallSeconds: () => Math.floor(this.#clock.wallMs() / 1000),
@@ -153,16 +161,19 @@ export class Server {
       dispatch: (args, connection) => {
         this.applyUserChanges();
         this.#pace(connection, 1);
-        if (this.#dispatch !== null && !connection.ending) this.#dispatch(args, connection);
+        if (this.#dispatch !== null && !connection.lifecycle.isEnding)
+          this.#dispatch(args, connection);
       },
       inputHeld: (bytes) => {
         this.#heldBytes += bytes;
-        if (bytes > 0 && this.#heldBytes > heldBytesMax) this.#cutOffLargest();
+        if (bytes > 0 && this.#heldBytes > heldBytesMax) this.#cutOffLargest("heldBytes");
+      },
+      repliesHeld: (bytes) => {
+        this.#encodedBytes += bytes;
+        if (bytes > 0 && this.#encodedBytes > encodedBytesMax) this.#cutOffLargest("encodedBytes");
       },
       overLimit: (connection, bytes) => {
-        const now = this.#clock.monotonicMs();
-        if (now - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
-        this.#warnedAtMs = now;
+        if (!this.#overLimitWarning.allows(this.#clock.monotonicMs())) return;
         const text =
           `disconnected a client that kept sending without reading its replies, with ${bytes} ` +
           "bytes buffered for it";
@@ -174,14 +185,14 @@ export class Server {
       },
       inputEnded: (connection) => {
         this.pause.clientLeft(connection);
-        this.#staleInput.ended(connection);
+        this.#staleInput.ended(connection.input);
       },
       wantsFlush: (connection) => {
         this.#wantsFlush(connection);
       },
       closed: (connection) => {
         this.pause.clientLeft(connection);
-        this.#staleInput.ended(connection);
+        this.#staleInput.ended(connection.input);
         this.pubsub.leaveAll(connection);
         this.tracking.turnOff(connection);
         this.monitors.stop(connection.session);
@@ -340,7 +351,7 @@ export class Server {
    */
   closeLast(caller: Connection): void {
     this.#caller = caller;
-    caller.hold();
+    caller.input.hold();
   }
 
   /** Resolves when all clients have read their last replies and disconnected, or after `graceMs`. */
@@ -361,17 +372,17 @@ export class Server {
   }
 
   /** Disconnects the client with the most buffered input. */
-  #cutOffLargest(): void {
+  #cutOffLargest(size: "heldBytes" | "encodedBytes"): void {
     let largest: Connection | null = null;
     for (const connection of this.#connections.values()) {
-      if (connection.heldBytes > (largest?.heldBytes ?? 0)) largest = connection;
+      if (connection[size] > (largest?.[size] ?? 0)) largest = connection;
     }
     largest?.cutOff();
   }
 
   #pace(connection: Connection, requests: number): void {
     const { db, isVisitor } = connection.session;
-    if (isTenantDatabase(db) && !isVisitor) this.#pacer?.spend(db, connection, requests);
+    if (isTenantDatabase(db) && !isVisitor) this.#pacer?.spend(db, connection.input, requests);
   }
 
   #takeEarly(): [Socket, ListenerKind][] {
@@ -406,9 +417,14 @@ export class Server {
     }
   }
 
+  /** The number of connections above `maxclients`. Negative while there is room. */
+  get excessClients(): number {
+    return this.#quota.size + this.#early.size - this.#settings.values.maxClients;
+  }
+
   /** True if there is room for another client. A full node closes a connection that has not logged in. */
   #makeRoom(): boolean {
-    const excess = this.#quota.size + this.#early.size - this.#settings.values.maxClients;
+    const excess = this.excessClients;
     if (excess < 0) return true;
     // Once the password is removed, connections that never logged in are ordinary clients.
     const evicted = this.#host.needsPassword() ? this.#quota.evictAnonymous() : null;
@@ -484,11 +500,11 @@ export class Server {
     const decoder = new RequestDecoder(this.#decoderLimits, { authenticated });
     const connection = new Connection(socket, session, { host: this.#host, decoder, trace });
     this.#connections.set(id, connection);
-    if (!this.#isAlone()) this.#staleInput.accepted(connection);
+    if (!this.#isAlone()) this.#staleInput.accepted(connection.input);
     return connection;
   }
 
-  /** Once per second, closes clients that have exceeded an output limit or the idle `timeout`. */
+  /** Once per second, closes clients that have exceeded an output limit or the idle `timeout`, or that miss messages. */
   #scheduleSweep(): void {
     this.#stopSweep = this.#scheduler.after(IDLE_SWEEP_MS, () => {
       // After a pause, timers fire before the node reads the requests that arrived in the meantime.
@@ -503,8 +519,13 @@ export class Server {
 
   #sweep(now: number): void {
     const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;
+    const isUnready = this.isUnready();
     for (const connection of this.#connections.values()) {
-      if (connection.closeIfOverLimit() || connection.closeIfOverdue()) continue;
+      if (connection.closeIfOverLimit() || connection.lifecycle.closeIfOverdue()) continue;
+      if (isUnready && mustMoveForMessages(connection)) {
+        connection.kill();
+        continue;
+      }
       if (this.pause.has(connection)) continue;
       const idleMs = now - connection.session.lastCommandAtMs;
       // As in Redis, subscribers are exempt from the idle timeout.
@@ -539,6 +560,15 @@ export class Server {
 const ACCEPTED = channel("net.server.socket");
 
 const SOCKETS = { allowHalfOpen: true, noDelay: true } as const;
+
+/**
+ * True for a client that relies on messages from the log. It is disconnected and not refused, because libraries
+ * subscribe again after a reconnect, but not after an error. A client keeps a connection that has bound locks.
+ */
+function mustMoveForMessages({ session }: Connection): boolean {
+  if (session.listener === "sentinel" || (session.lockSession?.touched.size ?? 0) > 0) return false;
+  return isSubscriber(session) || session.tracking !== null;
+}
 
 function tlsListener(tls: ClientTls, accept: (socket: Socket) => void): NetServer {
   const options = { ...SOCKETS, ...listenerOptions(tls) };

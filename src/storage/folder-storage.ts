@@ -23,10 +23,12 @@ import type {
   SnapshotView,
   StateWrite,
   Storage,
+  StorageDamage,
   Stored,
 } from "../base/ports.ts";
 import type { StoredState } from "../machine/state-bytes.ts";
 import { decodeGroupMeta } from "../wire/state-codec.ts";
+import { DamageWatch } from "./damage-watch.ts";
 import { openFolder, type OpenFolder, type StorageOptions } from "./folder.ts";
 import {
   BOOT_ROW,
@@ -53,7 +55,9 @@ import {
   listDrop,
   listLogHead,
   listPeer,
+  listRewritten,
   listRows,
+  listSuspicion,
 } from "./write-list.ts";
 
 export type { StorageOptions } from "./folder.ts";
@@ -78,6 +82,10 @@ export interface StorageStatistics {
   readonly totalCommitUs: number;
   /** The number of log segments in use. */
   readonly segments: number;
+  /** True while a file is known to be damaged. */
+  readonly isDamaged: boolean;
+  /** The number of times that a file was found damaged. */
+  readonly damagedFiles: number;
 }
 
 /**
@@ -152,6 +160,7 @@ export class FolderStorage implements Storage {
   readonly #files: SegmentFiles;
   readonly #log: LogWriter;
   readonly #state: StateWriteQueue;
+  readonly #watch: DamageWatch;
   readonly #threads: readonly [log: WorkThread, state: WorkThread];
   readonly #sides: Side[];
   readonly #peers: Map<NodeId, PeerStart>;
@@ -166,7 +175,10 @@ export class FolderStorage implements Storage {
   constructor(folder: OpenFolder, read: Scan, files: SegmentFiles, options: StorageOptions) {
     const threads = {
       log: new WorkThread("log-thread", options),
-      state: new WorkThread("state-thread", options),
+      state: new WorkThread("state-thread", {
+        ...options,
+        onNotice: (notice) => this.#watch.heard(notice),
+      }),
     };
     this.#folder = folder;
     this.#recovery = read.recovery;
@@ -184,6 +196,11 @@ export class FolderStorage implements Storage {
     this.#sides = [...read.sides];
     this.#peers = new Map(read.peers);
     this.#state = new StateWriteQueue(threads.state, folder.state.sequence);
+    this.#watch = new DamageWatch(options, { writer: this.#log, files, trim: () => this.#trim() });
+  }
+
+  get damage(): StorageDamage | null {
+    return this.#watch.damage;
   }
 
   get logEnd(): number {
@@ -198,12 +215,13 @@ export class FolderStorage implements Storage {
     this.#log.write(commit, (failure) => {
       this.#committing = false;
       if (failure === null) this.#commits += 1;
+      if (this.#watch.isLogDamaged) this.#trim();
       done(failure);
     });
   }
 
   checkpoint(write: StateWrite, done: Stored): void {
-    const { group, appliedIndex, cutThrough, meta, rows } = write;
+    const { group, appliedIndex, cutThrough, meta, rows, rewritten } = write;
     assert(!this.#checkpointing, "one checkpoint is in flight at a time");
     assert(!this.#installing.has(group), "a group that gets a new state makes no checkpoint");
     assert(cutThrough <= appliedIndex, "a cut is at most applied");
@@ -215,10 +233,12 @@ export class FolderStorage implements Storage {
         listLogHead(writer, this.#log.head);
         listCheckpoint(writer, { group, appliedIndex, cutThrough, side }, meta);
         listRows(writer, { group, side }, rows);
+        if (rewritten !== undefined) listRewritten(writer, { group, side }, rewritten);
       },
       (failure) => {
         this.#checkpointing = false;
         if (failure === null) this.#cut(group, cutThrough);
+        if (failure === null && rewritten !== undefined) this.#watch.rewritten(group, rewritten);
         done(failure);
       },
     );
@@ -230,7 +250,9 @@ export class FolderStorage implements Storage {
 
   openSnapshot(group: GroupId): SnapshotView | null {
     assert(this.#closing === null, "the storage is open");
-    return openView(this.#folder.directory, this.#state.sequence, group);
+    return openView(this.#folder.directory, this.#state.sequence, group, () => {
+      if (this.#closing === null) this.#state.run(listSuspicion, nothing);
+    });
   }
 
   install(group: GroupId): SnapshotInstall {
@@ -324,6 +346,8 @@ export class FolderStorage implements Storage {
       commits: this.#commits,
       totalCommitUs: this.#threads[0].writeUs,
       segments: this.#log.segments,
+      isDamaged: this.damage !== null,
+      damagedFiles: this.#watch.found,
     };
   }
 
@@ -352,7 +376,9 @@ export class FolderStorage implements Storage {
     this.#trimming = true;
     this.#listLogHead((failure) => {
       this.#trimming = false;
-      if (failure === null) this.#log.deleteBefore(head);
+      if (failure !== null) return;
+      this.#log.deleteBefore(head);
+      this.#watch.trimmed(head.firstSegment);
     }, head);
   }
 
@@ -372,6 +398,7 @@ export class FolderStorage implements Storage {
   }
 
   async #close(): Promise<void> {
+    this.#watch.close();
     while (this.#committing || !this.#state.idle) {
       await new Promise((resolve) => setImmediate(resolve));
     }

@@ -45,6 +45,9 @@ import { isFull, syncAncestors, syncFolder } from "./rewrite.ts";
 import { StateFile } from "./state-file.ts";
 import { StateDamage } from "./state-rows.ts";
 
+/** The pause between two verifications of a file. Damage can be repaired only if it is found before the node stops. */
+export const VERIFY_PAUSE_MS = 30_000;
+
 export interface StorageOptions {
   /** Absolute or relative to the working directory; created if missing. */
   readonly directory: string;
@@ -58,6 +61,10 @@ export interface StorageOptions {
   };
   /** The size of a log segment. Defaults to {@link LOG_SEGMENT_BYTES}. */
   readonly segmentBytes?: number;
+  /** Defaults to {@link VERIFY_PAUSE_MS}. */
+  readonly verifyPauseMs?: number;
+  /** Receives a log line when damage is found or repaired, and when background work fails. */
+  readonly onReport?: (level: "info" | "warn" | "error", message: string) => void;
   /** Called when a storage thread has died. All later writes to that thread fail. */
   readonly onFatal?: (error: Error) => void;
   /** Called just before the process kills itself because a stalled write blocks its exit. */

@@ -129,6 +129,11 @@ export function rowsTable({ group, side }: RowsPlace): number {
   return 1 + 2 * group + side;
 }
 
+/** The inverse of {@link rowsTable}. */
+export function groupOfTable(table: number): GroupId {
+  return (table - 1) >> 1;
+}
+
 /** Encodes the identity of a directory, with the lowest format that can represent its contents. */
 export function encodeFolderMeta(meta: FolderMeta, hasDropMarks = false): Uint8Array {
   const { clusterId, nodeId, groups, createdBy, incarnation, initialMembers } = meta;

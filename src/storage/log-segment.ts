@@ -185,7 +185,19 @@ export function readSegment(
   return { position, lastWrite, nextSequence, rest: { kind, reason } };
 }
 
-function hasSegmentHead(bytes: Uint8Array, segment: number): boolean {
+/**
+ * Verifies the frame at the start of `bytes`, which were read from `place`. Returns the frame's size, or the reason why it
+ * is damaged. A size above `bytes.length` means that the caller must read at least that much, and try again.
+ */
+export function verifyFrame(bytes: Uint8Array, place: Place): number | string {
+  if (bytes.length < FRAME_HEAD_BYTES) return FRAME_HEAD_BYTES;
+  const end = frameEndAt(bytes, place, 0);
+  if (end === null) return "the header of a write batch is damaged";
+  const frame = end > bytes.length ? null : decodeFrame(bytes, 0, end);
+  return typeof frame === "string" ? frame : end;
+}
+
+export function hasSegmentHead(bytes: Uint8Array, segment: number): boolean {
   const expected = new ByteWriter(SEGMENT_HEAD_BYTES);
   writeSegmentHead(expected, segment);
   if (bytes.length < SEGMENT_HEAD_BYTES) return false;
@@ -193,8 +205,7 @@ function hasSegmentHead(bytes: Uint8Array, segment: number): boolean {
 }
 
 /** Returns the end offset that a frame's header states, or null if there is no valid header. */
-function frameEndAt(bytes: Uint8Array, place: Place): number | null {
-  const { position } = place;
+function frameEndAt(bytes: Uint8Array, place: Place, position = place.position): number | null {
   if (bytes[position] !== BEGIN_MARK) return null;
   const reader = new ByteReader(bytes.subarray(position + 1, position + FRAME_HEAD_BYTES));
   const length = reader.u32();

@@ -11,6 +11,7 @@ import type { Commit, PromiseRecord, Stored } from "../base/ports.ts";
 import type { LogHead } from "./format.ts";
 import type { RetainedRecords } from "./retained-records.ts";
 import { SEGMENT_HEAD_BYTES, writeFrame, writeSegmentHead } from "./log-segment.ts";
+import type { ExpectedSegment } from "./log-verifier.ts";
 import type { Scan } from "./recovery.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import type { WorkThread } from "./work-thread.ts";
@@ -50,6 +51,10 @@ export class LogWriter {
   #sequence: number;
   /** Failed commits may have left bytes in the segment up to this offset. */
   #failedThrough = 0;
+  /** The segment and the highest end offset of the writes that have been started in it. */
+  readonly #started = { segment: 0, end: 0 };
+  /** The segments up to this one must become obsolete, because it is damaged. */
+  #damaged = 0;
 
   /** Continues the log that was read at startup. */
   constructor({ retained, seed, promises, logHead, logEnd }: Scan, options: LogWriterOptions) {
@@ -91,6 +96,31 @@ export class LogWriter {
     return { firstSegment, firstSequence, lastSequence: this.#sequence };
   }
 
+  /** True while a damaged segment has promises or records that no later segment has. */
+  get needsDamagedSegment(): boolean {
+    const { firstSegment } = this.headWithoutOld ?? this.head;
+    return firstSegment <= this.#damaged;
+  }
+
+  /** Makes the next commit start a new segment, with all promises and the needed records of the segments up to this one. */
+  evacuate(segment: number): void {
+    this.#damaged = Math.max(this.#damaged, segment);
+  }
+
+  /** Returns the contents that a segment must have, or null if it is neither part of the log nor preallocated. */
+  expected(segment: number): ExpectedSegment | null {
+    const first = this.#firstSequences.get(segment);
+    if (first === undefined && (segment < this.#segment || !this.#files.isReady(segment)))
+      return null;
+    const next = this.#firstSequences.get(segment + 1) ?? this.#sequence + 1;
+    const isClosed = segment < this.#segment;
+    const writtenThrough = (): number => {
+      if (isClosed || this.#started.segment < segment) return 0;
+      return this.#started.segment === segment ? this.#started.end : Infinity;
+    };
+    return { segment, seed: this.#seed, frames: next - (first ?? next), writtenThrough };
+  }
+
   /** Deletes the segments before the given extent, which must already be stored durably. */
   deleteBefore({ firstSegment }: LogHead): void {
     assert(firstSegment <= this.#segment, "the segment in use is kept");
@@ -105,7 +135,8 @@ export class LogWriter {
   write(commit: Commit, done: Stored): void {
     const { bytes } = this.#thread;
     this.#list(this.#segment, this.#position, commit);
-    const fits = this.#position + bytes.length <= this.#files.segmentBytes;
+    const evacuates = this.#damaged >= this.#firstSegment && this.needsDamagedSegment;
+    const fits = !evacuates && this.#position + bytes.length <= this.#files.segmentBytes;
     const fresh = this.#position <= SEGMENT_HEAD_BYTES;
     if (fits || fresh || this.#failedThrough > this.#position) {
       this.#write(this.#segment, this.#position, { commit, carriedFrom: null }, done);
@@ -113,8 +144,8 @@ export class LogWriter {
     }
     const segment = this.#segment + 1;
     const position = this.#startOf(segment);
-    const carriedFrom = this.#worthCarrying();
-    const carried = carriedFrom === null ? [] : this.#retained.oldestRecords();
+    const carriedFrom = evacuates ? this.#damaged : this.#worthCarrying();
+    const carried = carriedFrom === null ? [] : this.#retained.oldestRecords(carriedFrom);
     this.#list(segment, position, { ...commit, log: [...carried, ...commit.log] });
     this.#write(segment, position, { commit, carriedFrom }, done);
   }
@@ -146,6 +177,8 @@ export class LogWriter {
     const end = position + bytes.length;
     while (position + bytes.length < this.#failedThrough) bytes.u8(0);
     this.#files.use(segment);
+    this.#started.segment = segment;
+    this.#started.end = Math.max(end, this.#failedThrough);
     this.#thread.write(
       (failure) => {
         if (failure !== null) {

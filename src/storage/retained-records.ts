@@ -77,13 +77,12 @@ export class RetainedRecords {
     this.#remove(group, front(group, ({ index }) => index <= group.cut).length);
   }
 
-  /** Records of the oldest segment that are still needed, by group and in the order written. */
-  oldestRecords(): readonly AcceptedRecord[] {
-    const oldest = this.oldestSegment;
-    return this.#groups.flatMap((group) => frontRecords(group, oldest));
+  /** Records of the segments up to `through` that are still needed, by group and in the order written. */
+  oldestRecords(through = this.oldestSegment ?? 0): readonly AcceptedRecord[] {
+    return this.#groups.flatMap((group) => frontRecords(group, through));
   }
 
-  /** Records that the needed records of the oldest segment were copied to the newest one. */
+  /** Records that the needed records of all segments up to `from` were copied to the newest one. */
   move(from: number, to: number): void {
     for (const group of this.#groups) {
       const moved = frontRecords(group, from);
@@ -126,9 +125,9 @@ function front(
   return queue.slice(0, end === -1 ? queue.length : end);
 }
 
-/** Copies the records at the front of a group's queue that are in the given segment. */
-function frontRecords(group: GroupRecords, segment: number | null): AcceptedRecord[] {
-  return front(group, (needed) => needed.segment === segment).map(
+/** Copies the records at the front of a group's queue that are in segments up to the given one. */
+function frontRecords(group: GroupRecords, segment: number): AcceptedRecord[] {
+  return front(group, (needed) => needed.segment <= segment).map(
     ({ index, ballot, position, length }) => ({
       group: group.id,
       index,

@@ -58,6 +58,14 @@ export class SegmentFiles {
     this.#then(() => this.#prepare(segment));
   }
 
+  /** Preallocates a damaged segment again. Returns false if it is in use. */
+  prepareAgain(segment: number): boolean {
+    if (segment <= this.#used) return false;
+    this.#ready = this.#used;
+    this.prepareNext();
+    return true;
+  }
+
   /**
    * Starts deleting all segments before `segment`, and any partly preallocated ones. The next start retries failed
    * deletions.

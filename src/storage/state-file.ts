@@ -23,6 +23,7 @@ import {
   renameSync,
   rmSync,
   statfsSync,
+  statSync,
 } from "node:fs";
 import { dirname } from "node:path";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
@@ -31,7 +32,14 @@ import { STATE_RUNS_MAX } from "../base/limits.ts";
 import { FOLDER_TABLE } from "./format.ts";
 import { endOfBytes, isUnfinished } from "./log-segment.ts";
 import { isFull, writeAll, writeThrough, writeZeros } from "./rewrite.ts";
-import { readWhole, RowReader, StateDamage, type Block } from "./state-rows.ts";
+import {
+  isDamage,
+  readBlock,
+  readWhole,
+  RowReader,
+  StateDamage,
+  type Block,
+} from "./state-rows.ts";
 import {
   BEGIN_MARK,
   FRAME_HEAD_BYTES,
@@ -80,6 +88,18 @@ interface Amount {
 const LARGE_ROW_BYTES = 1024;
 
 const NOTHING: Amount = { rows: 0, bytes: 0 };
+
+/** The parts of a damaged file that a merge must not read. */
+export interface Salvage {
+  /** The blocks of these tables before the offset `before` are left out. */
+  readonly tables: ReadonlySet<number>;
+  readonly before: number;
+}
+
+export interface Finding extends Salvage {
+  /** The first damage that was found. */
+  readonly reason: string;
+}
 
 export class StateFile {
   /** The sorted runs of each table, oldest first. */
@@ -160,14 +180,73 @@ export class StateFile {
     return this.#tables.has(table);
   }
 
+  /** True if the table still has rows that were written before the offset `before`. */
+  hasRowsBefore(table: number, before: number): boolean {
+    return (this.#tables.get(table)?.[0]?.[0]?.position ?? before) < before;
+  }
+
   /** Returns a reader of the table's current rows. Later transactions do not affect it. */
-  rows(table: number, options?: { readonly reusesBuffers: boolean }): RowReader {
-    const runs = this.#tables.get(table) ?? [];
-    return new RowReader(
-      this.#file,
-      runs.map((run) => [...run]),
-      options,
-    );
+  rows(
+    table: number,
+    options?: { readonly reusesBuffers: boolean; readonly salvage?: Salvage },
+  ): RowReader {
+    return new RowReader(this.#file, this.#runsOf(table, options?.salvage), options);
+  }
+
+  #runsOf(table: number, salvage?: Salvage): Block[][] {
+    const from = salvage?.tables.has(table) === true ? salvage.before : 0;
+    return (this.#tables.get(table) ?? [])
+      .map((run) => run.filter(({ position }) => position >= from))
+      .filter((run) => run.length > 0);
+  }
+
+  /**
+   * Reads everything that a start would read, and yields the size of each part. Transactions may be appended between two
+   * parts. Returns null if the file is intact.
+   */
+  *verify(): Generator<number, Finding | null, void> {
+    let reason = "";
+    const tables = new Set<number>();
+    for (const table of [null, ...this.#tables.keys()]) {
+      try {
+        yield* table === null ? this.#verifyFrames() : this.#verifyRows(table);
+      } catch (thrown) {
+        if (!isDamage(thrown)) throw thrown;
+        reason ||= thrown.message;
+        if (table !== null) tables.add(table);
+      }
+    }
+    return reason === "" ? null : { reason, tables, before: this.#end };
+  }
+
+  *#verifyFrames(): Generator<number, void, void> {
+    const { ino, size } = fstatSync(this.#file);
+    if (statSync(this.#path, { throwIfNoEntry: false })?.ino !== ino) {
+      throw new StateDamage("it was deleted or replaced");
+    }
+    this.#readSeed(size);
+    for (let start = FILE_HEAD_BYTES, end = this.#end; start < end;) {
+      const frame = readFrame(this.#placeAt(start), size);
+      if (frame === null) throw new StateDamage(`the transaction at byte ${start} is damaged`);
+      start = frame.end;
+      yield 2 * SECTOR_BYTES;
+    }
+    for (let start = 0; ; start += STEP_BYTES) {
+      start = Math.max(start, this.#end, this.#unfinishedThrough);
+      if (start >= size) return;
+      const bytes = readWhole(this.#file, start, Math.min(STEP_BYTES, size - start));
+      if (endOfBytes(bytes) > 0)
+        throw new StateDamage(`the free space after byte ${start} is damaged`);
+      yield bytes.length;
+    }
+  }
+
+  *#verifyRows(table: number): Generator<number, void, void> {
+    let buffer = new Uint8Array(0);
+    for (const block of this.#runsOf(table).flat()) {
+      if (buffer.length < block.bytes) buffer = new Uint8Array(block.bytes);
+      yield readBlock(this.#file, block, buffer).length;
+    }
   }
 
   /** Returns the directory's metadata, by row ID. */
@@ -325,8 +404,13 @@ export class StateFile {
    * Merges the runs of each table in steps, between which transactions may be appended. At the end, a new file has
    * replaced this one: the caller must close this file, fsync the directory and open the new file. If a step throws,
    * nothing has changed.
+   *
+   * A repair passes `salvage`, and the directory's current metadata, which replaces the stored one.
    */
-  *merge(): Generator<void, void, void> {
+  *merge(
+    salvage?: Salvage,
+    values: ReadonlyMap<number, Uint8Array> | null = null,
+  ): Generator<void, void, void> {
     if (this.#free < Math.max(this.#amount(1).bytes, this.#liveMin().bytes) + MERGE_BYTES) {
       const message = "ENOSPC: no space left on device to compact the state file";
       throw Object.assign(new Error(message), { code: "ENOSPC" });
@@ -339,11 +423,12 @@ export class StateFile {
       next.#writeHead(this.#seed);
       const sequence = this.#sequence;
       let copied = this.#end;
-      const tables = [...this.#tables].map(([table, runs]) => ({
-        table,
-        runs: runs.map((r) => [...r]),
-      }));
+      const tables = [...this.#tables.keys()]
+        .filter((table) => table !== FOLDER_TABLE || values === null)
+        .map((table) => ({ table, runs: this.#runsOf(table, salvage) }));
       const transaction = new Transaction(next.#placeAt(FILE_HEAD_BYTES), next.#scratch);
+      for (const [row, bytes] of [...(values ?? [])].sort(([a], [b]) => a - b))
+        transaction.value(row, bytes);
       let flushed = 0;
       for (const { table, runs } of tables) {
         const rows = new RowReader(this.#file, runs, { reusesBuffers: true });
@@ -398,16 +483,22 @@ export class StateFile {
     return { file: this.#file, seed: this.#seed, start };
   }
 
-  #read(through: number | null): void {
-    const { size } = fstatSync(this.#file);
+  /** Verifies the file's header, and returns its seed. */
+  #readSeed(size: number): number {
     const head = readWhole(this.#file, 0, Math.min(size, FILE_HEAD_BYTES));
     const reader = new ByteReader(head.subarray(MAGIC.length));
     const version = reader.u32();
-    this.#seed = reader.u32();
+    const seed = reader.u32();
     const isHead = reader.u32() === crc32c(head, 0, MAGIC.length + 8) && version === VERSION;
     if (!isHead || MAGIC.some((byte, at) => head[at] !== byte)) {
       throw new StateDamage("its header is damaged");
     }
+    return seed;
+  }
+
+  #read(through: number | null): void {
+    const { size } = fstatSync(this.#file);
+    this.#seed = this.#readSeed(size);
     while (through === null || this.#sequence < through) {
       const frame = readFrame(this.#placeAt(this.#end), size);
       if (frame === null || (this.#sequence > 0 && frame.sequence !== this.#sequence + 1)) break;

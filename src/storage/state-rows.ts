@@ -11,6 +11,11 @@ import { BLOCK_BYTES } from "../wire/row-blocks.ts";
 /** A file's contents are corrupt or truncated. */
 export class StateDamage extends Error {}
 
+/** True if `thrown` shows that stored bytes are wrong or unreadable, and not that a resource is short. */
+export function isDamage(thrown: unknown): thrown is Error {
+  return thrown instanceof StateDamage || (thrown as NodeJS.ErrnoException | null)?.code === "EIO";
+}
+
 /** Rows of one table that are stored contiguously, in ID order. */
 export interface Block {
   readonly table: number;
@@ -42,7 +47,7 @@ function readInto(bytes: Uint8Array, file: number, position: number): Uint8Array
 }
 
 /** Reads a block into the start of `buffer`, and verifies its checksum. */
-function readBlock(file: number, block: Block, buffer: Uint8Array): Uint8Array {
+export function readBlock(file: number, block: Block, buffer: Uint8Array): Uint8Array {
   const { position, check } = block;
   const bytes = readInto(buffer.subarray(0, block.bytes), file, position);
   if (crc32c(bytes) === check) return bytes;

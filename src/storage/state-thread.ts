@@ -1,12 +1,13 @@
 /**
- * The worker thread that appends checkpoints to the state file and merges that file. It is separate from the
+ * The worker thread that appends checkpoints to the state file and maintains that file. It is separate from the
  * log thread, so that checkpoints do not delay commits.
  */
 import { join } from "node:path";
 import { DATA_FILE } from "./format.ts";
 import { syncFolder } from "./rewrite.ts";
 import { StateFile } from "./state-file.ts";
-import { serveRequests, threadData } from "./thread-loop.ts";
+import { StateUpkeep } from "./state-upkeep.ts";
+import { notify, serveRequests, threadData } from "./thread-loop.ts";
 import { runWriteList, sequenceOf } from "./write-list.ts";
 
 const path = join(threadData.directory, DATA_FILE);
@@ -14,17 +15,18 @@ const path = join(threadData.directory, DATA_FILE);
 let state: StateFile | null = null;
 /** The sequence number of the last durable transaction. */
 let sequence = 0;
-let merge: Iterator<void, void, void> | null = null;
+const upkeep = new StateUpkeep({ open, close, notify, verifyPauseMs: threadData.verifyPauseMs });
 
-/** Fsyncs the directory first, because the rename at the end of a merge may not be durable yet. */
 function open(): StateFile {
+  if (state !== null) return state;
+  // The rename at the end of a merge may not be durable yet.
   syncFolder(threadData.directory);
-  return StateFile.open(path, sequence);
+  state = StateFile.open(path, sequence);
+  return state;
 }
 
 function close(): void {
-  merge?.return?.();
-  merge = null;
+  upkeep.closed();
   state?.close();
   state = null;
 }
@@ -33,28 +35,12 @@ serveRequests({
   write(list) {
     // A retry reuses the sequence number, so reopening the file must ignore the failed write's data.
     sequence = sequenceOf(list) - 1;
-    state ??= open();
-    if (state.isMergeUrgent(list.length)) {
-      merge ??= state.merge();
-      while (merge.next().done !== true);
-      close();
-      state = open();
-    }
-    runWriteList(state, list);
+    upkeep.makeRoom(list.length);
+    const notes = runWriteList(open(), list);
     sequence += 1;
+    upkeep.written(open(), notes);
   },
-  tidy() {
-    try {
-      state ??= open();
-      if (merge === null && !state.isMergeDue) return false;
-      merge ??= state.merge();
-      if (merge.next().done !== true) return true;
-      close();
-    } catch {
-      // A failed merge only leaves the file larger than necessary.
-      merge = null;
-    }
-    return false;
-  },
+  tidy: () => upkeep.step(),
+  idleMs: () => upkeep.idleMs,
   close,
 });

@@ -10,6 +10,7 @@ import {
   NEW_BUFFER_WORD,
   REQUEST_WORD,
   WRITE,
+  type StateNotice,
   type ThreadData,
   type ThreadMessage,
 } from "./thread-protocol.ts";
@@ -20,6 +21,8 @@ export interface Work {
   write(bytes: Uint8Array): void;
   /** Runs one step of background work, and returns false if none is left. Called at least once after each write. */
   tidy?(): boolean;
+  /** Returns the time after which `tidy` is called again although nothing was written. */
+  idleMs?(): number;
   /** Closes the open files. Also called after a failed write, so the next write must reopen them. */
   close(): void;
 }
@@ -40,11 +43,14 @@ export function serveRequests(work: Work): void {
   for (;;) {
     Atomics.store(control, BUSY_WORD, 0);
     Atomics.notify(control, BUSY_WORD);
-    Atomics.wait(control, REQUEST_WORD, IDLE);
+    Atomics.wait(control, REQUEST_WORD, IDLE, shared.length > 0 ? work.idleMs?.() : undefined);
     Atomics.store(control, BUSY_WORD, 1);
     const request = Atomics.exchange(control, REQUEST_WORD, IDLE);
     if (request === CLOSE) break;
-    if (request !== WRITE) continue;
+    if (request !== WRITE) {
+      tidy(work);
+      continue;
+    }
     if (Atomics.exchange(control, NEW_BUFFER_WORD, 0) === 1) {
       const received = present(receiveMessageOnPort(buffers), "the new buffer was sent");
       shared = received.message as Uint8Array<ArrayBuffer>;
@@ -60,13 +66,22 @@ export function serveRequests(work: Work): void {
       answer = reasonOf(thrown);
     }
     port.postMessage(answer);
-    while (work.tidy?.() === true) {
-      if (Atomics.wait(control, REQUEST_WORD, IDLE, TIDY_PAUSE_MS) !== "timed-out") break;
-    }
+    tidy(work);
   }
   work.close();
   Atomics.store(control, BUSY_WORD, 0);
   Atomics.notify(control, BUSY_WORD);
+}
+
+export function notify(notice: StateNotice): void {
+  parentPort?.postMessage(notice);
+}
+
+/** Runs background work until none is left or a request arrives. */
+function tidy(work: Work): void {
+  while (work.tidy?.() === true) {
+    if (Atomics.wait(threadData.control, REQUEST_WORD, IDLE, TIDY_PAUSE_MS) !== "timed-out") break;
+  }
 }
 
 function reasonOf(thrown: unknown): string {

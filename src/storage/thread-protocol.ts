@@ -6,6 +6,7 @@
  * first request may be submitted before the worker has started.
  */
 import type { MessagePort } from "node:worker_threads";
+import type { GroupId, Millis } from "../base/ids.ts";
 
 /** Words of the shared control block. */
 export const REQUEST_WORD = 0;
@@ -28,9 +29,22 @@ export const CLOSE = 2;
 export interface ThreadData {
   readonly directory: string;
   readonly control: Int32Array;
+  readonly verifyPauseMs: Millis;
   /** Delivers each new shared buffer before the first request that uses it. */
   readonly buffers: MessagePort;
 }
 
 /** A thread's reply to a write: why it failed, or the microseconds that it took to become durable. */
 export type ThreadMessage = string | number;
+
+/** A message that the state thread sends without a request, see `state-upkeep.ts`. */
+export type StateNotice =
+  | {
+      readonly kind: "damaged";
+      readonly id: number;
+      readonly reason: string;
+      readonly groups: readonly GroupId[];
+    }
+  | { readonly kind: "intact" }
+  /** A merge or a repair has failed, and will be tried again. */
+  | { readonly kind: "failed"; readonly reason: string };

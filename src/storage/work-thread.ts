@@ -4,7 +4,7 @@ import { MessageChannel, Worker, type MessagePort, type WorkerOptions } from "no
 import { assert, present } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
 import type { Stored } from "../base/ports.ts";
-import type { StorageOptions } from "./folder.ts";
+import { type StorageOptions, VERIFY_PAUSE_MS } from "./folder.ts";
 import {
   BUSY_WORD,
   CLOSE,
@@ -15,6 +15,7 @@ import {
   REQUEST_WORD,
   SEGMENT_WORD,
   WRITE,
+  type StateNotice,
   type ThreadData,
   type ThreadMessage,
 } from "./thread-protocol.ts";
@@ -31,8 +32,12 @@ const EXIT_WAIT_MS = 10_000;
 /** The module names of the storage threads. */
 type ThreadName = "log-thread" | "state-thread";
 
-export interface ThreadOptions extends Pick<StorageOptions, "directory" | "onFatal" | "onKill"> {
+export interface ThreadOptions extends Pick<
+  StorageOptions,
+  "directory" | "onFatal" | "onKill" | "verifyPauseMs"
+> {
   readonly exitWaitMs?: number;
+  readonly onNotice?: (notice: StateNotice) => void;
 }
 
 /**
@@ -100,15 +105,16 @@ export class WorkThread {
   #start(): { readonly worker: Worker; readonly buffers: MessagePort } {
     process.once("exit", this.#onExit);
     const { port1, port2 } = new MessageChannel();
-    const { directory } = this.#options;
-    const data: ThreadData = { directory, control: this.#control, buffers: port2 };
+    const { directory, verifyPauseMs = VERIFY_PAUSE_MS } = this.#options;
+    const data: ThreadData = { directory, verifyPauseMs, control: this.#control, buffers: port2 };
     const worker = newWorker(this.#name, {
       workerData: data,
       transferList: [port2],
       resourceLimits: THREAD_LIMITS,
     });
     port1.unref();
-    worker.on("message", (message: ThreadMessage) => {
+    worker.on("message", (message: ThreadMessage | StateNotice) => {
+      if (typeof message === "object") return this.#options.onNotice?.(message);
       if (typeof message === "number") this.writeUs += message;
       this.#finish(typeof message === "number" ? null : new Error(message));
     });

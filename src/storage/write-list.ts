@@ -2,7 +2,8 @@
  * Encodes a state transaction for transfer from the main thread to the state thread.
  *
  * ```
- * list = sequence:ordered  (table:varint  first:varint  last:varint  rows:varint  size:varint  block) …
+ * list = sequence:ordered  (rows | SUSPECT:varint | REWRITTEN:varint  table:varint  damage:varint  rows:varint) …
+ * rows = table:varint  first:varint  last:varint  rows:varint  size:varint  block
  * ```
  *
  * `wire/row-blocks.ts` defines the blocks; a block with zero rows clears its table. This format is never
@@ -10,8 +11,8 @@
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
-import type { DropMark, RowWrite } from "../base/ports.ts";
-import { RowBlocks, type RowBlock } from "../wire/row-blocks.ts";
+import type { DropMark, Rewritten, RowWrite } from "../base/ports.ts";
+import { RowBlocks, rowsOfBlocks, type RowBlock } from "../wire/row-blocks.ts";
 import {
   checkpointRow,
   dropRow,
@@ -36,6 +37,32 @@ import {
 import type { StateFile } from "./state-file.ts";
 
 const scratch = new ByteWriter();
+
+/** Tags that no table has. They carry messages for `state-upkeep.ts`, and are not stored. */
+const SUSPECT = 2 ** 20;
+const REWRITTEN = SUSPECT + 1;
+
+/** The parts of a durable transaction that matter for verification and repair. */
+export interface ListNotes {
+  /** The changes to the directory's metadata. The bytes are views of the list. */
+  readonly values: RowWrite[];
+  isSuspect: boolean;
+  rewritten: (Rewritten & { readonly table: number }) | null;
+}
+
+/** Appends a request to verify the file now. */
+export function listSuspicion(writer: ByteWriter): void {
+  writer.varint(SUSPECT);
+}
+
+/** Appends the notice that this transaction completes the rewrite of a group. */
+export function listRewritten(
+  writer: ByteWriter,
+  place: RowsPlace,
+  { damage, rows }: Rewritten,
+): void {
+  for (const number of [REWRITTEN, rowsTable(place), damage, rows]) writer.varint(number);
+}
 
 /** Appends the extent of the log. */
 export function listLogHead(writer: ByteWriter, head: LogHead): void {
@@ -98,14 +125,27 @@ export function sequenceOf(list: Uint8Array): number {
 }
 
 /** Appends the encoded transaction to the state file, and returns when it is durable. */
-export function runWriteList(state: StateFile, list: Uint8Array): void {
+export function runWriteList(state: StateFile, list: Uint8Array): ListNotes {
+  const notes: ListNotes = { values: [], isSuspect: false, rewritten: null };
   const reader = new ByteReader(list);
   assert(reader.ordered() === state.sequence + 1, "transactions come one after the other");
   state.append((transaction) => {
     while (reader.remaining > 0) {
       const table = reader.varint();
-      const place = { first: reader.varint(), last: reader.varint(), rows: reader.varint() };
-      transaction.block(table, { ...place, bytes: reader.bytes(reader.varint()) });
+      if (table === SUSPECT) notes.isSuspect = true;
+      else if (table === REWRITTEN) {
+        notes.rewritten = {
+          table: reader.varint(),
+          damage: reader.varint(),
+          rows: reader.varint(),
+        };
+      } else {
+        const place = { first: reader.varint(), last: reader.varint(), rows: reader.varint() };
+        const block = { ...place, bytes: reader.bytes(reader.varint()) };
+        transaction.block(table, block);
+        if (table === FOLDER_TABLE) notes.values.push(...rowsOfBlocks([block]));
+      }
     }
   });
+  return notes;
 }

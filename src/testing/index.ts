@@ -7,6 +7,7 @@ import { randomBytes } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { resolve } from "node:path";
+import { platformProblem } from "../config/platform.ts";
 import type { LossMessage } from "./messages.ts";
 import { ServerProcess } from "./server-process.ts";
 
@@ -15,6 +16,8 @@ export interface TestServerOptions {
   readonly password?: string;
   /** The server's `--nx-wait` in ms. @default 0 */
   readonly nxWaitMs?: number;
+  /** Issues 16-digit fencing tokens, as a cluster does after a restore. @default false */
+  readonly largeTokens?: boolean;
 }
 
 export interface LossOptions {
@@ -38,11 +41,16 @@ export interface TestServer {
 
 /** Starts an empty one-node cluster on a free port. The server and its data do not outlive this process. */
 export async function startPaxlock(options: TestServerOptions = {}): Promise<TestServer> {
-  const { password = "", nxWaitMs = 0, ...others } = options;
+  const { password = "", nxWaitMs = 0, largeTokens = false, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
-    throw new TypeError(`startPaxlock has no option "${unknown}", only password and nxWaitMs`);
+    throw new TypeError(
+      `startPaxlock has no option "${unknown}", only password, nxWaitMs and largeTokens`,
+    );
   }
+  if (typeof largeTokens !== "boolean") throw new TypeError("largeTokens must be true or false");
+  const problem = platformProblem("paxlock/testing");
+  if (problem !== null) throw new Error(problem);
   const directory = resolve(tmpdir(), `paxlock-${randomBytes(8).toString("hex")}`);
   const server = new ServerProcess();
   const stop = async (): Promise<void> => {
@@ -56,7 +64,7 @@ export async function startPaxlock(options: TestServerOptions = {}): Promise<Tes
       await server.request({ action, key, db });
     };
   try {
-    const port = await server.request({ directory, password, nxWaitMs });
+    const port = await server.request({ directory, password, nxWaitMs, largeTokens });
     const login = password === "" ? "" : `:${encodeURIComponent(password)}@`;
     const url = `redis://${login}127.0.0.1:${port}`;
     return {

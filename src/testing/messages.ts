@@ -6,6 +6,7 @@ export interface StartMessage {
   readonly directory: string;
   readonly password: string;
   readonly nxWaitMs: number;
+  readonly largeTokens: boolean;
 }
 
 export interface LossMessage {

@@ -14,13 +14,19 @@ import { createLog, streamSink } from "../node/log.ts";
 import { startNode } from "../node/node.ts";
 import { endHolds } from "./end-holds.ts";
 import type { LossMessage, ReplyMessage, StartMessage } from "./messages.ts";
+import { raiseTokens } from "./raise-tokens.ts";
 
 interface Started {
   readonly port: number;
   readonly redis: Redis;
 }
 
-async function start({ directory, password, nxWaitMs }: StartMessage): Promise<Started> {
+async function start({
+  directory,
+  password,
+  nxWaitMs,
+  largeTokens,
+}: StartMessage): Promise<Started> {
   const loaded = loadConfiguration({
     argv: ["--port=0", "--dir=.", `--requirepass=${password}`, `--nx-wait=${nxWaitMs}`],
     env: {},
@@ -38,6 +44,7 @@ async function start({ directory, password, nxWaitMs }: StartMessage): Promise<S
   void stopped.then(() => process.exit());
   const redis = new Redis({ host: address, port, password });
   await redis.dbsize();
+  if (largeTokens) await raiseTokens(redis);
   return { port, redis };
 }
 

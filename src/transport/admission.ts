@@ -5,13 +5,14 @@
  */
 import type { NodeId } from "../base/ids.ts";
 import type { Lineage } from "../base/lineage.ts";
-import { EMPTY_ROSTER, isReplaced } from "../base/roster.ts";
+import { EMPTY_ROSTER } from "../base/roster.ts";
 import { Rivals } from "./copy-check.ts";
 import type { Check } from "./dialing.ts";
 import type { Acquaintance, Identity, Refusal } from "./handshake.ts";
 import { refusalOf, splitRoleOf } from "./handshake.ts";
 import type { Link } from "./link.ts";
 import { refuseNewcomer } from "./probe.ts";
+import { provesReplacement, refuseReplaced } from "./replacement.ts";
 import type { TransportTiming } from "./timing.ts";
 import type { PeerAnswer, Sender } from "./verdict.ts";
 import { isCredible, verdictOf } from "./verdict.ts";
@@ -134,6 +135,7 @@ export class Admission {
     // This node has probed an address of its own.
     if (other.session === self.session && call.expected === call.called) return null;
     return (
+      refuseReplaced(self, other, { roster: this.roster, expected: call.expected }) ??
       refusalOf(self, other, { ...call, known, levelInUse: this.#host.levelInUse() }) ??
       this.#rivals.refusalOf(self.node, other, this.#host.peer(other.node)?.link ?? null)
     );
@@ -145,9 +147,17 @@ export class Admission {
     return recorded !== undefined && (recorded.isRemoved || recorded.id !== incarnation);
   }
 
-  believes(answer: PeerAnswer, sender: Sender): boolean {
-    const { node, incarnation, isEmpty = false } = this.#host.self();
-    const isInRoster = this.roster.directories.get(node)?.id === incarnation;
+  /** False if the answer of `peer`, or of the process at its address, must be ignored. */
+  believes(peer: NodeId, answer: PeerAnswer, sender: Sender): boolean {
+    const self = this.#host.self();
+    const { node, incarnation, isEmpty = false } = self;
+    const { directories } = this.roster;
+    if (answer.kind === "refused" && answer.code === "replaced" && !isEmpty) {
+      const directory =
+        directories.get(peer)?.id ?? this.#host.acquaintances.get(peer)?.incarnation ?? null;
+      if (!provesReplacement(answer.reason, self, { node: peer, directory })) return false;
+    }
+    const isInRoster = directories.get(node)?.id === incarnation;
     return isCredible(answer, sender, { isEmpty, isInRoster });
   }
 
@@ -207,7 +217,6 @@ export class Admission {
       member: this.#host.peer(node) !== undefined,
       removed: this.#host.removed.has(node),
       isRetired: recorded?.isRemoved === true,
-      isReplaced: isReplaced(this.roster, other),
       split: splitRoleOf(this.#host.lineage(), node),
       incarnation: recorded?.id ?? start?.incarnation ?? null,
       boot: start?.boot ?? 0,

@@ -301,8 +301,6 @@ export interface Acquaintance {
   readonly removed: boolean;
   /** True if the roster says that the node was removed for good. Unlike `removed`, this is replicated and final. */
   readonly isRetired?: boolean;
-  /** True if a restore has replaced the node's cluster with this one. */
-  readonly isReplaced?: boolean;
   /** Set if a split has made the node one of the first nodes of this cluster, or a node of another one. */
   readonly split?: "founder" | "foreign" | undefined;
   /** The recorded ID of the node's data directory. */
@@ -359,12 +357,6 @@ export function refusalOf(
  */
 function refuseCluster(self: Identity, other: Identity, known: Acquaintance): Refusal | null {
   if (self.clusterId === other.clusterId) return null;
-  if (known.isReplaced === true) {
-    return {
-      code: "replaced",
-      reason: `cluster "${other.clusterId}" was restored into cluster "${self.clusterId}", to which node ${self.node} belongs`,
-    };
-  }
   if (parentClusterId(other.clusterId) === self.clusterId && known.split !== "foreign") return null;
   if (parentClusterId(self.clusterId) === other.clusterId && known.split === "founder") return null;
   if (isDescendantOf(self.clusterId, other.clusterId)) {

@@ -191,6 +191,10 @@ export class PeerTransport implements Transport {
     return sent;
   }
 
+  isCongested(to: NodeId): boolean {
+    return (this.#peers.get(to)?.link?.queuedBytes ?? 0) > this.#options.queueBytesMax / 8;
+  }
+
   isConnected(to: NodeId): boolean {
     return this.#peers.get(to)?.link?.isOpen === true;
   }
@@ -550,7 +554,7 @@ export class PeerTransport implements Transport {
   #believes(node: NodeId, address: string, answer: PeerAnswer): boolean {
     const peer = this.#peers.get(node);
     const isInMemberList = peer?.address === address;
-    return this.#admission.believes(answer, {
+    return this.#admission.believes(node, answer, {
       ...{ kind: "address", isInMemberList, hasMetPeer: this.#admission.hasMet(node) },
       isOnlyAddress: isInMemberList && peer.routes.length === 1,
     });
@@ -665,7 +669,7 @@ export class PeerTransport implements Transport {
         const { node, isEmpty = false, isServing = false } = outcome.other;
         this.#rejected(node, outcome);
         const answer = answerOf(outcome);
-        if (this.#admission.believes(answer, { kind: "caller", isEmpty, isServing }))
+        if (this.#admission.believes(node, answer, { kind: "caller", isEmpty, isServing }))
           this.#options.onAnswer?.(node, answer);
         return;
       }

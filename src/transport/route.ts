@@ -5,6 +5,7 @@
  * identifies a node, so an outdated address only costs failed attempts.
  */
 import { isLoopback, parseEndpoint } from "../base/address.ts";
+import { backOff } from "../base/backoff.ts";
 import type { Dial, DialOutcome } from "./dialing.ts";
 import type { TransportTiming } from "./timing.ts";
 
@@ -41,7 +42,7 @@ export class Route {
   dialSoon(): void {
     if (this.#retry !== null || this.#dial !== null) return;
     const { firstRetryMs, retryMs, retryMsMax } = this.#host.timing;
-    const full = Math.min(retryMsMax, retryMs * 2 ** Math.min(this.#attempts - 1, 16));
+    const full = backOff(retryMs, this.#attempts - 1, retryMsMax / retryMs);
     // The jitter separates nodes that have lost a link at the same moment.
     const waitMs =
       this.#attempts === 0 ? Math.random() * firstRetryMs : full / 2 + (Math.random() * full) / 2;

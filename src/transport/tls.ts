@@ -2,6 +2,7 @@
 import { statSync } from "node:fs";
 import { createSecureContext, type Server as TlsServer, type TLSSocket } from "node:tls";
 import type { CertificateStatus, TlsFiles, TlsPolicy } from "../base/tls-settings.ts";
+import { WarningThrottle } from "../base/warning-throttle.ts";
 import { callerCertificateError, NO_CERTIFICATE } from "./caller-certificate.ts";
 import { expiryState, firstToExpire, type Validity } from "./certificate-expiry.ts";
 import type { OptionFile, Usage } from "./tls-files.ts";
@@ -131,9 +132,6 @@ export interface ClientTls {
 /** Limits how long a client may leave a TLS handshake unfinished. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
-/** Rejected clients must not be able to fill the log. */
-const WARNING_INTERVAL_MS = 60_000;
-
 /** Returns the options for creating a TLS server that is then passed to {@link secureListener}. */
 export function listenerOptions({ identity, authClients, warn }: ClientTls): TlsMaterial & {
   readonly requestCert: boolean;
@@ -164,10 +162,9 @@ export function secureListener(
     shown = material;
     listener.setSecureContext(material);
   });
-  let warnedAtMs = -Infinity;
+  const throttle = new WarningThrottle();
   const report = (code: string): void => {
-    if (performance.now() - warnedAtMs < WARNING_INTERVAL_MS) return;
-    warnedAtMs = performance.now();
+    if (!throttle.allows(performance.now())) return;
     warn(`rejected a TLS client (${code})${clientAdvice(code)}`);
   };
   listener.on("tlsClientError", (error: NodeJS.ErrnoException, socket: TLSSocket) => {

@@ -22,18 +22,22 @@
  * `base/bytes.ts` defines the primitives, and each `check` is the CRC-32C of the preceding bytes. This format must
  * stay readable forever, so a changed row needs a new kind and changed metadata needs a new version. Metadata
  * version 1 is for single nodes. Versions 3 and 4 are still written at feature levels 0 and 1.
+ *
+ * From feature level 11, the list `flushedBelow` ends with one more element: 2^52 plus the 32-bit fingerprint.
+ * Releases before 0.8.0 crash on an unknown version. This way they can read the level, and refuse with a clear error.
  */
 import { assert } from "../base/assert.ts";
 import type { ByteWriter } from "../base/bytes.ts";
 import { ByteReader } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { ProposalName } from "../machine/entry.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { DeadlockRecord } from "../machine/locks/lock-records.ts";
 import type { RowFields, RowFormat } from "../machine/row-fields.ts";
 import type { MachineMeta, StateRow, TenantDebt } from "../machine/state.ts";
 import { ROW_FORMATS } from "../machine/state.ts";
 import type { Member } from "../paxos/membership.ts";
-import { MEMBERS_MAX } from "../paxos/membership.ts";
+import { MEMBERS_MAX } from "../base/limits.ts";
 import { readDb, readFlag, readNode, writeDb, writeFlag, writeNode } from "../base/fields.ts";
 import { RowBlocks } from "./row-blocks.ts";
 import { RowReader, RowWriter } from "./row-bytes.ts";
@@ -55,6 +59,9 @@ const UNLEVELLED_META_VERSION = 3;
 
 /** The format that predates the stored memory limit, `stateBytesMax`. */
 const UNBOUNDED_META_VERSION = 4;
+
+/** Marks the stored fingerprint. */
+const FINGERPRINT_TAG = 2 ** 52;
 
 /** A member's ID, voter flag and address length take at least one byte each. */
 const LEAST_MEMBER_BYTES = 3;
@@ -214,10 +221,21 @@ export function decodeGroupMeta(bytes: Uint8Array): GroupMeta | null {
   if (version >= UNBOUNDED_META_VERSION && level === 0) return null;
   if (version === DEBTLESS_META_VERSION && stateBytesMax === 0) return null;
   if (!reader.finished()) return null;
-  return {
-    machine: { level, stateBytesMax, ...facts, lastProposal, ...ofQueues, ...debts },
-    members,
-  };
+  const machine = { level, stateBytesMax, ...facts, lastProposal, ...ofQueues, ...debts };
+  return { machine: withFingerprint(machine), members };
+}
+
+/** Moves the fingerprint from the end of the stored list to its own field. */
+function withFingerprint(stored: MachineMeta): MachineMeta {
+  if (stored.level < FEATURES.replicaChecks) return stored;
+  const fingerprint = (stored.flushedBelow.at(-1) ?? 0) - FINGERPRINT_TAG;
+  if (fingerprint < 0 || fingerprint >= 2 ** 32) return stored;
+  return { ...stored, flushedBelow: stored.flushedBelow.slice(0, -1), fingerprint };
+}
+
+/** True if a later release wrote this metadata. */
+export function isNewerMeta(bytes: Uint8Array): boolean {
+  return (readChecked(bytes)?.u8() ?? 0) > META_VERSION;
 }
 
 /** Encodes metadata in version 1, which has no member list. */
@@ -270,8 +288,10 @@ function writeMachineMeta(writer: ByteWriter, meta: MachineMeta): void {
   writer.varint(meta.nextRow);
   writer.varint(meta.tokenEpoch);
   writer.varint(meta.tokenCounter);
-  writer.varint(meta.flushedBelow.length);
-  for (const row of meta.flushedBelow) writer.varint(row);
+  const list = [...meta.flushedBelow];
+  if (meta.fingerprint !== undefined) list.push(FINGERPRINT_TAG + meta.fingerprint);
+  writer.varint(list.length);
+  for (const element of list) writer.varint(element);
   writer.varint(meta.scriptsFlushedBelow);
   writer.varint(meta.storedRows);
   writer.u32(meta.storedDigest);

@@ -82,7 +82,7 @@ function errorText(text: string): string {
   const reason = text
     .replace(/^ERR /, "")
     .replace(", in milliseconds", "")
-    .replaceAll(/\bHOLD (\d+)/g, (_, ms: string) => `HOLD ${duration(Number(ms))}`);
+    .replaceAll(/\bHOLD (\d+)/g, (_, ms: string) => `HOLD ${showDuration(Number(ms))}`);
   return OPTIONS.reduce(
     (result, name) => result.replaceAll(new RegExp(`\\b${wordOf(name)}\\b`, "g"), `--${name}`),
     reason,
@@ -128,13 +128,13 @@ function followAbandon(cluster: ClusterClient, group: number): Promise<number> {
 function planRows(plan: PlannedAbandonment): readonly PlanRow[] {
   const { group, action, cluster, hosts, unreachable, survivor, target, holdMs } = plan;
   const subject = `group ${group} of cluster ${cluster}`;
-  const hold = `the hash slots of the group are closed for ${duration(holdMs)}`;
+  const hold = `the hash slots of the group are closed for ${showDuration(holdMs)}`;
   const warnings = plan.warnings.map((text): PlanRow => ["Warning", text]);
   if (action === "none")
     return [
       [
         "Action",
-        `none, because ${subject} is already abandoned, with a hold of ${duration(holdMs)}`,
+        `none, because ${subject} is already abandoned, with a hold of ${showDuration(holdMs)}`,
       ],
     ];
   if (action === "lengthen" && target === null) {
@@ -162,7 +162,7 @@ function planRows(plan: PlannedAbandonment): readonly PlanRow[] {
 }
 
 function resultLines({ group, hosts, unreachable }: PlannedAbandonment, holdMs: number): string[] {
-  const left = duration(Math.ceil(holdMs / 1000) * 1000);
+  const left = showDuration(Math.ceil(holdMs / 1000) * 1000);
   const state = holdMs === 0 ? "are served again" : `are loaded, and stay closed for up to ${left}`;
   const result = `Group ${group} is abandoned. Its hash slots ${state}.`;
   const lost = unreachable.filter((id) => hosts.length === 0 || hosts.includes(id));
@@ -171,10 +171,6 @@ function resultLines({ group, hosts, unreachable }: PlannedAbandonment, holdMs: 
     result,
     `Next, remove the nodes that are lost for good: paxlock member remove ${lost.join(" ")}`,
   ];
-}
-
-function duration(ms: number): string {
-  return showDuration(ms, "milliseconds");
 }
 
 function print(...lines: readonly string[]): void {

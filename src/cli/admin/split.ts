@@ -75,7 +75,11 @@ class SplitDriver {
 
   async run(order: Order): Promise<void> {
     if (order.kind === "cancel") {
-      await this.#cluster.request("PAXOS.SPLIT", "CANCEL");
+      // The split's own steps change the placement, which can make a cancellation fail with TRYAGAIN.
+      await follow(() => this.#cluster.request("PAXOS.SPLIT", "CANCEL"), {
+        pauseMs: POLL_MS,
+        hint: "run the same command again to cancel the split",
+      });
       process.stdout.write("The split is cancelled.\n");
     } else if (order.kind === "dry-run") {
       const progress = await this.#check(order.words);

@@ -35,6 +35,7 @@ import { ownNumber, splitOptions } from "../own-options.ts";
 import type { Layout } from "./layout.ts";
 import { askLayout } from "./layout.ts";
 import { abandonProblems, statusJson, statusText } from "./status-text.ts";
+import { describeDegradation } from "../../admin/health.ts";
 
 const WATCH_INTERVAL_MS = 1_000;
 
@@ -90,7 +91,7 @@ async function quick({ address, timeoutMs }: Asked): Promise<void> {
 }
 
 /** Returns the reason why a node cannot serve all requests, or null if it can. */
-export function cannotServe({ node, diskFailure, groups }: NodeStatus): string | null {
+export function cannotServe({ node, diskFailure, groups, degraded }: NodeStatus): string | null {
   const list = (those: readonly GroupStatus[]): string =>
     those.map(({ group }) => group).join(", ");
   // Checked first, because failed disks also prevent an election.
@@ -100,7 +101,8 @@ export function cannotServe({ node, diskFailure, groups }: NodeStatus): string |
     return `node ${node} rejects writes to group ${list(refusing)}: too few disks accept writes${own}`;
   }
   const leaderless = groups.filter(({ leader }) => leader === 0);
-  if (leaderless.length === 0) return null;
+  if (leaderless.length === 0)
+    return degraded?.isReady === false ? describeDegradation(node, degraded) : null;
   return (
     `node ${node} cannot reach a leader of group ${list(leaderless)}: it is cut off, or too ` +
     "few nodes are running"

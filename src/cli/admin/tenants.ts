@@ -1,10 +1,11 @@
 /** `paxlock tenants`: shows each tenant's usage and limits. */
 import { dictionary, list, read } from "../../admin/record.ts";
+import { formatDuration } from "../../base/format-duration.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import { withNode } from "../connection/cluster-client.ts";
 import { NodeUnreachable } from "../connection/node-client.ts";
 import { addressOf } from "../connection/target.ts";
-import { shown, time } from "../locks/locks-text.ts";
+import { shown } from "../locks/locks-text.ts";
 import { table } from "../output/columns.ts";
 import { CommandFailed, complain, EXIT } from "../output/complain.ts";
 import { STATUS_WAIT_MS, TENANTS_COMMAND } from "../own-commands.ts";
@@ -67,7 +68,7 @@ function text(limits: readonly Fields[], uses: readonly Fields[]): string {
     return [
       shown(String(of.get("name"))),
       ...["rate", "locks", "waiters", "bytes"].map(cell),
-      lease === 0 ? "" : time(lease),
+      lease === 0 ? "" : formatDuration(lease),
     ];
   });
   const head = ["tenant", "requests/s", "locks", "waiters", "bytes", "longest lease"];

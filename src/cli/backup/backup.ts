@@ -62,10 +62,21 @@ export async function backup(argv: readonly string[]): Promise<void> {
 
 async function verify(path: string): Promise<void> {
   const copy = await readCopy([path]);
+  process.stdout.write(copySummary(copy));
+  const failed = copy.omissions.find(({ failure }) => failure !== null);
+  if (failed !== undefined) {
+    throw new CommandFailed(
+      `the log has an entry that cannot be applied. paxlock restore recovers everything before it. To see what is left out, run paxlock log dump --dir ${path} --group ${failed.group} --from ${failed.first}`,
+    );
+  }
+  const whole =
+    copy.omissions.length === 0
+      ? "complete and intact"
+      : "intact up to the entries that are left out";
   const verdict = isPartial(copy)
     ? `The data is intact, but partial: it lacks ${missingText(copy)}.`
-    : "The data is complete and intact.";
-  process.stdout.write(`${copySummary(copy)}${verdict}\n`);
+    : `The data is ${whole}.`;
+  process.stdout.write(`${verdict}\n`);
 }
 
 async function take(path: string, address: NodeAddress, allowsPartial: boolean): Promise<void> {

@@ -2,7 +2,7 @@
 import { buildCopy, clusterIdOf, type CopySource } from "../../backup/build-copy.ts";
 import type { ClusterCopy, GroupSnapshot } from "../../backup/copy.ts";
 import { CopyError } from "../../backup/copy.ts";
-import { newerSnapshot, survivorSnapshots } from "../../backup/survivor.ts";
+import { selectSnapshots, survivorSnapshots } from "../../backup/survivor.ts";
 import { present } from "../../base/assert.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { AcceptedRecord } from "../../base/ports.ts";
@@ -42,7 +42,7 @@ export async function readDirectories(
     const isEmpty = isEmptyDirectory(folder.recovery, peers.size);
     return { ...source, meta, peers, isEmpty, clusterId: clusterIdOf(source) };
   };
-  const newest = new Map<GroupId, GroupSnapshot>();
+  const replicas: GroupSnapshot[] = [];
   const earlier = new Map<string, Identity>();
   let first: CopySource | undefined;
   for (const path of paths) {
@@ -71,11 +71,9 @@ export async function readDirectories(
       );
     }
     earlier.set(path, { meta: source.meta, peers: source.peers, isEmpty: source.isEmpty });
-    for (const snapshot of source.snapshots) {
-      newest.set(snapshot.id, newerSnapshot(newest.get(snapshot.id) ?? snapshot, snapshot));
-    }
+    replicas.push(...source.snapshots);
   }
-  const combined = { ...present(first, "a path is given"), snapshots: [...newest.values()] };
+  const combined = { ...present(first, "a path is given"), ...selectSnapshots(replicas) };
   const copy = await naming(paths.join(", "), () => buildCopy(combined));
   // Fall back to the initial members, because only a checkpoint or a membership change records the current ones.
   if (copy.members.length > 0 || founders === "") return copy;

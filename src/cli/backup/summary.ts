@@ -1,5 +1,5 @@
 /** Describes a copy of a cluster for an operator. */
-import type { ClusterCopy } from "../../backup/copy.ts";
+import type { ClusterCopy, Omission } from "../../backup/copy.ts";
 import { showDuration } from "../../config/quantities.ts";
 import { count } from "../admin/move-text.ts";
 import type { Missing } from "./download.ts";
@@ -20,6 +20,7 @@ export function copySummary(copy: ClusterCopy): string {
     ["Scripts", copy.scripts.length],
   ];
   if (copy.missingGroups.length > 0) lines.push(["Missing groups", copy.missingGroups.join(", ")]);
+  for (const omission of copy.omissions) lines.push(["Left out", omissionText(omission)]);
   const width = Math.max(...lines.map(([label]) => label.length)) + 2;
   return lines.map(([label, value]) => `${`${label}:`.padEnd(width)}${value}\n`).join("");
 }
@@ -32,6 +33,23 @@ export function missingText({ missingGroups: groups, missingSlots }: Missing): s
   if (groups.length === 0) return keys;
   const names = `group${groups.length === 1 ? "" : "s"} ${groups.join(", ")}`;
   return slots === 0 ? `${names}, which had no hash slots` : `${names} and ${keys}`;
+}
+
+export function omissionText({
+  group,
+  first,
+  last,
+  operations,
+  hasScripts,
+  failure,
+}: Omission): string {
+  const range = first === last ? `index ${first}` : `indexes ${first} to ${last}`;
+  const size = `${count(operations)} operation${operations === 1 ? "" : "s"}`;
+  const reason = failure ?? "the first is missing, or the entries of two leaders conflict there";
+  const doubt = hasScripts
+    ? "; the leases that their scripts request could not be fully checked"
+    : "";
+  return `log ${range} of group ${group}, with ${size} (${reason})${doubt}`;
 }
 
 function leaseText(ms: number): string {

@@ -7,6 +7,7 @@
  * | the command exits within `--min-hold` | leaves the lock to expire (`exec-min-hold.ts`) |
  * | the release fails | prints a warning and returns the command's exit code |
  * | the lock is not acquired within `--wait` | exit code 73; the command never starts |
+ * | the lock is taken, with `--skip-if-held` | exit code 0 and no output; the command never starts |
  * | no node responds | exit code 69; the command never starts |
  * | the lock is lost, cannot be renewed or reaches `--max-hold` | SIGTERM, then SIGKILL after `--kill-after`; exit code 75 |
  * | another client requests the lock's release | prints a message and continues |
@@ -18,7 +19,7 @@ import { constants, hostname } from "node:os";
 import { basename } from "node:path";
 import { IDENTITY_NAME_BYTES_MAX } from "../../base/limits.ts";
 import type { Client } from "../../client/client.ts";
-import { PaxlockError } from "../../client/errors.ts";
+import { NotAcquiredError, PaxlockError } from "../../client/errors.ts";
 import type { Lock } from "../../client/lock.ts";
 import type { AcquireOptions, LockMode } from "../../client/options.ts";
 import { quote } from "../../config/values.ts";
@@ -40,6 +41,7 @@ interface Request {
   readonly command: readonly string[];
   readonly ttlMs: number;
   readonly minHoldMs: number;
+  readonly skipsIfHeld: boolean;
   readonly killAfterMs: number;
   /** How long the command may take to stop after a failed renewal. This is less than the remaining lease. */
   readonly unrenewedMs: number;
@@ -60,9 +62,13 @@ function readRequest({ own, operands, command }: SplitOptions): Request {
   const { ttl, wait, killAfter } = EXEC_MS;
   const ttlMs = ownDuration(own, { name: "ttl", ...ttl, otherwise: ttl.default });
   const { minHoldMs, maxHoldMs } = readHoldTimes(own);
+  const skipsIfHeld = own.has("skip-if-held");
   // A host that waited for the end of the minimum hold would run the job again.
-  const otherwise = minHoldMs > 0 ? 0 : Infinity;
+  const otherwise = minHoldMs > 0 || skipsIfHeld ? 0 : Infinity;
   const waitMs = ownDuration(own, { name: "wait", min: 0, ...wait, otherwise });
+  // A wait can also run out during an outage, which must not look like a success.
+  if (skipsIfHeld && waitMs > 0)
+    throw new UsageError("--skip-if-held and --wait cannot be used together");
   const killAfterMs = ownDuration(own, {
     name: "kill-after",
     ...killAfter,
@@ -77,6 +83,7 @@ function readRequest({ own, operands, command }: SplitOptions): Request {
     command,
     ttlMs,
     minHoldMs,
+    skipsIfHeld,
     killAfterMs,
     unrenewedMs: Math.max(0, stopMs - KILLING_MS),
     options: {
@@ -127,10 +134,10 @@ function clientName(command: readonly string[]): string {
   return name.replace(/[^!-~]/g, "_").slice(0, IDENTITY_NAME_BYTES_MAX);
 }
 
-/** Acquires the lock. Returns null if a signal arrives first. */
+/** Acquires the lock. Returns null if a signal arrives first, or if the job is skipped. */
 async function acquire(
   client: Client,
-  { key, options }: Request,
+  { key, options, minHoldMs, skipsIfHeld }: Request,
   signals: ExecSignals,
 ): Promise<Lock | null> {
   const stop = new AbortController();
@@ -144,7 +151,15 @@ async function acquire(
     return await client.acquire(key, { ...options, signal: stop.signal });
   } catch (thrown) {
     if (stop.signal.aborted) return null;
-    throw thrown;
+    if (!(thrown instanceof NotAcquiredError)) throw thrown;
+    if (skipsIfHeld) return null;
+    if (minHoldMs === 0) throw thrown;
+    // The usual advice to wait longer would run the job a second time.
+    complain(
+      `${quote(key)} is taken, so the job was skipped; with --skip-if-held, this is not an error`,
+      EXIT.notAcquired,
+    );
+    return null;
   }
 }
 

@@ -11,7 +11,6 @@
  * | the last node exits | exit code 1 |
  */
 import { existsSync } from "node:fs";
-import { createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Configuration } from "../../config/configuration.ts";
 import { VERSION } from "../../config/version.ts";
@@ -28,6 +27,7 @@ import {
 } from "./local-folder.ts";
 import { openLocalHistory } from "./local-history.ts";
 import { LocalNode } from "./local-node.ts";
+import { firstSentinelPort, PEER_PORT_DISTANCE, takenPort } from "./local-ports.ts";
 import type { Shown, ShownNode } from "./local-text.ts";
 import { changes, isWhole, localScreen, tryLines } from "./local-text.ts";
 import { LOCAL_COMMAND, LOCAL_NODES } from "../own-commands.ts";
@@ -36,8 +36,6 @@ import { Screen } from "../output/screen.ts";
 import { reachable } from "../connection/target.ts";
 import { onHangup } from "../output/terminal.ts";
 
-/** A node's peer port is its client port plus this offset. */
-const PEER_PORT_DISTANCE = 10_000;
 const PORT_MAX = 65_535;
 const LOOK_INTERVAL_MS = 500;
 /** A node that has not stopped after this time is killed. */
@@ -146,12 +144,13 @@ async function runCluster(options: ClusterOptions): Promise<void> {
   // All nodes are created here and now, so there is no existing cluster to wait for.
   const isNew = ids.every((id) => !existsSync(nodePaths(directory, id).data));
   const wait = isNew && !configuration.given.has("bootstrap-wait") ? ["--bootstrap-wait", "0"] : [];
+  const sentinelPort = await firstSentinelPort(configuration, count);
   const supervisor = new Supervisor(
     ids.map((id) => {
       const { data, log } = nodePaths(directory, id);
       const own = ["--node-id", String(id), "--port", String(port + id - 1), "--dir", data];
       for (const name of ["redlock", "sentinel", "cluster", "http"] as const) {
-        const first = configuration[`${name}Port`];
+        const first = name === "sentinel" ? sentinelPort : configuration[`${name}Port`];
         if (first > 0) own.push(`--${name}-port`, String(first + id - 1));
       }
       if (replicas !== undefined) own.push("--replicas", String(replicas));
@@ -257,8 +256,14 @@ class Supervisor {
       this.#stopSignal ??= "SIGHUP";
       this.#wake.now();
     });
+    // Under `npm start`, one Ctrl-C can arrive twice: from the terminal, and from npm.
+    let expectsCopy = process.env["npm_lifecycle_event"] === "start";
     for (const [name, exitCode] of Object.entries(STOP_SIGNALS) as [StopSignal, number][]) {
       process.on(name, () => {
+        if (expectsCopy && name === "SIGINT" && this.#stopSignal === name) {
+          expectsCopy = false;
+          return;
+        }
         if (this.#stopSignal !== null) {
           for (const node of this.#nodes) node.signal("SIGKILL");
           process.exit(exitCode);
@@ -314,37 +319,4 @@ class Supervisor {
     ]);
     stop.abort();
   }
-}
-
-/** Returns an error message for the first client or peer port that is in use, or null if all are free. */
-async function takenPort(bound: string, ports: readonly number[]): Promise<string | null> {
-  for (const port of ports) {
-    for (const [host, tried] of [
-      [bound === "*" ? undefined : bound, port],
-      ["127.0.0.1", port + PEER_PORT_DISTANCE],
-    ] as const) {
-      const code = await listenFailure(host, tried);
-      if (code === null) continue;
-      const all = `${ports.join(", ")}, and each of these plus ${PEER_PORT_DISTANCE}`;
-      return code === "EADDRINUSE"
-        ? `port ${tried} is in use by another process; stop that process or choose another --port ` +
-            `(this cluster uses ${all})`
-        : `cannot listen on port ${tried} of ${host ?? "this machine"} (${code}); choose another --port or --bind`;
-    }
-  }
-  return null;
-}
-
-function listenFailure(host: string | undefined, port: number): Promise<string | null> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once("error", (error: NodeJS.ErrnoException) => {
-      resolve(error.code ?? error.message);
-    });
-    server.listen({ port, ...(host === undefined ? {} : { host }) }, () => {
-      server.close(() => {
-        resolve(null);
-      });
-    });
-  });
 }

@@ -1,11 +1,12 @@
 /** The tables of `paxlock history`. Stored text has no control characters, so it is safe to print. */
+import { formatDuration } from "../../base/format-duration.ts";
 import type { HistoryAnswer, StoredEvent } from "../../base/history-query.ts";
 import type { HistoryClient } from "../../base/history-sink.ts";
 import { HISTORY_END_KINDS } from "../../base/history-sink.ts";
 import type { WallMillis } from "../../base/ids.ts";
 import type { TimeZone } from "../../history/times.ts";
 import { table } from "../output/columns.ts";
-import { shown, time } from "./locks-text.ts";
+import { shown } from "./locks-text.ts";
 
 export function eventsText(answer: HistoryAnswer, zone: TimeZone, hasKey: boolean): string[] {
   const { events, fromMs, toMs } = answer;
@@ -97,9 +98,9 @@ function detailText({ kind, leaseMs, waitedMs, actor, detail }: StoredEvent): st
     leaseMs === null || leaseMs === 0
       ? ""
       : isEnd
-        ? `${time(leaseMs)} left`
-        : `lease ${time(leaseMs)}`,
-    waitedMs === null ? "" : `waited ${time(waitedMs)}`,
+        ? `${formatDuration(leaseMs)} left`
+        : `lease ${formatDuration(leaseMs)}`,
+    waitedMs === null ? "" : `waited ${formatDuration(waitedMs)}`,
     actor === null ? "" : `by ${clientText(actor)}`,
     detail,
   ]

@@ -1,4 +1,5 @@
 /** The output of `paxlock locks` and `paxlock info`: holders and waiters, as tables or as JSON. */
+import { formatDuration } from "../../base/format-duration.ts";
 import type {
   LockHolder,
   LockInfo,
@@ -89,7 +90,7 @@ export function infoText(key: string, lock: ShownLock | null, where = ""): strin
   if (delayMs > 0) {
     lines.push(
       "",
-      `Not granted for another ${time(delayMs)}: the last holder did not release it (lock delay).`,
+      `Not granted for another ${formatDuration(delayMs)}: the last holder did not release it (lock delay).`,
     );
   }
   if (waiters > 0) {
@@ -102,17 +103,6 @@ export function infoText(key: string, lock: ShownLock | null, where = ""): strin
   const options = optionTexts(lock.options);
   if (options.length > 0) lines.push("", `Options: ${options.join(", ")}.`);
   return `${lines.join("\n")}\n`;
-}
-
-/** Formats a rounded duration, such as `2 h 5 min`, `3.4 s` or `20 ms`. */
-export function time(ms: number): string {
-  if (ms < 1_000) return `${ms} ms`;
-  if (ms < 60_000) return `${(ms / 1_000).toFixed(1)} s`;
-  const minutes = Math.floor(ms / 60_000);
-  if (minutes < 60) return `${minutes} min ${Math.floor((ms % 60_000) / 1_000)} s`;
-  const hours = Math.floor(minutes / 60);
-  if (hours < 48) return `${hours} h ${minutes % 60} min`;
-  return `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
 
 /**
@@ -131,7 +121,7 @@ function lockRows(lock: ShownLock): string[][] {
       shown(holder.owner),
       holder.holds === 1 ? "holds" : `holds ${holder.holds}×`,
       String(holder.token),
-      time(holder.sinceMs),
+      formatDuration(holder.sinceMs),
       left(holder.remainingMs),
       clientText(holder),
       holder.data === "" ? "" : shown(holder.data),
@@ -140,8 +130,8 @@ function lockRows(lock: ShownLock): string[][] {
       shown(waiter.owner),
       `waits, ${waiter.position}.`,
       "",
-      time(waiter.waitedMs),
-      time(waiter.remainingMs),
+      formatDuration(waiter.waitedMs),
+      formatDuration(waiter.remainingMs),
       clientText(waiter),
       waiter.data === "" ? "" : shown(waiter.data),
     ]),
@@ -167,7 +157,7 @@ function holderCells({ mode }: LockInfo, holder: LockHolder): string[] {
     shown(owner),
     String(token),
     mode === "permits" ? plural(permits, "permit") : String(holds),
-    time(sinceMs),
+    formatDuration(sinceMs),
     left(remainingMs),
     clientText(holder) || "-",
     session === "" ? "-" : shown(session),
@@ -182,8 +172,8 @@ function waiterCells(waiter: LockWaiter): string[] {
     `${position}. ${shown(owner)}`,
     mode,
     String(priority),
-    time(waitedMs),
-    time(remainingMs),
+    formatDuration(waitedMs),
+    formatDuration(remainingMs),
     clientText(waiter) || "-",
     ticket === "" ? "-" : shown(ticket),
     data === "" ? "-" : shown(data),
@@ -195,8 +185,8 @@ function optionTexts({ limit, policy, maxTtlMs, delayMs, maxWaiters }: LockOptio
   return [
     ...(limit === 0 ? [] : [`limit ${limit}`]),
     ...(policy === "fifo" ? [] : ["by priority"]),
-    ...(maxTtlMs === 0 ? [] : [`leases up to ${time(maxTtlMs)}`]),
-    ...(delayMs === 0 ? [] : [`delay ${time(delayMs)}`]),
+    ...(maxTtlMs === 0 ? [] : [`leases up to ${formatDuration(maxTtlMs)}`]),
+    ...(delayMs === 0 ? [] : [`delay ${formatDuration(delayMs)}`]),
     ...(maxWaiters === 0 ? [] : [`up to ${plural(maxWaiters, "waiter")}`]),
   ];
 }
@@ -219,11 +209,11 @@ function interventionText(what: string, intervention: LockIntervention): string 
   const { reason, agoMs, by, byClientName, byUser } = intervention;
   const who =
     by === "" ? "" : ` from ${clientText({ address: by, clientName: byClientName, user: byUser })}`;
-  return `${what} ${time(agoMs)} ago${who}${reason === "" ? "" : `: ${shown(reason)}`}.`;
+  return `${what} ${formatDuration(agoMs)} ago${who}${reason === "" ? "" : `: ${shown(reason)}`}.`;
 }
 
 function left(remainingMs: number): string {
-  return remainingMs < 0 ? "no expiry" : time(remainingMs);
+  return remainingMs < 0 ? "no expiry" : formatDuration(remainingMs);
 }
 
 export function plural(count: number, noun: string): string {

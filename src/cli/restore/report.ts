@@ -3,9 +3,11 @@ import type { ClusterCopy } from "../../backup/copy.ts";
 import { catchUpMs, floorToken, headroomYears } from "../../backup/counter-floor.ts";
 import { longestKnownLease } from "../../backup/freeze-time.ts";
 import type { LoadPlan, RestoreTarget } from "../../backup/restore-plan.ts";
+import { formatDuration } from "../../base/format-duration.ts";
 import type { Millis } from "../../base/ids.ts";
 import { showDuration } from "../../config/quantities.ts";
 import { count } from "../admin/move-text.ts";
+import { omissionText } from "../backup/summary.ts";
 
 const OLD_CLUSTER = {
   stopped: "has stopped: none of its known addresses leads to it",
@@ -26,7 +28,12 @@ export function planText(
   return lines([
     `Plan: restore cluster ${copy.clusterId} into cluster ${target.cluster} at ${target.address}.`,
     `Cluster ${copy.clusterId} ${OLD_CLUSTER[oldCluster]}.`,
-    `Hold: all keys will be unavailable for ${duration(holdMs)}.`,
+    ...(oldCluster === "drill"
+      ? []
+      : [
+          "Its nodes will stop for good if they find the new cluster. For a rehearsal, pass --drill.",
+        ]),
+    `Hold: all keys will be unavailable for ${showDuration(holdMs)}.`,
     ...freezeWarning(copy, holdMs),
     `Token floor: ${floorToken(floor)}, which leaves ${headroom} of headroom below 2^53.`,
     ...(target.clocksMs.length === 0 ? ["warning: could not check the clocks of the nodes."] : []),
@@ -51,7 +58,7 @@ export function restoreReport(
   return lines([
     `Restored cluster ${copy.clusterId} into cluster ${cluster}: ${loaded.join(", ")}.`,
     `Fencing tokens continue above ${floorToken(plan.floor)}. Restored locks have new tokens.`,
-    `Keys are unavailable for ${duration(plan.holdMs)}, until all old leases have ended.`,
+    `Keys are unavailable for ${showDuration(plan.holdMs)}, until all old leases have ended.`,
     "What may have been lost:",
     ...losses(copy, plan),
     ...(plan.oldCluster === "drill"
@@ -65,12 +72,8 @@ export function freezeWarning(copy: ClusterCopy, holdMs: Millis): string[] {
   const leaseMs = longestKnownLease(copy);
   if (holdMs >= leaseMs) return [];
   return [
-    `warning: the copy shows leases of up to ${duration(leaseMs)}. Such a lock could be granted twice, because --hold is shorter.`,
+    `warning: the copy shows leases of up to ${showDuration(leaseMs)}. Such a lock could be granted twice, because --hold is shorter.`,
   ];
-}
-
-export function duration(ms: Millis): string {
-  return showDuration(ms, "milliseconds");
 }
 
 export function lines(all: readonly string[]): string {
@@ -88,11 +91,12 @@ function leadWarning({ floor, nowMs }: LoadPlan): string[] {
 
 function losses(copy: ClusterCopy, { nowMs }: LoadPlan): string[] {
   const isDated = copy.wallMs !== 0 && copy.wallMs <= nowMs;
-  const age = isDated ? `, ${ageText(nowMs - copy.wallMs)} ago` : "";
+  const age = isDated ? `, ${formatDuration(nowMs - copy.wallMs)} ago` : "";
   const all = [
     `every write since the copy was made${age}; counters kept with INCR go back`,
     "waiters, tickets, sessions, BIND locks, Redlock locks, and keys that expire within the hold",
     "locks taken since then without a TTL, or with a lease longer than the hold: stop their owners",
+    ...copy.omissions.map(omissionText),
   ];
   if (copy.missingSlots.size > 0) {
     const groups = copy.missingGroups.join(", ");
@@ -104,12 +108,4 @@ function losses(copy: ClusterCopy, { nowMs }: LoadPlan): string[] {
 
 function counted(number: number, noun: string): string {
   return `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
-}
-
-function ageText(ms: Millis): string {
-  const seconds = Math.ceil(ms / 1000);
-  if (seconds < 120) return `${seconds} s`;
-  return seconds < 7_200
-    ? `${Math.ceil(seconds / 60)} minutes`
-    : `${Math.ceil(seconds / 3_600)} hours`;
 }

@@ -14,6 +14,7 @@ import {
 import { formatEndpoint } from "../../base/address.ts";
 import type { NodeStatus } from "../../admin/status.ts";
 import { readStatus } from "../../admin/status.ts";
+import { showDuration } from "../../config/quantities.ts";
 import { quote } from "../../config/values.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
@@ -28,7 +29,7 @@ import { ownDuration, splitOptions } from "../own-options.ts";
 import { stopSignal } from "../unless-stopped.ts";
 import { ClusterPort } from "./cluster-port.ts";
 import { probeOldCluster } from "./old-cluster.ts";
-import { duration, freezeWarning, lines, planText, restoreReport } from "./report.ts";
+import { freezeWarning, lines, planText, restoreReport } from "./report.ts";
 
 const FREEZE_MS_MAX = 365 * 24 * 3_600_000;
 
@@ -68,10 +69,15 @@ function orderOf(own: ReadonlyMap<string, string>): RestoreOrder {
   const hold = own.get("hold") ?? "";
   if (/^\d+$/.test(hold)) throw new UsageError(`--hold needs a unit, as in --hold ${hold}s`);
   const holdMs = ownDuration(own, { name: "hold", min: 1, max: FREEZE_MS_MAX, otherwise: 0 });
+  if (own.has("drill") && own.has("old-cluster-stopped")) {
+    throw new UsageError(
+      "--drill replaces no cluster, so it cannot be used with --old-cluster-stopped",
+    );
+  }
   return {
     holdMs: holdMs === 0 ? null : holdMs,
     tokensAbove: above === undefined ? null : BigInt(above),
-    force: own.has("force"),
+    force: own.has("force") || own.has("drill"),
     forceFreeze: own.has("force-hold"),
     forceTokens: own.has("force-tokens"),
     oldClusterStopped: own.has("old-cluster-stopped"),
@@ -82,6 +88,7 @@ class RestoreCommand {
   readonly #port: ClusterPort;
   readonly #tls: NodeAddress["tls"];
   readonly #isDryRun: boolean;
+  readonly #isDrill: boolean;
   readonly #asks: boolean;
   #signal: AbortSignal | null = null;
 
@@ -89,6 +96,7 @@ class RestoreCommand {
     this.#port = new ClusterPort(address);
     this.#tls = address.tls;
     this.#isDryRun = own.has("dry-run");
+    this.#isDrill = own.has("drill");
     this.#asks = canAsk() && !own.has("yes") && !this.#isDryRun;
   }
 
@@ -122,6 +130,11 @@ class RestoreCommand {
         process.stdout.write(restoreReport(copy, plan, { cluster, keys: outcome.keys }));
         return;
       }
+    }
+    if (this.#isDrill) {
+      warn(
+        "warning: --drill has no effect on a completed restore. If the first run did not have it, delete this cluster's data directories after the drill",
+      );
     }
     if (order.tokensAbove !== null) {
       warn(
@@ -163,8 +176,8 @@ class RestoreCommand {
     { holdMs, remainingMs }: Extract<RestorePlan, { kind: "lengthen" }>,
     cluster: string,
   ): Promise<void> {
-    const change = `the hold of cluster ${cluster} to ${duration(holdMs)} from the end of its restore`;
-    const left = duration(Math.ceil(remainingMs / 1000) * 1000);
+    const change = `the hold of cluster ${cluster} to ${showDuration(holdMs)} from the end of its restore`;
+    const left = showDuration(Math.ceil(remainingMs / 1000) * 1000);
     const plan = [
       `Plan: lengthen ${change}. All keys will be unavailable for ${left}.`,
       "Locks that it has granted already cannot be renewed or released during that time.",
@@ -181,7 +194,9 @@ class RestoreCommand {
     await this.#run(readAllSlots());
     const status = await this.#status();
     const { endpoint } = await this.#port.client.connect();
-    const probes = await probeOldCluster(copy, { status, endpoint, tls: this.#tls });
+    const probes = this.#isDrill
+      ? []
+      : await probeOldCluster(copy, { status, endpoint, tls: this.#tls });
     // Read the clocks last, so that the minimum fencing token covers all the time in which the old cluster may have
     // run.
     const reports = await this.#run(readAllSlots());

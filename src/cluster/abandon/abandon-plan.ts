@@ -174,6 +174,10 @@ class Planner {
     }
     if (!reports.some(({ lastIndex, leaseMs }) => lastIndex > 0 && leaseMs !== undefined)) {
       this.#warnings.push(`Could not check the hold against the leases in group ${group}.`);
+    } else if (reports.some(({ hasUnappliedScripts }) => hasUnappliedScripts === true)) {
+      this.#warnings.push(
+        `Could not fully check the hold against the leases that scripts have requested in group ${group}.`,
+      );
     }
     return forcesFreeze && givenMs !== null ? holdMs : Math.max(holdMs, this.#earlierFreezeMs());
   }

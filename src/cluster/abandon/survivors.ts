@@ -18,6 +18,8 @@ export interface SurvivingReplica {
   readonly isStopped: boolean;
   /** The last log index that an abandon would get from this replica. */
   readonly lastIndex: LogIndex;
+  /** Finds the leases in the entries that are not applied yet. After a restart, that is the whole log. */
+  requestedLeases(): { readonly longestMs: Millis; readonly hasScripts: boolean };
   readonly state: {
     readonly counters: CounterFloor;
     readonly ownership: { readonly facts: OwnershipFacts };
@@ -47,6 +49,8 @@ export interface SurvivorReport {
   readonly token?: string | undefined;
   /** The longest lease in the replica and in the groups that the node leads. Present only while the group seems lost. */
   readonly leaseMs?: Millis | undefined;
+  /** True if `leaseMs` may lack the leases of scripts that the replica has not applied. */
+  readonly hasUnappliedScripts?: boolean | undefined;
   readonly wallMs?: WallMillis;
   /** How far the node's clock is ahead of the clock of the node that has asked. */
   readonly clockOffsetMs?: Millis;
@@ -69,6 +73,7 @@ export function survivorReply(
   const [newest] = summaries.sort((a, b) => b.chosenIndex - a.chosenIndex);
   const verdicts = Object.entries(replica?.state.ownership.facts.verdicts ?? {});
   const seemsLost = id !== 0 && group !== undefined && !hasLeader(group);
+  const requested = seemsLost ? replica?.requestedLeases() : undefined;
   const report: SurvivorReport = {
     node: context.self,
     hasLeader: group !== undefined && hasLeader(group),
@@ -81,7 +86,10 @@ export function survivorReply(
       verdicts.filter(([, { isTaken }]) => isTaken).map(([from, { number }]) => [from, number]),
     ),
     token: replica?.state.lastToken,
-    leaseMs: seemsLost ? longestLeaseAt(context, survivors, id) : undefined,
+    leaseMs: seemsLost
+      ? Math.max(requested?.longestMs ?? 0, longestLeaseAt(context, survivors, id))
+      : undefined,
+    hasUnappliedScripts: requested?.hasScripts,
     wallMs: context.clock.wallMs(),
   };
   return JSON.stringify(report);

@@ -11,6 +11,7 @@ import type { SnapshotReply } from "../../commands/paxos/paxos-backup.ts";
 import * as errors from "../../admin/errors.ts";
 import { findGroup } from "../../group/group.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
+import { startedIndex } from "../../group/summary.ts";
 import { nativeLatin1 } from "../../resp/latin-buffer.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { encodeBlock } from "../../wire/row-blocks.ts";
@@ -151,9 +152,9 @@ export class OpenSnapshots {
 
   #barrier({ leadership }: Request, hosted: HostedGroup): Barrier | null {
     if (!leadership.hasPassed(this.#context.group(hosted.id))) return null;
-    const { appliedIndex: index, ownership } = hosted.summary;
+    const { summary } = hosted;
     hosted.requestCheckpoint();
-    return { index, ownershipVersion: ownership.version };
+    return { index: startedIndex(summary), ownershipVersion: summary.ownership.version };
   }
 
   /** Evicts the least recently used snapshot of the group if necessary, so dead backups never block a new one. */

@@ -14,7 +14,7 @@ import type { BalanceState } from "../../admin/replies.ts";
 import { foundedGroups, openMoves } from "../../machine/cluster-map.ts";
 import { hostsOf, isBalancing } from "../../machine/placement.ts";
 import { ownGroups, ownSlots } from "../../machine/split/sides.ts";
-import { MEMBERS_MAX } from "../../paxos/membership.ts";
+import { MEMBERS_MAX } from "../../base/limits.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
 import { nodesText, rateOf, replicaCount, sum, usableNodes } from "./cluster-state.ts";
 import { fillLayout, planLayout, sharesOf } from "./layout.ts";

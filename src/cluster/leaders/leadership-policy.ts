@@ -3,8 +3,9 @@
  *
  * Each group has a preferred leader, which spreads the leaders evenly over the nodes that PAXOS.PREFER has named, or
  * otherwise over all nodes. A node that is shutting down or has a failing disk transfers all its groups to other nodes.
+ * So does a degraded node, and a node that is quarantined in group 0, because it learns of no new members.
  *
- * Groups return to their preferred leader one at a time (a _handback_). The preferred node must be caught up and must
+ * Groups return to their preferred leader one at a time (a _handback_). The preferred node must be healthy, caught up and
  * have been connected for `steadyMs`. The current leader must also have led for `steadyMs`, because the preferred node
  * may have just given the group away for a good reason. If a handback does not last, the delay before the next one
  * doubles, so that an unstable node cannot cause endless leader changes.
@@ -26,6 +27,8 @@ const HANDBACK_WAIT_MS_MAX = 60_000;
 
 /** How long a leader with a failing disk waits for other nodes to report that their disks are failing too. */
 const DISK_REPORT_WAIT_MS: Millis = 300;
+
+const SUCCESSOR_RANKS = { healthy: 0, probation: 1, degraded: 2 } as const;
 
 interface Handback {
   readonly tick: number;
@@ -154,6 +157,23 @@ export class LeadershipPolicy {
     this.#diskFailedTick = null;
     this.#proofIndexes.clear();
     this.#trackLeadership();
+    if (this.#context.group(0).hosted?.agreement.isQuarantined === true) {
+      this.giveUpAll();
+      return;
+    }
+    if (this.#context.health.degradation !== null) {
+      for (const group of this.#context.hosted)
+        if (group.leads && this.#worksWithoutSelf(group)) this.giveUp(group);
+      return;
+    }
+    // After a short outage, a leader is often elected again.
+    if (this.#context.health.repeatedOutages > 0) {
+      const groups = this.#context.hosted.filter(
+        (one) => one.leads && this.#hasStableMajority(one),
+      );
+      for (const group of groups) this.giveUp(group);
+      if (groups.length > 0) return;
+    }
     if (this.#msSince(this.#lastHandbackTick) < handbackIntervalMs) return;
     const spread = this.#spreadLeaders();
     for (const group of this.#context.hosted) {
@@ -186,14 +206,12 @@ export class LeadershipPolicy {
     group: HostedGroup,
     spread: ReadonlyMap<GroupId, NodeId> | null,
   ): readonly NodeId[] {
-    const { self, reports } = this.#context;
+    const { self } = this.#context;
     const named = this.#namedVoters(group);
     const first = spread?.get(group.id) ?? named[0] ?? preferredLeader(group);
     if (first === self) return [];
     if (named.length === 0 || named.includes(self)) return [first];
-    const working = named.filter(
-      (node) => this.#connectedSince.has(node) && reports.diskFailureOf(node) === "",
-    );
+    const working = named.filter((node) => this.#works(node, group));
     if (working.length > 0) return [first, ...working];
     return [preferredLeader(group)].filter((node) => node !== self);
   }
@@ -238,31 +256,70 @@ export class LeadershipPolicy {
     const { steadyMs } = this.#context.timings;
     const leaderSince = this.#leaderSince.get(group.id);
     if (leaderSince === undefined || this.#msSince(leaderSince) < steadyMs) return false;
-    if (this.#context.reports.diskFailureOf(preferred) !== "") return false;
+    if (!this.#mayLead(preferred, group)) return false;
+    if (this.#context.reports.healthOf(preferred) !== "healthy") return false;
     const since = this.#connectedSince.get(preferred);
     if (since === undefined || this.#msSince(since) < steadyMs) return false;
     const last = this.#handbacks.get(group.id);
     if (last !== undefined && this.#msSince(last.tick) < last.waitMs) return false;
+    // Behind a long queue, the node's report is outdated, and the handover would arrive after an election timeout.
+    if (group.progress.delayMsOf(preferred) > group.summary.leaseMs) return false;
     return isCaughtUp(group, preferred);
   }
 
   #recordHandback(group: GroupId): void {
     const { tick, timings } = this.#context;
     const last = this.#handbacks.get(group);
-    const isRecent = last !== undefined && this.#msSince(last.tick) < HANDBACK_WAIT_MS_MAX;
+    const isRecent =
+      last !== undefined && this.#msSince(last.tick) < last.waitMs + HANDBACK_WAIT_MS_MAX;
     const waitMs = isRecent ? Math.min(last.waitMs * 2, HANDBACK_WAIT_MS_MAX) : timings.steadyMs;
     this.#handbacks.set(group, { tick, waitMs });
     this.#lastHandbackTick = tick;
   }
 
-  /** Lists the voters that could take over: caught-up voters in order of preference, then the others by lag. */
+  /** Lists the voters that could take over, by health, then by lag unless they are caught up, then by preference. */
   #successors(group: HostedGroup): readonly NodeId[] {
     const { self, reports } = this.#context;
+    const rank = (node: NodeId): number => SUCCESSOR_RANKS[reports.healthOf(node)];
     const lag = (node: NodeId): number => (isCaughtUp(group, node) ? 0 : lagOf(group, node));
     return [...new Set([...this.#namedVoters(group), ...votersByPreference(group)])]
       .filter((node) => node !== self && this.#connectedSince.has(node))
-      .filter((node) => !this.mayHaveJustStarted(node, group) && reports.diskFailureOf(node) === "")
-      .sort((one, other) => lag(one) - lag(other));
+      .filter((node) => !this.mayHaveJustStarted(node, group) && this.#mayLead(node, group))
+      .sort((one, other) => rank(one) - rank(other) || lag(one) - lag(other));
+  }
+
+  /** If every commit needs this node anyway, another leader would be no faster, and its election would be slow. */
+  #worksWithoutSelf(group: HostedGroup): boolean {
+    const voters = votersOf(group);
+    const { health, reports } = this.#context;
+    if (health.degradation?.cause !== "link")
+      return 2 * voters.filter((node) => this.#works(node, group)).length > voters.length;
+    // This node's slow links also degrade its followers, which recover under another leader. If the load saturates the
+    // links of any leader, the probations of the earlier leaders end the search.
+    const working = voters.filter(
+      (node) => this.#connectedSince.has(node) && this.#mayLead(node, group),
+    );
+    if (!working.some((node) => reports.healthOf(node) === "healthy")) return false;
+    return 2 * working.length > voters.length;
+  }
+
+  #hasStableMajority(group: HostedGroup): boolean {
+    const voters = votersOf(group);
+    const stable = voters.filter(
+      (node) => this.#works(node, group) && this.#context.reports.healthOf(node) === "healthy",
+    );
+    return 2 * stable.length > voters.length;
+  }
+
+  #works(peer: NodeId, group: HostedGroup): boolean {
+    const isDegraded = this.#context.reports.healthOf(peer) === "degraded";
+    return !isDegraded && this.#connectedSince.has(peer) && this.#mayLead(peer, group);
+  }
+
+  #mayLead(node: NodeId, { id }: HostedGroup): boolean {
+    const { reports } = this.#context;
+    if (reports.isQuarantined(node, 0) || reports.isQuarantined(node, id)) return false;
+    return reports.diskFailureOf(node) === "";
   }
 
   #msSince(tick: number): number {

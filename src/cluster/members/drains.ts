@@ -57,6 +57,7 @@ export class Drains {
       this.#removing = 0;
     // The operator may stop a removed node at once, so no voter of group 0 may still count on its vote [G1].
     if (hosted?.leads !== true || this.#guard.isBusy(0) || !hosted.membersAreSettled) return;
+    if (hosted.agreement.isSuspended) return;
     const node = members.find(({ id }) => isDraining(routes.map, id) && this.#isDrained(id))?.id;
     if (node === undefined || hosted.changeMembers({ kind: "remove", id: node }) !== null) return;
     this.#removing = node;

@@ -255,10 +255,11 @@ export class MemberCommands {
 
 /**
  * True during a leadership transfer or membership change. The cluster starts these on its own, and each takes about one
- * round trip, so a command waits instead of failing.
+ * round trip, so a command waits instead of failing. It also waits while the leader is suspended, because removing the
+ * member that differs would decide the mismatch without a majority [Q2].
  */
-function isBusy({ progress }: HostedGroup): boolean {
-  return progress.isReconfiguring;
+function isBusy({ progress, agreement }: HostedGroup): boolean {
+  return progress.isReconfiguring || agreement.isSuspended;
 }
 
 /** True if a group with a leader still has `node` in its node list, and so still runs that node's requests [G3]. */

@@ -30,7 +30,7 @@ export class MembershipPolicy {
     const context = this.#context;
     for (const group of context.hosted) {
       const change = group.leads ? nextChange(context, group, this.#leadership) : null;
-      if (change === null) continue;
+      if (change === null || group.agreement.isSuspended) continue;
       if (group.id === 0 && change.kind === "promote" && isRosterBehind(context)) continue;
       // A leader cannot remove or demote itself, so it transfers leadership and leaves that to its successor.
       if (change.id === context.self) this.#leadership.giveUp(group);
@@ -91,7 +91,8 @@ function towardHosts(
   const { self, outbound, reports } = context;
   const { members, clusterNodes } = group.summary;
   const hosts = hostsOf(context.routes.map, group.id);
-  const isReachable = (id: NodeId): boolean => id === self || outbound.isConnected(id);
+  const isReachable = (id: NodeId): boolean =>
+    id === self || (outbound.isConnected(id) && !reports.isQuarantined(id, group.id));
   const isWorking = (id: NodeId): boolean =>
     isReachable(id) && reports.diskFailureOf(id) === "" && mayPromote(group, id);
   const desired = members.filter(({ id }) => hosts.includes(id));

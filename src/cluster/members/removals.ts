@@ -56,10 +56,10 @@ export function* removeSeveral(
 
 /** Returns an error message if removing `nodes` would leave a group without a reachable majority, or null. */
 export function majorityError(
-  { self, outbound, groups }: NodeContext,
+  { self, outbound, groups, reports }: NodeContext,
   nodes: readonly NodeId[],
 ): string | null {
-  for (const { summary } of groups) {
+  for (const { id: group, summary, hosted } of groups) {
     const all = summary.members.filter(({ voter }) => voter);
     const voters = all.filter(({ id }) => !nodes.includes(id));
     if (voters.length === all.length) continue;
@@ -67,7 +67,11 @@ export function majorityError(
       const last = nodes.length === 1 ? "is the last voter" : "are the last voters";
       return `${nodesText(nodes)} ${last}; add another node first`;
     }
-    const live = voters.filter(({ id }) => id === self || outbound.isConnected(id));
+    const live = voters.filter(({ id }) =>
+      id === self
+        ? hosted?.agreement.isQuarantined !== true
+        : outbound.isConnected(id) && !reports.isQuarantined(id, group),
+    );
     if (live.length > voters.length / 2) continue;
     return (
       `without ${nodesText(nodes)} only ${live.length} of ${voters.length} voters can be reached, ` +

@@ -65,6 +65,10 @@ export class StopPermit {
     const silent = peers.find((_, index) => statuses[index] === null);
     if (silent !== undefined) return `node ${silent} is connected but does not reply`;
     const others = statuses.filter((status) => status !== null);
-    return stopObstacle(viewCluster(this.#context.status(), others));
+    const own = this.#context.status();
+    if (own.diskDamage !== undefined) {
+      return `node ${self} could not start again until it has repaired its data directory (${own.diskDamage})`;
+    }
+    return stopObstacle(viewCluster(own, others));
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Tracks the outages of nodes and groups. Distinguishes an outage of a group from a problem of this node, for
- * readiness checks with placement.
+ * readiness checks.
  *
  * A node that cannot serve a group should get no clients, but only if another node can do better. If a group has failed
  * for all nodes, taking them out of the load balancer would also stop the groups that still work.
@@ -27,10 +27,21 @@ export class Outages {
     this.#context = context;
   }
 
-  /** The groups whose leader this node can reach, for its report to the peers. Empty without placement. */
+  /** The groups whose leader this node can reach, for its report to the peers. */
   get reachableGroups(): readonly GroupId[] {
-    const { groups, routes } = this.#context;
-    return routes.map.placement === undefined ? [] : groups.filter(hasLeader).map(({ id }) => id);
+    return this.#context.groups.filter(hasLeader).map(({ id }) => id);
+  }
+
+  /** True if a voting replica on this node has lost its leader, which a peer still reaches. */
+  get isCutOffFromLeader(): boolean {
+    const { hosted, self } = this.#context;
+    return hosted.some(
+      (group) =>
+        group.summary.leaderless &&
+        !group.agreement.isQuarantined &&
+        group.summary.members.some(({ id, voter }) => voter && id === self) &&
+        this.#peerReachesLeader(group),
+    );
   }
 
   /** Returns how long this node has had no link to a member, or null. */
@@ -80,7 +91,7 @@ export class Outages {
     return 2 * reached.length < members.length;
   }
 
-  #peerReachesLeader({ id: group, summary }: Group): boolean {
+  #peerReachesLeader({ id: group, summary }: Pick<Group, "id" | "summary">): boolean {
     const { members, reports, clock, tick, timings } = this.#context;
     const leaderlessMs = (tick - (this.#leaderlessSince.get(group) ?? tick)) * timings.tickMs;
     const sinceMs = clock.monotonicMs() - leaderlessMs + REPORT_DELAY_LEASES * summary.leaseMs;

@@ -44,6 +44,8 @@ export function nodeStatus(
     ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
   }));
   const certificates = options.certificates?.() ?? [];
+  const diskDamage = ascii(options.diskDamage?.() ?? "");
+  const { degradation, repeatedOutages } = context.health;
   const recovery = restoreStatus(context);
   const [{ sinks }, history] = [exporter.status(), exporter.health()];
   const sinkErrors = sinks.flatMap(({ name, error }) =>
@@ -56,6 +58,10 @@ export function nodeStatus(
     clients,
     uptimeMs: clock.monotonicMs() - startedAtMs,
     diskFailure: context.diskFailure,
+    ...(degradation === null ? {} : { degraded: degradation }),
+    ...(repeatedOutages === 0 ? {} : { outages: repeatedOutages }),
+    ...(diskDamage === "" ? {} : { diskDamage }),
+    ...(options.clientsFull?.() === true ? { clientsFull: true } : {}),
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),
     ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),
@@ -116,12 +122,23 @@ function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group
       voter,
       chosenIndex:
         hosted !== null && (id === self || role === "leader") ? hosted.progress.chosenAt(id) : -1,
+      ...(hosted?.agreement.agreedIndex(id)
+        ? { agreedIndex: hosted.agreement.agreedIndex(id) }
+        : {}),
     })),
+    ...divergenceOf(group),
     ...(map.placement === undefined
       ? {}
       : { hosts: hostsOf(map, group.id), hosted: hosted !== null }),
     ...(historyMarks.length === 0 ? {} : { historyMarks }),
   };
+}
+
+function divergenceOf({ hosted }: Group): Pick<GroupStatus, "divergence"> {
+  if (hosted === null) return {};
+  const { isEnforced, isQuarantined, mismatches } = hosted.agreement;
+  const divergence = { isEnforced, isQuarantined, mismatches };
+  return isQuarantined || mismatches.length > 0 ? { divergence } : {};
 }
 
 /** Replies carry bytes, and the text of a database's error can be in any language. */

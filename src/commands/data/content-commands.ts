@@ -15,6 +15,7 @@ import type { Content, ContentChange } from "../../machine/keyspace/value-type.t
 import type { Item } from "../../machine/keyspace/item.ts";
 import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
 import { matchesGlob } from "../../machine/keyspace/glob.ts";
+import { CHANGED_STEPS } from "../../machine/keyspace/work-counter.ts";
 import { parseInteger } from "../arguments.ts";
 import { parseCursor } from "../cursor.ts";
 import * as errors from "../error-replies.ts";
@@ -122,7 +123,10 @@ export function apply<T extends Content>(
   const target = item ?? keyspace.createContent(db, key, value);
   // Lock scripts use ZREMRANGEBYSCORE to remove the members whose lease has expired.
   const isPurge = event === "zremrangebyscore";
-  for (const change of changes()) keyspace.changeContent(target, change, isPurge);
+  for (const change of changes()) {
+    keyspace.changeContent(target, change, isPurge);
+    keyspace.work.addToTotal(CHANGED_STEPS);
+  }
   if (event !== null) notifyKeyEvent(place, event);
   if (value.size === 0) keyspace.remove(target);
   return null;
@@ -139,6 +143,7 @@ export function store(
 ): Reply {
   const before = keyspace.lookup(db, key);
   keyspace.scanned += value.size;
+  keyspace.work.addToTotal(CHANGED_STEPS * value.size);
   if (value.size > 0) {
     const refusal =
       lengthError(value.type, value) ?? keyspace.limits.checkValue(db, key, before, value.bytes);
@@ -215,6 +220,8 @@ export function scanning<T extends Content>(
     for (const row of rowsOf(value)) {
       if (match === null || matchesGlob(match, row[0], keyspace.work)) found.push(...row);
     }
+    // ZSCAN also formats every score.
+    if (value.type !== "zset") keyspace.work.discountSearch(value.size);
     return ["0", found];
   };
 }

@@ -10,6 +10,9 @@ import * as errors from "../error-replies.ts";
 
 const COUNT_MAX = 2n ** 63n - 1n;
 
+/** The steps for listing one member of a sorted set. The other types take one. */
+const SORTED_NAME_STEPS = 4;
+
 /** The names of all elements, by index. */
 type Names = Pick<readonly string[], "length" | "at" | "slice">;
 
@@ -63,6 +66,8 @@ export function drawing<T extends Content>(
     if (shown !== null && (count > most || count < -most)) return errors.OUT_OF_RANGE;
     return reading(type, (value) => {
       if (value.size > 0 && count < -COMBINED_ELEMENTS_MAX) return errors.TOO_MANY_DRAWN;
+      // Listing the names is much cheaper than processing the elements.
+      keyspace.work.addToTotal(value.size * (value.type === "zset" ? SORTED_NAME_STEPS : 1));
       const draw = count < 0 ? drawAgain : drawOnce;
       const names = draw(keyspace, namesOf(value), Math.abs(Number(count)));
       if (counted === undefined) return names[0] ?? null;

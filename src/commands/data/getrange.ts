@@ -25,7 +25,9 @@ function run(
 function partOf(value: string, start: number | bigint, end: number | bigint): string {
   // Offsets before the value are clamped to its first byte, so a reversed negative range must be detected first.
   if (start < 0 && end < 0 && start > end) return "";
-  return value.slice(placeOf(start, value.length), placeOf(end, value.length) + 1);
+  const part = value.slice(placeOf(start, value.length), placeOf(end, value.length) + 1);
+  // V8 keeps the whole value alive for as long as a slice of it. Slicing a concatenation makes a copy first.
+  return ` ${part}`.slice(1);
 }
 
 function placeOf(index: number | bigint, length: number): number {

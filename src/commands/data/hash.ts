@@ -19,7 +19,12 @@ import {
 } from "./content-commands.ts";
 import { drawing } from "./draw.ts";
 import * as errors from "../error-replies.ts";
-import { addLongDoubles, formatLongDouble, parseLongDouble } from "./long-double.ts";
+import {
+  addLongDoubles,
+  formatLongDouble,
+  longDoubleSteps,
+  parseLongDouble,
+} from "./long-double.ts";
 import type { CommandSpec } from "../spec.ts";
 import { KEY, keyAt, token } from "../spec.ts";
 
@@ -82,12 +87,15 @@ function increment(keyspace: Keyspace, args: readonly string[], db: number): Rep
 
 function incrementByFloat(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const [, key = "", field = "", by = ""] = args;
+  keyspace.work.addToTotal(longDoubleSteps(by));
   const step = parseLongDouble(by);
   if (step === null) return errors.NOT_A_FLOAT;
   if (step === "infinite") return errors.VALUE_NOT_FINITE;
   const place = placeOf(Hash, keyspace, db, key);
   if ("text" in place) return place;
-  const present = parseLongDouble(place.value.fields.get(field) ?? "0");
+  const stored = place.value.fields.get(field) ?? "0";
+  keyspace.work.addToTotal(longDoubleSteps(stored));
+  const present = parseLongDouble(stored);
   if (present === null) return errors.HASH_NOT_A_FLOAT;
   if (present === "infinite") return errors.INCREMENT_NOT_FINITE;
   const sum = addLongDoubles(present, step);

@@ -5,14 +5,21 @@ import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
 import { put } from "../../machine/keyspace/string-operations.ts";
 import { isNonString } from "../../machine/locks/lock-facts.ts";
 import * as errors from "../error-replies.ts";
-import { addLongDoubles, formatLongDouble, parseLongDouble } from "./long-double.ts";
+import {
+  addLongDoubles,
+  formatLongDouble,
+  longDoubleSteps,
+  parseLongDouble,
+} from "./long-double.ts";
 import type { CommandSpec } from "../spec.ts";
 import { KEY, keyAt } from "../spec.ts";
 
 function run(keyspace: Keyspace, [, key = "", by = ""]: readonly string[], db: number): Reply {
   const item = keyspace.lookup(db, key);
   if (isNonString(item)) return errors.WRONG_TYPE;
-  const present = parseLongDouble(item === null ? "0" : item.value);
+  const stored = item === null ? "0" : item.value;
+  keyspace.work.addToTotal(longDoubleSteps(stored) + longDoubleSteps(by));
+  const present = parseLongDouble(stored);
   const step = parseLongDouble(by);
   if (present === null || step === null) return errors.NOT_A_FLOAT;
   if (present === "infinite" || step === "infinite") return errors.INCREMENT_NOT_FINITE;

@@ -3,7 +3,7 @@ import type { Reply } from "../../base/reply.ts";
 import { NIL_ARRAY, OK } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
-import { bytesOf, List, scanError } from "../../machine/keyspace/list.ts";
+import { bytesOf, List, searchError } from "../../machine/keyspace/list.ts";
 import { isWord, parseInteger } from "../arguments.ts";
 import type { Place, Run } from "./content-commands.ts";
 import {
@@ -88,7 +88,7 @@ function range(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   if (bounds === null) return errors.NOT_AN_INTEGER;
   return reading(List, ({ items, size }) => {
     const [start, end] = bounds(size);
-    return scanError(keyspace, end - start) ?? items.slice(start, end);
+    return searchError(keyspace, end - start) ?? items.slice(start, end);
   })(keyspace, args, db);
 }
 
@@ -119,7 +119,7 @@ function remove(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   const place = placeOf(List, keyspace, db, key);
   if ("text" in place) return place;
   const { value: list } = place;
-  const error = scanError(keyspace, list.size);
+  const error = searchError(keyspace, list.size);
   if (error !== null) return error;
   const items = list.texts();
   const places = [...items.keys()].filter((at) => items[at] === element);
@@ -149,7 +149,7 @@ function insert(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   if ("text" in place) return place;
   if (place.item === null) return 0;
   const { value: list } = place;
-  const error = scanError(keyspace, list.size);
+  const error = searchError(keyspace, list.size);
   if (error !== null) return error;
   const at = list.texts().indexOf(pivot);
   if (at < 0) return -1;
@@ -184,7 +184,7 @@ function position(keyspace: Keyspace, args: readonly string[], db: number): Repl
     }
   }
   return reading(List, (list) => {
-    const error = scanError(keyspace, list.size);
+    const error = searchError(keyspace, list.size);
     if (error !== null) return error;
     const items = list.texts();
     const places = [...items.keys()];

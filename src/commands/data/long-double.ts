@@ -22,6 +22,8 @@ const TEXT_MAX = 5 * 1024 - 1;
 /** A limit on decimal exponents, far outside the representable range in both directions. */
 const POWER_MAX = 12_000;
 
+const DIGIT_STEPS = 4;
+
 const DECIMAL = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i;
 const HEXADECIMAL = /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i;
 const INFINITE = /^[+-]?inf(inity)?$/i;
@@ -46,6 +48,19 @@ export function parseLongDouble(text: string): LongDouble | "infinite" | null {
       ? timesTen(digits, exponent - part.length)
       : rounded(digits, exponent - 4 * part.length);
   return number === "infinite" || number.digits === 0n ? null : number;
+}
+
+/** Returns the digits of a decimal number without its sign, point and exponent, or "" for any other text. */
+export function decimalDigits(text: string): string {
+  const [, , whole = "", part = ""] = (text.length > TEXT_MAX ? null : DECIMAL.exec(text)) ?? [];
+  return whole + part;
+}
+
+/** Returns the steps (`work-counter.ts`) for computing with a number. They grow with its digits when written in full. */
+export function longDoubleSteps(text: string): number {
+  if (text.length > TEXT_MAX) return 0;
+  const power = Number(/[ep][+-]?(\d+)$/i.exec(text)?.[1] ?? 0);
+  return DIGIT_STEPS * (text.length + Math.min(power, POWER_MAX));
 }
 
 /** Returns the sum, or `infinite` on overflow. */

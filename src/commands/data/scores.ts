@@ -3,18 +3,22 @@ import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { Scored, SortedSet } from "../../machine/keyspace/sorted-set.ts";
 import { parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
-import { parseLongDouble } from "./long-double.ts";
+import { decimalDigits, parseLongDouble } from "./long-double.ts";
 
 /** Parses like C's `strtod`. Returns null for invalid or out-of-range input. */
 export function parseScore(text: string): number | null {
+  // Rounding decimal input to a long double first can give a different double, and is slow for large exponents.
+  const digits = decimalDigits(text);
+  if (digits !== "") return inRange(Number(text), !/[1-9]/.test(digits));
   const exact = parseLongDouble(text);
   if (exact === null) return null;
   if (exact === "infinite") return text.startsWith("-") ? -Infinity : Infinity;
-  // Parse decimal input directly, because rounding to a long double first can give a different
-  // double.
-  const score = /x/i.test(text) ? Number(exact.digits) * 2 ** exact.exponent : Number(text);
-  if (!Number.isFinite(score) || (score === 0 && exact.digits !== 0n)) return null;
-  return score;
+  return inRange(Number(exact.digits) * 2 ** exact.exponent, exact.digits === 0n);
+}
+
+/** Returns null if the conversion has overflowed or underflowed. */
+function inRange(score: number, isZero: boolean): number | null {
+  return Number.isFinite(score) && (score !== 0 || isZero) ? score : null;
 }
 
 export function double(value: number): Reply {

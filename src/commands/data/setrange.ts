@@ -5,6 +5,7 @@ import { errorReply } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
 import { put } from "../../machine/keyspace/string-operations.ts";
+import { COPIED_STEP_BYTES } from "../../machine/keyspace/work-counter.ts";
 import { isNonString } from "../../machine/locks/lock-facts.ts";
 import { parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
@@ -32,6 +33,7 @@ function run(
   if (end > VALUE_BYTES_MAX) return errors.VALUE_TOO_LONG;
   const before = present.slice(0, Number(start)).padEnd(Number(start), "\0");
   const value = before + part + present.slice(end);
+  keyspace.work.addToTotal(Math.floor(value.length / COPIED_STEP_BYTES));
   return put(keyspace, { db, key, item }, value, "setrange") ?? value.length;
 }
 

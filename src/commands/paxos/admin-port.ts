@@ -13,6 +13,7 @@ export interface AdminPort {
   map(): ClusterMap;
   /** The feature level of group 0. */
   level(): number;
+  hasGroup(group: GroupId): boolean;
   isMember(node: NodeId): boolean;
   isConnected(node: NodeId): boolean;
   status(): NodeStatus;

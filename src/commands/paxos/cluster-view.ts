@@ -16,6 +16,8 @@ import type {
 } from "../../admin/status.ts";
 import { restoreWarnings } from "./restore-status.ts";
 import { isBehind, lostGroupProblems, toleranceOf, type Tolerance } from "./tolerance.ts";
+import { divergenceProblems, excludedNodes, findingsOf } from "../../admin/divergence.ts";
+import { describeDegradation, describeOutages } from "../../admin/health.ts";
 
 export interface ViewNode extends Outage {
   readonly node: NodeId;
@@ -53,6 +55,8 @@ export interface ViewMember {
   readonly chosenSlot: number | null;
   /** Log entries behind the leader, or null if no node reports it. */
   readonly behind: number | null;
+  /** Set if the member has diverged, and no longer takes part in the group. */
+  readonly diverged?: boolean;
 }
 
 export interface ViewGroup {
@@ -164,6 +168,15 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
           ({ node }) =>
             `node ${node} runs with --rescue-default-user, so the default user has all permissions there; restart it without the option`,
         ),
+      ...statuses.flatMap(({ node, outages }) =>
+        outages === undefined ? [] : describeOutages(node, outages),
+      ),
+      ...statuses
+        .filter(({ clientsFull }) => clientsFull)
+        .map(
+          ({ node }) =>
+            `node ${node} has reached maxclients; look for leaked connections, or raise --maxclients and the open-file limit`,
+        ),
       ...certificateWarnings(nodes),
       ...(asked.isSplitOff === true && lastBackupMs === 0 ? [NO_BACKUP_SINCE_SPLIT] : []),
       ...restoreWarnings(statuses),
@@ -173,8 +186,11 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
         .map(({ node }) => `node ${node} is about to stop`),
     ],
     problems: [
+      ...divergenceProblems(findingsOf(statuses)),
       ...nodeProblems(nodes),
       ...diskProblems(nodes, groups),
+      ...statuses.flatMap(degradationProblems),
+      ...statuses.flatMap(damageProblems),
       ...groupProblems(groups, nodes),
       ...behindProblems(nodes, groups),
       ...lostGroupProblems(nodes, groups),
@@ -307,6 +323,9 @@ function viewGroup(group: GroupId, statuses: readonly NodeStatus[]): ViewGroup {
       : best,
   );
   const { status } = newest;
+  const excluded = excludedNodes(
+    findingsOf(said.map((each) => ({ ...each, groups: [each.status] }))),
+  );
   const known = leads(newest) ? newest.node : status.leader;
   // A node does not count as the leader if its own report says otherwise, even if other nodes name it.
   const denied = said.some((each) => each.node === known && !leads(each));
@@ -329,6 +348,7 @@ function viewGroup(group: GroupId, statuses: readonly NodeStatus[]): ViewGroup {
         voter,
         chosenSlot: reached < 0 ? null : reached,
         behind: reached < 0 ? null : Math.max(0, status.chosenIndex - reached),
+        ...(excluded.includes(node) ? { diverged: true } : {}),
       };
     }),
   };
@@ -351,6 +371,18 @@ function nodeProblems(nodes: readonly ViewNode[]): string[] {
       const name = `node ${node}${address === "" ? "" : ` (${address})`}`;
       return rejected === true ? `${name} is rejected: ${reason}` : `${name} is down or cut off`;
     });
+}
+
+/** A disk that rejects writes is reported with its error instead. */
+function degradationProblems({ node, degraded, diskFailure }: NodeStatus): string[] {
+  return degraded === undefined || diskFailure !== "" ? [] : [describeDegradation(node, degraded)];
+}
+
+function damageProblems({ node, diskDamage }: NodeStatus): string[] {
+  if (diskDamage === undefined) return [];
+  return [
+    `the data directory of node ${node} is damaged (${diskDamage}); keep the node running while it repairs the files, and replace it if this persists`,
+  ];
 }
 
 function diskProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]): string[] {
@@ -397,7 +429,9 @@ function behindProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]
     .filter(({ state }) => state === "up")
     .flatMap(({ node }) => {
       const behind = groups.flatMap(({ members }) =>
-        members.filter((each) => each.node === node && each.voter && isBehind(each)),
+        members.filter(
+          (each) => each.node === node && each.voter && !each.diverged && isBehind(each),
+        ),
       );
       if (behind.length === 0) return [];
       const most = Math.max(...behind.map((each) => each.behind ?? 0));

@@ -46,7 +46,7 @@ export const statusSpecs: readonly AdminSpec[] = [
     arity: 1,
     flags: ["noscript", "loading", "stale", "fast", "no_auth"],
     summary:
-      "Returns OK if this node knows a leader of every group and accepts writes. Fails with CLUSTERDOWN or MISCONF. With placement, ignores a group that has failed for all nodes. During a restore or its hold, words that describe it follow the OK. Needs no login",
+      "Returns OK if this node knows a leader of every group, accepts writes and is not too degraded to serve. Fails with CLUSTERDOWN or MISCONF. With placement, ignores a group that has failed for all nodes. During a restore or its hold, words that describe it follow the OK. Needs no login",
     complexity: "O(N) in the number of groups",
     since: "0.2.0",
     level: FEATURES.healthCommand,
@@ -56,6 +56,8 @@ export const statusSpecs: readonly AdminSpec[] = [
       // Checked first, because failing disks also prevent an election.
       if (groups.some(({ refusesWrites }) => refusesWrites)) return answer(errors.TOO_FEW_DISKS);
       if (groups.some(({ leader }) => leader === 0)) return answer(errors.NO_LEADER_HEARD);
+      const unreadiness = server.unreadiness();
+      if (unreadiness !== null) return answer(errors.nodeUnready(unreadiness));
       const isConfirmed = server.usersState(session.user) === "confirmed";
       return answer(isConfirmed ? healthyReply(server.recovery()) : errors.USERS_UNCONFIRMED);
     },

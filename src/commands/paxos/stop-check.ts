@@ -15,7 +15,7 @@ export function stopObstacle({ asked, nodes, groups }: ClusterView): string | nu
   const stopping = nodes.filter((node) => node.stopping).map(({ node }) => node);
   for (const { group, members } of groups) {
     const voters = members.filter(({ voter }) => voter);
-    const working = voters.filter(({ node }) => works(node));
+    const working = voters.filter(({ node, diverged }) => works(node) && !diverged);
     const isMajority = (count: number): boolean => count > voters.length / 2;
     if (voters.length === 1 || !isMajority(working.length)) continue;
     if (!working.some(({ node }) => node === asked)) continue;

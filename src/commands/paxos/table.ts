@@ -13,6 +13,7 @@ import { restoreSpec } from "./paxos-restore.ts";
 import { splitSpec } from "./paxos-split.ts";
 import { statusSpecs } from "./paxos-status.ts";
 import { upgradeSpec } from "./paxos-upgrade.ts";
+import { verifySpec } from "./paxos-verify.ts";
 
 export const ADMIN_COMMANDS: readonly AdminSpec[] = [
   abandonSpec,
@@ -28,4 +29,5 @@ export const ADMIN_COMMANDS: readonly AdminSpec[] = [
   splitSpec,
   ...statusSpecs,
   upgradeSpec,
+  verifySpec,
 ];

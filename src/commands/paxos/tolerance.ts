@@ -12,6 +12,7 @@ interface Member {
   readonly node: NodeId;
   readonly voter: boolean;
   readonly behind: number | null;
+  readonly diverged?: boolean;
 }
 
 interface GroupHealth {
@@ -36,8 +37,9 @@ export interface Tolerance {
   readonly lostGroups: readonly GroupId[];
 }
 
-export function isBehind({ behind }: Member): boolean {
-  return behind !== null && behind > BEHIND_ENTRIES;
+/** A diverged member counts as behind, because it receives no more entries. */
+export function isBehind({ behind, diverged = false }: Member): boolean {
+  return diverged || (behind !== null && behind > BEHIND_ENTRIES);
 }
 
 export function toleranceOf(

@@ -13,11 +13,14 @@ import {
   CONNECTION_SUBSCRIPTIONS_MAX,
   OPERATION_BYTES_MAX,
   PATTERN_BYTES_MAX,
+  PATTERN_COMPARISONS_MAX,
   VALUE_BYTES_MAX,
 } from "../../base/limits.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
+import { isError } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
-import { matchesGlob } from "../../machine/keyspace/glob.ts";
+import { PATTERN_TOO_SLOW } from "../../machine/error-replies.ts";
+import { type MatchBudget, matchesGlob } from "../../machine/keyspace/glob.ts";
 import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../../machine/namespace.ts";
 import { namesInRange, reportedSlots } from "./advertised-slots.ts";
 import * as errors from "../error-replies.ts";
@@ -47,8 +50,8 @@ export const WHILE_SUBSCRIBED: ReadonlySet<string> = new Set([
 /**
  * Matches a channel name against a glob pattern. As in Redis, `*` matches an empty key but not an empty channel name.
  */
-export function matchesChannel(pattern: string, channel: string): boolean {
-  return channel === "" ? pattern === "" : matchesGlob(pattern, channel);
+export function matchesChannel(pattern: string, channel: string, budget?: MatchBudget): boolean {
+  return channel === "" ? pattern === "" : matchesGlob(pattern, channel, budget);
 }
 
 /** True when a connection has any subscription. */
@@ -140,7 +143,8 @@ function planChannels(
   return {
     kind: "subscriptions",
     question: [asked(what, session), ...args.slice(2)],
-    merge: (answers) => namesInRange(union(answers), reportedSlots(session, server)),
+    merge: (answers) =>
+      answers.find(isError) ?? namesInRange(union(answers), reportedSlots(session, server)),
   };
 }
 
@@ -205,9 +209,12 @@ export function subscriptionsReply(
 }
 
 /** Returns the names in the namespace of `db` that match the pattern, without the namespace prefix. */
-function matching(names: Iterable<string>, db: number, pattern?: string): readonly string[] {
+function matching(names: Iterable<string>, db: number, pattern?: string): Reply {
   const all = [...names].filter((name) => ownerOf(name) === db).map(bareName);
-  return pattern === undefined ? all : all.filter((channel) => matchesChannel(pattern, channel));
+  if (pattern === undefined) return all;
+  const budget = { comparisonsLeft: PATTERN_COMPARISONS_MAX };
+  const found = all.filter((channel) => matchesChannel(pattern, channel, budget));
+  return budget.comparisonsLeft < 0 ? PATTERN_TOO_SLOW : found;
 }
 
 /** Merges the nodes' lists of names and removes duplicates. */

@@ -4,7 +4,7 @@
  * For every master name, it reports the leader of group 0, which saves clients a forwarding hop.
  */
 import type { Reply } from "../../base/reply.ts";
-import { NIL_ARRAY } from "../../base/reply.ts";
+import { isError, NIL_ARRAY } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
@@ -63,7 +63,8 @@ const TOLD: Readonly<Record<string, { readonly needsName: boolean; readonly tell
     },
   },
   master: { needsName: true, tell: master },
-  masters: { needsName: false, tell: (lookup) => [master(lookup)] },
+  // An error inside the list would make redis-py fail instead of asking another node.
+  masters: { needsName: false, tell: (lookup) => [master(lookup)].filter((one) => !isError(one)) },
   // No replicas are reported, because every node serves both reads and writes.
   replicas: { needsName: true, tell: () => [] },
   slaves: { needsName: true, tell: () => [] },

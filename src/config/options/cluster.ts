@@ -89,7 +89,7 @@ export const CLUSTER_OPTIONS = [
     placeholder: "level",
     default: 0,
     min: 0,
-    max: FEATURE_LEVEL - 1,
+    max: FEATURE_LEVEL,
     meaning:
       "Keeps the cluster at this feature level until PAXOS.UPGRADE CONFIRM, so that an upgrade can be rolled back. Use the level that paxlock status shows before the upgrade. An existing cluster keeps its level even if this one is higher.",
     zero: "the level rises as soon as all nodes are upgraded",
@@ -168,8 +168,7 @@ export const CLUSTER_OPTIONS = [
     max: 600_000,
     meaning:
       "How long a command waits for a leader's reply before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
-    danger:
-      "Keep this timeout above the failover time (about three times election-timeout) and below client timeouts.",
+    danger: "Keep this timeout above the failover time (about three times election-timeout).",
   },
   {
     name: "session-grace",

@@ -36,6 +36,17 @@ export const DATA_OPTIONS = [
     danger: "Multi-key commands on unrelated keys can eventually gather all hash slots in group 0.",
   },
   {
+    name: "replica-mismatch",
+    section: "Data",
+    kind: "choice",
+    choices: ["stop", "warn"],
+    placeholder: "action",
+    default: "stop",
+    meaning:
+      "What happens when the replicas of a group differ. With stop, a replica serves only if a majority agrees with it. With warn, mismatches are only reported, and a quarantine is ignored.",
+    danger: "Replicas that differ can grant a lock twice. Use the same value on all nodes.",
+  },
+  {
     name: "node-id",
     section: "Data",
     kind: "integer",

@@ -19,7 +19,7 @@ export const LIMITS_OPTIONS = [
     max: 1_000_000,
     meaning:
       "Maximum number of Redis client connections. At the limit, a new connection replaces the oldest unauthenticated one, or is rejected if there is none.",
-    danger: "The open file limit (ulimit -n) must be higher than maxclients.",
+    danger: "On Linux, the node lowers the value to fit in the open-file limit (ulimit -n).",
   },
   {
     name: "proto-max-bulk-len",

@@ -322,10 +322,11 @@ export const NETWORK_OPTIONS = [
     name: "tcp-keepalive",
     section: "Network",
     ...SECONDS,
-    default: 300,
+    default: 60,
     min: 0,
     max: SECONDS_MAX,
-    meaning: "Idle time before TCP keepalive probes are sent to a client.",
+    meaning:
+      "Idle time before TCP keepalive probes are sent to a client. Keep it below the idle timeout of any load balancer or NAT gateway.",
     zero: "no probes",
     danger: "Without probes, connections from dead machines stay open.",
   },

@@ -51,6 +51,8 @@ export class Chunks {
   #closedBytes = 0;
   /** The sequence number from which chunks have changed since the last checkpoint. */
   #dirtyFrom = Infinity;
+  /** The unchanged chunks that the next checkpoint must write again. */
+  readonly #touched: Chunk[] = [];
   #undo = { sequence: 0, chunks: 0, length: 0, open: null as Chunk | null };
 
   constructor(rows: RowLedger) {
@@ -152,8 +154,20 @@ export class Chunks {
     return this.#list.length - this.indexAfter(this.#dirtyFrom - 1);
   }
 
+  /** Marks one chunk per step as changed, and yields its size. See `touch-rows.ts`. */
+  *touchAll(): Generator<number, void, void> {
+    for (let after = 0, end = this.sequence; after < end;) {
+      const chunk = this.#list[this.indexAfter(after)];
+      if (chunk === undefined) return;
+      after = chunk.last;
+      if (chunk.last < this.#dirtyFrom) this.#touched.push(chunk);
+      yield chunk.bytes?.length ?? this.#writer.length;
+    }
+  }
+
   takeChanged(): HistoryRow[] {
-    const changed = this.#list.slice(this.indexAfter(this.#dirtyFrom - 1)).map((chunk) => {
+    const dirty = this.#list.slice(this.indexAfter(this.#dirtyFrom - 1));
+    const changed = [...this.#touched.splice(0), ...dirty].map((chunk) => {
       const row = this.#rowOf(chunk);
       const mark = markOfChunk(row);
       this.#rows.store(chunk.storedMark, mark);
@@ -186,11 +200,13 @@ export class Chunks {
   }
 
   digest(digest: Digest): void {
-    for (const chunk of this.#list) {
-      const row = this.#rowOf(chunk);
-      digest.addNumber(markOfChunk(row));
-      digest.addString(row.cluster + row.events);
-    }
+    for (const chunk of this.#list) this.digestChunk(digest, chunk);
+  }
+
+  digestChunk(digest: Digest, chunk: Chunk): void {
+    const row = this.#rowOf(chunk);
+    digest.addNumber(markOfChunk(row));
+    digest.addString(row.cluster + row.events);
   }
 
   #rowOf(chunk: Chunk): HistoryRow {

@@ -14,6 +14,7 @@ import { KeyMap } from "./key-map.ts";
 import { KeyedRows } from "./keyed-rows.ts";
 import type { KeyCounts } from "./slot-counts.ts";
 import { SlotCounts } from "./slot-counts.ts";
+import { sampleOf } from "./value-sample.ts";
 
 /** A row whose changes are tracked for checkpoints: an item or a lock holder. Flushing its database deletes it. */
 export interface Dirty {
@@ -38,6 +39,7 @@ export class Database {
   /** Built on first use, because maintaining it costs a hash slot calculation per change. */
   #slotCounts: SlotCounts | null = null;
   #deadlineSumMs = 0;
+  #checksum = 0;
   #bytes = 0;
   readonly #total: { bytes: number };
 
@@ -58,6 +60,11 @@ export class Database {
   /** The sum of all deadlines, for the average TTL. It loses precision for deadlines that are millennia away. */
   get deadlineSumMs(): number {
     return this.#deadlineSumMs;
+  }
+
+  /** The 32-bit sum of all keys' deadlines and value samples, for the group's fingerprint. */
+  get checksum(): number {
+    return this.#checksum;
   }
 
   /** The memory that is counted for this database, see {@link bytesOf}. */
@@ -121,6 +128,7 @@ export class Database {
 
   remove(item: Item): void {
     this.#items.remove(item.key);
+    this.#checksum = (this.#checksum - sampleOf(item.row, item.value) - (item.deadlineMs | 0)) | 0;
     this.rows.remove(item);
     this.#slotCounts?.add(item.key, -1, 0);
     if (item.content !== null) this.#longLists.delete(item);
@@ -137,11 +145,14 @@ export class Database {
 
   setValue(item: Item, value: string): void {
     this.addBytes(value.length - item.value.length);
+    const change = sampleOf(item.row, value) - sampleOf(item.row, item.value);
+    this.#checksum = (this.#checksum + change) | 0;
     item.value = value;
   }
 
   setDeadline(item: Item, deadlineMs: Millis): void {
     if (item.deadlineMs === deadlineMs) return;
+    this.#checksum = (this.#checksum + (deadlineMs | 0) - (item.deadlineMs | 0)) | 0;
     if (deadlineMs === 0) {
       this.#unlinkDeadline(item);
       item.deadlineMs = 0;
@@ -204,6 +215,7 @@ export class Database {
 
   #link(item: Item): void {
     this.#items.add(item.key, item);
+    this.#checksum = (this.#checksum + sampleOf(item.row, item.value) + (item.deadlineMs | 0)) | 0;
     this.#slotCounts?.add(item.key, 1, 0);
     if (item.content !== null) this.resized(item, 0);
     this.addBytes(itemBytes(item));

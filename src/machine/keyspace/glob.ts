@@ -11,7 +11,15 @@
  * After a mismatch, the matcher backtracks only to the most recent `*`. The running time is therefore at most
  * the pattern length times the text length, instead of exponential.
  */
-import type { WorkCounter } from "./work-counter.ts";
+import { PATTERN_FREE_COMPARISONS } from "../../base/limits.ts";
+
+/** Limits the matches of one request. A match that it ends returns false, so the caller must not use the result. */
+export interface MatchBudget {
+  /** The remaining comparisons beyond {@link PATTERN_FREE_COMPARISONS}. Negative once a match was ended for this reason. */
+  comparisonsLeft: number;
+  /** Charges for comparisons. Returns false to end the match. */
+  compare?(count: number): boolean;
+}
 
 const STAR = 42;
 const QUESTION_MARK = 63;
@@ -22,13 +30,14 @@ const CARET = 94;
 const MINUS = 45;
 
 /** True when `text` as a whole matches `pattern`. Both hold one character per byte. */
-export function matchesGlob(pattern: string, text: string, work?: WorkCounter): boolean {
+export function matchesGlob(pattern: string, text: string, budget?: MatchBudget): boolean {
   if (pattern === "*") return true;
   if (text === "") return pattern === "";
   let at = 0;
   let index = 0;
   let afterStar = -1;
   let starEnd = 0;
+  let free = PATTERN_FREE_COMPARISONS * text.length;
   while (index < text.length) {
     if (pattern.charCodeAt(at) === STAR) {
       while (pattern.charCodeAt(at) === STAR) at += 1;
@@ -37,9 +46,15 @@ export function matchesGlob(pattern: string, text: string, work?: WorkCounter): 
       starEnd = index;
       continue;
     }
-    // A class can be as long as the pattern, whether it matches or not.
-    if (work?.take(pattern.charCodeAt(at) === BRACKET ? pattern.length - at : 1) === false) {
-      return false;
+    if (budget !== undefined) {
+      // A class can be as long as the pattern, whether it matches or not.
+      const count = pattern.charCodeAt(at) === BRACKET ? pattern.length - at : 1;
+      if (budget.compare?.(count) === false) return false;
+      free -= count;
+      if (free < 0) {
+        budget.comparisonsLeft -= count;
+        if (budget.comparisonsLeft < 0) return false;
+      }
     }
     const next = at < pattern.length ? matchOne(pattern, at, text.charCodeAt(index)) : NO_MATCH;
     if (next !== NO_MATCH) {

@@ -2,6 +2,7 @@
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
 import type { Content, ContentChange } from "./value-type.ts";
+import { purgeDeleted } from "./deleted-entries.ts";
 
 /** Above this many fields, or this field length, OBJECT ENCODING reports `hashtable`, as Redis does by default. */
 const LISTPACK_FIELDS_MAX = 128;
@@ -13,6 +14,7 @@ export class Hash implements Content {
   readonly fields = new Map<string, string>();
   holds: CollectionHolds | null = null;
   #bytes = 0;
+  #removals = 0;
 
   static from(texts: readonly string[]): Hash | null {
     if (texts.length % 2 !== 0) return null;
@@ -63,6 +65,8 @@ export class Hash implements Content {
   put(field: string, value: string | null): ContentChange {
     const before = this.fields.get(field) ?? null;
     const growth = this.growthOf(field, value);
+    if (value === null) this.#removals += 1;
+    else if (before === null) this.#removals = purgeDeleted(this.fields, this.#removals);
     if (value === null) this.fields.delete(field);
     else this.fields.set(field, value);
     this.#bytes += growth;

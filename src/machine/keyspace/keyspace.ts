@@ -34,42 +34,33 @@ import { Ownership } from "../moves/ownership.ts";
 import { ticketId } from "../locks/tickets/ticket-id.ts";
 import type { CounterFloor } from "../restore/fields.ts";
 import { RestoreState } from "../restore/restore-state.ts";
-import { COPY } from "../row-fields.ts";
 import type { RowLedger } from "../row-ledger.ts";
-import { markOf, NOT_STORED } from "../row-ledger.ts";
-import { digestRecord, HOLDER_ROW, markOfRecord } from "../locks/lock-rows.ts";
-import type { HolderRow } from "../locks/lock-rows.ts";
+import { NOT_STORED } from "../row-ledger.ts";
 import type { Ending, KeyspacePort } from "../locks/keyspace-port.ts";
-import { decodeHolds } from "../locks/libraries/collection-hold.ts";
 import { CollectionLocks } from "../locks/libraries/collection-locks.ts";
 import { isHelperString } from "../locks/libraries/library-keys.ts";
 import { isLock, lockOf } from "../locks/lock-facts.ts";
 import { LockTable } from "../locks/lock-table.ts";
-import { Holder } from "../locks/lock-records.ts";
 import type { MachineMeta } from "../state.ts";
 import { bytesOf } from "../state-bytes.ts";
+import { CheckpointTracker } from "./checkpoint-tracker.ts";
 import { Database } from "./database.ts";
 import { Hash } from "./hash.ts";
 import type { Content, ContentChange } from "./value-type.ts";
-import { CONTENTS } from "./value-decoder.ts";
 import type { ItemRow } from "./item.ts";
-import {
-  expiresBefore,
-  isDue,
-  Item,
-  NO_STRING,
-  NO_TOKEN_EPOCH,
-  sizeOf,
-  toItemRow,
-} from "./item.ts";
+import { expiresBefore, isDue, Item, NO_STRING, NO_TOKEN_EPOCH, sizeOf } from "./item.ts";
+import type { KeyStorage } from "./key-storage.ts";
 import { Leftovers } from "./leftovers.ts";
 import { List } from "./list.ts";
+import { loadItem } from "./load-item.ts";
 import { PerDatabase } from "./per-database.ts";
-import type { UndoJournal, UndoRecord } from "./undo-journal.ts";
+import type { UndoRecord } from "./undo-journal.ts";
 import { changeOf } from "./undo-journal.ts";
+import { UndoTracker } from "./undo-tracker.ts";
 import { VoteTally } from "./vote-tally.ts";
 import { WorkCounter } from "./work-counter.ts";
 import { WriteLimits } from "./write-limits.ts";
+import { digestItem } from "./item-digest.ts";
 
 /** The grant counter has 48 bits, which last 8.9 years at a million grants per second. */
 const TOKEN_COUNTER_MAX = 2 ** 48 - 1;
@@ -113,19 +104,18 @@ export class Keyspace implements KeyspacePort {
   readonly history: Outbox;
   readonly ownership: Ownership;
   readonly limits: WriteLimits;
+  readonly undo: UndoTracker;
+  readonly checkpoint: CheckpointTracker;
   readonly votes: VoteTally = new VoteTally(this);
   readonly restoreState: RestoreState = new RestoreState(this);
   readonly #rows: RowLedger;
   /** The total size of all databases, kept as a running sum because every write checks it. */
   readonly #total = { bytes: 0 };
   readonly #databases = new PerDatabase(() => new Database(this.#total));
-  readonly #flushedBelow: number[] = Array.from({ length: STATE_DATABASES }, () => 0);
   readonly #leftovers = new Leftovers();
-  #tokenEpoch: number;
-  #tokenCounter = 0;
+  readonly #tokens = { epoch: 0, counter: 0 };
   #reading = false;
   #tenantsByDatabase: Map<number, RecordedTenant> | null = null;
-  #journal: UndoJournal | null = null;
   /** The random number generator for writes, and the log index for which it was seeded. */
   #writeRandom: Prng | null = null;
   #writeRandomIndex = 0;
@@ -143,6 +133,15 @@ export class Keyspace implements KeyspacePort {
     },
   ) {
     this.#rows = rows;
+    const storage: KeyStorage = {
+      rows,
+      databases: this.#databases,
+      total: this.#total,
+      leftovers: this.#leftovers,
+      tokens: this.#tokens,
+    };
+    this.undo = new UndoTracker(storage, this);
+    this.checkpoint = new CheckpointTracker(storage, this);
     this.limits = new WriteLimits(this, options);
     this.events = new EventRecorder(options.group);
     this.documents = new Documents(rows, (name) => {
@@ -153,7 +152,7 @@ export class Keyspace implements KeyspacePort {
     this.ownership = new Ownership(this.documents, options.group, options.groups);
     this.locks = new LockTable(rows, this);
     this.collections = new CollectionLocks(this, this.locks.notifier);
-    this.#tokenEpoch = options.tokenEpoch;
+    this.#tokens.epoch = options.tokenEpoch;
   }
 
   /** The version that LOCK.WATCH reports. It increases with each entry, and keeps increasing when a key changes groups. */
@@ -171,22 +170,16 @@ export class Keyspace implements KeyspacePort {
   }
 
   get tokenEpoch(): number {
-    return this.#tokenEpoch;
+    return this.#tokens.epoch;
   }
 
   get tokenCounter(): number {
-    return this.#tokenCounter;
+    return this.#tokens.counter;
   }
 
   /** The id that the next new row gets. */
   get nextRow(): number {
     return this.#rows.next;
-  }
-
-  /** For each database, the row id below which rows were flushed. Trailing zeros after the first 16 are omitted. */
-  get flushedBelow(): readonly number[] {
-    const last = this.#flushedBelow.findLastIndex((row) => row > 0);
-    return this.#flushedBelow.slice(0, Math.max(DATABASES, last + 1));
   }
 
   /** True during a read, which must not change the state. */
@@ -364,7 +357,7 @@ export class Keyspace implements KeyspacePort {
     const database = this.database(db);
     database.append(item);
     database.touch(item);
-    if (this.#journal !== null) this.#journal.records.push({ kind: "created", item });
+    if (this.undo.journal !== null) this.undo.journal.records.push({ kind: "created", item });
     this.events.keyChanged(db, key);
     this.locks.created(item);
     if (content !== null) {
@@ -385,12 +378,12 @@ export class Keyspace implements KeyspacePort {
     this.#assertMayWrite(item.deadlineMs);
     const database = this.database(item.db);
     database.resized(item, growth);
-    if (this.#journal !== null) {
+    if (this.undo.journal !== null) {
       const undoChange = (): void => {
         undo();
         database.resized(item, -growth);
       };
-      this.#journal.records.push(changeOf(item), { kind: "other", undo: undoChange });
+      this.undo.journal.records.push(changeOf(item), { kind: "other", undo: undoChange });
     }
     // Assign a new token, because checkpoints use the token to detect that a row has changed; see `markOf`.
     this.#issueFencingToken(item);
@@ -439,7 +432,7 @@ export class Keyspace implements KeyspacePort {
   extend(item: Item, deadlineMs: Millis): void {
     this.#assertMayWrite(deadlineMs);
     this.votes.changing(item);
-    if (this.#journal !== null) this.#journal.records.push(changeOf(item));
+    if (this.undo.journal !== null) this.undo.journal.records.push(changeOf(item));
     // Report no change for an equal deadline, or a client that sets it after every invalidation would loop
     // forever.
     if (item.deadlineMs !== deadlineMs) this.events.keyChanged(item.db, item.key);
@@ -453,9 +446,9 @@ export class Keyspace implements KeyspacePort {
   /** Grants an existing key again with a new token, to another owner or to the same one. */
   retake(item: Item, value: string, deadlineMs: Millis): void {
     this.#assertMayWrite(deadlineMs);
-    if (this.#journal !== null) {
-      this.#journal.records.push(changeOf(item));
-      this.#journal.bytes += item.value.length;
+    if (this.undo.journal !== null) {
+      this.undo.journal.records.push(changeOf(item));
+      this.undo.journal.bytes += item.value.length;
     }
     this.#issueFencingToken(item);
     this.#write(item, value, deadlineMs);
@@ -464,7 +457,7 @@ export class Keyspace implements KeyspacePort {
   /** Changes a key's value and deadline, and keeps its token. */
   rewrite(item: Item, value: string, deadlineMs: Millis): void {
     this.#assertMayWrite(deadlineMs);
-    if (this.#journal !== null) this.#journal.records.push(changeOf(item));
+    if (this.undo.journal !== null) this.undo.journal.records.push(changeOf(item));
     this.#write(item, value, deadlineMs);
   }
 
@@ -511,10 +504,10 @@ export class Keyspace implements KeyspacePort {
     this.events.keyChanged(item.db, item.key);
     this.database(item.db).remove(item);
     if (item.storedMark !== NOT_STORED) this.#rows.remove(item.row, item.storedMark);
-    if (this.#journal !== null) {
-      this.#journal.records.push({ kind: "removed", item });
+    if (this.undo.journal !== null) {
+      this.undo.journal.records.push({ kind: "removed", item });
       // Cap the size, so that deleting one long list cannot exhaust the script's limit on data kept for rollback.
-      this.#journal.bytes +=
+      this.undo.journal.bytes +=
         item.content instanceof List ? Math.min(sizeOf(item), VALUE_BYTES_MAX) : sizeOf(item);
     }
   }
@@ -535,13 +528,12 @@ export class Keyspace implements KeyspacePort {
       kind: "flushed",
       db,
       database,
-      flushedBelow: this.#flushedBelow[db] ?? 0,
+      flushedBelow: this.#leftovers.flushedBelow[db] ?? 0,
     };
     this.#total.bytes -= database.bytes;
     this.#databases.replace(db, new Database(this.#total));
-    this.#flushedBelow[db] = this.#rows.next;
-    this.#leftovers.add(database.rows);
-    if (this.#journal !== null) this.#journal.records.push(record);
+    this.#leftovers.add(db, database.rows, this.#rows.next);
+    if (this.undo.journal !== null) this.undo.journal.records.push(record);
   }
 
   /**
@@ -582,7 +574,7 @@ export class Keyspace implements KeyspacePort {
 
   /** Adds a key that has moved from another group. Returns false if the key already exists. */
   admit(row: ItemRow): boolean {
-    const item = this.#addRow(row);
+    const item = loadItem(this.database(row.db), row, this.level);
     if (item === null) return false;
     this.database(item.db).touch(item);
     // A group at a lower feature level sends a hash or sorted set without its holders.
@@ -590,11 +582,16 @@ export class Keyspace implements KeyspacePort {
     return true;
   }
 
+  /** Ensures that future tokens are larger than the token with these parts. */
+  raiseTokens(epoch: number, counter: number): void {
+    this.#tokens.epoch = Math.max(this.#tokens.epoch, epoch);
+    this.#tokens.counter = Math.max(this.#tokens.counter, counter);
+  }
+
   /** Ensures that future tokens and row ids are larger than all that the other group has issued [M4]. */
   advanceCountersPast(other: Pick<MachineMeta, "tokenEpoch" | "tokenCounter" | "nextRow">): void {
     const above = Math.max(other.tokenEpoch, Math.min(other.tokenEpoch + 1, TOKEN_EPOCH_MAX));
-    this.#tokenEpoch = Math.max(this.#tokenEpoch, above);
-    this.#tokenCounter = Math.max(this.#tokenCounter, other.tokenCounter);
+    this.raiseTokens(above, other.tokenCounter);
     this.#rows.next = Math.max(this.#rows.next, other.nextRow);
   }
 
@@ -613,172 +610,28 @@ export class Keyspace implements KeyspacePort {
     return limit - left;
   }
 
-  // --- undo ---
+  // --- digests ---
 
-  /** Starts an undo journal, which {@link keep} or {@link undo} must end. `tenantDb` is null unless a tenant is writing. */
-  beginUndo(tenantDb: number | null): void {
-    assert(this.#journal === null, "journals do not nest");
-    const tenant = tenantDb === null ? null : this.database(tenantDb);
-    this.#journal = {
-      records: [],
-      bytes: 0,
-      before: {
-        stateBytes: this.stateBytes,
-        tenantKeys: tenant?.size ?? 0,
-        tenantBytes: tenant?.bytes ?? 0,
-      },
-      nextRow: this.#rows.next,
-      tokenCounter: this.#tokenCounter,
-      expired: this.expired,
-    };
-    this.events.beginUndo();
-    if (this.history.isOn) this.history.beginUndo();
-  }
-
-  /** Null outside a script or transaction. */
-  get journal(): UndoJournal | null {
-    return this.#journal;
-  }
-
-  /** The list to which other parts of the state add their undo records. Null outside a script or transaction. */
-  get undoRecords(): UndoRecord[] | null {
-    return this.#journal === null ? null : this.#journal.records;
-  }
-
-  /** Keeps the changes since {@link beginUndo}. */
-  keep(): void {
-    this.#journal = null;
-  }
-
-  /** Rolls back every change since {@link beginUndo}, including row ids, deadlines and tokens. */
-  undo(): void {
-    const journal = this.#journal;
-    assert(journal !== null, "undo needs a journal");
-    this.#journal = null;
-    for (let index = journal.records.length - 1; index >= 0; index -= 1) {
-      this.#undoOne(journal.records[index] as UndoRecord);
-    }
-    this.#rows.next = journal.nextRow;
-    this.#tokenCounter = journal.tokenCounter;
-    this.expired = journal.expired;
-    this.events.undo();
-    if (this.history.isOn) this.history.undo();
-    this.votes.undone();
-    this.collections.forget();
-  }
-
-  // --- checkpoints ---
-
-  /** The number of changed rows that the next checkpoint will write for keys, not counting deletions. */
-  get dirtySize(): number {
-    let size = 0;
-    for (const database of this.#databases.inUse) size += database.dirtySize;
-    return size;
-  }
-
-  get leftoversSize(): number {
-    return this.#leftovers.size;
-  }
-
-  /** Returns the rows changed since the last checkpoint, and marks up to `leftoversMax` flushed rows for deletion. */
-  takeChanged(leftoversMax: number): (ItemRow | HolderRow)[] {
-    assert(this.#journal === null, "checkpoints are taken between entries");
-    const changed: (ItemRow | HolderRow)[] = [];
-    for (const database of this.#databases.inUse) {
-      for (const dirty of database.takeDirty()) {
-        if (dirty instanceof Item) {
-          const mark = markOf(dirty);
-          this.#rows.store(dirty.storedMark, mark);
-          dirty.storedMark = mark;
-          changed.push(toItemRow(dirty));
-        } else if (dirty instanceof Holder) {
-          const mark = markOfRecord(dirty);
-          this.#rows.store(dirty.storedMark, mark);
-          dirty.storedMark = mark;
-          changed.push(HOLDER_ROW(COPY, dirty));
-        }
-      }
-    }
-    this.#leftovers.take(leftoversMax, this.#rows);
-    return changed;
-  }
-
-  restoreMeta(meta: MachineMeta): void {
-    this.level = meta.level;
-    this.#tokenEpoch = meta.tokenEpoch;
-    this.#tokenCounter = meta.tokenCounter;
-    for (let db = 0; db < STATE_DATABASES; db += 1) {
-      this.#flushedBelow[db] = meta.flushedBelow[db] ?? 0;
-    }
-  }
-
-  /** Returns true if a stored row belongs to a flushed database, and queues such a row for deletion. */
-  restoreLeftover(db: number, row: number, mark: number): boolean {
-    if (row >= (this.#flushedBelow[db] ?? 0)) return false;
-    this.#leftovers.addRow(row, mark);
-    return true;
-  }
-
-  /** Loads a checkpoint row; call it in ascending row id order. Returns false for a duplicate key or invalid content. */
-  restoreRow(row: ItemRow): boolean {
-    const mark = markOf(row);
-    this.#rows.store(NOT_STORED, mark);
-    if (this.restoreLeftover(row.db, row.row, mark)) return true;
-    const item = this.#addRow(row);
-    if (item !== null) item.storedMark = mark;
-    return item !== null;
-  }
-
-  #addRow(row: ItemRow): Item | null {
-    const database = this.database(row.db);
-    if (database.get(row.key) !== undefined) return null;
-    const content: Content | null = row.kind === "string" ? null : CONTENTS[row.type](row.texts);
-    if (row.kind !== "string" && content === null) return null;
-    if (row.kind === "collection-lock") {
-      if (content?.holds === undefined) return null;
-      content.holds = decodeHolds(row.holds, row.writtenMs);
-      if (content.holds === null) return null;
-    }
-    const value = row.kind === "string" ? row.value : NO_STRING;
-    const item = new Item(row.db, row.row, row.key, value);
-    item.content = content;
-    item.deadlineMs = row.deadlineMs;
-    item.tokenEpoch = row.tokenEpoch;
-    item.tokenCounter = row.tokenCounter;
-    item.sinceMs = row.sinceMs;
-    item.writtenMs = row.writtenMs;
-    // Moved keys may come from a group with a higher feature level. If so, drop their clients, as older replicas of
-    // this group would.
-    if (row.kind === "string" && this.level >= FEATURES.clientIdentity) item.client = row.client;
-    database.append(item);
-    return item;
+  /** The sum of {@link Database.checksum} over all databases. */
+  get checksum(): number {
+    let sum = 0;
+    for (const { checksum } of this.#databases.inUse) sum += checksum;
+    return sum | 0;
   }
 
   /** Adds the replicated state to the digest that is compared between replicas. */
   digest(digest: Digest): void {
-    digest.addNumber(this.#tokenEpoch);
-    digest.addNumber(this.#tokenCounter);
+    digest.addNumber(this.#tokens.epoch);
+    digest.addNumber(this.#tokens.counter);
     for (let db = 0; db < STATE_DATABASES; db += 1) {
       const hasRows = this.hasKeysIn(db);
       // Older releases have only 16 databases, so unused higher ones must not affect the digest.
-      if (db >= DATABASES && !hasRows && this.#flushedBelow[db] === 0) continue;
-      const { rows } = this.database(db);
-      digest.addNumber(this.#flushedBelow[db] ?? 0);
-      digest.addNumber(rows.size);
-      rows.visitAfter(0, (item) => {
-        digest.addNumber(item.row);
-        digest.addString(item.key);
-        if (item.content !== null) digest.addString(item.content.type);
-        for (const text of item.content?.texts() ?? [item.value]) digest.addString(text);
-        if (item.content?.holds) for (const text of item.holds) digest.addString(text);
-        digest.addNumber(item.deadlineMs);
-        digest.addNumber(item.tokenEpoch);
-        digest.addNumber(item.tokenCounter);
-        digest.addNumber(item.sinceMs);
-        digest.addNumber(item.writtenMs);
-        if (item.client !== "") digest.addString(item.client);
-        const exclusiveHolder = lockOf(item)?.exclusiveHolder ?? null;
-        if (exclusiveHolder !== null) digestRecord(digest, exclusiveHolder);
+      if (db >= DATABASES && !hasRows && this.#leftovers.flushedBelow[db] === 0) continue;
+      const rows = this.databaseIfInUse(db)?.rows;
+      digest.addNumber(this.#leftovers.flushedBelow[db] ?? 0);
+      digest.addNumber(rows?.size ?? 0);
+      rows?.visitAfter(0, (item) => {
+        digestItem(digest, item);
         return true;
       });
     }
@@ -791,52 +644,14 @@ export class Keyspace implements KeyspacePort {
 
   /** Issues the lower part of a new fencing token [K3]. The upper part is {@link tokenEpoch}. */
   nextTokenCounter(): number {
-    assert(this.#tokenCounter < TOKEN_COUNTER_MAX, "a token is left [K3]");
-    this.#tokenCounter += 1;
-    return this.#tokenCounter;
+    assert(this.#tokens.counter < TOKEN_COUNTER_MAX, "a token is left [K3]");
+    this.#tokens.counter += 1;
+    return this.#tokens.counter;
   }
 
   #issueFencingToken(item: Item): void {
-    item.tokenEpoch = this.#tokenEpoch;
+    item.tokenEpoch = this.#tokens.epoch;
     item.tokenCounter = this.nextTokenCounter();
     item.sinceMs = this.nowMs;
-  }
-
-  #undoOne(record: UndoRecord): void {
-    switch (record.kind) {
-      case "created":
-        this.database(record.item.db).remove(record.item);
-        return;
-      case "removed": {
-        const { item } = record;
-        const database = this.database(item.db);
-        database.restore(item);
-        if (item.storedMark !== NOT_STORED) this.#rows.unremove();
-        // The item may be unchanged since the last checkpoint, but writing it again is harmless.
-        database.touch(item);
-        return;
-      }
-      case "changed": {
-        const { item } = record;
-        const database = this.database(item.db);
-        database.setDeadline(item, record.deadlineMs);
-        database.setValue(item, record.value);
-        database.setClient(item, record.client);
-        item.tokenEpoch = record.tokenEpoch;
-        item.tokenCounter = record.tokenCounter;
-        item.sinceMs = record.sinceMs;
-        item.writtenMs = record.writtenMs;
-        return;
-      }
-      case "other":
-        record.undo();
-        return;
-      case "flushed":
-        this.#total.bytes += record.database.bytes;
-        this.#databases.replace(record.db, record.database);
-        this.#flushedBelow[record.db] = record.flushedBelow;
-        this.#leftovers.unadd();
-        return;
-    }
   }
 }

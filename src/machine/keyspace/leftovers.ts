@@ -4,6 +4,7 @@
  * Recovery ignores these rows because their IDs are below the database's flush watermark. They are deleted in
  * batches, because deleting a million rows in one transaction would stall every group on the node.
  */
+import { STATE_DATABASES } from "../../base/limits.ts";
 import { lockOf } from "../locks/lock-facts.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
@@ -11,6 +12,8 @@ import type { Item } from "./item.ts";
 import type { RowList } from "./row-list.ts";
 
 export class Leftovers {
+  /** The flush watermarks: for each database, the row id below which rows were flushed. */
+  readonly flushedBelow: number[] = new Array<number>(STATE_DATABASES).fill(0);
   readonly #lists: RowList<Item>[] = [];
   /** The stored rows that recovery found below a flush watermark. */
   readonly #rows: { readonly row: number; readonly mark: number }[] = [];
@@ -21,13 +24,16 @@ export class Leftovers {
     return this.#size;
   }
 
-  add(list: RowList<Item>): void {
+  /** Takes over the rows of a flushed database, and raises its watermark to `nextRow`. */
+  add(db: number, list: RowList<Item>, nextRow: number): void {
+    this.flushedBelow[db] = nextRow;
     this.#lists.push(list);
     this.#size += list.size;
   }
 
-  /** Undoes the most recent {@link add}. */
-  unadd(): void {
+  /** Undoes the most recent {@link add}, given the previous watermark. */
+  unadd(db: number, flushedBelow: number): void {
+    this.flushedBelow[db] = flushedBelow;
     this.#size -= this.#lists.pop()?.size ?? 0;
   }
 

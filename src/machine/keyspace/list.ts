@@ -4,6 +4,7 @@ import { ELEMENT_OVERHEAD_BYTES, LIST_SCANNED_MAX } from "../../base/limits.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { LIST_SCAN_TOO_LONG } from "../error-replies.ts";
 import type { Content, ContentChange } from "./value-type.ts";
+import type { WorkCounter } from "./work-counter.ts";
 
 export class List implements Content {
   readonly type = "list";
@@ -67,6 +68,16 @@ export function scanError(counter: { scanned: number }, elements: number): Error
   if (elements > LIST_SCANNED_MAX) return LIST_SCAN_TOO_LONG;
   counter.scanned += Math.max(0, elements);
   return null;
+}
+
+/** Like {@link scanError}, for a command that only searches or returns the elements. */
+export function searchError(
+  counter: { scanned: number; readonly work: WorkCounter },
+  elements: number,
+): ErrorReply | null {
+  const error = scanError(counter, elements);
+  if (error === null) counter.work.discountSearch(Math.max(0, elements));
+  return error;
 }
 
 export function bytesOf(items: readonly string[]): number {

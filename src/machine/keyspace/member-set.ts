@@ -3,6 +3,7 @@ import { ChunkedList } from "../../base/chunked-list.ts";
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 import { parseInteger } from "./integers.ts";
+import { purgeDeleted } from "./deleted-entries.ts";
 
 /** OBJECT ENCODING reports `intset` for up to this many integers, otherwise `hashtable`, like a default Redis 7.0. */
 const INTSET_MEMBERS_MAX = 512;
@@ -14,6 +15,7 @@ export class MemberSet implements Content {
   /** The cached result of {@link list}. Removing a member by name invalidates it. */
   #list: ChunkedList<string> | null = null;
   #bytes = 0;
+  #removals = 0;
 
   static from(members: readonly string[]): MemberSet {
     const set = new MemberSet();
@@ -61,10 +63,12 @@ export class MemberSet implements Content {
     const size = member.length + ELEMENT_OVERHEAD_BYTES;
     const growth = isThere ? size : -size;
     if (isThere) {
+      this.#removals = purgeDeleted(this.members, this.#removals);
       this.members.add(member);
       this.#list?.splice(this.#list.length, 0, [member]);
     } else {
       this.members.delete(member);
+      this.#removals += 1;
       this.#list = null;
     }
     this.#bytes += growth;

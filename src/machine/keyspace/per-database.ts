@@ -4,7 +4,7 @@ import { STATE_DATABASES } from "../../base/limits.ts";
 
 export class PerDatabase<T> {
   readonly #make: () => T;
-  readonly #byNumber: (T | null)[] = Array.from({ length: STATE_DATABASES }, () => null);
+  readonly #byNumber = new Array<T | null>(STATE_DATABASES).fill(null);
   #inUse: readonly T[] = [];
 
   constructor(make: () => T) {

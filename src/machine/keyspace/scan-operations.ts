@@ -39,6 +39,7 @@ export function scan(keyspace: Keyspace, operation: ScanOperation): Reply {
     return true;
   });
   keyspace.scanned += examined;
+  keyspace.work.discountSearch(examined);
   return [next, keys];
 }
 
@@ -55,7 +56,8 @@ export function randomKey(keyspace: Keyspace, operation: OperationOf<"randomkey"
 }
 
 export function flush(keyspace: Keyspace, operation: OperationOf<"flush">): Reply {
-  const { history, ownership, journal } = keyspace;
+  const { history, ownership } = keyspace;
+  const { journal } = keyspace.undo;
   // A command is sent to every group, and the owner of one fixed slot records it. A script or transaction runs in one group.
   if (history.isOn && (journal !== null || ownership.slots.has(keySlot(operation.db ?? 0, "")))) {
     history.recordAction(operation.db === null ? "FLUSHALL" : "FLUSHDB", operation.db ?? 0);

@@ -3,6 +3,7 @@ import { ChunkedList } from "../../base/chunked-list.ts";
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
 import type { Content, ContentChange } from "./value-type.ts";
+import { purgeDeleted } from "./deleted-entries.ts";
 
 /** Above this many members, or this member length, OBJECT ENCODING reports `skiplist`, as Redis does by default. */
 const LISTPACK_MEMBERS_MAX = 128;
@@ -24,6 +25,7 @@ export class SortedSet implements Content {
   readonly #scores = new Map<string, number>();
   readonly #sorted = new ChunkedList<Scored>();
   #bytes = 0;
+  #removals = 0;
 
   static from(texts: readonly string[]): SortedSet | null {
     if (texts.length % 2 !== 0) return null;
@@ -96,7 +98,9 @@ export class SortedSet implements Content {
     if (before !== null) this.#sorted.splice(this.placeOf(member), 1, []);
     if (score === null) {
       this.#scores.delete(member);
+      this.#removals += 1;
     } else {
+      if (before === null) this.#removals = purgeDeleted(this.#scores, this.#removals);
       this.#scores.set(member, score);
       this.#sorted.splice(this.firstFrom({ member, score }), 0, [{ member, score }]);
     }

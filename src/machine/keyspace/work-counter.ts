@@ -1,5 +1,9 @@
-/** Counts the steps of a tenant's running operation, see `machine/tenant-work.ts`. The counter is not stored. */
+/**
+ * Counts the steps of the running operation: those that its tenant pays for (`machine/tenant-work.ts`), and the total of
+ * a script or transaction. The counter is not stored.
+ */
 import { TENANT_REQUEST_BYTES, TENANT_REQUEST_STEPS } from "../../base/limits.ts";
+import type { MatchBudget } from "./glob.ts";
 
 /** The steps charged for each key or element that a command scans. */
 export const SCANNED_STEPS = 32;
@@ -7,11 +11,29 @@ export const SCANNED_STEPS = 32;
 /** The number of copied bytes that count as one step. */
 export const STEP_BYTES = Math.floor(TENANT_REQUEST_BYTES / TENANT_REQUEST_STEPS);
 
+/** The number of copied bytes that count as one step of the total. */
+export const COPIED_STEP_BYTES = 32;
+
+/** The steps of the total for a scanned key or element that is only searched. */
+const SEARCHED_STEPS = 2;
+
+/** The steps of the total for one comparison with a pattern. */
+const COMPARISON_STEPS = 0.5;
+
+/** The steps of the total for each element that a command adds to a value or removes from it. */
+export const CHANGED_STEPS = 64;
+
 export function stepsOfBytes(bytes: number): number {
   return Math.floor(bytes / STEP_BYTES);
 }
 
-export class WorkCounter {
+export class WorkCounter implements MatchBudget {
+  /** Finite only during a read, which is not replicated and needs no feature level. */
+  comparisonsLeft = Infinity;
+  /** True if the total has exceeded its limit. Work may have been skipped, so the result must not be used. */
+  isOverTotal = false;
+  /** The steps that remain of the total. Infinity outside scripts and transactions. */
+  #totalLeft = Infinity;
   #steps = 0;
   /** Infinity while no operation is metered. */
   #stepsMax = Infinity;
@@ -55,15 +77,37 @@ export class WorkCounter {
     this.#isCutShort = true;
   }
 
+  limitTotal(stepsMax: number): void {
+    this.#totalLeft = stepsMax;
+    this.isOverTotal = false;
+  }
+
+  /** Counts work that tenants do not pay for. */
+  addToTotal(steps: number): void {
+    this.#totalLeft -= steps;
+  }
+
+  /** Lowers the total's charge for scanned keys or elements that a command only searches. Tenants pay the full price. */
+  discountSearch(elements: number): void {
+    this.#totalLeft += (SCANNED_STEPS - SEARCHED_STEPS) * elements;
+  }
+
+  compare(count: number): boolean {
+    return this.take(count, COMPARISON_STEPS * count);
+  }
+
   add(steps: number): void {
+    this.#totalLeft -= steps;
     if (this.#stepsMax !== Infinity) this.#steps += steps;
   }
 
   /** Charges for work that is about to be done. Returns false if the limit is exceeded and the caller must skip it. */
-  take(steps: number): boolean {
-    if (this.#stepsMax === Infinity) return true;
+  take(steps: number, totalSteps = steps): boolean {
+    this.#totalLeft -= totalSteps;
+    if (this.#totalLeft < 0) this.isOverTotal = true;
+    if (this.#stepsMax === Infinity) return !this.isOverTotal;
     this.#steps += steps;
     if (this.#steps > this.#stepsMax) this.#isCutShort = true;
-    return !this.#isCutShort;
+    return !this.#isCutShort && !this.isOverTotal;
   }
 }

@@ -31,7 +31,7 @@ import type { UndoJournal } from "./undo-journal.ts";
 interface LimitedState extends VoteStore {
   readonly ownership: Ownership;
   readonly stateBytes: number;
-  readonly journal: UndoJournal | null;
+  readonly undo: { readonly journal: UndoJournal | null };
   readonly votes: { counts(db: number): boolean };
   waitersIn(db: number): number;
 }
@@ -112,7 +112,7 @@ export class WriteLimits {
   ): ErrorReply | null {
     const state = this.#state;
     // The journal retains every value that a script replaces, in case the script is rolled back.
-    const retained = state.journal?.bytes ?? 0;
+    const retained = state.undo.journal?.bytes ?? 0;
     if (retained > SCRIPT_REPLACED_BYTES_MAX && state.level >= FEATURES.commandsInLog) {
       return errors.SCRIPT_REPLACES_TOO_MUCH;
     }
@@ -207,7 +207,8 @@ export class WriteLimits {
    * exceeded.
    */
   get #reusable(): UndoJournal["before"] {
-    const { journal, level } = this.#state;
+    const { undo, level } = this.#state;
+    const { journal } = undo;
     return journal === null || level < FEATURES.limitRollback ? NO_USAGE : journal.before;
   }
 }

@@ -332,7 +332,7 @@ function grantOrEnqueue(
     if (error !== null) return error;
     // Removing a waiter cannot be rolled back, so a script or transaction leaves the owner's duplicate requests
     // queued.
-    if (keyspace.undoRecords === null) {
+    if (keyspace.undo.records === null) {
       for (const one of old) endWaitUngranted(keyspace, one, null, "cancelled");
     }
     return grantNow(keyspace, terms, keys);

@@ -23,8 +23,8 @@ export interface KeyspacePort {
   readonly reading: boolean;
   /** The memory limit of the group for this entry. */
   readonly limits: { readonly entryBytesMax: number };
-  /** The undo journal of the running script or transaction, or null if there is none. */
-  readonly undoRecords: UndoRecord[] | null;
+  /** The undo records of the running script or transaction, or null if there is none. */
+  readonly undo: { readonly records: UndoRecord[] | null };
   /** Votes on the Redlock ports are not locks, and have no lock events. */
   readonly votes: { counts(db: number): boolean };
   database(db: number): Database;

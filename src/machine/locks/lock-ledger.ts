@@ -98,6 +98,6 @@ export class LockLedger {
 
   /** Registers an undo step if a script or transaction is running. */
   undoable(undo: () => void): void {
-    this.#host.undoRecords?.push({ kind: "other", undo });
+    this.#host.undo.records?.push({ kind: "other", undo });
   }
 }

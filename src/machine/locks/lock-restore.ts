@@ -41,7 +41,7 @@ export class LockRestore {
       case "lock":
         return this.#restoreLock(row, storedMark);
       case "holder":
-        if (this.#keyspace.restoreLeftover(row.db, row.row, storedMark)) return true;
+        if (this.#keyspace.checkpoint.restoreLeftover(row.db, row.row, storedMark)) return true;
         return this.#restoreHolder(row, storedMark);
       case "waiter":
       case "moved-waiter":

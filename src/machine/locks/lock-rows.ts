@@ -282,10 +282,7 @@ export function digestLocks(digest: Digest, locks: LockTable): void {
     if (db >= DATABASES && records.size === 0) continue;
     digest.addNumber(records.size);
     records.visitAfter(0, (lock) => {
-      add(lock);
-      if (lock.suspendedSharedHold !== null) add(lock.suspendedSharedHold);
-      [...(lock.auxiliaryHolders ?? [])].sort((a, b) => a.row - b.row).forEach(add);
-      inOrder(lock.sharedHolders ?? new Map()).forEach(add);
+      digestLock(digest, lock);
       return true;
     });
   }
@@ -308,6 +305,15 @@ export function digestLocks(digest: Digest, locks: LockTable): void {
     digest.addString(key);
     digestValue(digest, cycle);
   }
+}
+
+/** Adds a lock's record and its holders, except the exclusive holder, which belongs to the key. */
+export function digestLock(digest: Digest, lock: Lock): void {
+  const add = (record: LockRecord): void => digestRecord(digest, record);
+  add(lock);
+  if (lock.suspendedSharedHold !== null) add(lock.suspendedSharedHold);
+  [...(lock.auxiliaryHolders ?? [])].sort((a, b) => a.row - b.row).forEach(add);
+  inOrder(lock.sharedHolders ?? new Map()).forEach(add);
 }
 
 /** Adds every field of the record's row, in the order of its format. */

@@ -151,7 +151,7 @@ export class LockTable {
   change(lock: Lock): void {
     lock.changed = true;
     this.touch(lock);
-    const records = this.#host.undoRecords;
+    const records = this.#host.undo.records;
     if (records === null) return;
     const { mode, used, limit, options, delayUntilMs, revoke, lastBreak } = lock;
     const image = { mode, used, limit, options, delayUntilMs, revoke, lastBreak };

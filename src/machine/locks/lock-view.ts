@@ -79,7 +79,7 @@ export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null)
 }
 
 function modeOf(holders: readonly HolderView[]): string | undefined {
-  return (holders.find(({ mode }) => mode === "exclusive") ?? holders[0])?.mode;
+  return (holders.find(({ mode }) => mode === "exclusive") ?? holders.at(0))?.mode;
 }
 
 /**

@@ -33,6 +33,8 @@ export interface OperationHost {
   hasScript(sha: string): boolean;
   /** Returns the scripts that SCRIPT LOAD has added. */
   loadedScripts(): readonly Script[];
+  /** See `state-scan.ts`. */
+  scanState(cursor: number): readonly number[];
   runTransaction(operation: TransactionOperation): Reply;
 }
 

@@ -36,6 +36,7 @@ import * as lockReads from "./lock-reads.ts";
 import * as locks from "./locks.ts";
 import * as nodeIds from "./node-ids.ts";
 import { oneOfProperties, recordOf } from "./record.ts";
+import * as replicaChecks from "./replica-checks.ts";
 import * as restore from "./restore.ts";
 import * as scripts from "./scripts.ts";
 import * as split from "./split.ts";
@@ -133,6 +134,7 @@ const TABLE = {
   ...split,
   ...history,
   ...backup,
+  ...replicaChecks,
   ...abandon,
   ...restore,
   TRANSACTION,

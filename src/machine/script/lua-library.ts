@@ -7,7 +7,7 @@
  * while it calls into Lua.
  */
 import { present } from "../../base/assert.ts";
-import { cText } from "../../base/bytes.ts";
+import { cText, latin1 } from "../../base/bytes.ts";
 import { SCRIPT_COMMAND_STEPS } from "../../base/limits.ts";
 import { errorReply, isError, type ErrorReply } from "../../base/reply.ts";
 import { sha1Hex } from "../../base/sha1.ts";
@@ -501,14 +501,15 @@ function textFunctions(context: LuaContext): [string, LuaFunction][] {
       "string.char",
       (state): number => {
         const count = api.lua_gettop(state);
-        const codes: number[] = [];
+        const codes = new Uint8Array(count);
         for (let index = 1; index <= count; index += 1) {
           const code = context.checkInt(state, index);
           if (code < 0 || code > 255) context.argumentError(state, index, "invalid value");
-          codes.push(code);
+          codes[index - 1] = code;
         }
         context.charge(count);
-        context.pushText(state, String.fromCharCode(...codes));
+        // A spread would overflow the native stack, because Lua allows any number of arguments.
+        context.pushText(state, latin1(codes, 0, count));
         return 1;
       },
     ],

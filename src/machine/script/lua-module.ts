@@ -141,6 +141,8 @@ export interface LuaInstance {
   /** Returns the allocation counter: its last set value plus all bytes allocated since. Frees do not lower it. */
   allocatedBytes(): number;
   setAllocatedBytes(bytes: number): void;
+  /** If true, Lua converts every NaN to `-nan`. The actual sign of a computed NaN differs between x86 and ARM. */
+  hideNanSign(isHidden: boolean): void;
   /**
    * Runs `work`, which may call the API. Reports whether it completed, was aborted by {@link unwind}, or
    * caused a WebAssembly trap. Other exceptions propagate.

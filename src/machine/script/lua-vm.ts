@@ -10,10 +10,15 @@
  */
 import { assert, present } from "../../base/assert.ts";
 import { cText } from "../../base/bytes.ts";
-import { SCRIPT_ALLOCATED_BYTES_MAX, SCRIPT_IMAGES_BYTES_MAX } from "../../base/limits.ts";
+import {
+  SCRIPT_ALLOCATED_BYTES_MAX,
+  SCRIPT_IMAGES_BYTES_MAX,
+  SCRIPT_STEPS_MAX,
+} from "../../base/limits.ts";
 import { errorReply, type Reply } from "../../base/reply.ts";
 import { NO_ERROR_TEXT, scriptFailed, scriptPastBound } from "../error-replies.ts";
-import { STEP_BYTES, stepsOfBytes } from "../keyspace/work-counter.ts";
+import { FEATURES } from "../feature-level.ts";
+import { COPIED_STEP_BYTES, STEP_BYTES, stepsOfBytes } from "../keyspace/work-counter.ts";
 import { ReplyReader } from "./conversion.ts";
 import { LuaContext } from "./lua-context.ts";
 import { DEBUG_RECORD, HOOK_INTERVAL, libraryFunctions } from "./lua-library.ts";
@@ -161,6 +166,8 @@ export class LuaVm {
   /** Runs a compiled script. */
   run(image: LuaImage, run: LuaRun, host: ScriptHost): ScriptOutcome {
     this.#run = run;
+    if (run.level !== this.#context.level)
+      this.#instance.hideNanSign(run.level >= FEATURES.portableNan);
     this.#context.level = run.level;
     this.#reply = null;
     const ended = this.#guard(image, host, this.#execute);
@@ -172,6 +179,9 @@ export class LuaVm {
       const allocated = this.#instance.allocatedBytes() - withheldBytes(host);
       // Where a script traps depends on the node's stack, so every aborted script has the same cost.
       host.spent?.(ended === "done" ? this.#context.steps + stepsOfBytes(allocated) : stepsMax);
+    } else {
+      const copied = Math.floor(this.#instance.allocatedBytes() / COPIED_STEP_BYTES);
+      host.spent?.(ended === "done" ? this.#context.steps + copied : SCRIPT_STEPS_MAX);
     }
     if (ended === "done") return { kind: "done", reply };
     const bound = this.#breach(ended) + (stepsMax === null ? "" : " at the RATE of its tenant");

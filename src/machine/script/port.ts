@@ -16,7 +16,7 @@ export interface ScriptHost {
   readonly scanSteps?: number;
   /** The step limit for a tenant with a RATE; allocated memory also counts as steps. Null for other clients. */
   readonly tenantStepsMax?: number | null;
-  /** Reports the steps that a rate-limited tenant's Lua script used. Native scripts are not charged. */
+  /** Reports the steps that a Lua script used. Native scripts are not charged. */
   spent?(steps: number): void;
   /** Returns a random integer below `bound`, the same on all replicas. Without it, `math.random` starts from seed 0. */
   draw?(bound: number): number;

@@ -2,6 +2,7 @@
 import type { Millis, NodeId, LogIndex } from "../../base/ids.ts";
 import { FEED_BATCH_BYTES, FEED_BUFFER_BYTES_MAX } from "../../base/limits.ts";
 import type { GroupSummary } from "../../group/summary.ts";
+import { startedIndex } from "../../group/summary.ts";
 import type { Entry } from "../../machine/entry.ts";
 import type { EventKind, GroupEvent } from "../../machine/events.ts";
 import { event as eventField } from "../../wire/event-codec.ts";
@@ -45,17 +46,20 @@ export class FeedBuffer {
   readonly #since = new Map<EventKind, LogIndex>();
   #entries: BufferedEntry[] = [];
   #bytes = 0;
+  /** The events of the current entry so far, and their size. Readers receive only whole entries. */
+  #open: GroupEvent[] = [];
+  #openBytes = 0;
   #ownership: GroupSummary["ownership"];
 
   constructor(summary: GroupSummary, kinds: Iterable<EventKind>) {
     this.summary = summary;
-    this.start = summary.appliedIndex;
+    this.start = startedIndex(summary);
     this.#ownership = summary.ownership;
     for (const kind of kinds) this.startKind(kind);
   }
 
   startKind(kind: EventKind): void {
-    this.#since.set(kind, this.summary.appliedIndex);
+    this.#since.set(kind, startedIndex(this.summary));
   }
 
   stopKind(kind: EventKind): void {
@@ -64,26 +68,35 @@ export class FeedBuffer {
 
   /** Returns the log index after which the buffer has all events of a kind. */
   since(kind: EventKind): LogIndex {
-    return this.#since.get(kind) ?? this.summary.appliedIndex;
+    return this.#since.get(kind) ?? startedIndex(this.summary);
   }
 
-  /** Stores the entry that has just been applied. */
+  /** Stores the slice that has just been applied. */
   append(all: readonly GroupEvent[], allOrigins: Entry["origins"], atMs: Millis): void {
     const { summary } = this;
-    // The leader reports the end of other waits directly to the client's node.
-    const events = all.filter(
-      (event) => this.#since.has(event.kind) && (event.kind !== "wait-ended" || event.ticket !== 0),
-    );
+    for (const event of all) {
+      // The leader reports the end of other waits directly to the client's node.
+      if (!this.#since.has(event.kind) || (event.kind === "wait-ended" && event.ticket === 0))
+        continue;
+      this.#openBytes += EVENT_BYTES + (eventField.size?.(event) ?? 0);
+      // A larger entry is dropped below, and its readers receive a gap.
+      if (this.#openBytes <= FEED_BUFFER_BYTES_MAX) this.#open.push(event);
+    }
+    if (summary.isMidEntry === true) return;
+    const events = this.#open;
+    const eventBytes = this.#openBytes;
+    this.#open = [];
+    this.#openBytes = 0;
     const origins = this.#since.has("keys-read") ? allOrigins : [];
     const { version, versionBase } = summary.ownership;
     // A restore or abandon raises the lock versions without moving any slot.
     const hasMoved =
       version !== this.#ownership.version || versionBase !== this.#ownership.versionBase;
-    if (events.length + origins.length === 0 && !hasMoved) return;
+    if (eventBytes + origins.length === 0 && !hasMoved) return;
     this.#ownership = summary.ownership;
     const ownership = hasMoved ? feedOwnershipOf(summary) : null;
-    let bytes = EVENT_BYTES + SMALL_BYTES * origins.length + (ownership?.slots.length ?? 0);
-    for (const event of events) bytes += EVENT_BYTES + (eventField.size?.(event) ?? 0);
+    const bytes =
+      EVENT_BYTES + eventBytes + SMALL_BYTES * origins.length + (ownership?.slots.length ?? 0);
     const index = summary.appliedIndex;
     this.#entries.push({ index, atMs, events, origins, ownership, bytes, buckets: null });
     this.#bytes += bytes;

@@ -10,6 +10,7 @@
  * older filter. Such a batch is used only up to the log index that was known to be committed when the filter changed.
  * The rest is read again with the new filter.
  */
+import { backOff } from "../../base/backoff.ts";
 import type { GroupId, NodeId, LogIndex } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import type { PeerContext } from "../../group/context.ts";
@@ -35,6 +36,9 @@ const SILENT_LEASES = 2;
 
 const LEADER_LEASES = 10;
 
+/** With the default timing, a batch may take about as long as the hosts buffer their events. */
+const PATIENCE_FACTOR_MAX = 16;
+
 type ResultOf<Outcome> = Extract<FeedResult, { readonly outcome: Outcome }>;
 
 export interface FeedParts {
@@ -57,6 +61,8 @@ export class FeedClient {
   #hostSinceTick = 0;
   /** The hosts that could not continue at the cursor. */
   readonly #failedHosts = new Set<NodeId>();
+  /** How often the wait for a host has doubled, because needed events arrived after their host was replaced. */
+  #lateBatches = 0;
   #pollId = 0;
   #needsPoll = true;
   #polledTick = 0;
@@ -120,7 +126,9 @@ export class FeedClient {
   }
 
   received(from: NodeId, { boot, id, filterVersion, result }: FeedBatchMessage): void {
-    if (boot !== this.#context.boot || from !== this.#host) return;
+    if (boot !== this.#context.boot) return;
+    if (result.outcome === "events") this.#adaptPatience(from, id, result);
+    if (from !== this.#host) return;
     const isLatest = id === this.#pollId && !this.#needsPoll;
     if (isLatest) this.#needsPoll = true;
     if (result.outcome === "events") this.#receiveEvents(filterVersion, result);
@@ -136,9 +144,10 @@ export class FeedClient {
     const { leader, leaseMs, appliedIndex } = this.#parts.summary;
     if ((this.cursor ?? 0) >= this.#target.index) this.#target = { index: appliedIndex, tick };
     if (this.#host === 0) return;
-    const isLagging = (tick - this.#target.tick) * timings.tickMs > leaseMs;
+    const isLagging = (tick - this.#target.tick) * timings.tickMs > this.#patienceMs;
     const isSilent =
-      !this.#needsPoll && (tick - this.#polledTick) * timings.tickMs > SILENT_LEASES * leaseMs;
+      !this.#needsPoll &&
+      (tick - this.#polledTick) * timings.tickMs > SILENT_LEASES * this.#patienceMs;
     // The leader serves the feed only temporarily. After a while, a follower is tried again.
     const usedMs = (tick - this.#hostSinceTick) * timings.tickMs;
     const sparesLeader = this.#host === leader && usedMs > LEADER_LEASES * leaseMs;
@@ -149,6 +158,22 @@ export class FeedClient {
   /** Polls again, because the open poll or its reply may have been lost with the previous connection. */
   connected(peer: NodeId): void {
     if (peer === this.#host) this.#useHost(peer);
+  }
+
+  get #patienceMs(): number {
+    return backOff(this.#parts.summary.leaseMs, this.#lateBatches, PATIENCE_FACTOR_MAX);
+  }
+
+  /** A host that never replies does not lengthen the wait, so dead hosts are still replaced quickly. */
+  #adaptPatience(from: NodeId, id: number, { entries, through }: ResultOf<"events">): void {
+    const { tick, timings } = this.#context;
+    if (from !== this.#host) {
+      const isNeeded = entries.length > 0 && through > (this.cursor ?? Infinity);
+      if (isNeeded && 2 ** this.#lateBatches < PATIENCE_FACTOR_MAX) this.#lateBatches += 1;
+    } else if (id === this.#pollId && this.#lateBatches > 0) {
+      const isPrompt = 4 * (tick - this.#polledTick) * timings.tickMs < this.#patienceMs;
+      if (isPrompt) this.#lateBatches -= 1;
+    }
   }
 
   #receiveEvents(filterVersion: number, batch: ResultOf<"events">): void {

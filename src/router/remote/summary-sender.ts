@@ -37,8 +37,12 @@ export function figuresOf(summary: GroupSummary): SummaryFigures {
 /** Lists the databases that are not empty. */
 export function countsOf(summary: GroupSummary): DatabaseCounts[] {
   if (summary.slots.size === 0) return [];
-  const all = Array.from({ length: STATE_DATABASES }, (_, db) => ({ db, ...summary.counts(db) }));
-  return all.filter(({ keys, bytes, waiters }) => keys + bytes + waiters > 0);
+  const used: DatabaseCounts[] = [];
+  for (let db = 0; db < STATE_DATABASES; db += 1) {
+    const counts = summary.counts(db);
+    if (counts.keys + counts.bytes + counts.waiters > 0) used.push({ db, ...counts });
+  }
+  return used;
 }
 
 export class SummarySender {

@@ -3,13 +3,14 @@ import type { Reply } from "../../base/reply.ts";
 import type { Viewer } from "../../commands/access/visibility.ts";
 import type { LockSession } from "../../router/lock-session.ts";
 import type { RoutedSink } from "../../router/lane.ts";
-import type { Blocker } from "../connection.ts";
+import type { Blocker } from "../connection-input.ts";
 import type { Frame } from "../pubsub.ts";
 
 export interface LockConnection {
   readonly session: Viewer & {
     readonly address: string;
     readonly name: string;
+    readonly user: string;
     /** True while a command blocks the connection. */
     readonly blocked: boolean;
     readonly protocol: 2 | 3;

@@ -22,6 +22,7 @@ import * as errors from "../error-replies.ts";
 import type { LockConnection } from "./lock-connection.ts";
 import type { LockLog } from "./lock-log.ts";
 import { LockPushes } from "./lock-pushes.ts";
+import { mayResume, sessionIdFor } from "./session-ids.ts";
 
 export class LockPlans {
   readonly #core: NodeCore;
@@ -157,6 +158,10 @@ export class LockPlans {
       connection.reply(session.id, args);
       return;
     }
+    if (!mayResume(connection.session.user, resume)) {
+      connection.reply(errors.FOREIGN_SESSION, args);
+      return;
+    }
     this.endSession(connection);
     const sink = connection.block(undefined);
     this.#adoptSession(connection, sessions.resume(resume, connection.session.address, sink));
@@ -189,10 +194,10 @@ export class LockPlans {
     const known = connection.session.lockSession;
     if (known === null || known.closed) {
       if (known !== null) this.#pushes.left(connection, known);
-      return this.#adoptSession(
-        connection,
-        this.#core.locks.sessions.open(connection.session.address),
-      );
+      const { sessions, context } = this.#core.locks;
+      const { user, address } = connection.session;
+      const id = sessionIdFor(user, context.options.newSessionId());
+      return this.#adoptSession(connection, sessions.open(address, id));
     }
     this.#pushes.joined(connection, known);
     return known;

@@ -7,6 +7,7 @@
 import type { Millis } from "../../base/ids.ts";
 import { LOCK_KEYS_MAX, LOCK_OWNER_BYTES_MAX, NX_WAIT_RECOMMENDED_MS } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
+import { WarningThrottle } from "../../base/warning-throttle.ts";
 import type { ScriptPlan } from "../../commands/plan.ts";
 import type { ServerPort } from "../../commands/server-port.ts";
 import { setSpec } from "../../commands/data/set.ts";
@@ -26,8 +27,6 @@ import type { LockLog } from "./lock-log.ts";
 import { AcquireScripts, attemptOfSet } from "./nx-attempts.ts";
 import type { PendingReply } from "../reply-queue.ts";
 
-const WARNING_INTERVAL_MS: Millis = 60_000;
-
 interface NxWaitsParts {
   readonly locks: LockService;
   readonly settings: Pick<Settings, "values">;
@@ -41,7 +40,7 @@ export class NxWaits {
   readonly #scripts = new AcquireScripts();
   readonly #shortWaits: NxShortWaits;
   readonly #uses = new WeakMap<Connection, ConnectionUse>();
-  #warnedAtMs = -Infinity;
+  readonly #levelWarning = new WarningThrottle();
   #longestWaitMs: Millis = NX_WAIT_RECOMMENDED_MS;
 
   constructor(parts: NxWaitsParts) {
@@ -161,9 +160,7 @@ export class NxWaits {
   }
 
   #warnOfLevel(level: number): void {
-    const nowMs = this.#parts.locks.context.clock.monotonicMs();
-    if (nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
-    this.#warnedAtMs = nowMs;
+    if (!this.#levelWarning.allows(this.#parts.locks.context.clock.monotonicMs())) return;
     this.#parts.warn(
       `nx-wait has no effect until all nodes are upgraded: it needs feature level ${FEATURES.nxWait}, and the cluster is at level ${level}`,
     );

@@ -1,4 +1,5 @@
 /** Formats numbers, times and users' text for display. Times are in the browser's time zone. */
+import { formatDuration } from "../../../base/format-duration.ts";
 import type { HistoryClient } from "../../../base/history-sink.ts";
 import type { Client } from "./responses.ts";
 
@@ -27,13 +28,7 @@ export function bytes(value: number): string {
 }
 
 export function duration(ms: number): string {
-  if (ms < 1_000) return `${Math.round(ms)} ms`;
-  if (ms < 10_000) return `${Math.floor(ms / 100) / 10} s`;
-  const seconds = Math.floor(ms / 1_000);
-  if (seconds < 120) return `${seconds} s`;
-  if (seconds < 7_200) return `${Math.floor(seconds / 60)} min`;
-  if (seconds < 172_800) return `${Math.floor(seconds / 3_600)} h`;
-  return `${count(Math.floor(seconds / 86_400))} days`;
+  return formatDuration(ms, "coarse");
 }
 
 /** Like {@link duration}, with tenths of a millisecond. */

@@ -274,7 +274,7 @@ export class CollectionLocks {
     const database = this.#host.database(db);
     const put = (one: CollectionHold | null): void => database.addBytes(holds.put(owner, one));
     put(hold);
-    this.#host.undoRecords?.push({ kind: "other", undo: () => put(before) });
+    this.#host.undo.records?.push({ kind: "other", undo: () => put(before) });
   }
 
   #attach(item: Item, holds: CollectionHolds | null): void {
@@ -288,7 +288,7 @@ export class CollectionLocks {
     };
     attach(holds);
     database.touch(item);
-    this.#host.undoRecords?.push({ kind: "other", undo: () => attach(before) });
+    this.#host.undo.records?.push({ kind: "other", undo: () => attach(before) });
   }
 }
 

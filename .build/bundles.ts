@@ -1,0 +1,100 @@
+/** The bundles in `dist`. */
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+import type { BuildOptions } from "esbuild";
+import { build } from "esbuild";
+import { inFunctionScope } from "./function-scope.ts";
+
+export const root = fileURLToPath(new URL("../", import.meta.url));
+
+const COMMON = { absWorkingDir: root, bundle: true, logLevel: "warning" } satisfies BuildOptions;
+
+const FOR_NODE = {
+  ...COMMON,
+  outdir: "dist",
+  packages: "external",
+  platform: "node",
+  target: "node20",
+  sourcemap: true,
+  sourcesContent: false,
+} satisfies BuildOptions;
+
+/** Bundles the command-line program, its threads and the ES module client. */
+export async function bundlePrograms(): Promise<void> {
+  const options = { ...FOR_NODE, format: "esm", write: false } satisfies BuildOptions;
+  const results = await Promise.all([
+    build({
+      ...options,
+      splitting: true,
+      chunkNames: "cli/[name]-[hash]",
+      entryPoints: {
+        "cli/main": "src/cli/main.ts",
+        "cli/end-job": "src/cli/exec/end-job.ts",
+        "cli/history-thread": "src/history/embedded/history-thread.ts",
+        "cli/test-server": "src/testing/test-server.ts",
+      },
+    }),
+    // One file each: a thread then starts faster, and users' bundlers can remove the unused parts of the client.
+    build({
+      ...options,
+      entryPoints: {
+        "cli/log-thread": "src/storage/log-thread.ts",
+        "cli/state-thread": "src/storage/state-thread.ts",
+        "client/index": "src/client/index.ts",
+      },
+    }),
+  ]);
+
+  for (const { path, text } of results.flatMap(({ outputFiles }) => outputFiles)) {
+    const isChunk = /^chunk-.*\.js$/.test(basename(path));
+    write(path, isChunk ? withAsciiComments(inFunctionScope(path, text)) : text);
+  }
+  chmodSync(join(root, "dist/cli/main.js"), 0o755);
+}
+
+/** Bundles `paxlock/client` and `paxlock/testing` as CommonJS, and marks their type declarations as such. */
+export async function bundleCommonJs(): Promise<void> {
+  await build({
+    ...FOR_NODE,
+    format: "cjs",
+    entryPoints: ["src/client/index.ts", "src/testing/index.ts"],
+    outExtension: { ".js": ".cjs" },
+    define: { "import.meta.dirname": "__dirname" },
+  });
+  write(join(root, "dist/types/package.json"), '{ "type": "commonjs" }\n');
+}
+
+/** Bundles the dashboard with its libraries and their licences. */
+export async function bundleDashboard(): Promise<void> {
+  const licences = ["node_modules/preact/LICENSE", "node_modules/uplot/LICENSE"].map(
+    (path) => `==> ${path} <==\n${readFileSync(join(root, path), "utf8")}`,
+  );
+  const notices = `/*! ${licences.join("\n").trimEnd()} */`;
+  await build({
+    ...COMMON,
+    outdir: "dist/cli/dashboard",
+    entryPoints: [
+      { in: "src/http/dashboard/main.tsx", out: "dashboard" },
+      "src/http/dashboard/dashboard.css",
+      "src/http/dashboard/index.html",
+    ],
+    loader: { ".html": "copy" },
+    minify: true,
+    format: "esm",
+    target: "es2022",
+    banner: { js: notices, css: notices },
+  });
+}
+
+/** One character beyond Latin-1 makes V8 store the whole source in two bytes per character, and load it more slowly. */
+function withAsciiComments(text: string): string {
+  const escaped = (character: string): string =>
+    `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return text.replaceAll(/^ *(\/\/|\/?\*).*/gm, (line) => line.replaceAll(/[^\t -~]/g, escaped));
+}
+
+function write(path: string, text: string): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text);
+}

@@ -1,0 +1,33 @@
+/** Rebuilds a key from its row in a checkpoint or a slot move. */
+import { FEATURES } from "../feature-level.ts";
+import { decodeHolds } from "../locks/libraries/collection-hold.ts";
+import type { Database } from "./database.ts";
+import type { ItemRow } from "./item.ts";
+import { Item, NO_STRING } from "./item.ts";
+import { CONTENTS } from "./value-decoder.ts";
+import type { Content } from "./value-type.ts";
+
+/** Adds the key to `database`, without marking it as changed. Returns null for a duplicate key or invalid content. */
+export function loadItem(database: Database, row: ItemRow, level: number): Item | null {
+  if (database.get(row.key) !== undefined) return null;
+  const content: Content | null = row.kind === "string" ? null : CONTENTS[row.type](row.texts);
+  if (row.kind !== "string" && content === null) return null;
+  if (row.kind === "collection-lock") {
+    if (content?.holds === undefined) return null;
+    content.holds = decodeHolds(row.holds, row.writtenMs);
+    if (content.holds === null) return null;
+  }
+  const value = row.kind === "string" ? row.value : NO_STRING;
+  const item = new Item(row.db, row.row, row.key, value);
+  item.content = content;
+  item.deadlineMs = row.deadlineMs;
+  item.tokenEpoch = row.tokenEpoch;
+  item.tokenCounter = row.tokenCounter;
+  item.sinceMs = row.sinceMs;
+  item.writtenMs = row.writtenMs;
+  // Moved keys may come from a group with a higher feature level. If so, drop their clients, as older replicas of
+  // this group would.
+  if (row.kind === "string" && level >= FEATURES.clientIdentity) item.client = row.client;
+  database.append(item);
+  return item;
+}

@@ -1,0 +1,26 @@
+/**
+ * Ties the ID of a lock session to its user, so that no other user can resume the session.
+ *
+ *     id = 20 random digits, MARKER, 8 digits of SHA-256(random digits, user name)
+ *
+ * Any node can check an ID without stored state. The hash needs no secret: IDs are visible in LOCK.INFO, but a user who
+ * changes the hash names a different session.
+ */
+import { sha256Hex } from "../../base/sha256.ts";
+
+const RANDOM_DIGITS = 20;
+const HASH_DIGITS = 8;
+
+/** Distinguishes these IDs from the random ones of releases before 0.8.0, whose sessions survive an upgrade. */
+const MARKER = "5e55";
+
+/** `random` must have at least 20 hexadecimal digits. */
+export function sessionIdFor(user: string, random: string): string {
+  const digits = random.slice(-RANDOM_DIGITS);
+  return digits + MARKER + sha256Hex(digits + user).slice(0, HASH_DIGITS);
+}
+
+export function mayResume(user: string, id: string): boolean {
+  if (!id.startsWith(MARKER, RANDOM_DIGITS)) return true;
+  return id === sessionIdFor(user, id.slice(0, RANDOM_DIGITS));
+}
