@@ -22,6 +22,13 @@ groups:
           summary: "Clients of {{ $labels.instance }} cannot acquire locks in group {{ $labels.group }} (CLUSTERDOWN)"
           action: "If all running nodes report this, a majority of the group's hosts is down: start the missing nodes. If only one reports it, check the network of that node."
 
+      - alert: PaxlockReplicasDiverged
+        expr: paxlock_group_mismatches > 0 or paxlock_group_quarantined == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The replicas of group {{ $labels.group }} differ, as {{ $labels.instance }} reports: a lock may have had two owners"
+          action: "Run paxlock status. Replace the node that it names, and keep that node's data directory. If no majority agrees, restore the cluster from its data directories."
+
       - alert: PaxlockWritesRefused
         expr: paxlock_group_refuses_writes == 1
         for: 15s
@@ -30,6 +37,31 @@ groups:
           summary: "Too few disks are writable: locks in group {{ $labels.group }} cannot be acquired or released (MISCONF)"
           action: "Free up space on the disks listed by PaxlockDiskFails. No restart is needed."
 
+      - alert: PaxlockNodeDegraded
+        expr: paxlock_degraded == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is much slower than the other nodes; the cause is: {{ $labels.cause }}"
+          action: "The cluster works without this node, but would be slow if another one failed. paxlock status shows the measurement."
+
+      - alert: PaxlockNodeUnstable
+        expr: paxlock_repeated_outages > 2
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps losing contact with all other nodes"
+          action: "Check the node's network, and whether its process or machine is being paused."
+
+      - alert: PaxlockFrequentElections
+        # A rolling restart causes two elections per group. The minimum ignores a node that is catching up on old ones.
+        expr: min by (job, group) (increase(paxlock_group_ballots_total[10m])) > 6
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} had {{ $value | humanize }} elections in ten minutes, and each one pauses its requests"
+          action: "Run paxlock status, which names a slow or unstable node. If it names none, give all nodes more CPU or raise the election timeout."
+
       - alert: PaxlockDiskFails
         expr: paxlock_disk_works == 0
         for: 15s
@@ -37,6 +69,13 @@ groups:
         annotations:
           summary: "Disk writes are failing on {{ $labels.instance }}"
           action: "Check the node's log for the cause. Free up disk space, or replace the disk and the node."
+
+      - alert: PaxlockDiskDamaged
+        expr: paxlock_disk_damaged == 1 or increase(paxlock_disk_damaged_files_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A file in the data directory of {{ $labels.instance }} was found damaged"
+          action: "Do not restart the node while paxlock status reports the damage. Replace the disk, and replace the node if the damage is not repaired."
 
       - alert: PaxlockMemoryFillsUp
         expr: paxlock_state_bytes / paxlock_state_bytes_max > 0.8

@@ -137,10 +137,11 @@ spec:
             - { name: http, containerPort: 8080 }
           lifecycle:
             # A rolling update ignores the disruption budget, and may stop this pod while another one is down. The node
-            # therefore keeps voting until the others form a majority. The sleep lets the Service remove this pod.
+            # therefore keeps voting until the others form a majority. The last sleep lets the Service remove this pod.
+            # Kubernetes stops a pod whose hook fails, so a failed check, such as a rejected login, is repeated.
             preStop:
               exec:
-                command: [sh, -c, "paxlock status --before-stop; sleep 5"]
+                command: [sh, -c, "until paxlock status --before-stop; do sleep 2; done; sleep 5"]
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 2
@@ -159,7 +160,11 @@ spec:
             limits: { memory: 2Gi }
           volumeMounts:
             - { name: data, mountPath: /var/lib/paxlock }
-            - { name: password, mountPath: /etc/paxlock, readOnly: true }
+            # With subPath, a changed Secret does not reach a running container, so preStop uses the node's password.
+            - name: password
+              mountPath: /etc/paxlock/password
+              subPath: password
+              readOnly: true
       volumes:
         # kubectl create secret generic paxlock --from-file=password
         - name: password
