@@ -210,6 +210,6 @@ function rowsOf(load: string, all: readonly Contestant[], turns: readonly Turn[]
     if (each === OURS) return { ...row, name: load, unit: "per second", value: summarize(ours) };
     return each === TENANT
       ? { ...row, name: `- as ${each.name}`, unit: "times", value: ratios(rates, ours) }
-      : { ...row, name: `- beside ${each.name}`, unit: "times", value: ratios(ours, rates) };
+      : { ...row, name: `- compared with ${each.name}`, unit: "times", value: ratios(ours, rates) };
   });
 }

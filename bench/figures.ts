@@ -72,10 +72,10 @@ export async function measureFigures(run: FiguresRun): Promise<LoadRow[]> {
   return [
     {
       ...shared,
-      name: "processor time of a request for /metrics",
+      name: "CPU time of a request for /metrics",
       ...{ unit: "ms" as const, value: summarize([requestMs]), serverMicros: null },
     },
-    ...(["without figures", "figures read each second"] as const).map((name, index) => ({
+    ...(["without metrics", "metrics scraped every second"] as const).map((name, index) => ({
       ...shared,
       name: `pairs, ${name}`,
       unit: "per second" as const,
@@ -83,7 +83,7 @@ export async function measureFigures(run: FiguresRun): Promise<LoadRow[]> {
       serverMicros: summarize(micros[index] ?? []).median,
     })),
     {
-      ...{ name: "processor time of a pair, with figures / without", unit: "times", value: cost },
+      ...{ name: "CPU time of a pair, with metrics / without", unit: "times", value: cost },
       ...{ target, reached: reached(cost.median, target, !short) },
       ...{ serverMicros: null, clientMicros: null },
     },

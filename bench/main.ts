@@ -14,7 +14,10 @@ import { missingPrograms, type Program } from "../test/support/programs.ts";
 import { measureBackup } from "./backup.ts";
 import { measureBuilds } from "./builds.ts";
 import { costTable, measureCost, type CostRow } from "./cost/cost.ts";
+import { measureDeployments } from "./deployments/deployments.ts";
+import { deploymentsText, type DeploymentsReport } from "./deployments/results.ts";
 import { fairnessText, measureFairness, type FairnessRow } from "./fairness/fairness.ts";
+import { faultsTable, measureFaults, type FaultRow } from "./faults/faults.ts";
 import { measureFigures } from "./figures.ts";
 import { measureEmbedded } from "./history/embedded.ts";
 import { measureHistoryQueries } from "./history/queries.ts";
@@ -29,6 +32,7 @@ import { parseOptions, USAGE, type BenchOptions, type Section } from "./options.
 import { chartSvg, peersChart } from "./peers/chart.ts";
 import { measurePeers } from "./peers/peers.ts";
 import type { PeersReport } from "./peers/results.ts";
+import { etcdService } from "./peers/servers/etcd.ts";
 import { PROMISES, peersText } from "./peers/tables.ts";
 import { profile } from "./profile.ts";
 import { compare } from "./redis/comparison.ts";
@@ -41,6 +45,7 @@ import {
   type LoadRow,
 } from "./report.ts";
 import { measureScale, scaleTable, type ScaleRow } from "./scale.ts";
+import { measureSoak, soakTable, type SoakRow } from "./soak/soak.ts";
 import { measureTenants } from "./tenants/tenants.ts";
 
 const EXIT_FAILED = 1;
@@ -69,6 +74,9 @@ interface Report {
   tenants: readonly LoadRow[] | null;
   fairness: readonly FairnessRow[] | null;
   peers: PeersReport | null;
+  deployments: DeploymentsReport | null;
+  faults: readonly FaultRow[] | null;
+  soak: readonly SoakRow[] | null;
   queries: readonly LoadRow[] | null;
   embedded: readonly LoadRow[] | null;
   history: readonly LoadRow[] | null;
@@ -137,6 +145,9 @@ async function run(options: BenchOptions): Promise<void> {
     tenants: null,
     fairness: null,
     peers: null,
+    deployments: null,
+    faults: null,
+    soak: null,
     queries: null,
     embedded: null,
     history: null,
@@ -161,7 +172,7 @@ async function runSection(
       const [paxlock, redis] = [paxlockSystem(), redisSystem()];
       report.versions.redis = redis.title;
       report.redis = await compare({ paxlock, redis, directory, rounds, short, progress });
-      console.log(`## ${paxlock.title} beside ${redis.title}\n`);
+      console.log(`## ${paxlock.title} compared with ${redis.title}\n`);
       console.log(`${howCompared(rounds)}\n\n${comparisonTable(report.redis)}\n`);
       break;
     }
@@ -172,7 +183,7 @@ async function runSection(
     case "locks": {
       const system = paxlockSystem();
       report.locks = await measureLocks({ system, directory, rounds, short, progress });
-      console.log(`## Clients that wait\n\n${howCrowded(rounds)}\n\n${loadTable(report.locks)}\n`);
+      console.log(`## Lock queues\n\n${howCrowded(rounds)}\n\n${loadTable(report.locks)}\n`);
       break;
     }
     case "cost":
@@ -181,15 +192,15 @@ async function runSection(
       break;
     case "builds":
       report.builds = await measureBuilds({ ...options, directory, progress });
-      console.log(`## Beside other builds\n\n${loadTable(report.builds)}\n`);
+      console.log(`## Compared with other builds\n\n${loadTable(report.builds)}\n`);
       break;
     case "figures":
       report.figures = await measureFigures({ directory, rounds, short, progress });
-      console.log(`## What figures cost\n\n${loadTable(report.figures)}\n`);
+      console.log(`## Cost of metrics\n\n${loadTable(report.figures)}\n`);
       break;
     case "moves":
       report.moves = await measureMoves({ directory, rounds, short, progress });
-      console.log(`## Slots that move\n\n${loadTable(report.moves)}\n`);
+      console.log(`## Slot moves\n\n${loadTable(report.moves)}\n`);
       break;
     case "backup":
       report.backup = await measureBackup({ directory, rounds, short, progress });
@@ -232,7 +243,7 @@ async function runSection(
         parts: options.parts,
         progress,
       });
-      console.log(`## Paxlock beside other lock services\n\n${howPeered(rounds)}\n`);
+      console.log(`## Paxlock compared with other lock services\n\n${howPeered(rounds)}\n`);
       console.log(`${peersText(report.peers)}\n\n${PROMISES}\n`);
       if (options.svg !== null) {
         writeFileSync(options.svg, chartSvg(peersChart(report.peers, chartNote(report))));
@@ -241,6 +252,21 @@ async function runSection(
       if (report.peers.failures.length > 0) process.exitCode = EXIT_FAILED;
       break;
     }
+    case "deployments":
+      report.deployments = await measureDeployments({ ...options, directory, progress });
+      console.log(`## Deployments\n\n${aboutRounds(rounds)}\n`);
+      console.log(`${deploymentsText(report.deployments, report.machine.diskSyncMs.median)}\n`);
+      if (report.deployments.failures.length > 0) process.exitCode = EXIT_FAILED;
+      break;
+    case "faults":
+      report.faults = await measureFaults({ ...options, directory, progress });
+      console.log(`## Faults, compared with ${etcdService().title()}\n`);
+      console.log(`${faultsTable(report.faults)}\n`);
+      break;
+    case "soak":
+      report.soak = await measureSoak({ directory, short, progress });
+      console.log(`## Soak\n\n${soakTable(report.soak)}\n`);
+      break;
     case "micro":
       for (const name of microNames()) {
         progress(`microbenchmark ${name}`);
@@ -265,6 +291,8 @@ function programsFor(sections: readonly Section[]): Program[] {
     profile: ["redis-benchmark"],
     builds: ["redis-benchmark"],
     fairness: ["redis-server"],
+    deployments: ["go", "cc"],
+    faults: ["etcd", "cc", "prlimit"],
   };
   return [...new Set(sections.flatMap((section) => needs[section] ?? []))];
 }
@@ -279,43 +307,52 @@ function printHead({ date, command, machine, versions, short }: Report): void {
     `- machine: ${processor}, ${cores} cores, ${memoryGigabytes} GB, ${system}`,
     `- disk: append and fdatasync ${diskSyncMs.median.toFixed(3)} ms, p99 ${diskSyncMs.p99.toFixed(3)} ms`,
     `- node: ${versions.node}`,
-    `- load of the machine before: ${loadBefore.toFixed(2)}`,
+    `- load average before the run: ${loadBefore.toFixed(2)}`,
   ];
-  if (short) lines.push("- short run: it shows that all of it works, its figures are not judged");
+  if (short)
+    lines.push("- short run: it only checks that the benchmark works, and applies no targets");
   if (diskSyncMs.median < DISK_SYNC_MS_MIN) {
-    lines.push("- WARNING: nothing syncs to a disk that fast; choose a folder on one with --dir");
+    lines.push(
+      "- WARNING: fsync is too fast for a real disk; choose a directory on a disk with --dir",
+    );
   }
   console.log(`${lines.join("\n")}\n`);
 }
 
+function aboutRounds(rounds: number): string {
+  return `Results are medians of ${rounds} ${rounds === 1 ? "round" : "rounds"}, with minimum and maximum.`;
+}
+
 function howCompared(rounds: number): string {
   return [
-    "Same commands, same number of them, same keys held before; one server after the other, taking",
-    `turns. Medians of ${rounds} ${rounds === 1 ? "round" : "rounds"} with minimum and maximum. A ratio is ours divided by theirs, round by`,
-    "round. Redis runs without snapshots (save). Where two columns are in one, Paxlock comes first.",
-    "Keys are random of a million (of 10,000 in a short run): one drawn twice is not granted or freed\nagain. Server CPU includes what the server puts off until it is idle.",
+    "The servers take turns, with the same commands and the same initial keys.",
+    aboutRounds(rounds),
+    "A ratio is Paxlock's result divided by Redis's in the same round. In a cell with two values, Paxlock",
+    "comes first. Redis runs without snapshots (save). Keys are drawn at random from a million (10,000 in",
+    "a short run), and a repeated key is not acquired or released again. Server CPU time includes work",
+    "that the server defers until it is idle.",
   ].join("\n");
 }
 
 function howCrowded(rounds: number): string {
   return [
-    `Hand-offs through three nodes: medians of ${rounds} ${rounds === 1 ? "round" : "rounds"} with minimum and maximum; server CPU is that of`,
-    "all nodes together. A hand-off takes from the moment that a client sends its LOCK.RELEASE until the",
-    "next one has its lock. The sketch is three processes of Node that pass on, append, sync and answer,",
-    "and nothing else: what the machine itself takes for a hand-off in the same minutes. Steps on a queue:",
-    "medians of batches of 250 over one pipelined connection.",
+    aboutRounds(rounds),
+    "A hand-off lasts from one client's LOCK.RELEASE until the next client has the lock. Server CPU time",
+    "is the total of three nodes. The sketch is a baseline from the same run: three Node.js processes that",
+    "only forward, append, fsync and reply. Queue operations are medians of batches of 250 commands on one",
+    "pipelined connection.",
   ].join("\n");
 }
 
 function howPeered(rounds: number): string {
   return [
-    "All services stay up, one at a time is under load, on loopback and on the same disk. A service of",
-    "three servers gets one connection to each and workers spread over them; where workers share locks,",
-    "each has a connection of its own. LOCK.ACQUIRE, the Lock RPC and ZooKeeper stand in line; the others",
-    "ask again after 100 to 300 ms, the default of redlock. etcd has one lease for a process, which is",
-    "cheaper than one for each lock. All bounds on time are far beyond what is measured. Medians of",
-    `${rounds} ${rounds === 1 ? "round" : "rounds"} with minimum and maximum, in each of which another system begins. A worker's time`,
-    "includes its waits in the client process, which shares the processors with the servers.",
+    "All services keep running on the loopback interface and the same disk, and one at a time is under",
+    "load. Workers share one connection per server, but have their own if they compete for locks.",
+    "LOCK.ACQUIRE, the Lock RPC and ZooKeeper queue their requests; the others retry after 100 to 300 ms,",
+    "which is redlock's default. etcd uses one lease per process, which is cheaper than one per lock. All",
+    "timeouts are far above the measured times. Latency includes delays in the client process, which shares",
+    "the CPUs with the servers. Each round starts with a different system.",
+    aboutRounds(rounds),
   ].join("\n");
 }
 
@@ -323,7 +360,7 @@ function howPeered(rounds: number): string {
 function chartNote({ date, machine, rounds, short }: Report): string {
   const day = date.slice(0, 10);
   const where = `${machine.processor}, ${machine.cores} cores for clients and servers`;
-  return `${day}, ${where}, medians of ${rounds}${short ? "; a short run says nothing" : ""}`;
+  return `${day}, ${where}, medians of ${rounds}${short ? "; short run, not representative" : ""}`;
 }
 
 /** Formats an error with its causes. */

@@ -36,7 +36,7 @@ const SETTLED_SHARE = 0.01;
 const SETTLED_MS = 3_000;
 const SETTLED_WITHIN_MS = 30_000;
 
-/** Fills a node, reads its memory, and restarts it after a kill and after an orderly stop. */
+/** Fills a node, reads its memory, and restarts it after a kill and after a graceful stop. */
 export async function measureMemory(run: MemoryRun): Promise<FigureRow[]> {
   const { system, directory, short, progress } = run;
   const count = short ? LOCKS_SHORT : LOCKS;
@@ -56,10 +56,10 @@ export async function measureMemory(run: MemoryRun): Promise<FigureRow[]> {
     progress(`${count} locks held: ${(after.resident / MEGABYTE).toFixed(1)} MB`);
 
     const killedSeconds = await restartSeconds(server, { signal: "SIGKILL", count });
-    progress(`answers ${killedSeconds.toFixed(2)} s after kill -9`);
+    progress(`replies ${killedSeconds.toFixed(2)} s after kill -9`);
     const restarted = await settledMemory(server, short);
     const stoppedSeconds = await restartSeconds(server, { signal: "SIGTERM", count });
-    progress(`answers ${stoppedSeconds.toFixed(2)} s after an orderly stop`);
+    progress(`replies ${stoppedSeconds.toFixed(2)} s after a graceful stop`);
 
     const figure = (
       name: string,
@@ -80,8 +80,8 @@ export async function measureMemory(run: MemoryRun): Promise<FigureRow[]> {
       figure("memory after a restart", "MB", { value: restarted.resident / MEGABYTE }),
       figure("disk for each held lock", "bytes", { value: diskBytes(server.directory) / count }),
       figure(`time to take ${held}, one connection`, "s", { value: fillSeconds }),
-      figure("first answer after kill -9", "s", { value: killedSeconds, bound: 8 }),
-      figure("first answer after an orderly stop", "s", { value: stoppedSeconds, bound: 8 }),
+      figure("first reply after kill -9", "s", { value: killedSeconds, bound: 8 }),
+      figure("first reply after a graceful stop", "s", { value: stoppedSeconds, bound: 8 }),
     ];
   } finally {
     await server.stop("SIGTERM");

@@ -1,6 +1,8 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from "node:util";
+import { CHOICES, PLAN_OPTIONS, planError, readPlan, type Plan } from "./deployments/plan.ts";
 import { CASES, selectionError, type Selection } from "./fairness/cases.ts";
+import { SCENES } from "./faults/scenes.ts";
 import { DEFAULT_PARTS, PARTS, type Part } from "./peers/parts.ts";
 
 export const SECTIONS = ["redis", "memory", "locks", "micro"] as const;
@@ -15,6 +17,9 @@ const NAMED_SECTIONS = [
   "tenants",
   "fairness",
   "peers",
+  "deployments",
+  "faults",
+  "soak",
   "profile",
   "queries",
   "embedded",
@@ -35,6 +40,10 @@ export interface BenchOptions {
   readonly parts: readonly Part[];
   /** The cases of the `fairness` suite to run. Absent unless that suite is named. */
   readonly cases?: Selection;
+  /** The cases of the `deployments` suite to run. Absent unless that suite is named. */
+  readonly plan?: Plan;
+  /** The scenes of the `faults` suite to run. Absent for all. */
+  readonly faults?: readonly string[];
   /** Built checkouts of other commits. */
   readonly beside: readonly string[];
   /** The commit that the `cost` suite compares with, if one was named. */
@@ -47,9 +56,9 @@ export interface BenchOptions {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|figures|moves|backup|scale|tenants|fairness|peers|profile|queries|history] [options]
+export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|figures|moves|backup|scale|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
 
-  redis          Paxlock beside redis-server --appendonly yes --appendfsync always
+  redis          Paxlock compared with redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
   locks          clients that wait: hand-offs through three nodes, long queues, LOCK.LIST
   micro          parts alone: bench/micro/*.ts
@@ -63,8 +72,12 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|fig
   tenants        one tenant's latency while another one misbehaves in several ways
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
                  about 9 minutes, and needs Python, Go, Ruby, Java and Maven
-  peers          Paxlock beside etcd, ZooKeeper, redlock over five Redis, and one Redis;
+  peers          Paxlock compared with etcd, ZooKeeper, redlock over five Redis, and one Redis;
                  about 20 minutes
+  deployments    Paxlock, a current etcd and ZooKeeper with Go clients, on one machine, in three
+                 zones and in three regions; about 20 minutes, and needs Go
+  faults         Paxlock and etcd with one slow or broken node; about 40 minutes
+  soak           heap, leadership and readiness under saturating and light load; 45 minutes
   queries        who held a lock at a given time, on ten million events in PostgreSQL;
                  about 6 minutes and 6 GB of disk
   history        the CPU time of three nodes per lock/unlock pair, with and without history;
@@ -72,16 +85,21 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|fig
   profile        where the server's time goes, with 50 clients and with 50 × pipeline 16
                  (the first four without one of these words)
 
-  --short        a smoke run of seconds; figures are not judged
+  --short        a smoke run of a few seconds, without targets
   --rounds <n>   rounds of comparisons and of the hand-offs, ${ROUNDS_MIN} to ${ROUNDS_MAX} (default ${ROUNDS_MIN}; with --short 1)
   --json <file>  writes all figures there as well
   --svg <file>   draws the comparison with peers there
   --part <name>  runs only this part of peers; may be repeated (default: all but locks):
                  ${PARTS.join(", ")}
+  --fault <name> runs only this fault, such as leader-fsync-1s; may be repeated
   --library <name>, --hold <ms>, --mode <name>
                  run only these cases of fairness; each may be repeated:
                  ${CASES.library.join(", ")};
                  ${CASES.hold.join(", ")}; ${CASES.mode.join(", ")}
+  --loop <name>, --topology <name>, --system <name>, --rate <pairs/s>
+                 run only these cases of deployments; each may be repeated:
+                 ${CHOICES.loop.join(", ")}; ${CHOICES.topology.join(", ")}; ${CHOICES.system.join(", ")}; ${CHOICES.rate.join(", ")}
+  --seconds <n>  length of each measurement of deployments (default 3)
   --beside <dir> a built checkout of another commit, for builds; may be repeated
   --dir <folder> where data is kept during the run, and profiles after it; choose the disk
                  (default .tmp)
@@ -106,9 +124,11 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
         json: { type: "string" },
         svg: { type: "string" },
         part: { type: "string", multiple: true },
+        fault: { type: "string", multiple: true },
         library: { type: "string", multiple: true },
         hold: { type: "string", multiple: true },
         mode: { type: "string", multiple: true },
+        ...PLAN_OPTIONS,
         beside: { type: "string", multiple: true },
         dir: { type: "string" },
         help: { type: "boolean", short: "h", default: false },
@@ -146,8 +166,18 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
   if (values.beside !== undefined && !sections.includes("builds")) {
     return { kind: "wrong", message: "--beside names a checkout for the benchmark of builds" };
   }
+  const faults = values.fault;
+  const scenes = SCENES.map(({ name }) => name);
+  if (faults?.some((name) => !sections.includes("faults") || !scenes.includes(name))) {
+    return {
+      kind: "wrong",
+      message: `--fault needs the faults benchmark, and one of ${scenes.join(", ")}`,
+    };
+  }
   const cases = { library: values.library, hold: values.hold, mode: values.mode };
-  const message = selectionError(cases, sections.includes("fairness"));
+  const message =
+    selectionError(cases, sections.includes("fairness")) ??
+    planError(values, sections.includes("deployments"));
   if (message !== null) return { kind: "wrong", message };
   return {
     kind: "run",
@@ -159,6 +189,8 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
       svg: values.svg ?? null,
       parts: named === undefined ? DEFAULT_PARTS : PARTS.filter((part) => named.includes(part)),
       ...(sections.includes("fairness") && { cases }),
+      ...(sections.includes("deployments") && { plan: readPlan(values) }),
+      ...(faults !== undefined && { faults }),
       beside: values.beside ?? [],
       ...(commit !== undefined && { commit }),
       directory: values.dir ?? null,

@@ -80,7 +80,7 @@ export async function profile({ directory, keep, short }: ProfileRun): Promise<s
       const micros = (((processorSeconds(server.pid) ?? NaN) - before) * 1e6) / count;
       line =
         `${name}, ${CLIENTS} clients${pipeline > 1 ? ` × pipeline ${pipeline}` : ""}, profiled: ${result.requestsPerSecond.toFixed(0)}/s, ` +
-        `p50 ${result.p50Ms.toFixed(3)} ms, ${micros.toFixed(1)} µs of processor time each`;
+        `p50 ${result.p50Ms.toFixed(3)} ms, ${micros.toFixed(1)} µs of CPU time each`;
     } finally {
       await server.stop("SIGTERM");
     }

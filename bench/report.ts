@@ -167,7 +167,7 @@ function spread({ median, min, max }: Summary, unit: Unit): string {
 }
 
 /** Commas between thousands, whatever the locale. */
-function thousands(value: number): string {
+export function thousands(value: number): string {
   return Math.round(value)
     .toString()
     .replace(/\B(?=(\d{3})+$)/g, ",");

@@ -174,7 +174,7 @@ async function handOffRows({ directory, rounds, short, progress }: LocksRun): Pr
         bound: HELD_PER_SECOND_MIN,
       }),
       rateRow("the same through a bare sketch of three processes", sketched),
-      row("hand-offs beside the sketch", "times", {
+      row("hand-offs compared with the sketch", "times", {
         values: held.map((result, round) => rateOf(result) / rateOf(sketched[round])),
         target: { relation: "at least", bound: HELD_SHARE_MIN },
         judged,
@@ -289,7 +289,7 @@ async function listingRows({ system, directory, short, progress }: LocksRun): Pr
         row(name, "s", { values: [seconds], judged }),
         row(`${name}: PING of another, p99`, "ms", { values: [pings.p99Ms], judged }),
         row(`${name}: longest PING of another`, "ms", { values: [pings.longestMs], judged }),
-        row(`${name}: without waits for a processor`, "ms", {
+        row(`${name}: excluding waits for a CPU`, "ms", {
           values: [pings.longestOwnMs],
           target: { relation: "at most", bound: PAUSE_MS_MAX },
           judged,

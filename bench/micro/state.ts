@@ -85,7 +85,7 @@ try {
     ["changed at random", ...changed],
     ["read at a start", `${rowMicros.toFixed(1)} µs`, ""],
   ];
-  console.log(table([`of ${HELD} locks`, "processor time", "written"], lines));
+  console.log(table([`of ${HELD} locks`, "CPU time", "written"], lines));
 } finally {
   rmSync(directory, { recursive: true });
 }

@@ -134,7 +134,7 @@ export function peersChart(report: PeersReport, machine: string): Chart {
   const wanted = rates.filter(({ id }) => id === "pairs-100" || id === "pairs-500");
   const shown = wanted.length > 0 ? wanted : rates.slice(-1);
   const panels: Panel[] = shown.map(({ title, rows }) => ({
-    title: `Locks taken and freed in a second, ${title}`,
+    title: `Lock/unlock pairs per second, ${title}`,
     bars: rows.map((row) => ({
       label: row.title,
       value: row.pairsPerSecond.median,
@@ -154,7 +154,7 @@ export function peersChart(report: PeersReport, machine: string): Chart {
     });
   }
   return {
-    title: "Paxlock beside other lock services",
+    title: "Paxlock compared with other lock services",
     panels,
     notes: ["Dashed: not replicated, or acknowledged before it is on a disk.", machine],
   };

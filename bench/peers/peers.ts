@@ -112,7 +112,7 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
   };
   try {
     const idleShare = await untilQuiet(services.all);
-    progress(`all services idle: ${(idleShare * 100).toFixed(0)} % of a processor`);
+    progress(`all services idle: ${(idleShare * 100).toFixed(0)} % of one core`);
     // All services share the device, so its writes can be attributed only if one service at a time is under load.
     const device = scale.clientsAtOnce === 1 ? findDevice(directory) : null;
     const bench = new Bench({ services, scale, parts, device, progress, failed });

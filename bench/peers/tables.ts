@@ -9,7 +9,7 @@ export function peersText(report: PeersReport): string {
   const sections: string[] = [
     `${list(["services:", ...report.services])}`,
     ...(report.missing.length === 0 ? [] : [list(["missing:", ...report.missing])]),
-    `All services together, idle: ${(report.idleShare * 100).toFixed(0)} % of one processor. ` +
+    `All services together, idle: ${(report.idleShare * 100).toFixed(0)} % of one core. ` +
       `The run took ${show(report.seconds, "s")}.`,
     deviceSentence(report.device),
     ...[...report.workloads, ...report.fresh].map(workloadSection),
@@ -23,7 +23,7 @@ export function peersText(report: PeersReport): string {
     sections.push(`### redis-benchmark, SET NX PX\n\n${loadsTable(report)}`);
   }
   if (report.growth.length > 0) {
-    sections.push(`### What grows, server CPU ms for a thousand pairs\n\n${growthTable(report)}`);
+    sections.push(`### Scaling costs, server CPU ms per 1,000 pairs\n\n${growthTable(report)}`);
   }
   if (report.million !== null) sections.push(millionSection(report.million));
   sections.push(`### Targets\n\n${targetTable(report.targets)}`);
@@ -39,8 +39,8 @@ export function peersText(report: PeersReport): string {
 function deviceSentence(device: string | null): string {
   if (device === null) {
     return (
-      "Device wrote/pair is not known: the data was on no disk of its own that counts what it writes " +
-      "(--dir names a folder on one), or several services were under load at once (--short)."
+      "Device wrote/pair is not known: the data was not on a block device with write counters " +
+      "(choose one with --dir), or several services were under load at once (--short)."
     );
   }
   return (

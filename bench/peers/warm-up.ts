@@ -20,8 +20,12 @@ export async function untilSteady(
   const rates: number[] = [];
   while (rates.length < windowsMax) {
     rates.push(await measureRate());
-    const earlier = Math.max(0, ...rates.slice(0, -2));
-    if (Math.max(...rates.slice(-2)) < earlier * GAIN_MIN) return true;
+    if (isSteady(rates)) return true;
   }
   return false;
+}
+
+/** True if the last two rates are no better than the best before them. */
+export function isSteady(rates: readonly number[]): boolean {
+  return Math.max(...rates.slice(-2)) < Math.max(0, ...rates.slice(0, -2)) * GAIN_MIN;
 }

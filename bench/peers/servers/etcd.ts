@@ -19,7 +19,7 @@ export function etcdService(): ClusterService {
     id: "etcd",
     name: "etcd",
     missing: () => (findProgram("etcd") === null ? ["etcd-server"] : []),
-    title: () => `three etcd ${version()}`,
+    title: () => `three etcd ${etcdVersion(program())}`,
     start: (directory) => EtcdCluster.start(join(directory, "etcd")),
   };
 }
@@ -30,8 +30,8 @@ function program(): string {
   return found;
 }
 
-function version(): string {
-  const text = execFileSync(program(), ["--version"], { encoding: "utf8" });
+export function etcdVersion(path: string): string {
+  const text = execFileSync(path, ["--version"], { encoding: "utf8" });
   return /etcd Version: (\S+)/.exec(text)?.[1] ?? "of unknown version";
 }
 

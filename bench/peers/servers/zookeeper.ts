@@ -3,7 +3,8 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { ManagedProcess } from "../../../test/support/managed-process.ts";
+import { present } from "../../../src/base/assert.ts";
+import { ManagedProcess, type SpawnOptions } from "../../../test/support/managed-process.ts";
 import { freePort } from "../../../test/support/ports.ts";
 import { findProgram } from "../../../test/support/programs.ts";
 import { START_LIMIT_MS, type Cluster, type ClusterService } from "./contract.ts";
@@ -55,7 +56,8 @@ class ZookeeperCluster implements Cluster {
   private constructor(directory: string, ports: readonly Ports[]) {
     this.#directory = directory;
     this.ports = ports.map(({ client }) => client);
-    for (const [index, own] of ports.entries()) this.#configure(index, own, ports);
+    for (const index of ports.keys())
+      configureZookeeper(join(directory, String(index)), index, ports);
     this.#servers = ports.map((_, index) => this.#spawn(index));
   }
 
@@ -112,36 +114,40 @@ class ZookeeperCluster implements Cluster {
     await this.leader();
   }
 
-  #configure(index: number, { client }: Ports, all: readonly Ports[]): void {
-    const data = join(this.#directory, String(index));
-    mkdirSync(data, { recursive: true });
-    writeFileSync(join(data, "myid"), `${index + 1}\n`);
-    const servers = all.map(
-      ({ quorum, election }, other) => `server.${other + 1}=127.0.0.1:${quorum}:${election}`,
-    );
-    const lines = [
-      `dataDir=${data}`,
-      `clientPort=${client}`,
-      "clientPortAddress=127.0.0.1",
-      ...["tickTime=2000", "initLimit=10", "syncLimit=5"],
-      // The default limit is 60 connections per address, and all clients here have the same address.
-      "maxClientCnxns=0",
-      ...["admin.enableServer=false", "4lw.commands.whitelist=srvr"],
-      ...servers,
-    ];
-    writeFileSync(join(data, "zoo.cfg"), `${lines.join("\n")}\n`);
-  }
-
   #spawn(index: number): ManagedProcess {
-    const java = findProgram("java");
-    if (java === null) throw new Error("java is not installed");
-    const config = join(this.#directory, String(index), "zoo.cfg");
-    return new ManagedProcess({ command: java, args: [HEAP, "-cp", JAR, MAIN, config] });
+    return new ManagedProcess(zookeeperCommand(join(this.#directory, String(index))));
   }
 }
 
+/** Creates the data directory of the server at `index` in `all`. */
+export function configureZookeeper(data: string, index: number, all: readonly Ports[]): void {
+  const { client } = present(all[index], "the server is a member");
+  mkdirSync(data, { recursive: true });
+  writeFileSync(join(data, "myid"), `${index + 1}\n`);
+  const servers = all.map(
+    ({ quorum, election }, other) => `server.${other + 1}=127.0.0.1:${quorum}:${election}`,
+  );
+  const lines = [
+    `dataDir=${data}`,
+    `clientPort=${client}`,
+    "clientPortAddress=127.0.0.1",
+    ...["tickTime=2000", "initLimit=10", "syncLimit=5"],
+    // The default limit is 60 connections per address, and all clients here have the same address.
+    "maxClientCnxns=0",
+    ...["admin.enableServer=false", "4lw.commands.whitelist=srvr"],
+    ...servers,
+  ];
+  writeFileSync(join(data, "zoo.cfg"), `${lines.join("\n")}\n`);
+}
+
+export function zookeeperCommand(data: string): SpawnOptions {
+  const java = findProgram("java");
+  if (java === null) throw new Error("java is not installed");
+  return { command: java, args: [HEAP, "-cp", JAR, MAIN, join(data, "zoo.cfg")] };
+}
+
 /** Returns the role that a server reports, or null while it is not serving. */
-async function askMode(port: number): Promise<string | null> {
+export async function askMode(port: number): Promise<string | null> {
   try {
     return zookeeperMode(await ask(port, "srvr"));
   } catch {

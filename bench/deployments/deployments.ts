@@ -1,0 +1,124 @@
+/** Compares Paxlock with etcd and ZooKeeper on one machine, in three zones and in three regions. */
+import { Testbed } from "../faults/testbed.ts";
+import { isSteady } from "../peers/warm-up.ts";
+import { delayLinks } from "./links.ts";
+import { runLoad, type Sample } from "./load.ts";
+import { DELAYS, readPlan, type Load, type Plan } from "./plan.ts";
+import { loadName, summarizeSamples, type DeploymentsReport } from "./results.ts";
+import { buildGo, prepareSubject, type Subject } from "./systems.ts";
+
+/** The length is fixed, because a JVM's throughput can stall while its compiler is still busy. */
+const WARM_UP = { workers: 100, seconds: 3.5, windows: 6 };
+
+interface Options {
+  readonly directory: string;
+  readonly rounds: number;
+  readonly short: boolean;
+  readonly plan?: Plan;
+  readonly progress: (line: string) => void;
+}
+
+interface Run extends Options {
+  readonly generator: string;
+  readonly seconds: number;
+  readonly report: DeploymentsReport;
+}
+
+export async function measureDeployments(options: Options): Promise<DeploymentsReport> {
+  const { systems, stages, seconds } = options.plan ?? readPlan({ short: options.short });
+  options.progress("building the Go programs, which takes minutes the first time");
+  const subjects = await Promise.all(systems.map(prepareSubject));
+  const report: DeploymentsReport = {
+    titles: subjects.map(({ title }) => title),
+    rows: [],
+    stillRising: [],
+    failures: [],
+  };
+  const run = { ...options, generator: buildGo("load", "."), seconds, report };
+  for (const stage of stages) {
+    const { roundTripMs, fsyncMs } = DELAYS[stage.topology];
+    const instruments = { linkProxy: roundTripMs > 0, fsyncFilter: fsyncMs > 0, fileLimit: false };
+    const testbeds = subjects.map((one) => new Testbed(one, options.directory, instruments));
+    try {
+      await measureStage(stage, testbeds, run);
+    } finally {
+      for (const testbed of testbeds) await testbed[Symbol.asyncDispose]();
+    }
+  }
+  return report;
+}
+
+async function measureStage(
+  { topology, loads }: Plan["stages"][number],
+  testbeds: readonly Testbed<Subject>[],
+  run: Run,
+): Promise<void> {
+  const { roundTripMs, fsyncMs } = DELAYS[topology];
+  const working = new Set(testbeds);
+  /** A system that fails leaves the stage, so that the other results are not lost. */
+  const inTurn = async (
+    step: string,
+    first: number,
+    action: (testbed: Testbed<Subject>) => Promise<void>,
+  ): Promise<void> => {
+    const order = [...working];
+    for (const testbed of [...order.splice(first % order.length), ...order]) {
+      const name = `${topology}, ${testbed.system.name}, ${step}`;
+      run.progress(name);
+      await action(testbed).catch((thrown: unknown) => {
+        working.delete(testbed);
+        run.report.failures.push(`${name}: ${String(thrown)}`);
+        run.progress(String(thrown));
+      });
+    }
+  };
+
+  await inTurn("warm-up", 0, async (testbed) => {
+    await testbed.startAll();
+    for (const lock of new Set(loads.map((load) => load.lock))) {
+      if (!run.short && !(await warmUp(testbed, lock, run)))
+        run.report.stillRising.push(`${topology}, ${testbed.system.name}, ${lock} lock`);
+    }
+    delayLinks(testbed.network, roundTripMs);
+    for (const member of testbed.members) testbed.setFsync(member, fsyncMs);
+  });
+  for (const load of loads) {
+    const samples = new Map(testbeds.map((testbed) => [testbed, [] as Sample[]]));
+    for (let round = 1; round <= run.rounds; round += 1) {
+      await inTurn(`${loadName(load)}, round ${round}`, round, async (testbed) => {
+        samples
+          .get(testbed)
+          ?.push(await runLoad(testbed, load, { ...run, seed: round, roundTripMs }));
+      });
+    }
+    for (const [testbed, own] of samples) {
+      if (working.has(testbed))
+        run.report.rows.push({
+          topology,
+          load,
+          system: testbed.system.name,
+          ...summarizeSamples(own),
+        });
+    }
+  }
+}
+
+/** Returns false if the throughput was still rising at the end. */
+async function warmUp(
+  testbed: Testbed<Subject>,
+  lock: Load["lock"],
+  { generator, progress }: Run,
+): Promise<boolean> {
+  const { workers, seconds, windows } = WARM_UP;
+  const counts: number[] = [];
+  while (counts.length < windows) {
+    const { completed } = await runLoad(
+      testbed,
+      { lock, at: "all", workers },
+      { generator, seconds },
+    );
+    progress(`  ${lock} lock: ${Math.round(completed / seconds)} pairs/s`);
+    counts.push(completed);
+  }
+  return isSteady(counts);
+}

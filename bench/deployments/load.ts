@@ -1,0 +1,102 @@
+/** Takes one measurement with the Go load generator. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Testbed } from "../faults/testbed.ts";
+import { processorSeconds } from "../machine.ts";
+import { residentBytes, usageOf } from "../peers/usage.ts";
+import { probeRoundTripMs } from "./links.ts";
+import type { Load } from "./plan.ts";
+import type { Subject } from "./systems.ts";
+
+interface Output {
+  /** The pairs that were scheduled in the measured window. */
+  readonly arrived: number;
+  /** The pairs that were released in the window, whenever they arrived. */
+  readonly completed: number;
+  /** The time to acquire, for each of the `arrived` pairs that succeeded. */
+  readonly acquireMs: readonly number[];
+  /** The last error, or empty. */
+  readonly error: string;
+}
+
+export interface Sample extends Output {
+  readonly seconds: number;
+  readonly serverCpuSeconds: number;
+  readonly clientCpuSeconds: number;
+  readonly residentBytes: number;
+  readonly roundTripMs: number;
+  readonly hasLeaderChanged: boolean;
+}
+
+interface Settings {
+  /** The path of the load generator. */
+  readonly generator: string;
+  readonly seconds: number;
+  readonly seed?: number;
+  readonly roundTripMs?: number;
+}
+
+export async function runLoad(
+  testbed: Testbed<Subject>,
+  load: Load,
+  { generator, seconds, seed = 0, roundTripMs = 0 }: Settings,
+): Promise<Sample> {
+  const { members, system } = testbed;
+  const pids = members.map((member) => testbed.server(member).pid);
+  const serverCpu = (): number => usageOf(pids, null).processorSeconds;
+  const leader = await testbed.leader();
+  const targets = {
+    all: members,
+    leader: [leader],
+    followers: members.filter((one) => one !== leader),
+  };
+  const args = [
+    ...[`-system=${system.name}`, `-window=${seconds}s`, `-seed=${seed}`],
+    `-queued=${load.lock === "queued"}`,
+    "rate" in load ? `-rate=${load.rate}` : `-workers=${load.workers}`,
+    ...targets[load.at].map(({ clientPort }) => `127.0.0.1:${clientPort}`),
+  ];
+  const child = spawn(generator, args, { stdio: ["pipe", "pipe", "inherit"] });
+  const closed = once(child, "close");
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  const nextLine = async (): Promise<string> => {
+    const line = await lines.next();
+    if (line.done) throw new Error("the load generator failed");
+    return line.value;
+  };
+  const nextMark = async () => {
+    await nextLine();
+    return { server: serverCpu(), client: processorSeconds(child.pid ?? NaN) ?? NaN };
+  };
+  try {
+    const start = await nextMark();
+    const probe = roundTripMs > 0 ? probeRoundTripMs(roundTripMs, 1_000 * seconds) : 0;
+    const end = await nextMark();
+    return {
+      ...(JSON.parse(await nextLine()) as Output),
+      seconds,
+      serverCpuSeconds: end.server - start.server,
+      clientCpuSeconds: end.client - start.client,
+      residentBytes: residentBytes(pids),
+      roundTripMs: await probe,
+      hasLeaderChanged: (await testbed.leader()) !== leader,
+    };
+  } finally {
+    child.kill();
+    await closed;
+    await untilIdle(serverCpu);
+  }
+}
+
+const IDLE = { cores: 0.25, windowMs: 100, windowsMax: 50 };
+
+/** A backlog or a JIT compiler must not take CPU time from the next system's measurement. */
+async function untilIdle(cpuSeconds: () => number): Promise<void> {
+  for (let count = 0; count < IDLE.windowsMax; count += 1) {
+    const before = cpuSeconds();
+    await sleep(IDLE.windowMs);
+    if (1_000 * (cpuSeconds() - before) < IDLE.cores * IDLE.windowMs) return;
+  }
+}

@@ -1,0 +1,85 @@
+/** The cases of the deployments benchmark, and the options that select some of them. */
+export const CHOICES = {
+  /** The open loop runs first, because the closed loop leaves larger heaps behind. */
+  loop: ["open", "closed"],
+  topology: ["machine", "zones", "regions"],
+  system: ["paxlock", "etcd", "zookeeper"],
+  rate: ["20", "500", "2000"],
+} as const;
+
+type Choice = keyof typeof CHOICES;
+export type Topology = (typeof CHOICES.topology)[number];
+export type SystemName = (typeof CHOICES.system)[number];
+
+/** The time that each topology adds. */
+export const DELAYS: Record<Topology, { readonly roundTripMs: number; readonly fsyncMs: number }> =
+  {
+    machine: { roundTripMs: 0, fsyncMs: 0 },
+    zones: { roundTripMs: 2, fsyncMs: 1 },
+    regions: { roundTripMs: 30, fsyncMs: 0 },
+  };
+
+export type Load = {
+  readonly lock: "simple" | "queued";
+  readonly at: "all" | "leader" | "followers";
+} & ({ readonly workers: number } | { readonly rate: number });
+
+export interface Plan {
+  readonly systems: readonly SystemName[];
+  readonly stages: readonly { readonly topology: Topology; readonly loads: readonly Load[] }[];
+  readonly seconds: number;
+}
+
+export const PLAN_OPTIONS = {
+  loop: { type: "string", multiple: true },
+  topology: { type: "string", multiple: true },
+  system: { type: "string", multiple: true },
+  rate: { type: "string", multiple: true },
+  seconds: { type: "string" },
+} as const;
+
+type Values = { readonly [Name in Choice]?: readonly string[] | undefined } & {
+  readonly seconds?: string | undefined;
+  readonly short?: boolean | undefined;
+};
+
+/** An absent option selects all of its values. */
+export function readPlan(values: Values): Plan {
+  const selected = <Name extends Choice>(name: Name): (typeof CHOICES)[Name][number][] =>
+    CHOICES[name].filter((value) => values[name]?.includes(value) ?? true);
+  const closed = (["simple", "queued"] as const).flatMap((lock) =>
+    [100, 500].map((workers): Load => ({ lock, at: "all", workers })),
+  );
+  const open = selected("rate").flatMap((rate) =>
+    (["leader", "followers"] as const).map((at): Load => ({
+      lock: "simple",
+      at,
+      rate: Number(rate),
+    })),
+  );
+  const stages = selected("topology").map((topology) => ({
+    topology,
+    loads: selected("loop").flatMap(
+      (loop) => ({ open, closed: topology === "machine" ? closed : [] })[loop],
+    ),
+  }));
+  return {
+    systems: selected("system"),
+    stages: stages.filter(({ loads }) => loads.length > 0),
+    seconds: Number(values.seconds ?? (values.short ? 0.5 : 3)),
+  };
+}
+
+/** Returns null if the options are valid. `isRun` is false if the benchmark was not named. */
+export function planError(values: Values, isRun: boolean): string | null {
+  const stray = isRun ? undefined : Object.keys(PLAN_OPTIONS).find((name) => name in values);
+  if (stray !== undefined) return `--${stray} is an option of the deployments benchmark`;
+  for (const name of Object.keys(CHOICES) as Choice[]) {
+    const known: readonly string[] = CHOICES[name];
+    const unknown = values[name]?.find((value) => !known.includes(value));
+    if (unknown !== undefined) return `--${name} "${unknown}" is not one of ${known.join(", ")}`;
+  }
+  const { seconds, stages } = readPlan(values);
+  if (!(seconds >= 0.5 && seconds <= 60)) return "--seconds must be 0.5 to 60";
+  return stages.length === 0 ? "the closed loop runs only with --topology machine" : null;
+}

@@ -1,0 +1,154 @@
+/** Turns the samples of the deployments benchmark into tables. */
+import { table, thousands } from "../report.ts";
+import { median, quantile, ratios, summarize, type Summary } from "../statistics.ts";
+import type { Sample } from "./load.ts";
+import { DELAYS, type Load, type SystemName, type Topology } from "./plan.ts";
+
+const P99_SAMPLES_MIN = 500;
+/** The backlog of a system that keeps up varies by less than the larger of these. */
+const BACKLOG_NOISE = { share: 0.05, pairs: 10 };
+
+interface Result {
+  readonly offeredPerSecond: number;
+  readonly pairsPerSecond: Summary;
+  readonly medianMs: Summary;
+  /** Over all rounds. Null if there are too few samples. */
+  readonly p99Ms: number | null;
+  readonly roundTripMs: number;
+  /** CPU time per completed pair. Null under overload, where much of it goes to unfinished pairs. */
+  readonly serverMicros: number | null;
+  readonly clientMicros: number | null;
+  readonly residentBytes: number;
+  readonly remarks: readonly string[];
+}
+
+interface Row extends Result {
+  readonly topology: Topology;
+  readonly load: Load;
+  readonly system: SystemName;
+}
+
+export interface DeploymentsReport {
+  readonly titles: readonly string[];
+  readonly rows: Row[];
+  /** The warm-ups that ended while the throughput was rising. */
+  readonly stillRising: string[];
+  readonly failures: string[];
+}
+
+/** Combines the rounds of one case. A failed or unfinished pair counts as infinitely slow. */
+export function summarizeSamples(samples: readonly Sample[]): Result {
+  const total = (read: (sample: Sample) => number): number =>
+    samples.reduce((sum, sample) => sum + read(sample), 0);
+  const times = samples.map(({ arrived, acquireMs }) =>
+    Array.from({ length: arrived }, (_, index) => acquireMs[index] ?? Infinity),
+  );
+  const [arrived, completed] = [total((one) => one.arrived), total((one) => one.completed)];
+  const failed = arrived - total((one) => one.acquireMs.length);
+  const overloaded = samples.filter(isOverloaded).length;
+  const microsPerPair = (seconds: number): number | null =>
+    overloaded > 0 ? null : (1e6 * seconds) / completed;
+  return {
+    offeredPerSecond: median(samples.map((one) => one.arrived / one.seconds)),
+    pairsPerSecond: summarize(samples.map((one) => one.completed / one.seconds)),
+    medianMs: summarize(times.map(median)),
+    p99Ms: arrived < P99_SAMPLES_MIN ? null : quantile(times.flat(), 0.99),
+    roundTripMs: median(samples.map((one) => one.roundTripMs)),
+    serverMicros: microsPerPair(total((one) => one.serverCpuSeconds)),
+    clientMicros: microsPerPair(total((one) => one.clientCpuSeconds)),
+    residentBytes: median(samples.map((one) => one.residentBytes)),
+    remarks: [
+      overloaded > 0 ? `overloaded in ${overloaded} of ${samples.length} rounds` : "",
+      failed > 0 ? `${failed} of ${arrived} failed or unfinished` : "",
+      samples.some((one) => one.hasLeaderChanged) ? "the leader changed" : "",
+      ...new Set(samples.map((one) => one.error)),
+    ].filter((remark) => remark !== ""),
+  };
+}
+
+function isOverloaded({ arrived, completed }: Sample): boolean {
+  return arrived - completed > Math.max(BACKLOG_NOISE.pairs, BACKLOG_NOISE.share * arrived);
+}
+
+export function loadName(load: Load): string {
+  return "rate" in load
+    ? `${thousands(load.rate)}/s at the ${load.at}`
+    : `${load.lock} lock, ${load.workers} workers`;
+}
+
+type Column = readonly [title: string, cell: (row: Row) => string];
+
+const decimal = (value: number): string =>
+  value === Infinity ? "∞" : value.toFixed(value < 10 ? 2 : 1);
+const whole = (value: number): string => (value === Infinity ? "∞" : thousands(value));
+const range = (summary: Summary, show = decimal): string =>
+  `${show(summary.median)} (${show(summary.min)}–${show(summary.max)})`;
+
+/** `diskSyncMs` is the time of an fsync without an added delay. */
+export function deploymentsText(
+  { titles, rows, stillRising, failures }: DeploymentsReport,
+  diskSyncMs: number,
+): string {
+  const ratio = (field: "pairsPerSecond" | "medianMs"): Column => [
+    "Paxlock ÷ this",
+    (row) => {
+      const ours = rows.find(
+        ({ system, topology, load }) =>
+          system === "paxlock" && topology === row.topology && load === row.load,
+      );
+      return ours === undefined || ours === row
+        ? ""
+        : range(ratios(ours[field].values, row[field].values));
+    },
+  ];
+  const latency: Column = ["median to acquire, ms", (row) => range(row.medianMs)];
+  const closed: Column[] = [
+    ["pairs/s", (row) => range(row.pairsPerSecond, whole)],
+    ratio("pairsPerSecond"),
+    latency,
+  ];
+  const open = ({ roundTripMs, fsyncMs }: (typeof DELAYS)[Topology]): Column[] => [
+    [
+      "completed/s",
+      (row) => `${whole(row.pairsPerSecond.median)} of ${whole(row.offeredPerSecond)}`,
+    ],
+    ["probed round trip, ms", (row) => (roundTripMs > 0 ? decimal(row.roundTripMs) : "")],
+    ["limit, ms", () => decimal(roundTripMs + fsyncMs + diskSyncMs)],
+    latency,
+    ratio("medianMs"),
+  ];
+  return [
+    `Servers: ${titles.join(", ")}.`,
+    ...section(
+      "Closed loop: machine",
+      closed,
+      rows.filter(({ load }) => "workers" in load),
+    ),
+    ...Object.entries(DELAYS).flatMap(([name, delays]) =>
+      section(
+        `Open loop: ${name}`,
+        open(delays),
+        rows.filter(({ load, topology }) => "rate" in load && topology === name),
+      ),
+    ),
+    ...stillRising.map((name) => `Throughput was still rising after the warm-up: ${name}.`),
+    ...failures.map((failure) => `FAILED: ${failure}`),
+  ].join("\n\n");
+}
+
+function section(heading: string, own: readonly Column[], rows: readonly Row[]): string[] {
+  if (rows.length === 0) return [];
+  const columns: Column[] = [
+    ["load", (row) => loadName(row.load)],
+    ["system", (row) => row.system],
+    ...own,
+    ["p99, ms", (row) => (row.p99Ms === null ? "" : decimal(row.p99Ms))],
+    ["server CPU, µs/pair", (row) => (row.serverMicros === null ? "" : whole(row.serverMicros))],
+    ["client CPU, µs/pair", (row) => (row.clientMicros === null ? "" : whole(row.clientMicros))],
+    ["memory, MB", (row) => whole(row.residentBytes / 1e6)],
+    ["remarks", (row) => row.remarks.join("; ")],
+  ];
+  const head = columns.map(([title]) => title);
+  const cells = rows.map((row) => columns.map(([, cell]) => cell(row)));
+  return [`### ${heading}`, table(head, cells)];
+}

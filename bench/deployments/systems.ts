@@ -1,0 +1,76 @@
+/** Provides the programs of the deployments benchmark. */
+import { execFileSync } from "node:child_process";
+import { fileURLToPath } from "node:url";
+import { freePortRange } from "../../test/support/ports.ts";
+import { ETCD, PAXLOCK, type Servers } from "../faults/systems.ts";
+import { etcdVersion } from "../peers/servers/etcd.ts";
+import { paxlockService } from "../peers/servers/paxlock.ts";
+import {
+  askMode,
+  configureZookeeper,
+  zookeeperCommand,
+  zookeeperService,
+} from "../peers/servers/zookeeper.ts";
+import type { SystemName } from "./plan.ts";
+
+export interface Subject extends Servers {
+  readonly name: SystemName;
+  readonly title: string;
+}
+
+/** Builds a package at the version in `go.mod`, unless the program is up to date. Returns the program's path. */
+export function buildGo(name: string, goPackage: string): string {
+  const program = fileURLToPath(new URL(`../../.tmp/deployments/${name}`, import.meta.url));
+  execFileSync("go", ["build", "-buildvcs=false", "-o", program, goPackage], {
+    cwd: new URL("go", import.meta.url),
+  });
+  return program;
+}
+
+export async function prepareSubject(name: SystemName): Promise<Subject> {
+  switch (name) {
+    case "paxlock":
+      return { ...PAXLOCK, name, title: paxlockService().title() };
+    case "etcd": {
+      const command = buildGo("etcd", "go.etcd.io/etcd/server/v3");
+      return {
+        ...ETCD,
+        name,
+        title: `three etcd ${etcdVersion(command)}`,
+        command: (member, all) => ({ ...ETCD.command(member, all), command }),
+      };
+    }
+    case "zookeeper":
+      return prepareZookeeper();
+  }
+}
+
+async function prepareZookeeper(): Promise<Subject> {
+  const { missing, title } = zookeeperService();
+  if (missing().length > 0) {
+    throw new Error(
+      `run apt-get install ${missing().join(" ")}, or leave out ZooKeeper with --system`,
+    );
+  }
+  const firstElectionPort = await freePortRange(3, 100);
+  return {
+    name: "zookeeper",
+    title: title(),
+    command(member, all) {
+      // A server listens on the address in its own entry, and reaches the others through their proxies.
+      const ports = all.map((peer, index) => ({
+        client: peer.clientPort,
+        quorum: peer === member ? peer.peerPort : peer.proxyPort,
+        election: firstElectionPort + index,
+      }));
+      configureZookeeper(member.directory, all.indexOf(member), ports);
+      return zookeeperCommand(member.directory);
+    },
+    callerOf: () => undefined,
+    async state({ clientPort }) {
+      // A server does not name its leader, but reports a mode only while it has one.
+      const mode = await askMode(clientPort);
+      return mode === null ? null : { leads: mode === "leader", leader: "elected" };
+    },
+  };
+}

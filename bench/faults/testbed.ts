@@ -1,0 +1,95 @@
+/** Three servers of one system, whose disks, links and processes can be made slow or broken. */
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { present } from "../../src/base/assert.ts";
+import { FlakyNetwork } from "../../test/support/flaky-proxy.ts";
+import { ManagedProcess } from "../../test/support/managed-process.ts";
+import { freePort } from "../../test/support/ports.ts";
+import { untilWith } from "../../test/support/until.ts";
+import type { Member, Servers, System } from "./systems.ts";
+
+/** The traditional limit, which is below the default `maxclients`. */
+export const OPEN_FILES = 1_024;
+
+const until = untilWith({ everyMs: 250 });
+
+/** The means of injecting faults. The proxy and the filter cost time even while they inject none. */
+interface Instruments {
+  readonly linkProxy: boolean;
+  readonly fsyncFilter: boolean;
+  readonly fileLimit: boolean;
+}
+
+const ALL_INSTRUMENTS: Instruments = { linkProxy: true, fsyncFilter: true, fileLimit: true };
+
+export class Testbed<S extends Servers = System> {
+  readonly system: S;
+  readonly members: Member[] = [];
+  readonly network: FlakyNetwork;
+  readonly #directory: string;
+  readonly #instruments: Instruments;
+  readonly #launcher: string;
+  readonly #servers = new Map<Member, ManagedProcess>();
+
+  constructor(system: S, parent: string, instruments = ALL_INSTRUMENTS) {
+    this.#instruments = instruments;
+    this.system = system;
+    this.network = new FlakyNetwork(
+      system.callerOf && ((bytes) => system.callerOf?.(bytes, this.members)),
+    );
+    this.#directory = mkdtempSync(join(parent, "faults-"));
+    this.#launcher = join(parent, "faulty-disk");
+    if (existsSync(this.#launcher)) return;
+    const source = fileURLToPath(new URL("faulty-disk.c", import.meta.url));
+    execFileSync("cc", ["-O2", "-pthread", "-o", this.#launcher, source]);
+  }
+
+  async startAll(): Promise<void> {
+    for (const id of [1, 2, 3]) {
+      const [clientPort, peerPort] = [await freePort(), await freePort()];
+      const proxyPort = this.#instruments.linkProxy
+        ? await this.network.add(id, { host: "127.0.0.1", port: peerPort })
+        : peerPort;
+      const directory = join(this.#directory, `${id}`);
+      this.members.push({ id, directory, clientPort, peerPort, proxyPort });
+    }
+    for (const member of this.members) this.start(member);
+    await this.leader();
+  }
+
+  start(member: Member): void {
+    let launch = this.system.command(member, this.members);
+    const wrap = (command: string, argument: string): void => {
+      launch = { ...launch, command, args: [argument, launch.command, ...launch.args] };
+    };
+    if (this.#instruments.fileLimit) wrap("prlimit", `--nofile=${OPEN_FILES}`);
+    if (this.#instruments.fsyncFilter) wrap(this.#launcher, `${member.directory}.fsync`);
+    this.#servers.set(member, new ManagedProcess(launch));
+  }
+
+  server(member: Member): ManagedProcess {
+    return present(this.#servers.get(member), "the member has been started");
+  }
+
+  /** Waits until all members agree on a leader. */
+  async leader(): Promise<Member> {
+    const logs = (): string => this.members.map((one) => this.server(one).describe()).join("\n");
+    return until(logs, async () => {
+      const states = await Promise.all(this.members.map((one) => this.system.state(one)));
+      if (new Set(states.map((state) => state?.leader)).size > 1) return null;
+      return this.members.find((_, index) => states[index]?.leads) ?? null;
+    });
+  }
+
+  setFsync(member: Member, delayMs: number | "fails"): void {
+    writeFileSync(`${member.directory}.fsync`, `${delayMs === "fails" ? -1 : delayMs}`);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([...this.#servers.values()].map((server) => server.end("SIGKILL")));
+    await this.network.close();
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+}
