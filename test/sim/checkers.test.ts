@@ -17,7 +17,7 @@ import type {
   Step,
   WorldView,
 } from "./checkers/checker.ts";
-import { Violation } from "./checkers/checker.ts";
+import { feed, Violation } from "./checkers/checker.ts";
 import { Exclusion } from "./checkers/exclusion.ts";
 import { GroupTimeIsSlow } from "./checkers/group-time.ts";
 import { Linearizable } from "./checkers/linearizable.ts";
@@ -130,17 +130,17 @@ const invoked = (begun: Call): Step => ({ kind: "invoked", call: begun, nowMs: 0
 
 /** Passes the steps to the checker, and asserts that only the last step causes a violation. */
 function fires(checker: Checker, pattern: RegExp, ...steps: readonly Step[]): void {
-  for (const step of steps.slice(0, -1)) checker.onStep?.(step);
+  for (const step of steps.slice(0, -1)) feed(checker, step);
   assert.throws(
     () => {
-      for (const step of steps.slice(-1)) checker.onStep?.(step);
+      for (const step of steps.slice(-1)) feed(checker, step);
     },
     (thrown: unknown) => thrown instanceof Violation && pattern.test(thrown.message),
   );
 }
 
 function passes(checker: Checker, ...steps: readonly Step[]): void {
-  for (const step of steps) checker.onStep?.(step);
+  for (const step of steps) feed(checker, step);
 }
 
 const throwsViolation = (run: () => void): void => {
@@ -199,8 +199,8 @@ suite("sim/checkers", (test) => {
       return {
         name: checker.name,
         onStep: (step) => {
-          agreement.onStep(step);
-          checker.onStep(step);
+          feed(agreement, step);
+          feed(checker, step);
         },
       };
     };
@@ -339,7 +339,7 @@ suite("sim/checkers", (test) => {
     write.outcome = "refused";
     const checker = new Acknowledged(1);
     checker.onHistory([write]);
-    checker.onStep(applied({ operations: [operationOf(write.action)] }));
+    feed(checker, applied({ operations: [operationOf(write.action)] }));
     throwsViolation(() => {
       checker.onHistory([write]);
     });

@@ -27,7 +27,9 @@ export class Livelock extends Error {
 }
 
 export class EventQueue {
-  readonly #agenda = new Heap<Event>(before);
+  readonly #agenda = new Heap<Event>(before, ({ atUs }) => atUs);
+  /** Events without a delay, in order. They are frequent, and would pass through every level of the heap twice. */
+  readonly #immediate: Event[] = [];
   #nowUs = 0;
   #sequence = 0;
   #ran = 0;
@@ -52,13 +54,16 @@ export class EventQueue {
     this.#sequence += 1;
     const atUs = this.#nowUs + (delayUs > 0 ? Math.floor(delayUs) : 0);
     const event: Event = { atUs, sequence: this.#sequence, run, heapIndex: NOT_IN_HEAP };
-    this.#agenda.push(event);
+    if (atUs === this.#nowUs) this.#immediate.push(event);
+    else this.#agenda.push(event);
     return event;
   }
 
   /** Cancels an event if it has not run yet. */
   cancel(event: Event): void {
     if (event.heapIndex !== NOT_IN_HEAP) this.#agenda.remove(event);
+    else if (this.#immediate.includes(event))
+      this.#immediate.splice(this.#immediate.indexOf(event), 1);
   }
 
   /**
@@ -66,18 +71,29 @@ export class EventQueue {
    * suspended while the others run.
    */
   runUntil(endUs: number): void {
-    for (let next = this.#agenda.peek(); next !== null && next.atUs <= endUs;) {
-      this.step();
-      next = this.#agenda.peek();
+    for (let next = this.#next(); next !== null && next.atUs <= endUs; next = this.#next()) {
+      this.#run(next);
     }
     if (endUs > this.#nowUs) this.#nowUs = endUs;
   }
 
   /** Runs the next event. */
   step(): void {
-    const event = this.#agenda.peek();
+    const event = this.#next();
     if (event === null) throw new Livelock("no event is left");
-    this.#agenda.remove(event);
+    this.#run(event);
+  }
+
+  #next(): Event | null {
+    const delayed = this.#agenda.peek();
+    if (this.#immediate.length === 0) return delayed;
+    const immediate = this.#immediate[0] as Event;
+    return delayed !== null && before(delayed, immediate) ? delayed : immediate;
+  }
+
+  #run(event: Event): void {
+    if (event.heapIndex === NOT_IN_HEAP) this.#immediate.shift();
+    else this.#agenda.remove(event);
     if (event.atUs > this.#nowUs) {
       this.#nowUs = event.atUs;
       this.#atOnce = 0;

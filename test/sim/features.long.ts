@@ -25,6 +25,24 @@ suite(
       assert.ok(tally.of("history events") > 0);
     });
 
+    test("a node with damaged files writes every row again, under faults and moves", () => {
+      const given = {
+        damage: true,
+        faults: FAULT_KINDS,
+        short: true,
+        ticks: 1_500,
+        lockClients: 6,
+      };
+      const total = passed("damage", {
+        ...given,
+        history: true,
+        numbered: true,
+        moves: true,
+      }).tally;
+      total.merge(passed("more damage", { ...given, polling: true, collections: true }).tally);
+      assert.ok(total.of("damaged groups rewritten") > 0);
+    });
+
     test("SET NX clients share the queues of lock clients, under faults and moves", () => {
       const { tally } = passed("polling", {
         polling: true,

@@ -35,6 +35,7 @@ export class SimHandshake {
   peers: ReadonlySet<NodeId> = new Set();
   /** Null until the process has carried out a split. */
   lineage: Lineage | null = null;
+  readonly #session: string;
   readonly #checksMembers: boolean;
   readonly #removed = new Set<NodeId>();
   /** The simulator's own record of each peer's log end, taken from the delivered messages. */
@@ -45,6 +46,7 @@ export class SimHandshake {
   constructor(options: HandshakeOptions, checksMembers: boolean) {
     const { disk } = options;
     this.options = options;
+    this.#session = `${options.clusterId}/${options.session}`;
     this.#checksMembers = checksMembers;
     this.#witnessed = new Map(disk.witnessed);
     this.#start = { incarnation: disk.incarnation, boot: disk.boot, logEnd: disk.logEnd };
@@ -74,12 +76,21 @@ export class SimHandshake {
   }
 
   get identity(): Identity {
-    const { id: node, clusterId, session, featureLevel, isFounder } = this.options;
+    const { id: node, clusterId, featureLevel, isFounder } = this.options;
     const { incarnation, boot, logEnd = 0 } = this.#start;
     return {
-      ...{ node, clusterId: this.lineage?.clusterId ?? clusterId, incarnation, boot, logEnd },
-      ...{ session: `${clusterId}/${session}`, groups: 1, leaseMs: 1, release: "sim" },
-      ...{ featureLevel, initialMembers: isFounder ? "founders" : "", isEmpty: this.isEmpty },
+      node,
+      clusterId: this.lineage?.clusterId ?? clusterId,
+      incarnation,
+      boot,
+      logEnd,
+      session: this.#session,
+      groups: 1,
+      leaseMs: 1,
+      release: "sim",
+      featureLevel,
+      initialMembers: isFounder ? "1=founder" : "",
+      isEmpty: this.isEmpty,
     };
   }
 
@@ -94,10 +105,10 @@ export class SimHandshake {
     return (node === id ? disk : disk.peers.get(node))?.incarnation ?? null;
   }
 
-  /** Returns why this node rejects `other`, or null. */
-  judge({ identity }: SimHandshake): Refusal | null {
+  /** Returns why this node rejects `other`, or null. `dialled` is the node whose address was dialled. */
+  judge({ identity }: SimHandshake, dialled = identity.node): Refusal | null {
     let result: Refusal | null = null;
-    const call = { expected: identity.node, called: identity.node };
+    const call = { expected: dialled, called: dialled };
     this.admission.judge(identity, call, (refusal) => (result = refusal));
     return result;
   }
@@ -110,12 +121,12 @@ export class SimHandshake {
       isOnlyAddress: true,
       hasMetPeer,
     } as const;
-    if (this.admission.believes(answer, sender)) this.options.onAnswer(node, answer);
+    if (this.admission.believes(node, answer, sender)) this.options.onAnswer(node, answer);
   }
 
   calledBy({ isEmpty, options }: SimHandshake, answer: PeerAnswer): void {
     const sender = { kind: "caller", isEmpty, isServing: true } as const;
-    if (answer.kind === "accepted" || this.admission.believes(answer, sender))
+    if (answer.kind === "accepted" || this.admission.believes(options.id, answer, sender))
       this.options.onAnswer(options.id, answer);
   }
 

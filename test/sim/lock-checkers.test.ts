@@ -15,7 +15,7 @@ import type {
 import type { Operation } from "../../src/machine/operation.ts";
 import { QUEUED } from "../../src/machine/results.ts";
 import type { Checker, MachineView, Step } from "./checkers/checker.ts";
-import { Violation } from "./checkers/checker.ts";
+import { feed, Violation } from "./checkers/checker.ts";
 import { LockAnswers } from "./checkers/lock-answers.ts";
 import { LockBound } from "./checkers/lock-bound.ts";
 import { LockClosed } from "./checkers/lock-closed.ts";
@@ -140,7 +140,7 @@ class Rig {
     };
     const told = { ...step, ...tamper(step) };
     const { queue, deadlocks, list, delivered, refused, bound } = this;
-    for (const checker of [queue, deadlocks, list, delivered, refused, bound]) checker.onStep(told);
+    for (const checker of [queue, deadlocks, list, delivered, refused, bound]) feed(checker, told);
     return replies;
   }
 }
@@ -188,8 +188,8 @@ function told(ask: LockCall["ask"], invokedMs: number, returnedMs: number, reply
 }
 
 function tell(checker: Checker, call: LockCall): void {
-  checker.onStep?.({ kind: "asked", call, nowMs: call.invokedMs });
-  checker.onStep?.({ kind: "told", call, nowMs: call.returnedMs });
+  feed(checker, { kind: "asked", call, nowMs: call.invokedMs });
+  feed(checker, { kind: "told", call, nowMs: call.returnedMs });
 }
 
 const lockWait = (operation: Acquire): LockCall["ask"] => ({ kind: "lock-wait", operation });
@@ -402,7 +402,7 @@ suite("sim/lock-checkers", (test) => {
     const close = (rig: Rig, connection: number): void => {
       const wait = { waitMs: 5_000, address: `client:${connection}` };
       rig.apply(0, [acquire("rw:0", "a"), acquire("rw:0", "b", wait)]);
-      rig.closed.onStep({ kind: "closed", connection, nowMs: 10 });
+      feed(rig.closed, { kind: "closed", connection, nowMs: 10 });
     };
     const rig = new Rig();
     close(rig, 7);
@@ -439,12 +439,12 @@ suite("sim/lock-checkers", (test) => {
     const walked = (fromMs: number, ...keys: readonly string[]): Step => {
       return { kind: "walked", fromMs, keys: new Set(keys), nowMs: 20 };
     };
-    rig.list.onStep(walked(10, "rw:0"));
-    rig.list.onStep(walked(-1));
+    feed(rig.list, walked(10, "rw:0"));
+    feed(rig.list, walked(-1));
     // The lock was taken at the same instant as the scan's first step, possibly after it.
-    rig.list.onStep(walked(0));
+    feed(rig.list, walked(0));
     fires(/has not seen rw:0/, () => {
-      rig.list.onStep(walked(10));
+      feed(rig.list, walked(10));
     });
   });
 
@@ -471,13 +471,13 @@ suite("sim/lock-checkers", (test) => {
     const ask = acquire("rw:0", "b", { waitMs: 50 });
     const begin = (): Rig => {
       const rig = new Rig();
-      rig.refused.onStep({ kind: "asked", call: told(lockWait(ask), 0, 2, null), nowMs: 0 });
+      feed(rig.refused, { kind: "asked", call: told(lockWait(ask), 0, 2, null), nowMs: 0 });
       rig.apply(0, [acquire("rw:0", "a")]);
       return rig;
     };
     const tell = (rig: Rig, reply: Reply, outcome: LockCall["outcome"] = "answered"): void => {
       const call = { ...told(lockWait(ask), 0, 2, reply), outcome };
-      rig.refused.onStep({ kind: "told", call, nowMs: 2 });
+      feed(rig.refused, { kind: "told", call, nowMs: 2 });
     };
     const late = begin();
     tell(late, null);
@@ -497,7 +497,7 @@ suite("sim/lock-checkers", (test) => {
     // A second request by the same owner may legitimately be granted.
     const again = begin();
     tell(again, null);
-    again.refused.onStep({ kind: "asked", call: told(lockWait(ask), 3, 4, null), nowMs: 3 });
+    feed(again.refused, { kind: "asked", call: told(lockWait(ask), 3, 4, null), nowMs: 3 });
     again.apply(3, [ask]);
     tell(again, null);
   });
@@ -522,7 +522,7 @@ suite("sim/lock-checkers", (test) => {
     isFound(begin(null));
 
     const closed = begin("a");
-    closed.rig.bound.onStep({ kind: "closed", connection: closed.call.connection, nowMs: 3 });
+    feed(closed.rig.bound, { kind: "closed", connection: closed.call.connection, nowMs: 3 });
     closed.rig.apply(4, []);
     tell(closed.rig.bound, told({ kind: "lock-session", resume: "s-a" }, 4, 4, "s-a"));
     isFound(closed);
@@ -534,7 +534,7 @@ suite("sim/lock-checkers", (test) => {
     const lost = begin("a");
     lost.rig.apply(5, [{ kind: "lock-node-lost", node: call.node, boot: 1, graceMs: 0 }]);
     const gone = begin(null);
-    gone.rig.bound.onStep({ kind: "closed", connection: gone.call.connection, nowMs: 3 });
+    feed(gone.rig.bound, { kind: "closed", connection: gone.call.connection, nowMs: 3 });
     gone.rig.apply(5, [sessionEnd("a")]);
   });
 
@@ -546,9 +546,9 @@ suite("sim/lock-checkers", (test) => {
       return { ...told(lockWait(wait), 0, 2, errorReply("UNKNOWN")), outcome: "unknown", ...what };
     };
     const tellIt = (what: Partial<LockCall>): void => {
-      rig.delivered.onStep({ kind: "told", call: call(what), nowMs: 2 });
+      feed(rig.delivered, { kind: "told", call: call(what), nowMs: 2 });
     };
-    rig.delivered.onStep({ kind: "asked", call: call({}), nowMs: 0 });
+    feed(rig.delivered, { kind: "asked", call: call({}), nowMs: 0 });
     tellIt({});
     rig.apply(1, [release("rw:0", "a")]);
     tellIt({ node: 2 });
@@ -604,7 +604,7 @@ suite("sim/lock-checkers", (test) => {
     const entry = localEntry({ nowMs: 5, wallMs: 0, operations: [operation] });
     const step = { kind: "applied", node: 1, group: 0, index: 1, isVoid: false, nowMs: 5 } as const;
     const machine = newMachine();
-    checker.onStep({ ...step, entry, replies: [1], outcomes: [], machine });
+    feed(checker, { ...step, entry, replies: [1], outcomes: [], machine });
     tell(checker, told(lockWait(acquire("rw:0", "c", { bind: true })), 7, 8, grant(3)));
     tell(checker, told(lockWait(acquire("rw:0", "d")), 9, 10, grant(4)));
     tell(checker, told(lockWait(acquire("rw:0", "d", { bind: true })), 11, 12, grant(4)));
@@ -634,12 +634,12 @@ suite("sim/lock-checkers", (test) => {
     const answers = (): LockAnswers => new LockAnswers({ requestTimeoutMs: 800, driftPpm: 0 });
     const waits = told(lockWait(acquire("rw:0", "a", { waitMs: 300 })), 1_000, Infinity, null);
     const checker = answers();
-    checker.onStep({ kind: "asked", call: waits, nowMs: 1_000 });
+    feed(checker, { kind: "asked", call: waits, nowMs: 1_000 });
     checker.look(2_000, 1_500, 0);
     fires(/has waited since 1000/, () => {
       checker.look(4_000, 1_500, 0);
     });
-    checker.onStep({ kind: "told", call: waits, nowMs: 4_000 });
+    feed(checker, { kind: "told", call: waits, nowMs: 4_000 });
     checker.look(4_000, 1_500, 0);
     fires(/was due 5000 ms ago/, () => {
       answers().look(9_000, 1_500, 5_000);

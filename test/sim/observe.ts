@@ -20,6 +20,7 @@ import type { Effect } from "../../src/paxos/effects.ts";
 import type { PaxosGroup } from "../../src/paxos/group.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
 import { ALL_EVENTS, outcomesOf } from "../support/events.ts";
+import type { EntryResult, WholeEntries } from "./whole-entries.ts";
 
 /** What a machine has applied. */
 export interface Applied {
@@ -40,6 +41,10 @@ export interface GroupWitness {
   needsAllEvents(group: GroupId, index: LogIndex): boolean;
   /** A void entry had no effect, so it is reported without its operations. */
   applied(group: GroupId, index: LogIndex, applied: Applied): void;
+  /** Present if the nodes apply entries in slices. */
+  readonly whole?: WholeEntries | undefined;
+  /** A slice has ended before its entry. */
+  sliced?(group: GroupId): void;
 }
 
 export function observePaxos(group: GroupId, paxos: PaxosGroup, witness: GroupWitness): void {
@@ -109,21 +114,56 @@ function builtEvents(machine: Machine): readonly GroupEvent[] {
   return Reflect.get(Machine.prototype, "events", machine);
 }
 
+function executed(entry: Entry, replies: readonly Reply[]): Entry {
+  const operations = entry.operations.map((one, at) => asExecuted(one, replies[at]));
+  return operations.every((one, at) => one === entry.operations[at])
+    ? entry
+    : { ...entry, operations };
+}
+
+/** Describes a logged entry as it ran. */
+function appliedOf({ entry, isVoid, replies, events, machine }: EntryResult): Applied {
+  const done = isVoid
+    ? { ...entry, operations: [], origins: NO_ORIGINS }
+    : executed(entry, replies);
+  const outcomes = outcomesOf({ events: events.list });
+  return { entry: done, isVoid, replies, outcomes, events, machine };
+}
+
 export function observeMachine(group: GroupId, machine: Machine, witness: GroupWitness): Machine {
   const apply = machine.apply.bind(machine);
+  const resume = machine.resume.bind(machine);
+  const changeMembers = machine.changeMembers.bind(machine);
   const selectEvents = buildMoreEvents(machine);
-  machine.apply = (entry, index, reads) => {
-    const all = reads !== undefined || index % 2 === 0 || witness.needsAllEvents(group, index);
+  const { whole } = witness;
+  let afterSlice = (replies: Reply[]): Reply[] => replies;
+  machine.apply = (entry, index, reads, budget) => {
+    const expected = whole?.apply(group, index, entry) ?? null;
+    if (expected !== null) witness.applied(group, index, appliedOf(expected));
+    // A node may subscribe to more kinds between two slices.
+    const all =
+      whole !== undefined ||
+      reads !== undefined ||
+      index % 2 === 0 ||
+      witness.needsAllEvents(group, index);
     const demand = selectEvents(index, all);
     const isVoid = machine.isVoid(entry);
-    const replies = apply(entry, index, reads);
-    const done = isVoid
-      ? { ...entry, operations: [], origins: NO_ORIGINS }
-      : { ...entry, operations: entry.operations.map((one, at) => asExecuted(one, replies[at])) };
-    const outcomes = outcomesOf(machine);
-    const events = { demand, list: builtEvents(machine) };
-    witness.applied(group, index, { entry: done, isVoid, replies, outcomes, events, machine });
-    return replies;
+    let replies: Reply[] = [];
+    let list: readonly GroupEvent[] = [];
+    afterSlice = (more) => {
+      replies = replies.length === 0 ? more.slice() : replies.concat(more);
+      list = list.length === 0 ? builtEvents(machine) : list.concat(builtEvents(machine));
+      const events = { demand, list };
+      if (machine.isMidEntry) witness.sliced?.(group);
+      else witness.applied(group, index, appliedOf({ entry, isVoid, replies, events, machine }));
+      return more;
+    };
+    return afterSlice(apply(entry, index, reads, whole === undefined ? undefined : budget));
+  };
+  machine.resume = (budget) => afterSlice(resume(budget));
+  machine.changeMembers = (before, now) => {
+    whole?.changeMembers(group, machine.appliedIndex, before, now);
+    changeMembers(before, now);
   };
   return machine;
 }

@@ -4,6 +4,7 @@ import type { FaultKind, Swarm } from "./swarm.ts";
 import {
   DRIFT_BEYOND,
   FAULT_KINDS,
+  LASTING_KINDS,
   READ_MODES,
   SMALL_NODE_BYTES,
   SMALL_NODE_CAPACITY,
@@ -61,6 +62,8 @@ export const USAGE = `npm run sim -- [flags]
   --recovery=KIND    abandon: a group loses its majority and is abandoned; restore: the cluster is
                      destroyed, and restored from a backup or from one survivor; mishaps: nodes are
                      rolled back, emptied or removed, and restarted; any: the seed picks one
+  --lasting=KIND     one fault stays, and the cluster must make progress: disk, cpu, link, flapping,
+                     election, uniform, burst, catch-up or snapshot; any: the seed picks one
   --real-clients     programs use paxlock/client against the RESP server; --trace=short shows their
                      requests
   --memory-limit     with --placement: a client fills the nodes up to their memory limit
@@ -73,8 +76,11 @@ export const USAGE = `npm run sim -- [flags]
   --numbered         lock clients number their requests, and some arrive late
   --preference       an operator changes the leader preference, and handovers last
   --history          nodes export their history to two sinks that fail
+  --damage           running nodes find their files damaged, and rewrite them
+  --verify           an operator makes the replicas compare their whole state
   --addresses        an operator changes the addresses of members
   --polling          SET NX clients use --nx-wait; combine it with --lock-clients
+  --sliced           replicas apply entries in the smallest possible slices; not with --split
   --paced            a crowd of fast clients makes leaders pace their entries
   --reads=MODE       quorum, lease or mixed: whether leaders take leases. Default: drawn
   --short            a second under faults, with few clients
@@ -107,6 +113,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         nodes: { type: "string" },
         placement: { type: "string" },
         recovery: { type: "string" },
+        lasting: { type: "string" },
         reads: { type: "string" },
         groups: { type: "string" },
         ticks: { type: "string" },
@@ -128,8 +135,11 @@ export function readFlags(args: readonly string[]): Flags | string {
         numbered: { type: "boolean" },
         preference: { type: "boolean" },
         history: { type: "boolean" },
+        damage: { type: "boolean" },
+        verify: { type: "boolean" },
         addresses: { type: "boolean" },
         polling: { type: "boolean" },
+        sliced: { type: "boolean" },
         paced: { type: "boolean" },
         short: { type: "boolean" },
         faults: { type: "string" },
@@ -186,8 +196,11 @@ class Reader {
       "scripts",
       "polling",
       "paced",
+      "sliced",
       "history",
       "addresses",
+      "verify",
+      "damage",
       "preference",
       "collections",
       "numbered",
@@ -219,6 +232,7 @@ class Reader {
     }
     const recovery = this.#choice("recovery", ["abandon", "restore", "mishaps", "any"], true);
     if (recovery !== null) given.recovery = recovery as Swarm["recovery"];
+    this.#readLasting(given);
     const reads = this.#choice("reads", READ_MODES, true);
     if (reads !== null) given.reads = reads as Swarm["reads"];
     this.#readPlacement(given);
@@ -245,6 +259,17 @@ class Reader {
       overrides: this.#overrides,
     };
     return this.#problem ?? flags;
+  }
+
+  #readLasting(given: Given): void {
+    const lasting = this.#choice("lasting", [...LASTING_KINDS, "any"], true);
+    if (lasting === null) return;
+    const other = ["recovery", "real-clients", "placement", "faults", "moves"].find(
+      (flag) => flag in this.#values,
+    );
+    if (other !== undefined) this.#problem ??= `--lasting cannot be combined with --${other}`;
+    if ((given.nodes ?? 3) < 3) this.#problem ??= "--lasting needs at least 3 nodes";
+    given.lasting = lasting as NonNullable<Swarm["lasting"]>;
   }
 
   #readPlacement(given: Given): void {

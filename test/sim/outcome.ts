@@ -3,6 +3,7 @@ import { BugError } from "../../src/base/assert.ts";
 import { Violation } from "./checkers/checker.ts";
 import { Livelock } from "./event-queue.ts";
 import type { Fault } from "./faults.ts";
+import { LastingRun } from "./lasting/lasting-run.ts";
 import { ClientRun } from "./real-clients/client-run.ts";
 import { DisasterRun } from "./disaster/disaster-run.ts";
 import type { RunOptions } from "./simulation.ts";
@@ -42,9 +43,14 @@ export interface Failed {
 
 export type Outcome = Passed | Failed;
 
+function runOf(options: RunOptions): Simulation | DisasterRun | LastingRun {
+  const { lasting, recovery = "off" } = options.given;
+  if (lasting !== undefined) return new LastingRun(options);
+  return recovery === "off" ? new Simulation(options) : new DisasterRun(options);
+}
+
 export function runOnce(options: RunOptions): Outcome {
-  const hasDisaster = (options.given.recovery ?? "off") !== "off";
-  const simulation = hasDisaster ? new DisasterRun(options) : new Simulation(options);
+  const simulation = runOf(options);
   const { swarm, trace } = simulation;
   try {
     const tally = simulation.run();
@@ -66,7 +72,7 @@ export async function runAny(options: RunOptions): Promise<Outcome> {
   }
 }
 
-function failureOf(run: Simulation | DisasterRun | ClientRun, thrown: unknown): Failed {
+function failureOf(run: ReturnType<typeof runOf> | ClientRun, thrown: unknown): Failed {
   if (!(thrown instanceof Error)) throw thrown;
   const atMs = run.events.nowMs;
   return {

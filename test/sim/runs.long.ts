@@ -1,81 +1,52 @@
 /**
- * Runs `npm run sim` with 200 seeds, split over two processes. Every checker must pass, and every expected
- * kind of event must occur.
+ * Runs `npm run sim` with 200 seeds. Every checker must pass, and every expected kind of event must occur.
+ * The runs stay in this process, whose code is already optimised and whose timeout ignores waits for a CPU.
  */
-import { spawn } from "node:child_process";
-import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
-import { compile } from "../support/bundle.ts";
 import { suite } from "../support/suite.ts";
-import { SIMULATOR_NODE } from "./simulator-node.ts";
-import { OF_PACING } from "./tally.ts";
+import { simulate } from "./command-line.ts";
+import { OF_PACING, OF_SLICES } from "./tally.ts";
 
 const RUNS = 100;
 const CLIENT_RUNS = 150;
 const PACED_RUNS = 5;
-/** A timeout for hangs. The simulations run at low priority, alongside the timed tests. */
+const SLICED_RUNS = 12;
+/** A timeout for hangs. */
 const LIMIT_MS = 1_200_000;
-const root = fileURLToPath(new URL("../../", import.meta.url));
 
-interface Ended {
-  readonly code: number | null;
-  readonly output: string;
-}
-
-function simulate(program: string, flags: readonly string[]): Promise<Ended> {
-  const child = spawn(SIMULATOR_NODE, [program, ...flags], {
-    cwd: root,
-    stdio: ["ignore", "pipe", "inherit"],
-  });
-  const chunks: Buffer[] = [];
-  child.stdout.on("data", (chunk: Buffer) => chunks.push(chunk));
-  return new Promise((resolve) => {
-    child.once("close", (code) => {
-      resolve({ code, output: Buffer.concat(chunks).toString() });
-    });
-  });
+/** Returns the output of a series that must pass. */
+async function passed(...flags: readonly string[]): Promise<string> {
+  const lines: string[] = [];
+  const code = await simulate(flags, (...more) => lines.push(...more));
+  const output = lines.join("\n");
+  assert.is(code, 0, output.slice(-20_000));
+  return output;
 }
 
 suite(
   "sim/runs",
   (test) => {
-    const seeds = ["ci", "ci-b"];
-    let results: Promise<readonly Ended[]> | null = null;
-    const runAll = async (): Promise<readonly Ended[]> => {
-      const program = await compile("test/sim/main.ts");
-      return Promise.all(
-        seeds.map((seed) => simulate(program, [`--seed=${seed}`, `--runs=${RUNS}`])),
-      );
-    };
-    for (const [index, seed] of seeds.entries()) {
+    for (const seed of ["ci", "ci-b"]) {
       test(`${RUNS} runs of clusters under all faults pass, with seeds of ${seed}`, async () => {
-        results ??= runAll();
-        const ended = (await results)[index];
-        assert.ok(ended);
-        const { code, output } = ended;
-        assert.is(code, 0, output.slice(-20_000));
-        const summary = output
-          .slice(output.indexOf(`${RUNS} runs in`))
-          .trim()
-          .split("\n");
+        const output = await passed(`--seed=${seed}`, `--runs=${RUNS}`);
+        const summary = output.slice(output.indexOf(`${RUNS} runs in`)).split("\n");
         assert.ok(summary.length > 20);
         for (const line of summary) console.log(`summary: ${line}`);
       });
     }
 
     test(`${CLIENT_RUNS} runs with real clients pass, and a seed always produces the same run`, async () => {
-      const program = await compile("test/sim/main.ts");
-      for (const flags of [[`--runs=${CLIENT_RUNS}`], ["--runs=5", "--twice"]]) {
-        const { code, output } = await simulate(program, ["--real-clients", "--seed=ci", ...flags]);
-        assert.is(code, 0, output.slice(-20_000));
-      }
+      await passed("--real-clients", "--seed=ci", `--runs=${CLIENT_RUNS}`);
+      await passed("--real-clients", "--seed=ci", "--runs=5", "--twice");
+    });
+
+    test(`${SLICED_RUNS} runs that apply entries in slices pass, and slices meet faults`, async () => {
+      const output = await passed("--sliced", "--seed=ci", `--runs=${SLICED_RUNS}`);
+      for (const kind of OF_SLICES) assert.match(output, new RegExp(`^ +${kind} +[1-9]`, "m"));
     });
 
     test(`${PACED_RUNS} runs with pacing pass, and waits complete, time out and meet faults`, async () => {
-      const program = await compile("test/sim/main.ts");
-      const flags = ["--paced", "--seed=ci", `--runs=${PACED_RUNS}`];
-      const { code, output } = await simulate(program, flags);
-      assert.is(code, 0, output.slice(-20_000));
+      const output = await passed("--paced", "--seed=ci", `--runs=${PACED_RUNS}`);
       // Interrupted waits are too rare for a series of this length.
       const required = OF_PACING.filter((kind) => kind !== "paced waits interrupted");
       for (const kind of required) assert.match(output, new RegExp(`^ +${kind} +[1-9]`, "m"));

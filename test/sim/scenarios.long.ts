@@ -326,6 +326,11 @@ suite(
       assert.is(missing(), "");
     });
 
+    test("scans of the whole state find no mismatch across crashes, snapshots and moves", () => {
+      const given = { verify: true, numbered: true, collections: true, history: true };
+      assert.ok(passed("scans", { ...given, groups: 2, moves: true }).of("state scans") > 0);
+    });
+
     test("address changes survive crashes and other membership changes, with and without placement", () => {
       const faults = ["crash", "network", "members"] as const;
       for (const given of [

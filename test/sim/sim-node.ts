@@ -241,6 +241,8 @@ export class SimNode {
         ...(nodeBytesMax === 0 ? {} : { stateBytesMax: nodeBytesMax }),
         checkpointBytes: cluster.swarm.checkpointBytes,
         keptEntries: cluster.swarm.keptEntries,
+        // With --sliced, every heavy operation ends its slice.
+        slice: { ms: Infinity, bytes: cluster.swarm.sliced ? 1 : Infinity },
         newMachine: (group) =>
           observeMachine(group, newMachine(this.#machineParts(), group), this.#witness),
         newGroup: (seed) => this.#newGroup(seed),
@@ -263,6 +265,12 @@ export class SimNode {
         onAnswered: () => undefined,
         onStorage: () => undefined,
         onEvent: (event) => {
+          if (event.kind === "divergence") {
+            throw new Violation(
+              "no false mismatch [Q1]",
+              `node ${this.id} reports ${JSON.stringify(event)}`,
+            );
+          }
           this.#witness.event(event);
         },
         compiles: (sha, body) => nativeScripts.compile(sha, body, FEATURE_LEVEL) === null,

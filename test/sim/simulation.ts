@@ -25,7 +25,7 @@ import { Agreement } from "./checkers/agreement.ts";
 import { AtomicPuts } from "./checkers/atomic-puts.ts";
 import { Bounds } from "./checkers/bounds.ts";
 import type { Checker, Step, WorldView } from "./checkers/checker.ts";
-import { Violation } from "./checkers/checker.ts";
+import { examines, Violation } from "./checkers/checker.ts";
 import { Elements } from "./checkers/elements.ts";
 import { HolderClients } from "./checkers/holder-clients.ts";
 import { Exclusion } from "./checkers/exclusion.ts";
@@ -47,6 +47,10 @@ import { LockWatch } from "./checkers/lock-watch.ts";
 import { MovedLeases } from "./checkers/moved-leases.ts";
 import { MovesStick } from "./checkers/moves-stick.ts";
 import { OneLease } from "./checkers/one-lease.ts";
+import { machineCommands } from "../../src/commands/machine-commands.ts";
+import { newMachine } from "../../src/node/recovery.ts";
+import { nativeScripts } from "./script-engine.ts";
+import { WholeEntries } from "./whole-entries.ts";
 import { PacedWaits } from "./checkers/paced-waits.ts";
 import { SameEvents } from "./checkers/same-events.ts";
 import { SameState } from "./checkers/same-state.ts";
@@ -89,6 +93,8 @@ import type { Count } from "./tally.ts";
 import { Tally } from "./tally.ts";
 import type { TraceLevel } from "./trace.ts";
 import { NONE, Trace } from "./trace.ts";
+import { startFileDamage } from "./file-damage.ts";
+import { startStateScans } from "./state-scans.ts";
 
 export interface RunOptions {
   readonly seed: string;
@@ -167,6 +173,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #emptyDisks: EmptyDisks;
   readonly #addresses: AddressChanges | null;
   readonly #checkers: Checker[];
+  readonly #handlers = new Map<Step["kind"], readonly ((step: Step) => void)[]>();
   readonly #acknowledged: Acknowledged;
   readonly #agreement: Agreement;
   readonly #owners: SlotOwners;
@@ -179,6 +186,17 @@ export class Simulation implements World, FaultyWorld {
   readonly #pacedWaits = new PacedWaits(this.tally, (group) => {
     if (this.#aim.chance(1, PACED_AIM_ODDS)) this.#aimAt(group, "faults aimed at a paced wait");
   });
+  readonly #whole = new WholeEntries((group) =>
+    newMachine(
+      {
+        featureLevel: Infinity,
+        groups: this.swarm.groups,
+        scripts: nativeScripts,
+        commands: machineCommands,
+      },
+      group,
+    ),
+  );
   #running: SimNode | null = null;
   #healed = false;
   /** The start of the fault-free period. */
@@ -334,6 +352,9 @@ export class Simulation implements World, FaultyWorld {
     if (this.#split !== null) this.#checkers.push(this.#split.sides);
     this.historyRun = swarm.history ? new HistoryRun(events, this.#root.split("history")) : null;
     if (this.historyRun !== null) this.#checkers.push(this.historyRun.checker);
+    // The cached handlers would miss a checker that is added later.
+    Object.freeze(this.#checkers);
+    this.#handlers.clear();
     this.#addresses = swarm.addresses
       ? new AddressChanges(this, this.#root.split("addresses"))
       : null;
@@ -418,6 +439,8 @@ export class Simulation implements World, FaultyWorld {
     for (let added = 0; added < this.swarm.addedNodes; added += 1) this.#injector.grow();
     if (this.swarm.emptyDisks) this.#emptyDisks.start();
     this.#addresses?.start();
+    if (this.swarm.damage) startFileDamage(this, this.#root.split("damage"), () => this.#healed);
+    if (this.swarm.verify) startStateScans(this, this.#root.split("scans"), () => this.#healed);
     this.#lookAgain();
     this.#compareAgain();
     if (this.#isCalm)
@@ -508,7 +531,14 @@ export class Simulation implements World, FaultyWorld {
   step(whole: Step): void {
     const step = this.#split === null ? whole : this.#split.divert(whole);
     if (step === null) return;
-    for (const checker of this.#checkers) checker.onStep?.(step);
+    let handlers = this.#handlers.get(step.kind);
+    if (handlers === undefined) {
+      handlers = this.#checkers
+        .filter((checker) => examines(checker, step.kind))
+        .flatMap((checker) => checker.onStep?.bind(checker) ?? []);
+      this.#handlers.set(step.kind, handlers);
+    }
+    for (const handler of handlers) handler(step);
   }
 
   line(
@@ -546,6 +576,12 @@ export class Simulation implements World, FaultyWorld {
         this.#placement?.observe(node(), core);
         this.#split?.observe(node(), core);
       },
+      whole: this.swarm.sliced ? this.#whole : undefined,
+      sliced: (group) => {
+        this.tally.add("unfinished slices");
+        if (this.#placement !== null) this.#placement.feeds.isSliced = true;
+        this.#aimAt(group, "faults aimed at a slice");
+      },
       needsAllEvents: (group, index) =>
         this.historyRun?.checker.isNew(group, index) === true ||
         this.#placement?.feeds.isNew(group, index) === true ||
@@ -568,8 +604,17 @@ export class Simulation implements World, FaultyWorld {
             this.line("member", id, group, index, voters.length);
           }
           const { life } = node();
-          const change = { voters, members: members?.map((member) => member.id) ?? null };
-          this.step({ kind: "committed", node: id, life, group, index, value, ...change });
+          const ids = members?.map((member) => member.id) ?? null;
+          this.step({
+            kind: "committed",
+            node: id,
+            life,
+            group,
+            index,
+            value,
+            voters,
+            members: ids,
+          });
         } else if (effect.kind === "role") {
           this.line("role", id, group, effect.leader ?? NONE, effect.ballot);
           if (effect.role === "leader") this.tally.add("leader changes");
@@ -588,7 +633,21 @@ export class Simulation implements World, FaultyWorld {
           return;
         }
         const transfers = this.#owners.follow(group, index, applied);
-        this.step({ kind: "applied", node: id, group, index, ...applied, transfers, nowMs });
+        const { entry, isVoid, replies, outcomes, events, machine } = applied;
+        this.step({
+          kind: "applied",
+          node: id,
+          group,
+          index,
+          entry,
+          isVoid,
+          replies,
+          outcomes,
+          events,
+          machine,
+          transfers,
+          nowMs,
+        });
         if (!this.swarm.moves && this.#placement === null) return;
         for (const { way, packet } of transfers.values()) {
           if (way === "out") this.#soleClient.packetLeft(packet);

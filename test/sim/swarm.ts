@@ -19,6 +19,21 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
 
 export const READ_MODES = ["quorum", "lease", "mixed"] as const;
 
+/** The faults of `lasting/scenes.ts`. */
+export const LASTING_KINDS = [
+  "disk",
+  "cpu",
+  "link",
+  "flapping",
+  "election",
+  "uniform",
+  "burst",
+  "catch-up",
+  "snapshot",
+] as const;
+
+export type LastingKind = (typeof LASTING_KINDS)[number];
+
 export interface Swarm {
   /** The initial members. */
   readonly nodes: number;
@@ -44,6 +59,8 @@ export interface Swarm {
   readonly split: boolean;
   /** Nodes are destroyed and their locks recovered, see `disaster/disaster-run.ts`. */
   readonly recovery: "off" | "abandon" | "restore" | "mishaps" | "any";
+  /** One fault stays for the whole run, see `lasting/lasting-run.ts`. */
+  readonly lasting?: LastingKind | "any";
   /** Programs use `paxlock/client`, see `real-clients/client-run.ts`. */
   readonly realClients?: true;
   /** Nodes restart with an empty disk, see `empty-disks.ts`. */
@@ -62,10 +79,16 @@ export interface Swarm {
   readonly polling: boolean;
   /** A crowd of clients makes leaders pace their entries, see `crowd-clients.ts`. */
   readonly paced: boolean;
+  /** Replicas apply entries in the smallest possible slices. */
+  readonly sliced: boolean;
   /** Nodes export their history, see `history-run.ts`. */
   readonly history: boolean;
   /** An operator changes the addresses of members, see `address-changes.ts`. */
   readonly addresses: boolean;
+  /** An operator runs PAXOS.VERIFY, see `state-scans.ts`. */
+  readonly verify: boolean;
+  /** Running nodes find their files damaged, see `file-damage.ts`. */
+  readonly damage: boolean;
   /** An operator changes the leader preference, see `preference-run.ts`. */
   readonly preference: boolean;
   /** Clients keep locks in hashes and sorted sets, see `collection-clients.ts`. */
@@ -189,7 +212,7 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
     (placing.chance(1, 8) && isFree && given.paced !== true) || given.isPlaced === true;
   const isPlaced = given.placement === undefined ? isDrawn : given.placement !== "off";
   const splitting = random.split("split");
-  const maySplit = isPlaced && isFree && given.placement === undefined;
+  const maySplit = isPlaced && isFree && given.placement === undefined && given.sliced !== true;
   if (given.split ?? (maySplit && splitting.chance(1, SPLIT_ODDS))) {
     return drawOptions(random, withPlacement(placing, withSplit(splitting, given)));
   }
@@ -326,8 +349,11 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     tenant: given.moves === undefined && random.split("tenant").chance(1, 8),
     polling: false,
     paced: false,
+    sliced: false,
     history: false,
     addresses: false,
+    verify: false,
+    damage: false,
     preference: false,
     collections: false,
     numbered: false,

@@ -43,6 +43,9 @@ export const OF_REAL_CLIENTS = [
   "client requests cancelled",
   "client requests delayed",
   "client replies lost",
+  "client connections dropped",
+  "client connections slowed",
+  "client drills",
   "client pauses",
   "client rate limits",
   "graceful restarts",
@@ -56,6 +59,9 @@ export const OF_PACING = [
   "paced waits interrupted",
   "faults aimed at a paced wait",
 ] as const;
+
+/** These are counted only with `--sliced`. */
+export const OF_SLICES = ["unfinished slices", "faults aimed at a slice"] as const;
 
 const KINDS = [
   "events",
@@ -72,6 +78,7 @@ const KINDS = [
   "handovers",
   "member changes",
   "address changes",
+  "state scans",
   "grants",
   "releases",
   "extensions",
@@ -135,6 +142,7 @@ const KINDS = [
   "rolled back",
   "over rate",
   ...OF_PACING,
+  ...OF_SLICES,
   // From here to "remote gaps": only with placement.
   "replica moves",
   "replica moves back",
@@ -194,6 +202,7 @@ const KINDS = [
   "snapshots installed",
   "failed writes",
   "slow disks",
+  "damaged groups rewritten",
   "read errors",
   "rotten bits found",
   "disks wiped",
@@ -244,7 +253,9 @@ const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_DISASTERS,
   ...OF_REAL_CLIENTS,
   ...OF_PACING,
+  ...OF_SLICES,
   "address changes",
+  "state scans",
   "SET NX granted in turn",
   "places used",
   "turns missed",
@@ -253,6 +264,7 @@ const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   "history events",
   "history events lost",
   "leader preferences",
+  "damaged groups rewritten",
   "keys left unjudged",
   "remote boots cleaned up",
   "moves for the load",

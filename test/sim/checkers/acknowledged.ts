@@ -99,6 +99,8 @@ export class Acknowledged implements Checker {
     return identity === null ? null : (this.#applied.get(identity) ?? null);
   }
 
+  readonly stepKinds = ["applied", "returned"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "applied") {
       if (step.index <= (this.#highest[step.group] ?? 0)) return;

@@ -6,7 +6,7 @@
  * - [P3] A committed value is on a majority of disks, in one ballot.
  * - [P6] Between restarts, a node commits each log index once, in order.
  */
-import { crc32c } from "../../../src/base/crc32c.ts";
+import { ByteWriter } from "../../../src/base/bytes.ts";
 import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
@@ -40,16 +40,14 @@ interface GroupFacts {
   readonly last: Map<NodeId, Last>;
 }
 
-const MARKS = new WeakMap<Uint8Array, number>();
+/** Values are copied here, because creating a `DataView` of each one costs more than its checksum. */
+const scratch = new ByteWriter();
 
 /** Returns a fingerprint of a value, which combines its checksum and length. */
 export function markOf(value: Uint8Array): number {
-  let mark = MARKS.get(value);
-  if (mark === undefined) {
-    mark = crc32c(value) + (value.length & 0xfffff) * 4_294_967_296;
-    MARKS.set(value, mark);
-  }
-  return mark;
+  scratch.reset();
+  scratch.bytes(value);
+  return scratch.checksum(0) + (value.length & 0xfffff) * 4_294_967_296;
 }
 
 export class Agreement implements Checker {
@@ -97,6 +95,8 @@ export class Agreement implements Checker {
     }
     return decided;
   }
+
+  readonly stepKinds = ["durable", "committed", "restored"] as const;
 
   onStep(step: Step): void {
     if (step.kind === "durable") this.#durable(step);

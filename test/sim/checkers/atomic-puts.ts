@@ -5,6 +5,8 @@ import { Violation } from "./checker.ts";
 export class AtomicPuts implements Checker {
   readonly name = "keys written together are read together";
 
+  readonly stepKinds = ["returned"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "returned" || step.call.outcome !== "answered") return;
     const { action, reply, id } = step.call;

@@ -19,6 +19,7 @@ import type { LockCall } from "../lock-history.ts";
 export interface MachineView {
   readonly nowMs: number;
   readonly appliedIndex: LogIndex;
+  readonly isMidEntry?: boolean;
   readonly inspect?: {
     readonly lockVersion: number;
     readonly stateBytes?: number;
@@ -178,13 +179,25 @@ export class Violation extends Error {
   }
 }
 
+/** True if the checker must receive steps of this kind. */
+export function examines({ stepKinds }: Checker, kind: Step["kind"]): boolean {
+  return stepKinds?.includes(kind) ?? true;
+}
+
 export interface Checker {
   /** Includes the tag of the checked invariant in brackets, if there is one. */
   readonly name: string;
+  /** The kinds of steps that {@link onStep} examines. It need not be called for others. The default is all kinds. */
+  readonly stepKinds?: readonly Step["kind"][];
   /** Called for each step. Throws a {@link Violation} if the rule is broken. */
   onStep?(step: Step): void;
   /** Called periodically. Throws a {@link Violation} if the rule is broken. */
   onState?(world: WorldView): void;
   /** Called at the end, when everything is healed and quiet. Throws a {@link Violation}. */
   onHistory?(history: readonly Call[]): void;
+}
+
+/** Passes a step to a checker as a simulation does, so that the checker's tests also cover its `stepKinds`. */
+export function feed(checker: Checker, step: Step): void {
+  if (examines(checker, step.kind)) checker.onStep?.(step);
 }

@@ -69,6 +69,8 @@ export class Elements implements Checker {
     this.#told.add(element);
   }
 
+  readonly stepKinds = ["applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "applied" || step.isVoid) return;
     this.#here = this.#place(step.group);

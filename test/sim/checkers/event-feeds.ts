@@ -27,10 +27,14 @@ interface Cursor {
   through: LogIndex;
   /** The last log index with events that were skipped, or 0. A gap must follow in the same event-loop turn. */
   skipped: LogIndex;
+  /** The events at `through` that later slices must still deliver. */
+  rest?: readonly GroupEvent[];
 }
 
 export class EventFeeds implements Checker {
   readonly name = "each event arrives once and in order, or a gap does [F4]";
+  /** True if an entry may arrive in several calls, one per slice. */
+  isSliced = false;
   /** All events, by group and log index. */
   readonly #logs = new Map<GroupId, (readonly GroupEvent[] | undefined)[]>();
   readonly #cursors = new Map<Subscriber, Map<GroupId, Cursor>>();
@@ -42,6 +46,8 @@ export class EventFeeds implements Checker {
   isNew(group: GroupId, index: LogIndex): boolean {
     return index >= this.#logOf(group).length;
   }
+
+  readonly stepKinds = ["restored", "applied"] as const;
 
   onStep(step: Step): void {
     if (step.kind === "restored") this.#restored(step);
@@ -67,14 +73,17 @@ export class EventFeeds implements Checker {
     const [{ kind, group, index }] = events;
     const cursor = this.#cursorOf(subscriber, group);
     if (kind === "gap") {
+      if (index >= cursor.through) cursor.rest = [];
       cursor.through = Math.max(cursor.through, index);
       if (cursor.skipped <= index) cursor.skipped = 0;
       return;
     }
-    if (index <= cursor.through) {
+    const { rest = [] } = cursor;
+    const continues = index === cursor.through && rest.length > 0;
+    if (index <= cursor.through && !continues) {
       this.#fail(subscriber, group, `receives log index ${index} after ${cursor.through}`);
     }
-    const expected = this.#matching(subscriber, group, index);
+    const expected = continues ? rest : this.#matching(subscriber, group, index);
     let next = 0;
     for (const event of events) {
       next = 1 + expected.findIndex((other, at) => at >= next && isDeepStrictEqual(event, other));
@@ -82,10 +91,12 @@ export class EventFeeds implements Checker {
       const what = `${JSON.stringify(event)}, but the entry has ${JSON.stringify(expected)}`;
       this.#fail(subscriber, group, `receives ${what}`);
     }
-    const isIncomplete = events.length < expected.length && index > cursor.optional;
+    const isIncomplete =
+      events.length < (this.isSliced ? next : expected.length) && index > cursor.optional;
     const skipped = isIncomplete ? index : this.#lastOwed(subscriber, group, index - 1);
     cursor.skipped = Math.max(cursor.skipped, skipped);
     cursor.through = index;
+    if (this.isSliced) cursor.rest = expected.slice(next);
   }
 
   /** Fails if events were skipped without a gap. Call this between event-loop turns of the subscriber's node. */
@@ -113,11 +124,11 @@ export class EventFeeds implements Checker {
 
   /** Returns the last log index up to `limit` with events that the subscriber is still owed, or 0. */
   #lastOwed(subscriber: Subscriber, group: GroupId, limit: LogIndex): LogIndex {
-    const { optional, through } = this.#cursorOf(subscriber, group);
+    const { optional, through, rest = [] } = this.#cursorOf(subscriber, group);
     for (let index = limit; index > Math.max(optional, through); index -= 1) {
       if (this.#matching(subscriber, group, index).length > 0) return index;
     }
-    return 0;
+    return rest.length > 0 && through > optional && through <= limit ? through : 0;
   }
 
   #matching({ kinds, key }: Subscriber, group: GroupId, index: LogIndex): readonly GroupEvent[] {

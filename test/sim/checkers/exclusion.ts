@@ -37,6 +37,8 @@ export class Exclusion implements Checker {
     this.#isLock = isLock;
   }
 
+  readonly stepKinds = ["applied", "invoked", "returned"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "applied") this.#break(step);
     else if (step.kind === "invoked") this.#invoked(step.call);

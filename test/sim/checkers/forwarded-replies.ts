@@ -29,6 +29,8 @@ export class ForwardedReplies implements Checker {
     this.#isLeaving = isLeaving;
   }
 
+  readonly stepKinds = ["forward-settled", "applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "forward-settled") this.#settled(step);
     if (step.kind !== "applied" || step.index <= (this.#highest.get(step.group) ?? 0)) return;

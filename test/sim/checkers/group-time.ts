@@ -43,6 +43,8 @@ export class GroupTimeIsSlow implements Checker {
     this.#leastMs = Array.from({ length: options.groups }, () => Infinity);
   }
 
+  readonly stepKinds = ["proposed", "applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "proposed") {
       const proposed = this.#proposed[step.group];

@@ -27,6 +27,8 @@ export class HolderClients implements Checker {
   /** The owners that were stored while a group was below the feature level that records client identities. */
   readonly #anonymous = new Set<string>();
 
+  readonly stepKinds = ["invoked", "asked", "applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "invoked") {
       const { action, client } = step.call;

@@ -46,6 +46,14 @@ export class Hosting implements Checker {
     this.#historyOf(group)[0] = { index: 0, ids };
   }
 
+  readonly stepKinds = [
+    "committed",
+    "durable",
+    "restored",
+    "dropped",
+    "sent-without-replica",
+  ] as const;
+
   onStep(step: Step): void {
     if (step.kind === "committed") this.#committed(step);
     else if (step.kind === "durable") this.#durable(step);

@@ -21,6 +21,8 @@ export class LockAnswers implements Checker {
     this.#rate = 1 + (2 * options.driftPpm) / 1_000_000;
   }
 
+  readonly stepKinds = ["asked", "told"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "asked") this.#open.add(step.call);
     else if (step.kind === "told") this.#open.delete(step.call);

@@ -45,6 +45,8 @@ export class LockBound implements Checker {
     this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
   }
 
+  readonly stepKinds = ["asked", "told", "closed", "applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "asked") this.#asked(step.call);
     else if (step.kind === "told") this.#told(step.call);

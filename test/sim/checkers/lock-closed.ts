@@ -21,6 +21,8 @@ export class LockClosed implements Checker {
     this.#twins = twins;
   }
 
+  readonly stepKinds = ["asked", "closed"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "asked") {
       const { connection, ask } = step.call;

@@ -10,7 +10,7 @@
  * Waiting time is measured in group time, which stops while a group has no leader, and groups are queried at
  * different times. The choice of victim is therefore wrong only if another waiter is clearly younger.
  */
-import type { GroupId, Millis } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex, Millis } from "../../../src/base/ids.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
@@ -48,6 +48,8 @@ export class LockDeadlocks implements Checker {
   readonly #twins: () => readonly LockMachineTwin[];
   readonly #terms: DeadlockTerms;
   readonly #times = new Map<GroupId, GroupTime>();
+  /** The newest applied log index of each group. */
+  readonly #highest: LogIndex[] = [];
   /** The current edges, by group and name. */
   readonly #present = new Map<number, Map<string, Edge>>();
   /** The edges, by waiting owner. */
@@ -60,11 +62,16 @@ export class LockDeadlocks implements Checker {
     this.#terms = terms;
   }
 
+  readonly stepKinds = ["applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "applied") return;
     const twin = this.#twins()[step.group];
     if (twin === undefined) return;
     this.#passes(step.group, twin, step.nowMs);
+    // The reference model changes only when the first replica applies an entry.
+    if (step.index <= (this.#highest[step.group] ?? 0)) return;
+    this.#highest[step.group] = step.index;
     if (twin.touched.size > 0 || (step.transfers?.size ?? 0) > 0)
       this.#update(step.group, twin, step.nowMs);
   }

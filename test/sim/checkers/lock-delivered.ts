@@ -3,7 +3,7 @@
  * snapshot, and all the locks are still held, it must not report an unknown outcome or ask the client to
  * retry. A lagging node may reply that the outcome is in doubt.
  */
-import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex, NodeId } from "../../../src/base/ids.ts";
 import { WAIT_DOUBTFUL } from "../../../src/group/error-replies.ts";
 import type { LockCall } from "../lock-history.ts";
 import { claimOf } from "../lock-history.ts";
@@ -18,6 +18,8 @@ interface Grant {
   readonly key: string;
 }
 
+const placeOf = (node: NodeId, group: GroupId): number => node * 65_536 + group;
+
 export class LockDelivered implements Checker {
   readonly name = "what is granted is told";
   readonly #twins: () => readonly LockMachineTwin[];
@@ -27,15 +29,17 @@ export class LockDelivered implements Checker {
   /** The number of requests per owner. With more than one, a grant cannot be matched to its request. */
   readonly #asked = new Map<string, number>();
   /** The last known log index, by node and group. */
-  readonly #reached = new Map<string, LogIndex>();
+  readonly #reached = new Map<number, LogIndex>();
 
   constructor(twins: () => readonly LockMachineTwin[]) {
     this.#twins = twins;
   }
 
+  readonly stepKinds = ["applied", "restored", "asked", "told"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "applied") {
-      this.#reached.set(`${step.node}/${step.group}`, step.index);
+      this.#reached.set(placeOf(step.node, step.group), step.index);
       for (const operation of step.entry.operations) {
         const isSole = operation.kind === "lock-acquire";
         if (!isSole && operation.kind !== "lock-acquire-all") continue;
@@ -48,7 +52,7 @@ export class LockDelivered implements Checker {
         this.#grants.set(asked.owner, { group: step.group, index: step.index, key: asked.key });
       }
     } else if (step.kind === "restored") {
-      this.#reached.set(`${step.node}/${step.group}`, step.appliedIndex);
+      this.#reached.set(placeOf(step.node, step.group), step.appliedIndex);
     } else if (step.kind === "asked") {
       const owner = claimOf(step.call)?.owner;
       if (owner !== undefined) this.#asked.set(owner, (this.#asked.get(owner) ?? 0) + 1);
@@ -66,7 +70,7 @@ export class LockDelivered implements Checker {
     const keys = ask.operation.kind === "lock-acquire" ? [ask.operation.key] : ask.operation.keys;
     const grant = this.#grants.get(owner);
     if (grant === undefined || this.#asked.get(owner) !== 1) return;
-    if ((this.#reached.get(`${node}/${grant.group}`) ?? 0) < grant.index) return;
+    if ((this.#reached.get(placeOf(node, grant.group)) ?? 0) < grant.index) return;
     // A grant of several locks is delivered only if all of them are still held.
     const isHeld = (key: string): boolean =>
       this.#twins()

@@ -27,6 +27,8 @@ export class LockList implements Checker {
     this.#twins = twins;
   }
 
+  readonly stepKinds = ["applied", "walked"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "applied") {
       this.#applied(step.group, step.nowMs);

@@ -17,6 +17,8 @@ export class LockOrder implements Checker {
     this.#tally = tally;
   }
 
+  readonly stepKinds = ["asked", "told"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "asked" && step.kind !== "told") return;
     const { call } = step;

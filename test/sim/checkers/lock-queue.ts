@@ -54,6 +54,8 @@ export class LockQueue implements Checker {
   readonly #groups: Facts[];
   /** The reference models of the keys in transit between groups, by transfer name. */
   readonly #packets = new Map<string, LockMachineTwin>();
+  /** Caches {@link twins} until the next transfer. */
+  #twins: readonly LockMachineTwin[] | null = null;
   /** The reference model that ran most recently. */
   #last = new LockMachineTwin();
   readonly #tally: Tally;
@@ -81,7 +83,7 @@ export class LockQueue implements Checker {
 
   /** The reference models of the groups at their newest applied entries, followed by those of the keys in transit. */
   get twins(): readonly LockMachineTwin[] {
-    return [...this.#groups.map(({ twin }) => twin), ...this.#packets.values()];
+    return (this.#twins ??= [...this.#groups.map(({ twin }) => twin), ...this.#packets.values()]);
   }
 
   /**
@@ -97,6 +99,8 @@ export class LockQueue implements Checker {
     }
     return most;
   }
+
+  readonly stepKinds = ["applied"] as const;
 
   onStep(step: Step): void {
     if (step.kind !== "applied" || step.isVoid) return;
@@ -168,6 +172,7 @@ export class LockQueue implements Checker {
   }
 
   #transfer(twin: LockMachineTwin, { way, name, slots }: Transfer): void {
+    this.#twins = null;
     const packet = this.#packets.get(name);
     if (way === "out") this.#packets.set(name, takeOutOf(twin, slots));
     if (way === "out" || packet === undefined) return;

@@ -21,6 +21,8 @@ export class LockRefused implements Checker {
     this.#twins = twins;
   }
 
+  readonly stepKinds = ["asked", "told", "applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "asked") this.#count(step.call);
     else if (step.kind === "told") this.#told(step.call);

@@ -49,6 +49,8 @@ export class LockTold implements Checker {
     this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
   }
 
+  readonly stepKinds = ["applied", "asked", "told"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "applied") this.#break(step);
     else if (step.kind === "asked") this.#ask(step.call);

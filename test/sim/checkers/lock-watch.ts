@@ -28,6 +28,8 @@ export class LockWatch implements Checker {
     this.#twins = twins;
   }
 
+  readonly stepKinds = ["applied", "told"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "applied") this.#applied(step);
     else if (step.kind === "told") this.#told(step.call);

@@ -20,6 +20,8 @@ export class Memory implements Checker {
     this.#chosen = chosen;
   }
 
+  readonly stepKinds = ["durable", "restored"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "durable") this.#durable(step);
     else if (step.kind === "restored" && step.isEmptied !== true) this.#restored(step);

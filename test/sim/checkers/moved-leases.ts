@@ -10,6 +10,8 @@ type Applied = Extract<Step, { kind: "applied" }>;
 export class MovedLeases implements Checker {
   readonly name = "a move makes no lease shorter [M4]";
 
+  readonly stepKinds = ["applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "applied") return;
     for (const [index, transfer] of step.transfers ?? []) {

@@ -53,6 +53,8 @@ export class MovesStick implements Checker {
     this.#check();
   }
 
+  readonly stepKinds = ["applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind === "applied" && (step.transfers?.size ?? 0) > 0) this.#check();
   }

@@ -62,6 +62,8 @@ export class Places implements Checker {
     this.#tally = tally;
   }
 
+  readonly stepKinds = ["applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "applied" || step.isVoid) return;
     const { group, index, machine, entry } = step;

@@ -32,6 +32,8 @@ export class RedlockTokens implements Checker {
     return index > (this.#applied.get(group) ?? 0);
   }
 
+  readonly stepKinds = ["applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "applied" || !this.isNew(step.group, step.index)) return;
     const { entry } = step;

@@ -45,6 +45,8 @@ export class SameState implements Checker {
     this.#facts = Array.from({ length: groups }, () => new Map<LogIndex, Facts>());
   }
 
+  readonly stepKinds = ["applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "applied") return;
     const { group, index, entry, replies, machine, node } = step;
@@ -80,6 +82,7 @@ export class SameState implements Checker {
     const digests = new Map<string, { readonly node: number; readonly digest: string }>();
     for (const node of world.nodes) {
       for (const { id, machine } of node.groups) {
+        if (machine.isMidEntry === true) continue;
         const place = `group ${id} log index ${machine.appliedIndex}`;
         const digest = machine.digest();
         const known = digests.get(place);

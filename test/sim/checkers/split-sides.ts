@@ -41,6 +41,8 @@ export class SplitSides implements Checker {
     for (const group of this.#groups.keys()) this.#check(group);
   }
 
+  readonly stepKinds = ["applied", "committed"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "applied" && step.kind !== "committed") return;
     const facts = this.#groups[step.group];

@@ -43,6 +43,8 @@ export class StoredHistory implements Checker {
     return index > (this.#groups.get(group)?.index ?? 0);
   }
 
+  readonly stepKinds = ["applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "applied" || !this.isNew(step.group, step.index)) return;
     const machine = step.machine as Machine;

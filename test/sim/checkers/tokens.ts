@@ -13,6 +13,8 @@ export class TokensRise implements Checker {
     this.#applied = Array.from({ length: groups }, () => 0);
   }
 
+  readonly stepKinds = ["applied"] as const;
+
   onStep(step: Step): void {
     if (step.kind !== "applied") return;
     const { group, index, entry, replies, machine } = step;

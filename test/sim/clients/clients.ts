@@ -201,7 +201,9 @@ export class Clients {
     const call: Call = {
       id: this.#nextCall,
       client,
-      ...what,
+      node: what.node,
+      group: what.group,
+      action: what.action,
       invokedMs: this.#events.nowMs,
       returnedMs: Infinity,
       outcome: "pending",

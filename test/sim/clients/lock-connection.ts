@@ -8,7 +8,7 @@ import type { LockSession } from "../../../src/router/lock-session.ts";
 import type { NodeCore } from "../../../src/core/node-core.ts";
 import type { ClientContext, RoutedSink } from "../../../src/router/lane.ts";
 import { Lane } from "../../../src/router/lane.ts";
-import type { Blocker } from "../../../src/server/connection.ts";
+import type { Blocker } from "../../../src/server/connection-input.ts";
 import type { LockConnection } from "../../../src/server/locks/lock-connection.ts";
 import type { LockPlans } from "../../../src/server/locks/lock-plans.ts";
 import { identityOfConnection } from "../checkers/holder-clients.ts";
@@ -55,7 +55,7 @@ export class SimConnection implements LockConnection {
     this.#context = { lane: new Lane(), client };
     const lockSession: LockSession | null = null;
     // Connections with odd ids use RESP3, so they are notified of lost locks.
-    const about = { address: `client:${id}`, name: "", blocked: false, db: 0 };
+    const about = { address: `client:${id}`, name: "", user: "default", blocked: false, db: 0 };
     this.session = { ...about, protocol: id % 2 === 0 ? 2 : 3, lockSession };
   }
 

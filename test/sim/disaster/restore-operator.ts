@@ -2,7 +2,7 @@
  * An operator who restores a copy into a new cluster and makes mistakes: a wrong clock, a short hold, an
  * interrupted command, or a change of mind about the copy. The operator corrects only what Paxlock rejects.
  *
- * No check can detect the following cases, so the operator avoids them (see the assumptions in `docs/reference/assumptions.md`):
+ * No check can detect the following cases, so the operator avoids them (see the assumptions in `docs/guarantees.md`):
  * - Both clocks are wrong in the same way.
  * - A short hold that was forced, or that the copy does not show to be short, is not lengthened before clients arrive.
  * - `--tokens-above` is omitted although an earlier plan has said that its floor is ahead of the clock.

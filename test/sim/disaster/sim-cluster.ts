@@ -3,6 +3,7 @@ import { assert } from "../../../src/base/assert.ts";
 import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import { KeySlots } from "../../../src/base/key-slots.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import type { Timings } from "../../../src/group/timings.ts";
 import type { ClusterMap } from "../../../src/machine/cluster-map.ts";
 import { decodeMap } from "../../../src/machine/cluster-map.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
@@ -63,7 +64,11 @@ export class SimCluster implements World, FaultyWorld {
     { events, tally, trace }: SharedParts,
     swarm: Swarm,
     random: Prng,
-    { keys = DISASTER_KEYS, name = "sim-0" }: { keys?: readonly string[]; name?: string } = {},
+    {
+      keys = DISASTER_KEYS,
+      name = "sim-0",
+      timings,
+    }: { keys?: readonly string[]; name?: string; timings?: Timings } = {},
   ) {
     this.swarm = swarm;
     this.events = events;
@@ -80,7 +85,7 @@ export class SimCluster implements World, FaultyWorld {
       ...{ tally, trace },
     });
     const founders = Array.from({ length: swarm.nodes }, (_, index) => index + 1);
-    this.cluster = { swarm, founders, id: name };
+    this.cluster = { swarm, founders, id: name, ...(timings && { timings }) };
     this.map = decodeMap("", swarm.groups);
     this.injector = new FaultInjector(this, random.split("injector"));
     this.operator = new Operator(this, random.split("operator"), () => keys);

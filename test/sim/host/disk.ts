@@ -22,14 +22,17 @@ import type {
   SnapshotView,
   StateWrite,
   Storage,
+  StorageDamage,
   Stored,
   StoredRow,
 } from "../../../src/base/ports.ts";
+import { ReadFailure } from "../../../src/base/ports.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { FolderStart } from "../../../src/transport/admission.ts";
 import type { VerdictKind } from "../../../src/transport/verdict.ts";
 import { decodePromise, decodeTurn, writePromise, writeTurn } from "../../../src/wire/log-codec.ts";
 import { decodeStateRow } from "../../../src/wire/state-codec.ts";
+import { LiveDamage } from "./live-damage.ts";
 import { PageCache } from "./page-cache.ts";
 import type { SimProcess } from "./process.ts";
 import { TurnIndex } from "./turn-index.ts";
@@ -116,10 +119,13 @@ export class SimDisk {
   fullUntilUs = 0;
   /** Until this true time every write takes {@link DiskTiming.slowUs} at least. */
   slowUntilUs = 0;
+  /** Every write takes this much longer. */
+  addedUs = 0;
   /** The number of upcoming starts that fail with a read error. */
   readErrors = 0;
   /** The number of flipped bits that have not been detected. */
   rotten = 0;
+  readonly liveDamage = new LiveDamage();
 
   constructor(options: {
     /** The maximum number of groups in the run. */
@@ -187,6 +193,11 @@ export class SimDisk {
     return this.#logCache.losePower(this.#power) + this.#stateCache.losePower(this.#power);
   }
 
+  /** Makes the stored rows of all groups unreadable for the running process. */
+  damageRows(onRepaired: () => void): void {
+    this.liveDamage.begin(this.#states.keys(), onRepaired);
+  }
+
   /** Flips one bit of durable data. Returns false if there is no data. */
   rot(): boolean {
     this.#writeAgain();
@@ -211,6 +222,7 @@ export class SimDisk {
     this.#writeAgain();
     const recovery = this.#recover();
     this.#boot += 1;
+    this.liveDamage.clear();
     return { recovery, storage: new ProcessStorage(this, process, nowUs) };
   }
 
@@ -219,7 +231,7 @@ export class SimDisk {
   /** Microseconds until a write of `bytes` bytes is durable. */
   latencyUs(nowUs: number, bytes: number): number {
     const { leastUs, mostUs, slowOdds, slowUs } = this.#timing;
-    let drawn = this.#random.between(leastUs, mostUs) + (bytes >> 6);
+    let drawn = this.#random.between(leastUs, mostUs) + (bytes >> 6) + this.addedUs;
     if (slowOdds > 0 && this.#random.chance(1, slowOdds)) drawn += slowUs;
     return nowUs < this.slowUntilUs ? drawn + slowUs : drawn;
   }
@@ -463,6 +475,10 @@ class ProcessStorage implements Storage {
     return this.#disk.logEnd;
   }
 
+  get damage(): StorageDamage | null {
+    return this.#disk.liveDamage.report;
+  }
+
   commit(commit: Commit, done: Stored): void {
     assert(!this.#committing, "one commit is in flight at a time");
     this.#committing = true;
@@ -472,6 +488,7 @@ class ProcessStorage implements Storage {
     const frozen = { log: [...log], promises: [...promises] };
     const settle = (failure: Error | null): void => {
       this.#committing = false;
+      if (failure === null) this.#disk.liveDamage.needsCommit = false;
       done(failure);
     };
     this.#write(bytes, this.#disk.commit(frozen), settle);
@@ -485,6 +502,8 @@ class ProcessStorage implements Storage {
     for (const row of write.rows) bytes += row.bytes?.length ?? 0;
     const settle = (failure: Error | null): void => {
       this.#checkpointing = false;
+      if (failure === null)
+        this.#disk.liveDamage.written(write, this.#disk.state(write.group)?.rows);
       done(failure);
     };
     this.#write(4 * bytes, this.#disk.checkpoint(write), settle);
@@ -498,6 +517,7 @@ class ProcessStorage implements Storage {
     this.#process.called();
     const state = this.#disk.state(group);
     if (state === undefined) return null;
+    if (this.damage?.groups.includes(group) === true) throw new ReadFailure("the rows are damaged");
     const rows = [...state.rows].sort(([one], [other]) => one - other);
     let next = 0;
     return {

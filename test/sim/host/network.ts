@@ -47,8 +47,8 @@ interface Endpoint {
   readonly process: SimProcess;
   readonly handshake: SimHandshake;
   handler: TransportHandler | null;
-  /** True once a peer has rejected this node as removed. */
-  isRemoved: boolean;
+  /** The process's transport. `isRemoved` is true once a peer has rejected this node as removed. */
+  readonly port: { isRemoved: boolean };
   /** The link to each peer that this side considers open. */
   readonly links: Map<NodeId, Link>;
   /** Each peer's feature level at its last handshake. */
@@ -70,6 +70,8 @@ class Direction {
   readonly inbox: Packet[] = [];
   /** The arrival time of the last message. */
   lastUs = 0;
+  /** When the last message will have left the sender, if the bandwidth is limited. */
+  sentUs = 0;
   bytes = 0;
 }
 
@@ -108,6 +110,8 @@ export class Network {
   /** Directed pairs that are cut, with how many faults cut them. */
   readonly #cuts = new Map<number, number>();
   readonly #lastingCuts = new Set<number>();
+  /** The nodes whose streams have a limited bandwidth, and the bytes that were sent to them since. */
+  readonly #limits = new Map<NodeId, { readonly megabits: number; bytes: number }>();
   /** For each sender, the number of times that all its datagrams in flight were dropped. */
   readonly #losses = new Map<NodeId, number>();
 
@@ -127,6 +131,13 @@ export class Network {
   heal(): void {
     this.#cuts.clear();
     this.#options = { ...this.#options, lateOdds: 0, lossOdds: 0, doubleOdds: 0 };
+  }
+
+  /** Limits each direction of each of a node's streams for good. The result counts the bytes sent to the node. */
+  limit(id: NodeId, megabits: number): { readonly bytes: number } {
+    const limit = { megabits, bytes: 0 };
+    this.#limits.set(id, limit);
+    return limit;
   }
 
   /** Cuts one direction. Each cut must be undone by its own call to {@link join}. */
@@ -173,16 +184,14 @@ export class Network {
     const { id } = options;
     const handshake = new SimHandshake(options, this.#options.checksMembers);
     const endpoint: Endpoint = {
-      ...{ id, process, handshake, handler: null, isRemoved: false },
+      ...{ id, process, handshake, handler: null, port: { isRemoved: false } },
       ...{ links: new Map(), featureLevels: new Map(), seceded: new Set() },
     };
     this.#endpoints.set(id, endpoint);
     const newestEnds = new Map<string, number>();
-    return {
+    // A getter in this literal would make V8 turn it into a slow dictionary.
+    const transport: Omit<Transport, "isRemoved"> & AttachedTransport = {
       send: (to, body) => this.#send(endpoint, to, body),
-      get isRemoved() {
-        return endpoint.isRemoved;
-      },
       isConnected: (to) => endpoint.links.has(to),
       featureLevelOf: (node) => endpoint.featureLevels.get(node),
       setPeers: (peers) => {
@@ -217,6 +226,7 @@ export class Network {
       },
       askForVerdict: () => handshake.admission.askFirst(handshake.peers),
     };
+    return Object.assign(endpoint.port, transport);
   }
 
   /** Detaches a dead process. If `silent`, its peers notice only after a timeout. */
@@ -292,11 +302,11 @@ export class Network {
       far.process.running &&
       !this.isCut(endpoint.id, to) &&
       !this.isCut(to, endpoint.id);
-    const refused = isReachable ? far.handshake.judge(handshake) : null;
+    const refused = isReachable ? far.handshake.judge(handshake, to) : null;
     const refusing = isReachable ? handshake.judge(far.handshake) : null;
     const answer = isReachable ? answerOf(refused) : ({ kind: "unknown" } as const);
     if (refused?.code === "removed") {
-      endpoint.isRemoved = true;
+      endpoint.port.isRemoved = true;
       this.#tally.add("removed nodes rejected");
     }
     if (refused?.code === "split") endpoint.seceded.add(to);
@@ -389,12 +399,24 @@ export class Network {
   #enqueue(link: Link, from: Endpoint, packet: Packet): void {
     const direction = link.from(from);
     const { nowUs } = this.#events;
-    direction.lastUs = Math.max(direction.lastUs, nowUs + this.#delayUs());
+    const sentUs = this.#limits.size === 0 ? nowUs : this.#transmit(link, from, packet);
+    direction.lastUs = Math.max(direction.lastUs, sentUs + this.#delayUs());
     direction.bytes += packet.body.length;
     direction.queue.push(packet);
     this.#events.in(direction.lastUs - nowUs, () => {
       this.#arrive(link, from);
     });
+  }
+
+  /** Returns the time at which the packet's last byte leaves the sender. */
+  #transmit(link: Link, from: Endpoint, { body }: Packet): number {
+    const [near, far] = [this.#limits.get(from.id), this.#limits.get(link.far(from).id)];
+    if (far !== undefined) far.bytes += body.length;
+    const megabits = Math.min(near?.megabits ?? Infinity, far?.megabits ?? Infinity);
+    const direction = link.from(from);
+    const startUs = Math.max(direction.sentUs, this.#events.nowUs);
+    direction.sentUs = startUs + Math.ceil((8 * body.length) / megabits);
+    return direction.sentUs;
   }
 
   /** Called when a message is due on a stream. Delivery is in order, and stops while the direction is cut. */

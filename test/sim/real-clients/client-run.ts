@@ -7,7 +7,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import { Client } from "../../../src/client/client.ts";
 import { pause, type Clock } from "../../../src/client/clock.ts";
 import type { Platform } from "../../../src/client/platform.ts";
-import { clientSettings } from "../../../src/client/options.ts";
+import { clientSettings, type ClientOptions } from "../../../src/client/options.ts";
 import { HOLD_END_KINDS } from "../../../src/machine/events.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { EventQueue } from "../event-queue.ts";
@@ -19,10 +19,11 @@ import { drawSwarm, type Swarm } from "../swarm.ts";
 import { Tally } from "../tally.ts";
 import { NONE, Trace } from "../trace.ts";
 import { Beliefs } from "./beliefs.ts";
+import { DRILL_TIMEOUTS, runDrills } from "./drills.ts";
 import { FrontEnd } from "./front-end.ts";
 import { KEYS, Program, type ProgramWorld } from "./program.ts";
 import { drawScenario, drawShape, type ClientFault, type Scenario } from "./scenario.ts";
-import { SimLink, type Fate, type LinkWorld } from "./sim-link.ts";
+import { Gateway, SimLink, type Fate, type LinkWorld } from "./sim-link.ts";
 
 const TENANT = "shop";
 const TENANT_RATE = 2_000;
@@ -33,6 +34,7 @@ const RUN_MS_MAX = 60_000;
 
 interface Host {
   readonly process: SimProcess;
+  readonly gateway: Gateway;
   readonly platform: Platform;
 }
 
@@ -191,7 +193,22 @@ export class ClientRun implements LinkWorld, ProgramWorld {
         return isFree ? null : `${key} is not free: holders ${owners}, ${info?.waiters} waiters`;
       });
     }
+    if (this.scenario.theme === "gateways") await this.#drill();
     await Promise.all([inspector, ...clients].map(async (client) => client.close()));
+  }
+
+  async #drill(): Promise<void> {
+    const { random } = this;
+    const rival = this.#newClient(this.#admin, "default");
+    await runDrills(() => {
+      this.tally.add("client drills");
+      const host = this.#newHost(`drill${this.#links}`);
+      // One address stands for a load balancer.
+      const addresses = random.chance(1, 2) ? { addresses: ["node:1"] } : {};
+      const client = this.#newClient(host, "default", { ...DRILL_TIMEOUTS, ...addresses });
+      return { client, rival, random, gateway: host.gateway, clock: host.platform.clock };
+    });
+    await rival.close();
   }
 
   async #createUsers(): Promise<void> {
@@ -222,7 +239,7 @@ export class ClientRun implements LinkWorld, ProgramWorld {
     return client;
   }
 
-  #newClient({ platform }: Host, username: string): Client {
+  #newClient({ platform }: Host, username: string, given: Partial<ClientOptions> = {}): Client {
     const { random, swarm } = this;
     const attemptTimeoutMs = random.pick([60, 120]);
     const addresses = random.shuffle(this.#cluster.nodes.map(({ id }) => `node:${id}`));
@@ -231,7 +248,7 @@ export class ClientRun implements LinkWorld, ProgramWorld {
       ...{ requestTimeoutMs: 500, sessionGraceMs: swarm.sessionGraceMs },
       maxWaitConnections: random.pick([2, 64, 64]),
     };
-    return new Client(options, platform);
+    return new Client({ ...options, ...given }, platform);
   }
 
   #newHost(name: string): Host {
@@ -255,6 +272,7 @@ export class ClientRun implements LinkWorld, ProgramWorld {
       },
       onResume: () => () => undefined,
     };
+    const gateway = new Gateway();
     const platform: Platform = {
       clock,
       randomId: () => Array.from({ length: 4 }, () => hex(random.next())).join(""),
@@ -263,10 +281,10 @@ export class ClientRun implements LinkWorld, ProgramWorld {
         const server = frontEnd?.isListening === true ? frontEnd : null;
         this.#links += 1;
         const ends = { name: `${name}-node${port}:${this.#links}`, user, client: process, server };
-        return new SimLink(this, ends, linkEvents);
+        return new SimLink(this, { ...ends, gateway }, linkEvents);
       },
     };
-    return { process, platform };
+    return { process, gateway, platform };
   }
 
   #inject(fault: ClientFault): void {
@@ -292,6 +310,18 @@ export class ClientRun implements LinkWorld, ProgramWorld {
         tally.add("client pauses");
         random.pick(this.#hosts).process.pause(forMs * 1000);
         return;
+      case "drop":
+        tally.add("client connections dropped");
+        random.pick(this.#hosts).gateway.drop(random.pick(["all", "blocked"] as const), forMs);
+        return;
+      case "slow": {
+        tally.add("client connections slowed");
+        const { delayMs } = random.pick(this.#hosts).gateway;
+        const step = random.pick(["handshake", "write"] as const);
+        delayMs[step] = random.between(50, 250);
+        this.events.in(forMs * 1000, () => (delayMs[step] = 0));
+        return;
+      }
       case "rate-limit":
         tally.add("client rate limits");
         for (const each of frontEnds) each.charge(TENANT, (TENANT_RATE * forMs) / 4_000);

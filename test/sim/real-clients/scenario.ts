@@ -2,15 +2,23 @@
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Swarm } from "../swarm.ts";
 
-export type ClientFault = "break" | "restart" | "freeze" | "client-pause" | "rate-limit";
+export type ClientFault =
+  | "break"
+  | "restart"
+  | "freeze"
+  | "client-pause"
+  | "rate-limit"
+  | "drop"
+  | "slow";
 
 export interface Scenario {
   /**
    * - `all`: any fault.
    * - `restarts`: only graceful restarts, one at a time. No unlimited wait may fail.
    * - `prompt`: only faults that never delay a request.
+   * - `gateways`: only dropped and slow connections. The run ends with the checks of `drills.ts`.
    */
-  readonly theme: "all" | "restarts" | "prompt";
+  readonly theme: "all" | "restarts" | "prompt" | "gateways";
   /** False if the cluster is held at a feature level without numbered requests. */
   readonly isNumbered: boolean;
   /** True if an old request cannot undo a newer one. Otherwise programs never change a hold or reuse an owner. */
@@ -26,7 +34,10 @@ export interface Scenario {
 export function drawScenario(random: Prng): Scenario {
   const isNumbered = random.chance(3, 4);
   const drawn = random.below(10);
-  const theme = drawn === 0 ? "restarts" : drawn < 5 && !isNumbered ? "prompt" : "all";
+  let theme: Scenario["theme"] = "all";
+  if (drawn === 0) theme = "restarts";
+  else if (drawn < 5 && !isNumbered) theme = "prompt";
+  else if (drawn === 1) theme = "gateways";
   const isTenant = random.chance(1, 3);
   const base = {
     theme,
@@ -34,12 +45,13 @@ export function drawScenario(random: Prng): Scenario {
     isTenant,
     isOrdered: isNumbered || theme === "prompt",
   } as const;
-  if (theme === "restarts") {
-    return { ...base, faults: ["restart"], odds: { late: 0, slow: 0, lost: 0 }, limitsHolds: true };
+  if (theme === "restarts" || theme === "gateways") {
+    const faults: ClientFault[] = theme === "restarts" ? ["restart"] : ["drop", "slow"];
+    return { ...base, faults, odds: { late: 0, slow: 0, lost: 0 }, limitsHolds: true };
   }
   const faults: ClientFault[] = ["break", "break", "client-pause"];
   if (isTenant) faults.push("rate-limit", "rate-limit");
-  if (theme === "all") faults.push("restart", "freeze");
+  if (theme === "all") faults.push("restart", "freeze", "drop", "slow");
   const odds = (): number => random.pick([0, 10, 30]);
   return {
     ...base,

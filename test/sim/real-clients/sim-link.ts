@@ -22,6 +22,24 @@ export interface LinkWorld {
   log(text: () => string): void;
 }
 
+/** The NAT gateway or load balancer that all connections of one client machine pass through. */
+export class Gateway {
+  readonly links = new Set<SimLink>();
+  /** Delays the replies to all handshakes or writes. */
+  readonly delayMs = { handshake: 0, write: 0 };
+
+  /** Forgets connections without notifying either end. TCP keepalive closes the node's end after `keepaliveMs`. */
+  drop(which: "all" | "blocked", keepaliveMs: number): void {
+    for (const link of this.links) if (which === "all" || link.isBlocked) link.drop(keepaliveMs);
+  }
+
+  delayOf([command = "", option]: readonly string[]): number {
+    if (command === "CLIENT") return this.delayMs.handshake;
+    const isWrite = /^LOCK\.(ACQUIRE|RENEW|RELEASE)/.test(command) || option === "RESUME";
+    return isWrite ? this.delayMs.write : 0;
+  }
+}
+
 /** One direction of a connection. */
 class Pipe {
   readonly #world: LinkWorld;
@@ -101,6 +119,7 @@ interface Ends {
   readonly name: string;
   readonly user: string;
   readonly client: SimProcess;
+  readonly gateway: Gateway;
   /** Null if nothing listens at the address. */
   readonly server: Listener | null;
 }
@@ -115,11 +134,15 @@ export class SimLink implements Link {
   /** The calls whose replies the node has not written, and those that the client has not received. */
   readonly #unwritten: Call[] = [];
   readonly #pending = new Set<Call>();
+  readonly #gateway: Gateway;
   #isClosed = false;
+  #isDropped = false;
 
-  constructor(world: LinkWorld, { name, user, client, server }: Ends, events: LinkEvents) {
+  constructor(world: LinkWorld, { name, user, client, gateway, server }: Ends, events: LinkEvents) {
     this.#world = world;
     this.#name = name;
+    this.#gateway = gateway;
+    gateway.links.add(this);
     this.#events = events;
     this.#down = new Pipe(world, client);
     const ended = (): void => this.#toClient(() => this.close());
@@ -136,6 +159,16 @@ export class SimLink implements Link {
       () => undefined,
       (error: Error) => (error.name === "ReplyError" ? undefined : Promise.reject(error)),
     );
+  }
+
+  get isBlocked(): boolean {
+    return this.#unwritten.some(({ args }) => args.includes("WAIT"));
+  }
+
+  drop(keepaliveMs: number): void {
+    this.#world.log(() => `${this.#name} is dropped`);
+    this.#toServer("end", undefined, keepaliveMs);
+    this.#isDropped = true;
   }
 
   async call(args: readonly string[]): Promise<RawReply> {
@@ -155,6 +188,7 @@ export class SimLink implements Link {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#gateway.links.delete(this);
     this.#world.log(() => `${this.#name} is closed`);
     this.#toServer("end");
     for (const { reject } of this.#pending) reject(new Error("the connection is closed"));
@@ -175,24 +209,27 @@ export class SimLink implements Link {
       if (call === undefined) throw new Error(`a reply without a request: ${text}`);
       const shown = (): string => `${call.args.join(" ")}: ${JSON.stringify(reply)}`;
       this.#world.log(() => `${this.#name} is answered ${shown()}`);
-      this.#toClient(() => {
-        if (call.fate.losesReply === true) this.close();
-        else if (!isErrorReply(reply)) call.resolve(reply as RawReply);
-        else call.reject(Object.assign(new Error(reply.text), { name: "ReplyError" }));
-        this.#pending.delete(call);
-      }, call.fate.replyMs);
+      this.#toClient(
+        () => {
+          if (call.fate.losesReply === true) this.close();
+          else if (!isErrorReply(reply)) call.resolve(reply as RawReply);
+          else call.reject(Object.assign(new Error(reply.text), { name: "ReplyError" }));
+          this.#pending.delete(call);
+        },
+        call.fate.replyMs ?? this.#gateway.delayOf(call.args),
+      );
     }
   }
 
   #toServer(event: "data" | "end", bytes?: Buffer, delayMs?: number): void {
-    if (this.#server === null) return;
+    if (this.#server === null || this.#isDropped) return;
     const { up, socket } = this.#server;
     up.send(() => socket.destroyed || socket.emit(event, bytes), delayMs);
   }
 
   #toClient(deliver: () => void, delayMs?: number): void {
     this.#down.send(() => {
-      if (this.#isClosed) return;
+      if (this.#isClosed || this.#isDropped) return;
       this.#world.touched();
       deliver();
     }, delayMs);

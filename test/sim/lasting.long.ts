@@ -1,0 +1,34 @@
+/** Simulates each lasting fault with a few seeds. */
+import * as assert from "uvu/assert";
+import { suite } from "../support/suite.ts";
+import { runOnce } from "./outcome.ts";
+import { options } from "./short-runs.ts";
+import { LASTING_KINDS } from "./swarm.ts";
+
+const RUNS = 4;
+
+suite(
+  "sim/lasting",
+  (test) => {
+    for (const lasting of LASTING_KINDS) {
+      test(`the cluster makes progress in the scene "${lasting}"`, () => {
+        for (let run = 1; run <= RUNS; run += 1) {
+          const seed = `${lasting}-${run}`;
+          const outcome = runOnce({ ...options(seed), given: { lasting } });
+          if (outcome.kind === "failed")
+            throw new Error(
+              `${outcome.reason}\nreplay: npm run sim -- --seed=${seed} --lasting=${lasting}`,
+            );
+          assert.ok(outcome.tally.of("grants") > 0, seed);
+        }
+      });
+    }
+
+    test("a pre-vote that a slow link has delayed for half a minute deposes no leader", () => {
+      const outcome = runOnce({ ...options("slow-4109"), given: { lasting: "any" } });
+
+      assert.is(outcome.kind === "failed" ? outcome.reason : "", "");
+    });
+  },
+  { timeoutMs: 120_000 },
+);
