@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { buildCopy } from "../../src/backup/build-copy.ts";
 import type { ClusterCopy, GroupSnapshot } from "../../src/backup/copy.ts";
-import { newerSnapshot, survivorSnapshots } from "../../src/backup/survivor.ts";
+import { newerSnapshot, selectSnapshots, survivorSnapshots } from "../../src/backup/survivor.ts";
 import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { KeySlots } from "../../src/base/key-slots.ts";
@@ -11,6 +11,7 @@ import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, MOVES_PAUSE_MS } from "../../src/base
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { CommandFailed, Unavailable } from "../../src/cli/output/complain.ts";
 import { incompleteRestore } from "../../src/cluster/status/restore-status.ts";
+import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
@@ -502,6 +503,52 @@ suite(
       assert.ok((dated?.wallMs ?? 0) > writtenMs + 9_000, `${dated?.wallMs} and ${writtenMs}`);
       const wallMs = undated?.wallMs ?? 0;
       assert.ok(wallMs > 0 && wallMs <= writtenMs, `${wallMs - writtenMs} ms`);
+    });
+
+    test("[R1] a lease in an entry after a gap counts for the hold, also beside a newer replica", () => {
+      const world = readyWorld({ groups: 1 });
+      for (const [key, leaseMs] of Object.entries({ a: 9_000, b: 9_000, long: LEASE_MS }))
+        world.answered(world.leader(0).write(0, setNx(key, "owner", leaseMs)));
+      world.pass(200);
+      world.node(2).disk.groups[0]?.log.splice(-3, 1);
+      world.node(3).disk.groups[0]?.log.pop();
+      const [gapped, newer] = [2, 3].flatMap((node) => snapshotsOf(world, node));
+      assert.ok(gapped && newer && newer.appliedIndex > gapped.appliedIndex);
+
+      for (const snapshot of [gapped, newerSnapshot(gapped, newer), newerSnapshot(newer, gapped)]) {
+        const copy = copyOf(world, [snapshot]);
+        assert.not.ok(keysOf(copy).includes("long"));
+        assert.is(copy.longestLeaseMs, LEASE_MS);
+      }
+      const [complete] = snapshotsOf(world, 1);
+      assert.ok(complete && newerSnapshot(gapped, complete).omission === undefined);
+    });
+
+    test("[R1] a lease counts for the hold although a deposed leader has a longer log without it", () => {
+      const world = readyWorld({ groups: 1 });
+      world.until("node 1 leads", () => world.node(1).leads(0));
+      world.cut(1);
+      for (let key = 0; key < 12; key += 1) {
+        world.node(1).write(0, setNx(`uncommitted ${key}`, "owner", 9_000));
+        world.pass(30);
+      }
+      world.until("another node leads", () => world.node(2).leads(0) || world.node(3).leads(0));
+      world.answered(world.node(2).write(0, setNx("long", "owner", LEASE_MS)));
+      const args = ["lock.acquire", "delayed", "owner", "9000", "DELAY", "7000"];
+      const parsed = machineCommands.parse(args, 0, FEATURE_LEVEL);
+      assert.ok(parsed.kind === "operation");
+      world.answered(world.node(2).write(0, parsed.operation));
+
+      const replicas = [1, 2, 3].flatMap((node) => snapshotsOf(world, node));
+      const copy = buildCopy({
+        clusterId: "test",
+        foundingGroups: 1,
+        ...selectSnapshots(replicas),
+      });
+
+      assert.not.ok(keysOf(copy).includes("long"));
+      assert.is(copy.longestLeaseMs, LEASE_MS + 7_000);
+      assert.is(copy.longestDelayMs, 7_000);
     });
 
     test("[R2] the newest replica and its time do not depend on the order of the directories", () => {

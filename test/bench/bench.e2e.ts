@@ -136,8 +136,8 @@ suite(
         const names = found.map(([name = ""]) => name);
         for (const name of [
           "memory for each held lock",
-          "first answer after kill -9",
-          "first answer after an orderly stop",
+          "first reply after kill -9",
+          "first reply after a graceful stop",
         ]) {
           assert.ok(names.includes(name), name);
         }
@@ -176,10 +176,10 @@ suite(
         assert.equal(
           found.slice(1).map(([name]) => name),
           [
-            "processor time of a request for /metrics",
-            "pairs, without figures",
-            "pairs, figures read each second",
-            "processor time of a pair, with figures / without",
+            "CPU time of a request for /metrics",
+            "pairs, without metrics",
+            "pairs, metrics scraped every second",
+            "CPU time of a pair, with metrics / without",
           ],
         );
         for (const [name, value = ""] of found.slice(1)) assert.match(value, /^\d/, name);
@@ -192,7 +192,7 @@ suite(
         const checkout = dirname(dirname(program));
         const text = await output(["builds", "--short", "--beside", checkout, "--dir", directory]);
 
-        const others = ["- as a tenant", `- beside ${basename(checkout)}`];
+        const others = ["- as a tenant", `- compared with ${basename(checkout)}`];
         const loads = ["pairs, SET NX PX, 100 workers", "SET NX PX, 50 clients × pipeline 16"];
         const names = rows(text).map(([name]) => name);
         assert.equal(names, ["measurement", ...loads.flatMap((load) => [load, ...others])]);

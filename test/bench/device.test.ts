@@ -41,7 +41,7 @@ function writeSynced(path: string, bytes: Uint8Array): void {
   closeSync(descriptor);
 }
 
-suite("benchmark's device", (test) => {
+suite("benchmark's device", (test, linuxTest) => {
   test("a device's written bytes are its written sectors times 512, and exclude reads", () => {
     const text =
       "  518674    52272 12512362   325587 67061776  2657196 1232130664 17581869        0  2767220\n";
@@ -67,7 +67,7 @@ suite("benchmark's device", (test) => {
     assert.is(mountSource("", "/data"), null);
   });
 
-  test("a folder in memory has no device", () => {
+  linuxTest("a folder in memory has no device", () => {
     const directory = mkdtempSync("/dev/shm/paxlock-test-");
     try {
       assert.is(findDevice(directory), null);
@@ -76,7 +76,7 @@ suite("benchmark's device", (test) => {
     }
   });
 
-  test("a device whose counters never change is treated as unknown", async () => {
+  linuxTest("a device whose counters never change is treated as unknown", async () => {
     await withTemporaryDirectory((directory) => {
       const device = join(directory, deviceName(statSync(directory).dev));
       mkdirSync(device);
@@ -85,19 +85,22 @@ suite("benchmark's device", (test) => {
     });
   });
 
-  test("a directory's device counts fsynced writes, and the probe leaves no files", async () => {
-    await withTemporaryDirectory((directory) => {
-      const device = findDevice(directory);
-      assert.equal(readdirSync(directory), []);
-      // A container without its own disk has no device to check.
-      if (device === null) return;
-      const before = deviceBytes(device);
-      writeSynced(join(directory, "file"), randomBytes(MEBIBYTE));
-      assert.ok(deviceBytes(device) - before >= MEBIBYTE);
-    });
-  });
+  linuxTest(
+    "a directory's device counts fsynced writes, and the probe leaves no files",
+    async () => {
+      await withTemporaryDirectory((directory) => {
+        const device = findDevice(directory);
+        assert.equal(readdirSync(directory), []);
+        // A container without its own disk has no device to check.
+        if (device === null) return;
+        const before = deviceBytes(device);
+        writeSynced(join(directory, "file"), randomBytes(MEBIBYTE));
+        assert.ok(deviceBytes(device) - before >= MEBIBYTE);
+      });
+    },
+  );
 
-  test("the device usage between two samples is unknown if either sample lacks it", () => {
+  linuxTest("the device usage between two samples is unknown if either sample lacks it", () => {
     const unknown = usageOf([process.pid], null);
     const known = { processorSeconds: 1_000_000, deviceBytes: 8_192 };
     assert.is(unknown.deviceBytes, null);

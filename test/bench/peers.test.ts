@@ -424,7 +424,7 @@ suite("chart", (test) => {
     assert.equal(
       panels.map(({ title }) => title),
       [
-        "Locks taken and freed in a second, 100 workers",
+        "Lock/unlock pairs per second, 100 workers",
         "Longest time without a lock after kill -9 of the leader, median",
       ],
     );

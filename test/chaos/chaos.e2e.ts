@@ -6,6 +6,7 @@
  * needs Linux and permission to create namespaces. `lab.ts` describes the environment.
  */
 // runner: timed (limits the outage after each fault)
+// runner: same-node (checks safety on the oldest Node)
 import { missingPrograms } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
 import { inLab, LAB_PROGRAMS, runInLab } from "./lab.ts";

@@ -12,7 +12,8 @@ import { ManagedProcess, type Exit } from "../support/managed-process.ts";
 import { paxlockCommand, type LogLine } from "../support/paxlock-process.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { address, fakeClock, type Lab } from "./lab.ts";
+import { address, type Lab } from "./lab.ts";
+import { fakeClock, shiftClock } from "./shifted-clock.ts";
 
 export interface ClusterOptions {
   readonly nodes: number;
@@ -267,9 +268,9 @@ export class ChaosNode {
     this.#paused = false;
   }
 
-  /** Sets the wall clock, in seconds from the true time; the node sees it within a second. */
+  /** Sets the wall clock, in seconds from the true time. */
   moveClock(seconds: number): void {
-    writeFileSync(this.#shiftFile, `${seconds < 0 ? "" : "+"}${seconds}\n`);
+    shiftClock(this.#shiftFile, seconds);
   }
 
   /** How far the node's wall clock is from the true one, in seconds. */

@@ -1,5 +1,5 @@
 /** Tests the lab itself: a cut blocks traffic in one direction only, and clock shifts take effect. */
-import { appendFileSync, mkdirSync, statfsSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, statfsSync } from "node:fs";
 import { createConnection } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -8,7 +8,8 @@ import { until } from "../clients/support.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { address, fakeClock, Lab, type Cut } from "./lab.ts";
+import { address, Lab, type Cut } from "./lab.ts";
+import { fakeClock, shiftClock } from "./shifted-clock.ts";
 
 /** A server that sends, every 20 ms, the number of bytes that it has received so far. */
 const ECHO = `
@@ -84,7 +85,7 @@ suite(
     test("shifting a process's wall clock does not shift its monotonic clock", () =>
       withTemporaryDirectory(async (directory) => {
         const shift = join(directory, "shift");
-        writeFileSync(shift, "+0\n");
+        shiftClock(shift, 0);
         const code = `setInterval(() => console.log(Date.now(), performance.now()), 50)`;
         const env = { ...process.env, ...fakeClock(shift) };
         const program = { command: process.execPath, args: ["-e", code], env };
@@ -97,7 +98,7 @@ suite(
           const startedMs = performance.now();
           const [, steadyBefore] = latest();
 
-          writeFileSync(shift, "-7200\n");
+          shiftClock(shift, -7200);
           await until("the clock has jumped back", () => latest()[0] < Date.now() - 7_000_000);
           const passedMs = performance.now() - startedMs;
           const [, steady] = latest();

@@ -8,8 +8,7 @@
  * unprivileged user gets the required permissions from a user namespace.
  */
 import { execFile, spawn } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { mkdirSync } from "node:fs";
 import { promisify } from "node:util";
 import type { SpawnOptions } from "../support/managed-process.ts";
 import { findProgram, type Program } from "../support/programs.ts";
@@ -23,7 +22,7 @@ const INSIDE = "PAXLOCK_TEST_LAB";
 export const LAB_PROGRAMS: readonly Program[] = [
   "ip",
   "iptables",
-  "faketime",
+  "cc",
   "mount",
   "umount",
   "nsenter",
@@ -176,30 +175,6 @@ function namespace(id: number): string {
 function rule(from: number, cut: Cut): string[] {
   const long = ["-m", "length", "--length", `${BARE_PACKET_BYTES_MAX + 1}:65535`];
   return ["-s", address(from), ...(cut === "messages" ? long : []), "-j", "DROP"];
-}
-
-/**
- * Returns the environment in which libfaketime shifts a program's wall clock. File times and the monotonic
- * clock stay real. `shiftFile` holds the shift in seconds, such as `+3600`, and is read once a second.
- */
-export function fakeClock(shiftFile: string): Record<string, string> {
-  return {
-    LD_PRELOAD: fakeClockLibrary(),
-    FAKETIME_TIMESTAMP_FILE: shiftFile,
-    FAKETIME_CACHE_DURATION: "1",
-    FAKETIME_DONT_FAKE_MONOTONIC: "1",
-    NO_FAKE_STAT: "1",
-  };
-}
-
-/** Debian installs the library in an architecture-specific directory. */
-function fakeClockLibrary(): string {
-  const root = join(dirname(dirname(path("faketime"))), "lib");
-  for (const folder of readdirSync(root).sort()) {
-    const library = join(root, folder, "faketime", "libfaketimeMT.so.1");
-    if (existsSync(library)) return library;
-  }
-  throw new Error("libfaketimeMT.so.1 is not installed (apt-get install faketime)");
 }
 
 function path(program: Program): string {

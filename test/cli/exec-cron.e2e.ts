@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { Client } from "../../src/client/client.ts";
+import { freePort } from "../support/ports.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
@@ -45,6 +46,29 @@ suite(
 
         assert.equal(results, ["0\n", "73", "73"]);
         await assertHeldFor(client, HOUR_MS);
+      });
+    });
+
+    test("a skipped job is never advised to wait, and is a quiet success with --skip-if-held", async () => {
+      await withNode(async ([, , address = ""]) => {
+        const dead = `127.0.0.1:${await freePort()}`;
+        const run = async (...options: string[]) => {
+          const args = ["--address", `${dead},${address}`, "--min-hold=1h", ...options];
+          const { code, stdout, stderr } = await runPaxlock([
+            "exec",
+            ...args,
+            "job",
+            "echo",
+            "ran",
+          ]);
+          return `${code} ${stdout}${stderr}`;
+        };
+
+        assert.is(await run("--skip-if-held"), "0 ran\n");
+        assert.is(await run("--skip-if-held"), "0 ");
+        assert.match(await run(), /^73 (?!.*--wait).*the job was skipped/);
+        assert.match(await run("--skip-if-held", "--wait=1s"), /^2 .*cannot be used together/);
+        assert.match(await run("--skip-if-held", "--user=nobody"), /^1 .*WRONGPASS/);
       });
     });
 

@@ -6,7 +6,17 @@
 // runner: slow
 // runner: online
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import * as assert from "uvu/assert";
@@ -51,13 +61,29 @@ function copySources(folder: string): string {
   return copy;
 }
 
-/** Installs a package in an empty folder, starts it in another one, and runs the examples of its manual. */
-async function installAndServe(folder: string, what: string): Promise<void> {
-  const [installed, cwd] = [join(folder, "installed"), join(folder, "empty")];
-  mkdirSync(installed);
-  mkdirSync(cwd);
-  run(installed, "npm", "install", "--prefer-offline", "--no-audit", "--no-fund", what, VITEST);
+function install(project: string, ...packages: readonly string[]): string {
+  mkdirSync(project);
+  run(project, "npm", "install", "--prefer-offline", "--no-audit", "--no-fund", ...packages);
+  return project;
+}
 
+/** Lists the files of the installed package with their checksums. Minified names depend on the paths of libraries. */
+function digestsOf(project: string): string[] {
+  const directory = join(project, "node_modules/paxlock");
+  const digest = (name: string): string =>
+    createHash("sha256")
+      .update(readFileSync(join(directory, name)))
+      .digest("hex");
+  return readdirSync(directory, { recursive: true, encoding: "utf8" })
+    .filter((name) => !name.startsWith("node_modules") && statSync(join(directory, name)).isFile())
+    .map((name) => (name.includes("cli/dashboard/") ? name : `${name} ${digest(name)}`))
+    .sort();
+}
+
+/** Starts the installed package in an empty folder, takes a lock, and runs `use` with its first port. */
+async function serve(installed: string, use?: typeof runManual): Promise<void> {
+  const cwd = `${installed}-data`;
+  mkdirSync(cwd);
   const port = await freePortRange(3, 10_000);
   const httpPort = await freePortRange(3, 3);
   const paxlock = new ManagedProcess({
@@ -76,34 +102,32 @@ async function installAndServe(folder: string, what: string): Promise<void> {
   }
   one.close();
   other.close();
-  await runManual(installed, port);
+  await use?.(installed, port);
   assert.is((await paxlock.end("SIGTERM")).code, 0, paxlock.describe());
 }
 
 suite(
   "cli/install",
   (test) => {
-    test("npm installs it from a git address, and it starts three nodes in an empty folder", async () => {
+    test("npm installs the same files from a git address and from npm pack, and they start three nodes in an empty folder", async () => {
       await withTemporaryDirectory(async (folder) => {
         const copy = copySources(folder);
         const author = ["-c", "user.name=test", "-c", "user.email=test@localhost"];
         run(copy, "git", "init", "--quiet");
         run(copy, "git", "add", "--all");
         run(copy, "git", ...author, "commit", "--quiet", "--no-gpg-sign", "--message", "all");
+        const fromGit = install(join(folder, "from-git"), `git+${pathToFileURL(copy).href}`);
 
-        await installAndServe(folder, `git+${pathToFileURL(copy).href}`);
-      });
-    });
-
-    test("the tarball from npm pack can be installed and started", async () => {
-      await withTemporaryDirectory(async (folder) => {
-        const copy = copySources(folder);
         symlinkSync(join(root, "node_modules"), join(copy, "node_modules"), "dir");
         run(copy, "npm", "run", "prepare");
         assert.not.ok(existsSync(join(copy, "dist")), "npm ci in a checkout builds nothing");
         run(copy, "npm", "pack", "--pack-destination", folder);
+        const tarball = join(folder, `paxlock-${VERSION}.tgz`);
+        const fromTarball = install(join(folder, "from-tarball"), tarball, VITEST);
 
-        await installAndServe(folder, join(folder, `paxlock-${VERSION}.tgz`));
+        assert.equal(digestsOf(fromGit), digestsOf(fromTarball));
+        await serve(fromGit);
+        await serve(fromTarball, runManual);
       });
     });
 
@@ -112,9 +136,8 @@ suite(
         const [copy, project] = [copySources(folder), join(folder, "project")];
         symlinkSync(join(root, "node_modules"), join(copy, "node_modules"), "dir");
         run(copy, "npm", "run", "pack:client");
-        mkdirSync(project);
         const tarball = join(copy, `paxlock-client-${VERSION}.tgz`);
-        run(project, "npm", "install", "--prefer-offline", "--no-audit", "--no-fund", tarball);
+        install(project, tarball);
 
         const manifest = readFileSync(
           join(project, "node_modules/paxlock-client/package.json"),

@@ -5,25 +5,28 @@ import * as assert from "uvu/assert";
 import { jobRuns, ownSession, signalJob } from "../../src/cli/exec/job-processes.ts";
 import { suite } from "../support/suite.ts";
 
-suite("cli/job-processes", (test) => {
-  test("a job counts as running until its last process exits, even if that process is not yet reaped", async () => {
-    const child = spawn("sleep", ["30"], { detached: true, stdio: "ignore" });
-    const { pid = 0 } = child;
-    const job = { pid, session: pid, mark: "" };
-    const gone = once(child, "exit");
-    assert.is(jobRuns(job), true);
+suite("cli/job-processes", (_test, linuxTest) => {
+  linuxTest(
+    "a job counts as running until its last process exits, even if that process is not yet reaped",
+    async () => {
+      const child = spawn("sleep", ["30"], { detached: true, stdio: "ignore" });
+      const { pid = 0 } = child;
+      const job = { pid, session: pid, mark: "" };
+      const gone = once(child, "exit");
+      assert.is(jobRuns(job), true);
 
-    // The child stays a zombie, because Node cannot reap it until this function returns to the event loop.
-    process.kill(pid, "SIGKILL");
-    execFileSync("sleep", ["0.2"]);
-    assert.is(process.kill(-pid, 0), true);
-    assert.is(jobRuns(job), process.platform !== "linux");
+      // The child stays a zombie, because Node cannot reap it until this function returns to the event loop.
+      process.kill(pid, "SIGKILL");
+      execFileSync("sleep", ["0.2"]);
+      assert.is(process.kill(-pid, 0), true);
+      assert.is(jobRuns(job), false);
 
-    await gone;
-    assert.is(jobRuns(job), false);
-  });
+      await gone;
+      assert.is(jobRuns(job), false);
+    },
+  );
 
-  test("in a shared session, only processes with the job's marker are signalled", async () => {
+  linuxTest("in a shared session, only processes with the job's marker are signalled", async () => {
     const start = (mark: string): ChildProcess =>
       spawn("sleep", ["30"], { stdio: "ignore", env: { PATH: process.env["PATH"], MARK: mark } });
     const [first, second, other] = [start("mine"), start("mine"), start("mine too")];

@@ -1,12 +1,12 @@
 /** What `paxlock locks` and `paxlock info` print, and what counts as a change. */
 import * as assert from "uvu/assert";
+import { formatDuration } from "../../src/base/format-duration.ts";
 import {
   infoText,
   lockJson,
   locksSignature,
   locksText,
   shown,
-  time,
   type ShownLock,
 } from "../../src/cli/locks/locks-text.ts";
 import type { LockHolder, LockOptions, LockWaiter } from "../../src/client/replies.ts";
@@ -194,15 +194,11 @@ suite("cli/locks-text", (test) => {
   });
 
   test("durations are rounded to readable units", () => {
-    assert.equal([0, 999, 1_000, 59_999, 60_000, 3_599_000, 3_600_000, 172_800_000].map(time), [
-      "0 ms",
-      "999 ms",
-      "1.0 s",
-      "60.0 s",
-      "1 min 0 s",
-      "59 min 59 s",
-      "1 h 0 min",
-      "2 d 0 h",
-    ]);
+    assert.equal(
+      [0, 999, 1_000, 59_999, 60_000, 3_599_000, 3_600_000, 172_800_000].map((ms) =>
+        formatDuration(ms),
+      ),
+      ["0 ms", "999 ms", "1.0 s", "60.0 s", "1 min 0 s", "59 min 59 s", "1 h 0 min", "2 d 0 h"],
+    );
   });
 });

@@ -9,6 +9,7 @@ import { fileURLToPath } from "node:url";
 import { buildSync } from "esbuild";
 import * as assert from "uvu/assert";
 import { createClient, RefusedError } from "../../src/client/index.ts";
+import { SIMULATOR_NODE } from "../sim/simulator-node.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -75,7 +76,10 @@ export async function read({ token }: Lock): Promise<bigint> {
 console.log(typeof createClient);
 `;
 
-const compiler = join(root, "node_modules/typescript/bin/tsc");
+function compile(folder: string): void {
+  const compiler = join(root, "node_modules/typescript/bin/tsc");
+  execFileSync(SIMULATOR_NODE, [compiler, "-p", folder], { stdio: "inherit" });
+}
 
 /** Flags that make Node behave as before 20.19, when `require` could not load ES modules. */
 const OLD_NODE = ["--no-experimental-require-module"].filter((flag) =>
@@ -123,7 +127,7 @@ suite(
         writeFileSync(join(folder, "package.json"), '{ "type": "module" }\n');
         writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(SETTINGS));
         writeFileSync(join(folder, "user.ts"), USER);
-        execFileSync(process.execPath, [compiler, "-p", folder], { stdio: "inherit" });
+        compile(folder);
 
         await withPaxlock({ args: ["--groups", "2"] }, ({ port }) => {
           const program = [join(folder, "user.js"), `127.0.0.1:${port}`];
@@ -139,7 +143,7 @@ suite(
         writeFileSync(join(folder, "package.json"), "{}\n");
         writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(OLD_SETTINGS));
         writeFileSync(join(folder, "user.ts"), OLD_USER);
-        execFileSync(process.execPath, [compiler, "-p", folder], { stdio: "inherit" });
+        compile(folder);
 
         const output = execFileSync(process.execPath, [...OLD_NODE, join(folder, "user.js")]);
         assert.is(output.toString(), "function\n");
@@ -157,7 +161,7 @@ suite(
         ]) {
           const compilerOptions = { ...SETTINGS.compilerOptions, ...more };
           writeFileSync(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions }));
-          execFileSync(process.execPath, [compiler, "-p", folder], { stdio: "inherit" });
+          compile(folder);
         }
         const [user, outfile] = [join(folder, "user.mjs"), join(folder, "bundle.cjs")];
         buildSync({ entryPoints: [user], outfile, bundle: true, platform: "node" });

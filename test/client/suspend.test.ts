@@ -11,7 +11,7 @@ import { until } from "../support/until.ts";
 
 const os = createRequire(import.meta.url)("node:os") as typeof Os;
 
-/** Simulates a machine suspend: all system clocks except the monotonic one advance by `ms`. */
+/** Simulates a suspend of Linux: all system clocks except the monotonic one advance by `ms`. */
 function suspend(ms: number): void {
   const { now } = Date;
   const { uptime } = os;
@@ -57,8 +57,8 @@ function held(ttlMs: number): {
   return { lease, signal, sent, losses };
 }
 
-suite("client/suspend", (test) => {
-  test("a lease that expired during a suspend counts as lost at the first check", () => {
+suite("client/suspend", (_test, linuxTest) => {
+  linuxTest("a lease that expired during a suspend counts as lost at the first check", () => {
     const questions: readonly ((lock: ReturnType<typeof held>) => boolean)[] = [
       ({ lease }) => lease.remainingMs() === 0,
       ({ lease }) =>
@@ -83,33 +83,39 @@ suite("client/suspend", (test) => {
     }
   });
 
-  test("a lease that expired during a suspend is reported on resume, and is not renewed", async () => {
-    const before = timers();
-    const { losses, sent, signal } = held(60_000);
+  linuxTest(
+    "a lease that expired during a suspend is reported on resume, and is not renewed",
+    async () => {
+      const before = timers();
+      const { losses, sent, signal } = held(60_000);
 
-    suspend(61_000);
-    await until("the loss is reported", () => losses.length > 0, 500);
+      suspend(61_000);
+      await until("the loss is reported", () => losses.length > 0, 500);
 
-    assert.equal(losses, ["lease-over"]);
-    assert.equal(sent, []);
-    // The job of `paxlock exec` has no time left to stop.
-    const { lateMs } = signal.reason as LockLostError;
-    assert.ok(lateMs > 900 && lateMs < 5_000, `${lateMs} ms`);
-    assert.is(timers(), before, "nothing keeps the process");
-  });
+      assert.equal(losses, ["lease-over"]);
+      assert.equal(sent, []);
+      // The job of `paxlock exec` has no time left to stop.
+      const { lateMs } = signal.reason as LockLostError;
+      assert.ok(lateMs > 900 && lateMs < 5_000, `${lateMs} ms`);
+      assert.is(timers(), before, "nothing keeps the process");
+    },
+  );
 
-  test("a lease that outlasts a suspend keeps its remaining time, and is renewed when due", async () => {
-    const { lease, losses, sent } = held(60_000);
+  linuxTest(
+    "a lease that outlasts a suspend keeps its remaining time, and is renewed when due",
+    async () => {
+      const { lease, losses, sent } = held(60_000);
 
-    suspend(30_000);
-    const leftMs = lease.remainingMs();
-    await until("the lease is renewed", () => sent.length > 0, 500);
+      suspend(30_000);
+      const leftMs = lease.remainingMs();
+      await until("the lease is renewed", () => sent.length > 0, 500);
 
-    assert.ok(leftMs > 28_000 && leftMs <= 30_000, `${leftMs} ms`);
-    assert.equal(losses, []);
-    assert.equal(sent, [60_000]);
-    lease.stop();
-  });
+      assert.ok(leftMs > 28_000 && leftMs <= 30_000, `${leftMs} ms`);
+      assert.equal(losses, []);
+      assert.equal(sent, [60_000]);
+      lease.stop();
+    },
+  );
 });
 
 /** Timers that keep this process alive. */

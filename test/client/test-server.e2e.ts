@@ -1,7 +1,7 @@
 /** Tests the built `paxlock/testing`. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
@@ -12,6 +12,7 @@ import { untilFree } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
+import { readMarkdown } from "../tidy/markdown.ts";
 
 const load = createRequire(import.meta.url);
 const { startPaxlock } = load("paxlock/testing") as typeof Testing;
@@ -98,6 +99,33 @@ suite(
       await server.expire("key", { db: 2 });
       assert.is(await redis.get("key"), null);
       redis.disconnect();
+    });
+
+    test("large tokens pass the manual's Lua fence, and expose a fence that rounds them", async () => {
+      const page = readFileSync(new URL("../../docs/fencing-tokens.md", import.meta.url), "utf8");
+      const exact =
+        readMarkdown(page).blocks.find(({ language }) => language === "lua")?.text ?? "";
+      const rounding = exact.replace("= ARGV[1],", "= tonumber(ARGV[1]),");
+      for (const largeTokens of [false, true]) {
+        await using server = await startPaxlock(largeTokens ? { largeTokens, password: "x" } : {});
+        await using client = createClient({ addresses: [server.url] });
+        const redis = new Redis(server.url);
+        assert.is(await redis.set("first", "owner", "NX"), "OK");
+        const former = await client.acquire("key", HOUR);
+        await server.expire("key");
+        const current = await client.acquire("key", HOUR);
+        const writes = async (script: string, key: string) =>
+          Promise.all(
+            [former, current, current, former].map(async ({ token }) =>
+              redis.eval(script, 1, key, String(token), "value"),
+            ),
+          );
+
+        assert.is(former.token, largeTokens ? 8_912_345_678_901_202n : 2n);
+        assert.equal(await writes(exact, "exact"), [1, 1, 1, 0]);
+        assert.equal(await writes(rounding, "rounding"), [1, 1, 1, largeTokens ? 1 : 0]);
+        redis.disconnect();
+      }
     });
 
     test("invalid options are rejected, including any that would select another server", async () => {

@@ -94,6 +94,30 @@ suite("client/upgrade", (test) => {
     assert.is(reason?.reason, "not-holder");
   });
 
+  test("releasing a lost upgrade ends its shared hold, unless the owner's next lock uses that hold", async () => {
+    for (const [nextToken, expected] of [
+      ["8", ["7"]],
+      ["7", []],
+    ] as const) {
+      const tokens = ["7", "8", nextToken];
+      const released: unknown[] = [];
+      await using client = scriptedClient(([command, , , , token]) => {
+        if (command === "LOCK.INFO") return replyError("NOPERM no");
+        if (command === "LOCK.ACQUIRE") return [tokens.shift() ?? "", TTL_MS, 1];
+        if (command === "LOCK.RELEASE") released.push(token);
+        return command === "LOCK.RENEW" ? null : 1;
+      }).client;
+      const options = { ttlMs: TTL_MS, owner: "me" };
+      const lost = await client.shared("k", options);
+      await lost.upgrade();
+      await errorOf(lost.renew());
+      await client.shared("k", options);
+
+      assert.is(await lost.release(), false);
+      assert.equal(released, expected);
+    }
+  });
+
   test("a completed upgrade starts a new lease", async () => {
     const { client, lock } = await oldSharedLock(() => undefined);
 

@@ -110,6 +110,35 @@ suite("cluster/leader-preference", (test) => {
     expectLeaders(world, "5");
   });
 
+  test("a stopping node gets no group back", () => {
+    const world = ClusterWorld.ready({ nodes: 3, groups: 1, timings });
+    expectLeaders(world, "1");
+    const { ballot } = world.node(1).group(0).paxos;
+    world.node(1).write(0, setNx("a", "b"));
+
+    world.node(2).core.stop(() => undefined);
+    assert.is(run(world, 1, "paxos.prefer node 2"), "OK");
+
+    expectLeaders(world, "1");
+    assert.is(world.node(1).group(0).paxos.ballot, ballot);
+  });
+
+  for (const hasOpenEntry of [false, true]) {
+    test(`a leader whose successor ends during the transfer resumes without a timeout, ${hasOpenEntry ? "before" : "after"} it has stepped down`, () => {
+      const world = ClusterWorld.ready({ nodes: 3, groups: 1, timings });
+      expectLeaders(world, "1");
+      const group = world.node(1).group(0);
+      if (hasOpenEntry) group.openEntry();
+      assert.ok(group.handOver(2));
+      assert.is(group.paxos.isLeader, hasOpenEntry);
+
+      world.node(2).kill();
+      world.pass(150);
+
+      assert.ok(group.paxos.canPropose());
+    });
+  }
+
   test("the only preferred node can be removed, which clears the preference", () => {
     const world = ClusterWorld.ready({ nodes: 4, groups: 2, timings });
     assert.is(run(world, 1, "paxos.prefer node 4"), "OK");

@@ -168,6 +168,22 @@ suite("cluster/level-pin", (test) => {
     }
   });
 
+  test("the upgrade steps also work for a release that keeps the feature level", () => {
+    const heldLevels: Record<NodeId, number> = {};
+    const world = ClusterWorld.ready({ heldLevels });
+    writeEverywhere(world);
+    for (const node of world.nodes) {
+      heldLevels[node.id] = FEATURE_LEVEL;
+      restart(node);
+      world.until("every group has a leader", () => world.allLed());
+      writeEverywhere(world);
+    }
+
+    assert.equal(levels(world), [FEATURE_LEVEL]);
+    assert.not.match(status(world), "confirmation");
+    assert.is(run(world, 2, "paxos.upgrade confirm"), "OK");
+  });
+
   test("with placement, a node also holds the feature level of groups that it does not host", () => {
     const world = placedWorld({ heldLevels: { 3: OLD } });
     writeEverywhere(world);

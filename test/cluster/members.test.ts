@@ -110,6 +110,25 @@ suite("cluster/snapshots", (test) => {
     world.until("it has caught up", () => away.group(0).machine.inspect.counts(0).keys === 101);
   });
 
+  test("a follower fetches the snapshot from another node if the leader cannot read it", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const away = world.follower(0);
+    away.kill();
+    fill(world, world.leader(0));
+    cutLogs(world);
+    world.leader(0).disk.openSnapshot = () => {
+      throw new ReadFailure("the rows are damaged");
+    };
+
+    away.start();
+
+    world.until(
+      "it has caught up",
+      () => away.group(0).machine.inspect.counts(0).keys === 100,
+      8_000,
+    );
+  });
+
   test("a leader aborts a snapshot after a read error, and sends it once the disk recovers", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const away = world.follower(0);
@@ -122,6 +141,7 @@ suite("cluster/snapshots", (test) => {
     const fail = (): never => {
       throw new ReadFailure("EIO: i/o error, read");
     };
+    for (const other of world.nodes) if (other !== leader) other.disk.openSnapshot = fail;
     // The disk fails as the state is opened, at its first rows, and in the middle.
     let [opened, readsLeft] = [0, 0];
     disk.openSnapshot = (group) => {

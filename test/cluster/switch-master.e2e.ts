@@ -22,7 +22,7 @@ suite(
         await cluster.until("the preferred node leads", ({ groups }) =>
           groups[0]?.leader === leader ? null : "another node leads",
         );
-        // Each node checks the leader once per second.
+        // Let every node announce that leader first.
         await sleep(2_000);
         const others = cluster.ids.filter((id) => id !== leader);
         const listeners = await Promise.all(others.map(listenerOf));

@@ -6,6 +6,7 @@ import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
+import { until as eventually } from "../support/until.ts";
 import { until } from "../transport/support.ts";
 
 const VERDICT_EXIT_CODE = 78;
@@ -145,6 +146,7 @@ suite(
       await withPaxlockCluster({}, async (cluster) => {
         await cluster.node(1).stop();
         await untilLedBy(cluster, [2, 3]);
+        assert.is(await call(cluster, 2, "SET", "lock", "alice", "NX"), "OK");
         const file = `${cluster.directory(2)}.backup`;
         const backup = await runPaxlock(["backup", file, "--port", String(cluster.clientPort(2))]);
         assert.is(backup.code, 0, backup.stderr);
@@ -158,7 +160,44 @@ suite(
           const verdict = /has been replaced: cluster "paxlock" was restored into cluster "new"/;
           await Promise.all([2, 3].map((id) => assertStops(cluster, id, verdict)));
         });
-        await assertFinal(cluster, 2, /has been replaced/);
+        await assertFinal(cluster, 2, /has been replaced.*as in a drill, keep/);
+
+        // The way back from a wrong verdict.
+        for (const id of [2, 3]) rmSync(join(cluster.directory(id), "verdict.txt"));
+        const revived = [2, 3].map((id) => run(cluster, id));
+        const ask = (id: number, ...words: string[]): Promise<unknown> =>
+          call(cluster, id, ...words).catch(() => null);
+        await eventually("the lock is back", async () => (await ask(2, "GET", "lock")) === "alice");
+        for (const id of [2, 3]) await ask(id, "SHUTDOWN");
+        await Promise.all(revived);
+      });
+    });
+
+    test("a drill stops no node, even at the address of a member", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        await cluster.node(1).stop();
+        await untilLedBy(cluster, [2, 3]);
+        const args = ["--node-id", "1", "--peers", `1=${cluster.peerAddress(1)}`];
+        const restoring = [...args, "--cluster-id", "drill", "--bootstrap", "restore"];
+        await withPaxlock({ args: restoring }, async ({ port }) => {
+          const drill = [
+            "restore",
+            cluster.directory(1),
+            "--drill",
+            "--hold",
+            "1s",
+            "--port",
+            `${port}`,
+          ];
+          assert.is((await runPaxlock([...drill, "--old-cluster-stopped"])).code, 2);
+          const { code, stderr } = await runPaxlock(drill);
+          assert.is(code, 0, stderr);
+          assert.match(stderr, "is not recorded as replaced");
+          // A restarted node asks at every member's address before it serves.
+          await cluster.node(2).restart();
+          await untilLedBy(cluster, [2, 3]);
+          assert.is(await call(cluster, 2, "SET", "lock", "alice", "NX"), "OK");
+        });
       });
     });
   },

@@ -81,6 +81,7 @@ export function fakeServer(
     rememberMasterName: () => undefined,
     nodes: () => 3,
     metNodes: () => [2, 3],
+    unreadiness: () => null,
     votingProblem: () => null,
     history: () => ({ isOn: false, problem: "", bytes: 0, sinks: [] }),
     status: () => {
@@ -167,6 +168,8 @@ export function fakeServer(
       commits: 4,
       commitMicroseconds: 1000,
       diskWorks: true,
+      isDiskDamaged: false,
+      damagedFiles: 0,
     }),
     groupStatistics: () => [
       {
@@ -177,6 +180,8 @@ export function fakeServer(
         leader: 1,
         leaderless: false,
         refusesWrites: false,
+        mismatches: 0,
+        isQuarantined: false,
         isDownEverywhere: false,
         isHosted: true,
         logBytes: 99,
@@ -193,6 +198,8 @@ export function fakeServer(
         leader: 2,
         leaderless: false,
         refusesWrites: false,
+        mismatches: 0,
+        isQuarantined: false,
         isDownEverywhere: false,
         isHosted: true,
         logBytes: 0,

@@ -48,6 +48,7 @@ suite("commands/sentinel", (test) => {
       return planned.merge([self], reportsNoMaster);
     };
     assert.equal(ask("sentinel", "sentinel get-master-addr-by-name locks"), { kind: "nil-array" });
+    assert.equal(ask("sentinel", "sentinel masters"), []);
     assert.match(JSON.stringify(ask("cluster", "cluster slots")), "CLUSTERDOWN");
     assert.match(String(ask("cluster", "cluster info")), "cluster_state:fail");
   });

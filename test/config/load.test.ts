@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import type { Configuration } from "../../src/config/configuration.ts";
 import type { LoadInput } from "../../src/config/load.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 
 type Case = Partial<Pick<LoadInput, "argv" | "env">> & {
@@ -110,13 +111,16 @@ suite("config/load", (test) => {
     }
   });
 
-  test("directives that are new in Redis 7.4 and Valkey 8 are ignored", () => {
+  test("directives that are new in Redis 7.4 and Valkey are ignored", () => {
     const lines = [
       "hide-user-data-from-log yes",
       "max-new-connections-per-cycle 10",
       "commandlog-request-larger-than 1048576",
       "server-cpulist 0-7:2",
       "bio-cpulist 1,3",
+      "dual-channel-replication-enabled no",
+      "primaryauth secret",
+      "availability-zone a",
     ];
     const files = { "/r": text(lines.join("\n")) };
 
@@ -211,6 +215,25 @@ suite("config/load", (test) => {
     assert.is(file(text("one\n\n")).password, "one\n");
     const files = { "/srv/c": text('requirepass "\\xff b"') };
     assert.is(load({ argv: ["--config", "c"], files }).password, "\xff b");
+  });
+
+  test("white space around the password in a file is kept, with a warning that hides the password", () => {
+    const file = (content: string): Configuration =>
+      load({ argv: ["--requirepass-file", "/p"], files: { "/p": text(content) } });
+    for (const given of ["sesame ", "sesame\t", "sesame\n", " sesame"]) {
+      const { password, warnings } = file(`${given}\n`);
+      assert.is(password, given);
+      assert.match(warnings.join(), "the password in /p begins or ends with white space");
+      assert.not.match(warnings.join(), "sesame");
+    }
+    // The last byte of "à" is a no-break space in Latin-1.
+    for (const given of ["a", "a b\n", "a\r\n", "voilà"]) assert.equal(file(given).warnings, []);
+  });
+
+  test("--hold-feature-level accepts the level of this release", () => {
+    const argv = ["--hold-feature-level", String(FEATURE_LEVEL)];
+
+    assert.is(load({ argv }).pinnedLevel, FEATURE_LEVEL);
   });
 
   test("invalid input gives a one-line error with its source, value and remedy", () => {

@@ -20,7 +20,7 @@ suite("config/settings", (test) => {
       dir: "/srv/paxlock-data",
       maxclients: "10000",
       timeout: "0",
-      "tcp-keepalive": "300",
+      "tcp-keepalive": "60",
       "proto-max-bulk-len": "536870912",
       "client-output-buffer-limit": "normal 268435456 67108864 60 pubsub 33554432 8388608 60",
       "slowlog-log-slower-than": "10000",

@@ -7,6 +7,7 @@
  * the key.
  */
 // runner: slow
+// runner: same-node (checks durability on the oldest Node)
 import { performance } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";

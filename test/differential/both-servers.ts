@@ -23,7 +23,8 @@ export async function withBothServers<T>(
   body: (servers: BothServers) => Promise<T>,
 ): Promise<T> {
   const secret = password === undefined ? [] : ["--requirepass", password];
-  return withRedisServer({}, async (redis) =>
+  // Paxlock has a shorter default than Redis.
+  return withRedisServer({ args: ["--tcp-keepalive", "60"] }, async (redis) =>
     withPaxlock({ args: ["--groups", String(groups), ...secret] }, async (paxlock) => {
       if (password !== undefined) {
         await (await redis.client()).call("CONFIG", "SET", "requirepass", password);

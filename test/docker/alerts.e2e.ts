@@ -118,6 +118,31 @@ suite(
       });
     });
 
+    test("a damaged file raises an alert, even if it was repaired between two scrapes", async () => {
+      await checkCases({
+        intact: [{ disk_damaged: "0", disk_damaged_files_total: "0" }],
+        damaged: [{ disk_damaged: "1", disk_damaged_files_total: "1" }, "DiskDamaged"],
+        repaired: [{ disk_damaged: "0", disk_damaged_files_total: "0 1+0x19" }, "DiskDamaged"],
+      });
+    });
+
+    test("a degraded node and frequent elections raise alerts, and a rolling restart does not", async () => {
+      await checkCases({
+        restarted: [{ degraded: "0", group_ballots_total: "1+0x15 2 3 3 3 3" }],
+        slow: [{ degraded: "1" }, "NodeDegraded"],
+        flapping: [{ repeated_outages: "3" }, "NodeUnstable"],
+        unstable: [{ group_ballots_total: "1+1x20" }, "FrequentElections"],
+      });
+    });
+
+    test("a mismatch between replicas or a quarantine raises one alert", async () => {
+      await checkCases({
+        equal: [{ group_mismatches: "0", group_quarantined: "0" }],
+        differs: [{ group_mismatches: "1", group_quarantined: "0" }, "ReplicasDiverged"],
+        quarantined: [{ group_mismatches: "2", group_quarantined: "1" }, "ReplicasDiverged"],
+      });
+    });
+
     test("lost links, rejected peers and nodes that disagree raise one alert each", async () => {
       await checkCases({
         healthy: [

@@ -33,7 +33,8 @@ const NODES = ["node1", "node2", "node3"] as const;
 type Service = (typeof NODES)[number] | "haproxy";
 const PASSWORD = "secret";
 const WAIT_LIMIT_MS = 120_000;
-const until = untilWith({ limitMs: WAIT_LIMIT_MS, everyMs: 300 });
+/** Each probe starts at least one process, so probes are infrequent. */
+const until = untilWith({ limitMs: WAIT_LIMIT_MS, everyMs: 1_000 });
 const KEYS = Array.from({ length: 24 }, (_, index) => `lock-${index}`);
 
 /** The containers by service: their names differ between versions of docker-compose. */

@@ -37,6 +37,8 @@ export class Engine {
   readonly #daemon: ManagedProcess;
   readonly #folder: string;
   readonly #controlGroup: string;
+  /** Container pids, cached until the next Docker or Compose command, which may restart a container. */
+  readonly #pids = new Map<string, string>();
 
   private constructor(daemon: ManagedProcess, folder: string, controlGroup: string) {
     this.#daemon = daemon;
@@ -86,21 +88,26 @@ export class Engine {
     args: readonly string[],
     { mayFail = false, limitMs = COMMAND_LIMIT_MS } = {},
   ): Promise<Output> {
+    this.#pids.clear();
     return this.#run(client(), args, { mayFail, limitMs });
   }
 
   /** Runs `docker-compose <args>` in a folder. */
   async compose(folder: string, args: readonly string[]): Promise<Output> {
+    this.#pids.clear();
     const file = ["--file", join(folder, "docker/compose.yaml"), "--project-name", "paxlock"];
     return this.#run("docker-compose", [...file, ...args], { limitMs: COMMAND_LIMIT_MS });
   }
 
   /** Runs a host program in a container's network namespace. */
   async inNetworkOf(container: string, command: readonly string[]): Promise<Output> {
-    const inspected = await this.docker(["inspect", "-f", "{{.State.Pid}}", container]);
+    const pid =
+      this.#pids.get(container) ??
+      (await this.docker(["inspect", "-f", "{{.State.Pid}}", container])).stdout.trim();
+    this.#pids.set(container, pid);
     // The pid is relative to the engine's PID namespace, so enter that namespace first.
     const engine = ["nsenter", "--target", String(this.#enginePid()), "--pid", "--mount"];
-    const network = ["nsenter", "--target", inspected.stdout.trim(), "--net"];
+    const network = ["nsenter", "--target", pid, "--net"];
     return this.#run(engine[0] ?? "", [...engine.slice(1), ...network, ...command]);
   }
 

@@ -81,8 +81,10 @@ async function bootstrap(pods: Pods): Promise<void> {
 
 async function loseVolumeDuringRollout(pods: Pods): Promise<void> {
   await pods.loseVolume(1);
+  pods.setSecret("unknown to the running nodes");
   const hook = pods.preStop(3);
   await hook.until(() => hook.stdout.includes("only 1 of the 3 voters") || null);
+  pods.setSecret("secret");
   pods.start(1);
   await succeeds(hook);
   assert.is(hook.stderr, "");
@@ -122,6 +124,24 @@ async function scaleUpAfterOutage(pods: Pods): Promise<void> {
   assert.equal(await settled(pods, [1, 2, 3, 4]), [4, 8, 3, 9]);
 }
 
+/** The old password is removed too early for pod 1, whose hook must wait until it can log in again. */
+async function changePassword(pods: Pods): Promise<void> {
+  const setUser = async (...rules: readonly string[]): Promise<void> => {
+    assert.is(await ask(pods, 1, "ACL", "SETUSER", "default", ...rules), "OK");
+  };
+  await setUser("resetpass", ">secret", ">new");
+  pods.setSecret("new");
+  await setUser("<secret");
+  const hook = pods.preStop(1);
+  await hook.until(() => /WRONGPASS[^]*WRONGPASS/.test(hook.stderr) || null);
+  await setUser(">secret");
+  await succeeds(hook);
+  await pods.stop(1, "SIGTERM");
+  pods.start(1);
+  await settled(pods, [1, 2, 3, 4]);
+  await setUser("<secret");
+}
+
 async function backUp(pods: Pods, directory: string): Promise<void> {
   const container = present(backupPod().spec?.containers[0], "the job has a container");
   const expired = join(directory, "paxlock-20000101T000000Z.backup");
@@ -135,7 +155,7 @@ async function backUp(pods: Pods, directory: string): Promise<void> {
 suite(
   "docker/kubernetes",
   (test) => {
-    test("a lock survives lost volumes, a rollout, scaling and a full outage", () =>
+    test("a lock survives lost volumes, a rollout, scaling, a full outage and a password change", () =>
       withTemporaryDirectory(async (directory) => {
         const pods = await Pods.create(directory);
         try {
@@ -144,6 +164,7 @@ suite(
           await loseVolumeDuringRollout(pods);
           await scaleUpAndDown(pods);
           await scaleUpAfterOutage(pods);
+          await changePassword(pods);
           await backUp(pods, directory);
         } catch (thrown) {
           console.error(pods.describe());

@@ -14,8 +14,9 @@ import { fileURLToPath } from "node:url";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
 import { FlakyNetwork } from "../support/flaky-proxy.ts";
+import { haproxyVariables, withHaproxy } from "../support/haproxy.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
+import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { freePort } from "../support/ports.ts";
 import { findProgram } from "../support/programs.ts";
 import { RespClient } from "../support/resp-client.ts";
@@ -56,40 +57,6 @@ async function alerts(port: number): Promise<readonly string[]> {
     readonly data: { readonly alerts: readonly { readonly labels: { alertname: string } }[] };
   };
   return [...new Set(data.alerts.map(({ labels }) => labels.alertname))].sort();
-}
-
-/** Starts HAProxy, configured through environment variables, and runs `body` with its client port. */
-async function withHaproxy(
-  env: Readonly<Record<string, string>>,
-  body: (port: number, haproxy: ManagedProcess) => Promise<void>,
-  file = join(folder, "haproxy.cfg"),
-): Promise<void> {
-  const port = await freePort();
-  const haproxy = new ManagedProcess({
-    command: findProgram("haproxy") ?? "",
-    args: ["-db", "-f", file],
-    env: { ...process.env, ...env, PAXLOCK_BIND: `127.0.0.1:${port}` },
-  });
-  try {
-    await haproxy.until(async () => {
-      const client = await RespClient.connect({ port }).catch(() => null);
-      client?.close();
-      return client;
-    });
-    await body(port, haproxy);
-  } finally {
-    await haproxy.end("SIGTERM");
-  }
-}
-
-/** Returns the environment variables that give HAProxy the nodes' addresses. */
-function places(cluster: PaxlockCluster): Readonly<Record<string, string>> {
-  return Object.fromEntries(
-    cluster.ids.flatMap((id) => [
-      [`PAXLOCK_NODE${id}`, `127.0.0.1:${cluster.clientPort(id)}`],
-      [`PAXLOCK_HTTP${id}`, String(cluster.doorPort(id, "http"))],
-    ]),
-  );
 }
 
 /** Opens persistent connections through HAProxy. Returns each with the port of the node that it reached. */
@@ -137,7 +104,7 @@ suite(
     test("HAProxy moves clients off a killed, frozen or partitioned node, and keeps other connections", async () => {
       const network = new FlakyNetwork();
       await withPaxlockCluster({ doors: ["http"], network }, async (cluster) => {
-        await withHaproxy(places(cluster), async (port, haproxy) => {
+        await withHaproxy(haproxyVariables(cluster), async (port, haproxy) => {
           const faults = [
             [1, async () => cluster.node(1).kill(), async () => cluster.node(1).restart()],
             [2, () => cluster.node(2).signal("SIGSTOP"), () => cluster.node(2).signal("SIGCONT")],

@@ -17,7 +17,6 @@ import type { Labels } from "./manifest.ts";
 import { imageVariables, nodeContainer, podVariables } from "./manifest.ts";
 
 const PODS_MAX = 6;
-const PASSWORD = "secret";
 const CONTAINER = nodeContainer();
 
 type Ports = Readonly<Record<"client" | "http" | "peer", number>>;
@@ -31,11 +30,12 @@ export class Pods {
   readonly #commands: ManagedProcess[] = [];
   readonly #service = createServer((socket) => void this.#route(socket));
   #routed = 0;
+  #password = "secret";
 
   private constructor(directory: string, ports: readonly Ports[]) {
     this.#directory = directory;
     this.#ports = ports;
-    writeFileSync(join(directory, "password"), PASSWORD);
+    this.setSecret(this.#password);
     const { command, args = [] } = paxlockCommand([]);
     const paxlock = `exec ${[command, ...args].map((word) => `'${word}'`).join(" ")} "$@"`;
     mkdirSync(join(directory, "bin"));
@@ -58,8 +58,19 @@ export class Pods {
   start(ordinal: number, variables = podVariables(`paxlock-${ordinal}`, this.bootstrapMap)): void {
     const { args = ["serve"] } = CONTAINER;
     mkdirSync(this.#volume(ordinal), { recursive: true });
+    writeFileSync(this.#passwordFile(ordinal), this.#password);
     const env = this.#localise(ordinal, variables);
     this.#running.set(ordinal, new ManagedProcess(paxlockCommand(args, env)));
+  }
+
+  /** Changes the Secret. The kubelet updates it in running containers, unless they mount it with `subPath`. */
+  setSecret(password: string): void {
+    this.#password = password;
+    const mount = CONTAINER.volumeMounts?.find(({ name }) => name === "password");
+    for (let ordinal = 1; ordinal <= PODS_MAX; ordinal += 1) {
+      if (this.#running.has(ordinal) && mount?.subPath !== undefined) continue;
+      writeFileSync(this.#passwordFile(ordinal), password);
+    }
   }
 
   pod(ordinal: number): ManagedProcess {
@@ -117,7 +128,7 @@ export class Pods {
   /** Connects to one pod and logs in. */
   async client(ordinal: number): Promise<RespClient> {
     const client = await RespClient.connect({ port: this.#portsOf(ordinal).client });
-    await client.call("AUTH", PASSWORD);
+    await client.call("AUTH", this.#password);
     return client;
   }
 
@@ -158,7 +169,7 @@ export class Pods {
     return {
       ...Object.fromEntries(entries.map(([name, value]) => [name, this.#localAddresses(value)])),
       PAXLOCK_DIR: this.#volume(ordinal),
-      PAXLOCK_REQUIREPASS_FILE: join(this.#directory, "password"),
+      PAXLOCK_REQUIREPASS_FILE: this.#passwordFile(ordinal),
       PAXLOCK_BIND: "127.0.0.1",
       PAXLOCK_PORT: String(client),
       PAXLOCK_HTTP_PORT: String(http),
@@ -175,6 +186,10 @@ export class Pods {
 
   #portsOf(ordinal: number): Ports {
     return present(this.#ports[ordinal - 1], "the ordinal is in range");
+  }
+
+  #passwordFile(ordinal: number): string {
+    return join(this.#directory, `password-${ordinal}`);
   }
 
   #volume(ordinal: number): string {

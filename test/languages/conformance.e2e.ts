@@ -1,15 +1,8 @@
-/** Checks the rules of `docs/writing-a-client.md` for the three files in `docs/examples` and the TypeScript client. */
+/** Checks the rules of `docs/writing-a-client.md` for the files in `docs/examples`, the TypeScript client and the CLI. */
 // runner: timed-light (checks when leases are renewed and lost)
 // runner: online
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
-import { createClient, type Client } from "../../src/client/index.ts";
-import { compile } from "../support/bundle.ts";
-import type { SpawnOptions } from "../support/managed-process.ts";
 import { taken } from "../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
@@ -17,95 +10,25 @@ import { freePort } from "../support/ports.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
-import { Driver, type Job } from "./driver.ts";
-import { output, PROJECTS, TOOLCHAINS } from "./projects.ts";
+import { connectionScenes } from "./connection-scenes.ts";
+import { deploymentScenes } from "./deployment-scenes.ts";
+import type { Job } from "./driver.ts";
+import { output, TOOLCHAINS } from "./projects.ts";
 import { withRelay } from "./relay.ts";
-
-const EXAMPLES = fileURLToPath(new URL("../../docs/examples", import.meta.url));
-const LEASE_MS = { short: 3_000, faults: 6_000, long: 60_000 } as const;
-const WAIT_MS = 120_000;
-
-const urlOf = (port: number): string => `redis://127.0.0.1:${port}`;
-
-let programs: Promise<Record<string, SpawnOptions>> | undefined;
-
-async function buildDrivers(): Promise<Record<string, SpawnOptions>> {
-  const directory = mkdtempSync(join(tmpdir(), "paxlock-drivers-"));
-  process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
-  const build = async (language: keyof typeof PROJECTS, main: string): Promise<SpawnOptions> => {
-    cpSync(new URL(`${language}/${main}`, import.meta.url), join(directory, language, main));
-    return PROJECTS[language](join(directory, language), EXAMPLES, main);
-  };
-  const [python, go, java, bundle] = await Promise.all([
-    build("python", "driver.py"),
-    build("go", "driver.go"),
-    build("java", "Driver.java"),
-    compile("test/languages/typescript/driver.ts"),
-  ]);
-  return { python, go, java, typescript: { command: process.execPath, args: [bundle] } };
-}
-
-/** Runs `body` with a driver for each language. `observer` is the test's own client. */
-async function withDrivers(
-  urls: readonly string[],
-  body: (drivers: readonly Driver[], observer: Client) => Promise<unknown>,
-): Promise<void> {
-  const built = Object.entries(await (programs ??= buildDrivers()));
-  const drivers = built.map(([language, command]) => new Driver(language, command));
-  const observer = createClient({ addresses: urls });
-  try {
-    await body(drivers, observer);
-  } catch (thrown) {
-    for (const { stdout, stderr } of drivers) console.log(stdout, stderr);
-    throw thrown;
-  } finally {
-    await Promise.all([observer.close(), ...drivers.map(async (driver) => driver.kill())]);
-  }
-}
-
-interface Scene {
-  readonly driver: Driver;
-  readonly key: string;
-  readonly node: Paxlock;
-  readonly urls: readonly string[];
-  readonly observer: Client;
-}
-
-/** Runs a scenario in all languages at once, on one node and with one key per language. */
-async function inEachLanguage(play: (scene: Scene) => Promise<void>): Promise<void> {
-  await withPaxlock({}, async (node) => {
-    const urls = [urlOf(node.port)];
-    await withDrivers(urls, async (drivers, observer) =>
-      Promise.all(
-        drivers.map(async (driver) => play({ driver, key: driver.language, node, urls, observer })),
-      ),
-    );
-  });
-}
-
-async function untilQueued(observer: Client, key: string, count: number): Promise<void> {
-  await until(
-    `${key} has ${count} waiters`,
-    async () => (await observer.queue(key, { count: 1_000 })).length === count,
-  );
-}
-
-/** Checks that the jobs hold their lock one at a time, in this order and with increasing tokens. */
-async function takeTurns(jobs: readonly Job[]): Promise<void> {
-  let last = 0n;
-  for (const [index, job] of jobs.entries()) {
-    const token = await job.token();
-    assert.ok(token > last, `${job.name}: token ${token} after ${last}`);
-    last = token;
-    assert.is(await job.check(), "held", job.name);
-    for (const later of jobs.slice(index + 1)) assert.equal(later.seen("granted"), [], later.name);
-    assert.is(await job.end(), "released", job.name);
-    assert.equal(job.seen("notified"), [], job.name);
-  }
-}
+import {
+  inEachLanguage,
+  LEASE_MS,
+  programsOf,
+  sharedStage,
+  takeTurns,
+  untilQueued,
+  urlOf,
+  WAIT_MS,
+  withDrivers,
+} from "./stage.ts";
 
 /**
- * Each language holds one lock and waits for all four, at the leader. Holds and queue positions must outlast the fault
+ * Each language holds one lock and waits for all of them, at the leader. Holds and queue positions must outlast the fault
  * by a full lease. `fault` receives the nodes in the order in which the clients try them.
  */
 async function survives(
@@ -189,20 +112,6 @@ suite(
       await survives(([leader]) => leader?.signal("SIGSTOP"));
     });
 
-    test("a break is reported to the holder, at the latest by its release", async () => {
-      await inEachLanguage(async ({ driver, key, urls, observer }) => {
-        const holder = driver.client(LEASE_MS.short, urls)(key);
-        const token = await holder.token();
-        const next = driver.client(LEASE_MS.long, urls)(key, WAIT_MS);
-        assert.is(await observer.break(key, { token }), 1, key);
-
-        await holder.until("notified");
-        assert.equal([await holder.check(), await holder.end()], ["lost", "lost"], key);
-        assert.is(await observer.break(key, { token: await next.token() }), 1, key);
-        assert.is(await next.end(), "lost", key);
-      });
-    });
-
     test("the first check after a pause longer than the lease fails", async () => {
       await inEachLanguage(async ({ driver, key, urls, observer }) => {
         const holder = driver.client(LEASE_MS.short, urls)(key);
@@ -216,61 +125,6 @@ suite(
         await holder.until("notified");
         assert.is(await holder.end(), "lost", key);
         assert.ok(next.token > token && (await observer.check(key, next.token)), key);
-      });
-    });
-
-    test("a holder that cannot renew stops before the next grant, even if its own grant arrived late", async () => {
-      await inEachLanguage(async ({ driver, key, node, observer }) => {
-        await withRelay(node.port, async (relay) => {
-          const acquire = driver.client(LEASE_MS.faults, [relay.url]);
-          await takeTurns([acquire(key)]);
-          relay.withholds = /LOCK\.RENEW|SUBSCRIBE/i;
-          relay.replyDelayMs = 400;
-          const holder = acquire(key);
-          await holder.token();
-          relay.replyDelayMs = 0;
-          const unchecked = acquire(`${key}-unchecked`);
-          await observer.acquire(key, { waitMs: WAIT_MS });
-
-          assert.is(await holder.check(), "lost", key);
-          await unchecked.until("notified");
-        });
-      });
-    });
-
-    test("an attempt that arrives after the release does not take the lock again", async () => {
-      await inEachLanguage(async ({ driver, key, node, urls }) => {
-        await withRelay(node.port, async (relay) => {
-          relay.withholds = /LOCK\.ACQUIRE/i;
-          await takeTurns([driver.client(LEASE_MS.long, [relay.url, ...urls])(key)]);
-
-          const [late] = relay.withheld;
-          assert.ok(late, key);
-          const reply = await (await node.client()).call(...late);
-          assert.ok(reply instanceof RespError && reply.message.startsWith("STALE"), key);
-        });
-      });
-    });
-
-    test("a request that is given up or cancelled is withdrawn", async () => {
-      await inEachLanguage(async ({ driver, key, node, urls, observer }) => {
-        await observer.acquire(key);
-        await withRelay(node.port, async (relay) => {
-          relay.withholds = /LOCK\.ACQUIRE/i;
-          const job = driver.client(LEASE_MS.faults, [relay.url])(key);
-          assert.is(await job.until("ended"), "unavailable", key);
-          await until(`${key} withdraws`, async () =>
-            Promise.resolve(relay.forwarded.includes("WITHDRAW") || null),
-          );
-          const reply = await (await node.client()).call(...(relay.withheld.at(-1) ?? []));
-          assert.ok(reply instanceof RespError && reply.message.startsWith("STALE"), key);
-        });
-        // One Python thread cannot cancel another.
-        if (driver.language === "python") return;
-        const waiter = driver.client(LEASE_MS.long, urls)(key, WAIT_MS);
-        await untilQueued(observer, key, 1);
-        assert.is(await waiter.end("cancel"), "cancelled", key);
-        await untilQueued(observer, key, 0);
       });
     });
 
@@ -307,7 +161,7 @@ suite(
     });
 
     test("a forked Python process does not release its parent's lock when it exits", async () => {
-      const { python } = await (programs ??= buildDrivers());
+      const { python } = await programsOf("libraries");
       assert.ok(python);
       await withPaxlock({}, async ({ port }) => {
         const program = `
@@ -319,6 +173,14 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
     print(redis.from_url(sys.argv[1]).exists("k"))`;
 
         assert.is(await output({ ...python, args: ["-c", program, urlOf(port)] }), "1\n");
+      });
+    });
+
+    test("asyncio tasks do not starve each other, and a cancelled task leaves no lock behind", async () => {
+      const { python } = await programsOf("libraries");
+      assert.ok(python);
+      await withPaxlock({}, async ({ port }) => {
+        assert.is(await output({ ...python, args: ["cancellations.py", urlOf(port)] }), "done\n");
       });
     });
 
@@ -343,8 +205,111 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
       });
     });
 
-    test("a URL selects the user and the database, and permanent errors name their cause", async () => {
-      await inEachLanguage(async ({ driver, key, node }) => {
+    const scene = sharedStage(test, "libraries");
+
+    scene(
+      "a request that is given up or cancelled is withdrawn",
+      async ({ driver, key, node, urls, observer }) => {
+        await observer.acquire(key);
+        await withRelay(node.port, async (relay) => {
+          relay.withholds = /LOCK\.ACQUIRE/i;
+          const job = driver.client(LEASE_MS.faults, [relay.url])(key);
+          assert.is(await job.until("ended"), "unavailable", key);
+          await until(`${key} withdraws`, async () =>
+            Promise.resolve(relay.forwarded.includes("WITHDRAW") || null),
+          );
+          const reply = await (await node.client()).call(...(relay.withheld.at(-1) ?? []));
+          assert.ok(reply instanceof RespError && reply.message.startsWith("STALE"), key);
+        });
+        // One Python thread cannot cancel another.
+        if (driver.language === "python") return;
+        const waiter = driver.client(LEASE_MS.long, urls)(key, WAIT_MS);
+        await untilQueued(observer, key, 1);
+        assert.is(await waiter.end("cancel"), "cancelled", key);
+        await untilQueued(observer, key, 0);
+      },
+    );
+
+    scene(
+      "a holder that cannot renew stops before the next grant, even if its own grant arrived late",
+      async ({ driver, key, node, observer }) => {
+        await withRelay(node.port, async (relay) => {
+          const acquire = driver.client(LEASE_MS.faults, [relay.url]);
+          await takeTurns([acquire(key)]);
+          relay.withholds = /LOCK\.RENEW|SUBSCRIBE/i;
+          relay.replyDelayMs = 400;
+          const holder = acquire(key);
+          await holder.token();
+          relay.replyDelayMs = 0;
+          const unchecked = acquire(`${key}-unchecked`);
+          await observer.acquire(key, { waitMs: WAIT_MS });
+
+          assert.is(await holder.check(), "lost", key);
+          await unchecked.until("notified");
+        });
+      },
+    );
+
+    scene(
+      "a lock is not handed to the program if the reply to its first renewal has outlasted the lease",
+      async ({ driver, key, node, observer }) => {
+        await withRelay(node.port, async (relay) => {
+          const first = await observer.acquire(key);
+          const job = driver.client(LEASE_MS.short, [relay.url])(key, WAIT_MS);
+          await untilQueued(observer, key, 1);
+          await sleep(LEASE_MS.short / 3);
+          const resume = relay.stallAfter(/LOCK\.RENEW/i);
+          await first.release();
+          const rival = await observer.acquire(key, { waitMs: WAIT_MS });
+          resume();
+
+          await until(
+            `${key} reacts`,
+            async () =>
+              job.seen("granted").length +
+                job.seen("ended").length +
+                (await observer.queue(key)).length >
+              0,
+          );
+          assert.equal(job.seen("granted"), [], key);
+          await rival.release();
+        });
+      },
+    );
+
+    scene(
+      "an attempt that arrives after the release does not take the lock again",
+      async ({ driver, key, node, urls }) => {
+        await withRelay(node.port, async (relay) => {
+          relay.withholds = /LOCK\.ACQUIRE/i;
+          await takeTurns([driver.client(LEASE_MS.long, [relay.url, ...urls])(key)]);
+
+          const [late] = relay.withheld;
+          assert.ok(late, key);
+          const reply = await (await node.client()).call(...late);
+          assert.ok(reply instanceof RespError && reply.message.startsWith("STALE"), key);
+        });
+      },
+    );
+
+    scene(
+      "a break is reported to the holder, at the latest by its release",
+      async ({ driver, key, urls, observer }) => {
+        const holder = driver.client(LEASE_MS.short, urls)(key);
+        const token = await holder.token();
+        const next = driver.client(LEASE_MS.long, urls)(key, WAIT_MS);
+        assert.is(await observer.break(key, { token }), 1, key);
+
+        await holder.until("notified");
+        assert.equal([await holder.check(), await holder.end()], ["lost", "lost"], key);
+        assert.is(await observer.break(key, { token: await next.token() }), 1, key);
+        assert.is(await next.end(), "lost", key);
+      },
+    );
+
+    scene(
+      "a URL selects the user and the database, and permanent errors name their cause",
+      async ({ driver, key, node }) => {
         const admin = await node.client();
         await taken(admin, "ACL", "SETUSER", key, "on", ">p@ss", `~${key}`, "+@all");
         await taken(admin, "SELECT", 3);
@@ -358,8 +323,11 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
           "invalid username-password",
         );
         assert.match(await login("p%40ss")("other", WAIT_MS).until("ended"), /no permissions/i);
-      });
-    });
+      },
+    );
+
+    connectionScenes(test, "node");
+    deploymentScenes(test, "node");
   },
-  { timeoutMs: 600_000, needs: TOOLCHAINS },
+  { timeoutMs: 600_000, needs: [...TOOLCHAINS, "openssl", "redis-cli", "setpriv"] },
 );

@@ -3,11 +3,14 @@
  *
  * | command on standard input | events on standard output |
  * |---|---|
+ * | `tls CA [CERTIFICATE]` | |
  * | `client NAME TTL-MS URL...` | |
- * | `acquire JOB CLIENT KEY WAIT-MS` | `JOB granted TOKEN` and, after a loss, `JOB notified`; or `JOB ended ERROR` |
+ * | `acquire JOB CLIENT KEY WAIT-MS` | `JOB granted TOKEN` and, after a loss, `JOB notified`; or `JOB failed MESSAGE` and `JOB ended ERROR` |
  * | `check JOB` | `JOB checked held` or `JOB checked lost` |
  * | `release JOB` | `JOB ended released` or `JOB ended lost` |
  * | `cancel JOB` | `JOB ended cancelled` |
+ *
+ * `tls` applies to later clients. Its arguments are paths without the endings `.pem`, `.key` and `.p12`.
  */
 import { spawn, type ChildProcessWithoutNullStreams } from "node:child_process";
 import { once } from "node:events";
@@ -15,6 +18,22 @@ import type { SpawnOptions } from "../support/managed-process.ts";
 import { until } from "../support/until.ts";
 
 const EVENT_LIMIT_MS = 30_000;
+
+/** Runs `body` with a driver for each named program, and prints their output if it fails. */
+export async function withPrograms<T>(
+  programs: Readonly<Record<string, SpawnOptions>>,
+  body: (drivers: readonly Driver[]) => Promise<T>,
+): Promise<T> {
+  const drivers = Object.entries(programs).map(([name, command]) => new Driver(name, command));
+  try {
+    return await body(drivers);
+  } catch (thrown) {
+    for (const { stdout, stderr } of drivers) console.log(stdout, stderr);
+    throw thrown;
+  } finally {
+    await Promise.all(drivers.map(async (driver) => driver.kill()));
+  }
+}
 
 export class Driver {
   readonly language: string;
@@ -58,7 +77,7 @@ export class Driver {
   }
 }
 
-type Event = "granted" | "notified" | "checked" | "ended";
+type Event = "granted" | "notified" | "checked" | "failed" | "ended";
 
 /** One acquisition, from its request to its release. */
 export class Job {
@@ -77,9 +96,12 @@ export class Job {
   }
 
   async until(event: Event, index = 0): Promise<string> {
+    let scanned = 0;
     return until(
       `${this.name} reports "${event}"`,
       () => {
+        if (scanned === this.#driver.stdout.length) return null;
+        scanned = this.#driver.stdout.length;
         const detail = this.seen(event)[index] ?? null;
         if (detail === null && this.seen("ended").length > 0) {
           throw new Error(`${this.name} did not report "${event}"`);

@@ -12,6 +12,7 @@ export const VITEST = "vitest@4.1.12";
 const modules = fileURLToPath(new URL("../../node_modules/", import.meta.url));
 const PROGRAMS = [
   ["python", "main.py"],
+  ["python", "main_async.py"],
   ["go", "main.go"],
   ["java", "Main.java"],
 ] as const;
@@ -30,6 +31,7 @@ export async function runManual(cwd: string, port: number): Promise<void> {
   const docs = join(cwd, "node_modules/paxlock/docs");
   const names = ["languages.md", "testing.md"]
     .flatMap((page) => readMarkdown(readFileSync(join(docs, page), "utf8")).blocks)
+    .filter(({ language }) => language !== "sh")
     .map(({ text }) => {
       const [, name = ""] = /^\S+ (\S+)\n/.exec(text) ?? [];
       const ported = text.replace(/\b63(79|80)\b/g, (old) => String(port + Number(old) - 6379));

@@ -33,35 +33,59 @@ async function libraries(manifest: string, install: (to: string) => SpawnOptions
   return directory;
 }
 
+/** Returns the command that runs `main` with the libraries of a requirements file. */
+export async function pythonProgram(
+  cwd: string,
+  manifest: string,
+  main: string,
+): Promise<SpawnOptions> {
+  const PYTHONPATH = await libraries(manifest, (to) => ({
+    command: "python3",
+    args: ["-m", "pip", "install", "--quiet", "--target", to, "-r", manifest],
+  }));
+  return { command: "python3", args: [main], cwd, env: { ...process.env, PYTHONPATH } };
+}
+
+/** Builds `main` with the `go.mod` and `go.sum` of the directory `module`, and returns the command that runs it. */
+export async function goProgram(cwd: string, module: string, main: string): Promise<SpawnOptions> {
+  for (const name of ["go.mod", "go.sum"]) cpSync(join(module, name), join(cwd, name));
+  await output({ command: "go", args: ["build", "-o", "app", main], cwd });
+  return { command: join(cwd, "app"), args: [], cwd };
+}
+
+/** Compiles `main` and the sources that it uses with the libraries of a `pom.xml`, and returns the command that runs it. */
+export async function javaProgram(
+  cwd: string,
+  manifest: string,
+  main: string,
+): Promise<SpawnOptions> {
+  const jars = await libraries(manifest, (to) => ({
+    command: "mvn",
+    args: ["-B", "-q", "-f", manifest, "dependency:copy-dependencies", `-DoutputDirectory=${to}`],
+  }));
+  const classes = ["-cp", `.:${jars}/*`];
+  await output({
+    command: "javac",
+    args: [...JVM.map((flag) => `-J${flag}`), ...classes, main],
+    cwd,
+  });
+  return { command: "java", args: [...JVM, ...classes, main.replace(".java", "")], cwd };
+}
+
 /** Each function takes the project's directory and that of the examples, and returns the command that runs `main`. */
 export const PROJECTS = {
   async python(cwd: string, examples: string, main: string): Promise<SpawnOptions> {
-    const manifest = join(here, "python/requirements.txt");
-    const PYTHONPATH = await libraries(manifest, (to) => ({
-      command: "python3",
-      args: ["-m", "pip", "install", "--quiet", "--target", to, "-r", manifest],
-    }));
     cpSync(join(examples, "paxlock.py"), join(cwd, "paxlock.py"));
-    return { command: "python3", args: [main], cwd, env: { ...process.env, PYTHONPATH } };
+    return pythonProgram(cwd, join(here, "python/requirements.txt"), main);
   },
 
   async go(cwd: string, examples: string, main: string): Promise<SpawnOptions> {
-    for (const name of ["go.mod", "go.sum"]) cpSync(join(here, "go", name), join(cwd, name));
     cpSync(join(examples, "paxlock.go"), join(cwd, "paxlock/paxlock.go"));
-    await output({ command: "go", args: ["build", "-o", "app", main], cwd });
-    return { command: join(cwd, "app"), args: [], cwd };
+    return goProgram(cwd, join(here, "go"), main);
   },
 
   async java(cwd: string, examples: string, main: string): Promise<SpawnOptions> {
-    const manifest = join(here, "java/pom.xml");
-    const jars = await libraries(manifest, (to) => ({
-      command: "mvn",
-      args: ["-B", "-q", "-f", manifest, "dependency:copy-dependencies", `-DoutputDirectory=${to}`],
-    }));
     cpSync(join(examples, "Paxlock.java"), join(cwd, "Paxlock.java"));
-    const classes = ["-cp", `.:${jars}/*`];
-    const args = [...JVM.map((flag) => `-J${flag}`), ...classes, "Paxlock.java", main];
-    await output({ command: "javac", args, cwd });
-    return { command: "java", args: [...JVM, ...classes, main.replace(".java", "")], cwd };
+    return javaProgram(cwd, join(here, "java/pom.xml"), main);
   },
 };

@@ -1,4 +1,5 @@
 /** On Node.js 20, only the order of imports keeps V8's memory reducer from discarding a node's compiled code. */
+// runner: same-node (needs Node 20)
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { paxlockCommand } from "../support/paxlock-process.ts";

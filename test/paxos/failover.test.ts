@@ -43,8 +43,10 @@ class Cluster {
   readonly #random: Prng;
   readonly #place: Place;
   readonly #nodes: Node[];
-  readonly #events = new Heap<Event>((left, right) =>
-    left.timeMs === right.timeMs ? left.sequence < right.sequence : left.timeMs < right.timeMs,
+  readonly #events = new Heap<Event>(
+    (left, right) =>
+      left.timeMs === right.timeMs ? left.sequence < right.sequence : left.timeMs < right.timeMs,
+    ({ timeMs }) => timeMs,
   );
   #sequence = 0;
   #nowMs = 0;

@@ -156,8 +156,8 @@ export const SOURCE_MUTANTS: readonly SourceMutant[] = [
     edits: [
       {
         file: "group.ts",
-        from: "    this.#electionTicks = this.#drawElectionTicks();\n    this.#isAlone",
-        to: `    this.#electionTicks = this.#drawElectionTicks();
+        from: "    this.#highestBallot = promised;\n    this.#isAlone",
+        to: `    this.#highestBallot = promised;
     for (const members of this.#log.openMembers()) {
       const accepted = new Membership(members);
       if (accepted.isAlone(options.self)) this.#membership = accepted;

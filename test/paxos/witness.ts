@@ -10,7 +10,8 @@ import type { PaxosRecord } from "../../src/paxos/records.ts";
 /** Returns the number that identifies a value. The no-op is 0, and memberships are negative. */
 function numberOf(value: Uint8Array): number {
   if (value.length === 0) return 0;
-  if (!isMembersValue(value)) return new DataView(value.buffer, value.byteOffset).getUint32(0);
+  // A `DataView` would make V8 move the small array to a buffer outside the heap.
+  if (!isMembersValue(value)) return value.reduce((sum, byte) => sum * 256 + byte, 0);
   let number = 7;
   for (const byte of value) number = (number * 31 + byte) % 1_000_000_007;
   return -number;

@@ -187,8 +187,10 @@ export class World {
   readonly #initial: readonly Member[];
   readonly #nodes: WorldNode[];
   readonly #blocked = new Set<number>();
-  readonly #events = new Heap<Event>((left, right) =>
-    left.timeMs === right.timeMs ? left.sequence < right.sequence : left.timeMs < right.timeMs,
+  readonly #events = new Heap<Event>(
+    (left, right) =>
+      left.timeMs === right.timeMs ? left.sequence < right.sequence : left.timeMs < right.timeMs,
+    ({ timeMs }) => timeMs,
   );
   #sequence = 0;
   #nowMs = 0;
@@ -604,7 +606,7 @@ export class World {
       const burst = this.#workload.between(1, 3);
       for (let count = 0; count < burst && group.canPropose(); count += 1) {
         const value = new Uint8Array(4);
-        new DataView(value.buffer).setUint32(0, this.#nextValue);
+        for (let at = 0; at < 4; at += 1) value[at] = this.#nextValue >>> (24 - 8 * at);
         this.#nextValue += 1;
         this.tally.proposals += 1;
         group.propose(value);

@@ -3,8 +3,9 @@
  * command, `npm install` links this checkout's packages, and the pages' ports are mapped to free ones.
  */
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { SIMULATOR_NODE } from "../sim/simulator-node.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { paxlockCommand } from "../support/paxlock-process.ts";
 import { freePortRange, untilFree } from "../support/ports.ts";
@@ -19,8 +20,12 @@ const STOP_LIMIT_MS = 60_000;
 /** The first client port in the documentation. Peer ports are 10000 higher. */
 const DEFAULT_PORT = 6379;
 const PORTS = 6;
+/** The Sentinel ports of `npm start`. */
+const SENTINEL_PORTS = [26_379, 26_380, 26_381];
 /** Mapped to the last client port, so a page that uses it runs a single node. */
 const HTTP_PORT = /\b8080\b/g;
+/** The examples that run in the checkout are simulations, so they take `node` from this directory. */
+const SIMULATOR_BIN = dirname(SIMULATOR_NODE);
 const PEER_DISTANCE = 10_000;
 /** The line that redis-cli adds to an answer that took half a second or longer. */
 const SLOW_ANSWER = /^\(\d+\.\d\ds\)$/;
@@ -46,6 +51,7 @@ const READY_LINES = [/^\{.*"msg":"ready".*\}$/m, /^ready; try: /m];
 export class Stage {
   readonly folder: string;
   readonly port: number;
+  readonly #sentinelPort: number;
   readonly #programs: string;
   /** Environment variables for every command, including those that the page has exported. */
   readonly variables: Record<string, string> = {};
@@ -53,7 +59,8 @@ export class Stage {
   /** Nodes that the page's commands have started in the background. */
   readonly #beside: ManagedProcess[] = [];
 
-  private constructor(folder: string, port: number) {
+  private constructor(folder: string, port: number, sentinelPort: number) {
+    this.#sentinelPort = sentinelPort;
     this.folder = join(folder, "reader");
     this.port = port;
     this.#programs = join(folder, "programs");
@@ -61,7 +68,11 @@ export class Stage {
 
   /** Creates the environment for one page in an empty directory, which the caller removes after {@link close}. */
   static async open(folder: string): Promise<Stage> {
-    const stage = new Stage(folder, await freePortRange(PORTS, PEER_DISTANCE));
+    const stage = new Stage(
+      folder,
+      await freePortRange(PORTS, PEER_DISTANCE),
+      await freePortRange(SENTINEL_PORTS.length, PEER_DISTANCE),
+    );
     const client = findProgram("redis-cli");
     if (client === null) throw new Error("redis-cli is not installed; declare it in `needs`");
     mkdirSync(stage.#programs);
@@ -72,13 +83,14 @@ export class Stage {
       `#!/bin/sh\nexec "${client}" -p ${stage.port} --no-raw "$@"\n`,
       { mode: 0o755 },
     );
-    const { command, args } = paxlockCommand([]);
+    const { command, args, env } = paxlockCommand([]);
+    const cache = `export NODE_COMPILE_CACHE="${env?.["NODE_COMPILE_CACHE"] ?? ""}"`;
     // Set PAXLOCK_PORT only without `--config`, because it would override the port in the configuration file.
     const defaultPort = `case "$*" in *--config*) ;; *) export PAXLOCK_PORT=${stage.port} ;; esac`;
     const words = [command, ...args].map((word) => `"${word}"`).join(" ");
     writeFileSync(
       join(stage.#programs, "paxlock"),
-      `#!/bin/sh\n${defaultPort}\nexec ${words} "$@"\n`,
+      `#!/bin/sh\n${defaultPort}\n${cache}\nexec ${words} "$@"\n`,
       {
         mode: 0o755,
       },
@@ -108,6 +120,9 @@ export class Stage {
         ported = ported.replace(pattern, String(this.port + distance + step));
       }
     }
+    for (const [step, port] of SENTINEL_PORTS.entries()) {
+      ported = ported.replaceAll(`port: ${port}`, `port: ${this.#sentinelPort + step}`);
+    }
     return ported.replace(HTTP_PORT, String(this.port + PORTS - 1));
   }
 
@@ -123,7 +138,8 @@ export class Stage {
       else if (start !== null) await this.#start(words(this.#ported(start[1] ?? "")));
       else if (beside !== null) this.#startBeside(words(this.#ported(beside[1] ?? "")));
       else if (redis !== null) await this.#startRedis(words(this.#ported(redis[1] ?? "")));
-      else await this.#run(command, inCheckout ? root : this.folder);
+      else if (inCheckout) await this.#run(`PATH="$SIMULATOR_BIN:$PATH"; ${command}`, root);
+      else await this.#run(command, this.folder);
     }
   }
 
@@ -158,6 +174,7 @@ export class Stage {
     const [command, first] = npm === undefined ? ["npm", []] : [process.execPath, [npm]];
     const directory = join(this.folder, "paxlock-data");
     const options = ["--port", String(this.port), "--dir", directory];
+    options.push("--sentinel-port", String(this.#sentinelPort));
     await this.#started(
       new ManagedProcess({
         command,
@@ -281,7 +298,7 @@ export class Stage {
       return !name.startsWith("PAXLOCK_") && name !== "ONLY";
     });
     const path = `${this.#programs}${delimiter}${process.env["PATH"] ?? ""}`;
-    return { ...Object.fromEntries(inherited), ...this.variables, PATH: path };
+    return { ...Object.fromEntries(inherited), ...this.variables, PATH: path, SIMULATOR_BIN };
   }
 }
 

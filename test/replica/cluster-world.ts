@@ -42,6 +42,7 @@ import { isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { Answer, echoEngine, ManualClock, ManualScheduler, sessionIds } from "./world.ts";
+import type { Divergence } from "../../src/group/agreement.ts";
 
 const LINK_MS = 1;
 const DISK_MS = 1;
@@ -350,6 +351,11 @@ export class TestNode {
   /** The cluster id of its data directory. */
   cluster = "test";
   boot = 0;
+  /** The share of the time that the process reports as CPU time. */
+  cpuShare = 0;
+  /** Takes effect at the next start. */
+  enforcesAgreement = true;
+  readonly #divergences = new Map<GroupId, Divergence>();
 
   constructor(world: ClusterWorld, id: NodeId, initialMembers: readonly Member[]) {
     this.#world = world;
@@ -394,6 +400,7 @@ export class TestNode {
       transport: this.#world.transportOf(this),
       clock: this.#clock,
       scheduler: own,
+      cpuMs: () => this.cpuShare * this.#clock.monotonicMs(),
       timings: options.timings ?? {},
       stateBytesMax: options.stateBytesMax?.[this.id] ?? NODE_STATE_BYTES_MAX,
       newMachine: (group) => newMachine(machine, group),
@@ -401,6 +408,11 @@ export class TestNode {
       zone: options.zones?.[this.id] ?? "",
       replicas: options.replicas?.[this.id] ?? 0,
       pinnedLevel: options.heldLevels?.[this.id] ?? 0,
+      enforcesAgreement: this.enforcesAgreement,
+      divergences: {
+        load: (group) => this.#divergences.get(group),
+        save: (group, divergence) => this.#divergences.set(group, divergence).has(group),
+      },
       ties: options.ties ?? true,
       awaitsRestore: options.awaitsRestore?.(this.id, this.boot) ?? false,
       startedEmpty: isEmptyDirectory(recovery, 0),
@@ -515,11 +527,14 @@ export class ClusterWorld {
   readonly nodes: TestNode[] = [];
   /** The one-way network delay. */
   linkMs = LINK_MS;
+  /** An additional delay of all messages to a node. */
+  readonly inputDelays = new Map<NodeId, number>();
   /** Pairs that cannot talk, as `1-2`. */
   readonly #cut = new Set<string>();
   /** The id of the current link of each connected pair. */
   readonly #links = new Map<string, number>();
   #linkCount = 0;
+  readonly #inputs = new Map<NodeId, { bytes: number; bytesPerMs: number; freeAtMs: number }>();
 
   constructor(options: ClusterOptions = {}) {
     this.options = options;
@@ -628,6 +643,22 @@ export class ClusterWorld {
     this.#relink();
   }
 
+  /** Limits the bandwidth into a node. The result counts the bytes that are sent to the node from now on. */
+  limitInput(node: NodeId, megabitsPerSecond: number): { readonly bytes: number } {
+    const input = { bytes: 0, bytesPerMs: megabitsPerSecond * 125, freeAtMs: 0 };
+    this.#inputs.set(node, input);
+    return input;
+  }
+
+  #transferMs(to: NodeId, bytes: number): number {
+    const input = this.#inputs.get(to);
+    if (input === undefined) return 0;
+    const nowMs = this.clock.monotonicMs();
+    input.bytes += bytes;
+    input.freeAtMs = Math.max(nowMs, input.freeAtMs) + bytes / input.bytesPerMs;
+    return Math.ceil(input.freeAtMs - nowMs);
+  }
+
   heal(): void {
     this.#cut.clear();
     this.#relink();
@@ -651,7 +682,8 @@ export class ClusterWorld {
         const messages = decodePeerBody(body);
         if (typeof messages === "string") throw new Error(messages);
         from.sent.push({ to, messages });
-        this.scheduler.after(this.linkMs, () => {
+        const delayMs = this.linkMs + (this.inputDelays.get(to) ?? 0);
+        this.scheduler.after(delayMs + this.#transferMs(to, body.length), () => {
           if (this.#links.get(pair(from.id, to)) !== link) return;
           this.node(to).received(from.id, body);
         });

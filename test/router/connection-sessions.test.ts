@@ -47,7 +47,15 @@ function sessionCommands({ core }: TestNode): (id: string | null) => Answer {
   const plans = new LockPlans({ core });
   let answer = new Answer();
   const connection: LockConnection = {
-    session: { address: "client", name: "", blocked: false, protocol: 2, lockSession: null, db: 0 },
+    session: {
+      address: "client",
+      name: "",
+      user: "default",
+      blocked: false,
+      protocol: 2,
+      lockSession: null,
+      db: 0,
+    },
     onGone: null,
     reply: (reply) => {
       answer.resolve(reply);

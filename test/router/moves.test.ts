@@ -79,6 +79,17 @@ const hasPacket = (node: TestNode, group: number) =>
   node.group(group).machine.inspect.ownership.facts.outgoing !== null;
 
 suite("router/moves", (test) => {
+  test("a move finishes although its packet needs longer than the request timeout", () => {
+    const world = ClusterWorld.ready({ groups: 2, timings: { requestTimeoutMs: 300 } });
+    const value = "v".repeat(200_000);
+    world.answered(send(world.leader(0), set("b", value)));
+    for (const { id } of world.nodes) world.limitInput(id, 4);
+
+    move(world, slotsOf("b"), 1);
+    world.until("the source has forgotten the packet", () => !hasPacket(world.leader(0), 0));
+    assert.ok(world.answered(send(world.leader(1), get("b"))) === value);
+  });
+
   test("a pipeline keeps its order while its key moves to and fro", () => {
     const world = ClusterWorld.ready();
     const lanes = world.nodes.map(() => new Lane());

@@ -256,6 +256,22 @@ suite("router/remote-groups", (test) => {
     });
   }
 
+  test("[F4] the feed delivers a batch that needs longer than a host may be silent", () => {
+    const world = followedWorld();
+    const seen = follow(world);
+    world.pass(100);
+    world.limitInput(REMOTE, 0.3);
+    const indexes: number[] = [];
+    while (indexes.length < 4) {
+      forgetSent(world);
+      indexes.push(change(world, `{${KEY}}${"k".repeat(60_000)}`));
+      world.until("the event arrives", () => seen.length === indexes.length, 20_000);
+    }
+
+    assert.equal(seen, indexes);
+    assert.is(carriedEvents(world).length, 1, "the last event is sent once");
+  });
+
   test("[F4] a node that is partitioned for longer than events are buffered is notified of a gap", () => {
     const world = followedWorld();
     const seen = follow(world);

@@ -52,6 +52,15 @@ suite(
       }
     });
 
+    test("a library function takes more arguments than fit on the native stack", async () => {
+      const many = `local function many(n) if n > 0 then return ${"65, ".repeat(200)} many(n - 1) end end`;
+      const body = `${many} return string.char(many(700))`;
+
+      const outcome = runScript(await newEngine(), { body });
+
+      assert.equal(outcome, { kind: "done", reply: "A".repeat(140_000) });
+    });
+
     test("a script that fell out of the cache of compiled ones is compiled again", async () => {
       const engine = await newEngine();
       const bodies = Array.from({ length: 600 }, (_, at) => `return ${at}`);

@@ -1,4 +1,5 @@
 /** A node under a bulk load empties its listen queues. Progress is counted in bulk replies, not in time. */
+// runner: same-node (the server uses Node's socket internals)
 import { once } from "node:events";
 import { connect } from "node:net";
 import * as assert from "uvu/assert";

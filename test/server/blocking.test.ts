@@ -77,6 +77,8 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
         of.reply(OK, args);
       }
     },
+    heavy: { inFlight: 0 },
+    repliesHeld: () => undefined,
     inputHeld: () => undefined,
     overLimit: () => undefined,
     patienceMs: 200,

@@ -5,15 +5,16 @@ import { ClientNodes } from "../../src/server/client-nodes.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";
 
-/** Watches the master from one node. `lookUp` returns the master that a client receives. */
+/** Watches the master from one node. `lookUp` returns the master that a client receives at once, or 0. */
 function watch(world: ClusterWorld, id: NodeId): { switches: string[]; lookUp: () => NodeId } {
   const nodes = new ClientNodes(world.node(id).core);
   const switches: string[] = [];
   nodes.watchMaster((addresses) => switches.push(addresses));
+  world.pass(100);
   const lookUp = (): NodeId => {
-    let master = 0;
-    nodes.ask("", (all) => (master = nodes.reportMaster(all)?.node ?? 0));
-    world.until("the lookup has a reply", () => master !== 0);
+    let master = -1;
+    nodes.lookUp("", (all) => (master = nodes.reportMaster(all)?.node ?? 0));
+    assert.is.not(master, -1, "the lookup waits for no other node");
     return master;
   };
   return { switches, lookUp };
@@ -47,6 +48,7 @@ suite("server/client-nodes", (test) => {
     const { switches, lookUp } = watch(world, 3);
     world.pass(1_500);
     world.node(2).freeze();
+    world.pass(400);
 
     assert.is(lookUp(), 2);
     world.node(2).thaw();
@@ -83,7 +85,28 @@ suite("server/client-nodes", (test) => {
     assert.equal(switches, ["host 7001 host 7002"]);
   });
 
-  test("a leader that was reported between two polls is announced as replaced", () => {
+  test("the successor of a frozen leader is reported and announced as soon as it is known", () => {
+    const world = ledBy(2);
+    const { switches, lookUp } = watch(world, 3);
+    const leader = (): NodeId => world.node(3).core.group(0).summary.leader;
+    world.node(2).freeze();
+    world.until("there is a successor", () => leader() === 1 || leader() === 3);
+
+    assert.is(lookUp(), leader());
+    world.pass(50);
+    assert.equal(switches, [`host 7002 host 700${leader()}`]);
+  });
+
+  test("a leader that has lost its majority does not report itself", () => {
+    const world = ledBy(2);
+    const { lookUp } = watch(world, 2);
+    for (const id of [1, 3]) world.node(id).freeze();
+    world.until("node 2 steps down", () => !world.node(2).leads(0));
+
+    assert.is(lookUp(), 0);
+  });
+
+  test("a leader that was reported only briefly is announced as replaced", () => {
     const world = ledBy(1);
     const { switches, lookUp } = watch(world, 3);
     world.pass(300);
@@ -93,6 +116,6 @@ suite("server/client-nodes", (test) => {
     handOver(world, 1);
     world.pass(3_000);
 
-    assert.equal(switches, ["host 7002 host 7001"]);
+    assert.is(switches.at(-1), "host 7002 host 7001");
   });
 });

@@ -7,7 +7,8 @@ import type { PushReply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
 import { systemClock, systemScheduler } from "../../src/node/clock.ts";
 import { RequestDecoder } from "../../src/resp/decoder.ts";
-import type { ConnectionHost, OutputLimits } from "../../src/server/connection.ts";
+import type { OutputLimits } from "../../src/server/connection-output.ts";
+import type { ConnectionHost } from "../../src/server/connection.ts";
 import { Connection } from "../../src/server/connection.ts";
 import { Intake } from "../../src/server/intake.ts";
 import { Frame } from "../../src/server/pubsub.ts";
@@ -71,13 +72,19 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
         return;
       }
       if (args[0] === "ECHO") connection.reply(args[1] ?? "", args);
-      else if (args[0] === "LATER") {
+      else if (args[0] === "HEAVY") {
+        const pending = connection.defer(args, undefined, true);
+        connection.countHeavy(pending, true);
+        stage.waiting.push(pending);
+      } else if (args[0] === "LATER") {
         const pending = connection.defer(args, undefined, true);
         setImmediate(() => {
           pending.resolve(args[1] ?? "");
         });
       } else stage.waiting.push(connection.defer(args, undefined, stage.fresh));
     },
+    heavy: { inFlight: 0 },
+    repliesHeld: () => undefined,
     inputHeld: (bytes) => {
       stage.heldBytes += bytes;
     },
@@ -145,6 +152,82 @@ suite(
         }
 
         await until("reply", () => received === count * 5);
+      });
+    });
+
+    test("heavy commands in flight double with cheap replies, and shrink with large or late ones", async () => {
+      await withConnection(async (stage) => {
+        const { client, waiting } = stage;
+        stage.nowMs = 0;
+        client.resume().write("HEAVY\r\n".repeat(2_000));
+        await until("the first window", () => waiting.length === 8);
+        const roundTrip = (reply: string): number => {
+          for (const pending of waiting.splice(0)) pending.resolve(reply);
+          return waiting.length;
+        };
+
+        assert.equal(
+          Array.from({ length: 6 }, () => roundTrip("")),
+          [16, 32, 64, 128, 256, 256],
+        );
+        stage.nowMs = 1_000;
+        assert.ok(roundTrip("") <= 8);
+        roundTrip("x".repeat(2 * MB));
+        await until(
+          "the replies are read",
+          () => stage.connection.encodedBytes === 0 && waiting.length === 2,
+        );
+      });
+    });
+
+    test("large replies wait outside the heap, and keep their order", async () => {
+      await withConnection(async ({ client, connection, waiting }) => {
+        let received = "";
+        client.on("data", (chunk: Buffer) => (received += chunk.toString()));
+        client.write("HEAVY\r\n".repeat(2));
+        await until("both commands", () => waiting.length === 2);
+        const large = "x".repeat(5_000);
+
+        waiting[1]?.resolve(large);
+        assert.is(waiting[1]?.reply, null);
+        assert.ok(connection.encodedBytes > large.length);
+        waiting[0]?.resolve(OK);
+
+        await until("both replies", () => received === `+OK\r\n$5000\r\n${large}\r\n`);
+        assert.is(connection.encodedBytes, 0);
+      });
+    });
+
+    for (const close of ["end", "destroy"] as const) {
+      test(`heavy commands behind the window still run after the client's ${close}()`, async () => {
+        await withConnection(async (stage) => {
+          const { client, waiting } = stage;
+          stage.nowMs = 0;
+          client.resume().write("HEAVY\r\n".repeat(500), () => client[close]());
+          let started = 0;
+
+          await until("all commands", () => {
+            started += waiting.length;
+            for (const pending of waiting.splice(0)) pending.resolve(OK);
+            return started === 500;
+          });
+        });
+      });
+    }
+
+    test("heavy commands behind the window are dropped if their client has given up", async () => {
+      await withConnection(async (stage) => {
+        const { client, connection, waiting } = stage;
+        stage.nowMs = 0;
+        client.write("HEAVY\r\n".repeat(20));
+        await until("the first window", () => waiting.length === 8);
+
+        stage.nowMs = 1_000;
+        client.end();
+        await until("the end", () => connection.lifecycle.isEnding);
+        for (const pending of waiting.splice(0)) pending.resolve(OK);
+
+        assert.is(waiting.length, 0);
       });
     });
 
@@ -441,7 +524,7 @@ suite(
         assert.equal(published, ["a", "b", "c", "d"]);
         const all = ":1\r\n$3\r\none\r\n$3\r\ntwo\r\n:2\r\n:3\r\n$5\r\nthree\r\n:4\r\n";
         await until("replies", () => text === all);
-        await until("end", () => connection.ending);
+        await until("end", () => connection.lifecycle.isEnding);
       });
     });
 

@@ -1,5 +1,6 @@
 /** The client port over real sockets: reply order, limits, back-pressure and rejected connections. */
 // runner: timed-light (checks idle timeouts)
+// runner: same-node (the server uses Node's socket internals)
 import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";

@@ -45,6 +45,7 @@ class Client extends Duplex {
 }
 
 class Stage {
+  readonly health = { refusesRequests: false };
   nowMs = 0;
   /** The number of writes that have reached the router. */
   started = 0;
@@ -80,6 +81,7 @@ class Stage {
     const dispatcher = new Dispatcher({
       node: {
         history: { gate: { isClosed: false } },
+        health: this.health,
         remote: { isEnabled: false },
         scripts: { mayBeRemote: false },
         routes: { groupOfOperation: () => 0 },
@@ -153,6 +155,17 @@ suite("server/overload", (test) => {
       assert.match(stage.warnings.join(), "overloaded");
     });
   }
+
+  test("a degraded node refuses requests without running them, and still answers PING", async () => {
+    const stage = new Stage();
+    const [client] = stage.connect(1);
+    stage.health.refusesRequests = true;
+    client.send(SET, 1);
+    client.send(PING, 1);
+    await stage.drain([client], 0);
+    assert.match(client.replies.join("\n"), /^-TRYAGAIN this node is degraded.*\n\+PONG$/);
+    assert.equal([stage.started, stage.warnings], [0, []]);
+  });
 
   test("a few deep pipelines are slowed down but not rejected, however long they take", async () => {
     const stage = new Stage();

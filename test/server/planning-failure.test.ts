@@ -16,6 +16,7 @@ function dispatch(lines: readonly string[], changes: Partial<ServerPort>): strin
   const dispatcher = new Dispatcher({
     node: {
       history: { gate: { isClosed: false } },
+      health: { refusesRequests: false },
       remote: { isEnabled: false },
       scripts: { mayBeRemote: false },
     },
@@ -28,6 +29,7 @@ function dispatch(lines: readonly string[], changes: Partial<ServerPort>): strin
     commandAtMs: 0,
     inTurn: (command: () => void) => command(),
     reply: (reply: Reply) => events.push(String(textOf(reply))),
+    destroy: () => events.push("destroyed"),
     end: () => events.push("closed"),
   } as unknown as Connection;
   for (const line of lines) dispatcher.dispatch(words(line), connection);
@@ -49,6 +51,16 @@ suite("server/planning-failure", (test) => {
       assert.match(String(reply), /^ERR internal error/);
       assert.is(end, "closed");
     }
+  });
+
+  test("an HTTP request does not hide an internal error, and neither warning is repeated", () => {
+    const broken = { slowLog: throwing(new TypeError("planted")) };
+    const lines = ["POST / HTTP/1.1", "SLOWLOG GET"];
+    const events = dispatch([...lines, ...lines], broken);
+    const warnings = events.filter((event) => event.startsWith("closed a connection"));
+    assert.is(warnings.length, 2);
+    assert.match(String(warnings[0]), /speaks HTTP/);
+    assert.match(String(warnings[1]), /internal error.*planted/);
   });
 
   test("a failed assertion during planning is not caught", () => {

@@ -12,6 +12,11 @@ import { suite } from "../support/suite.ts";
 class Listener implements Subscriber {
   readonly session = { db: 0, channels: 0, patterns: 0, shardChannels: 0 };
   readonly frames: Frame[] = [];
+  isKilled = false;
+
+  kill(): void {
+    this.isKilled = true;
+  }
 
   push(frame: Frame): void {
     this.frames.push(frame);
@@ -51,6 +56,17 @@ suite("server/pubsub", (test) => {
       ["unsubscribe", "nosuch", 3],
       ["unsubscribe", "a", 2],
     ]);
+  });
+
+  test("a pattern that takes too many comparisons disconnects only its own subscribers", () => {
+    const pubsub = new PubSub();
+    const [slow, ordinary] = [new Listener(), new Listener()];
+    change(pubsub, slow, "psubscribe", `*[${"b".repeat(1_000)}]`);
+    change(pubsub, ordinary, "psubscribe", "*b", "*a");
+
+    assert.is(pubsub.deliver("a".repeat(60_000), "message"), 1);
+
+    assert.equal([slow.isKilled, ordinary.isKilled], [true, false]);
   });
 
   test("a tenant may use half of the subscription patterns and memory that others leave, and can reuse what it frees", () => {

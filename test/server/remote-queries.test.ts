@@ -35,6 +35,7 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
     hosted: [],
     history: { gate: { isClosed: false } },
     remote: { isEnabled: false },
+    health: { refusesRequests: false },
     catalog: { scriptGeneration: 0 },
     routes: { hasMoved: true, groupOfKeys: () => 0 },
     router: { send: (_: number, operation: Operation) => sent.push(operation) },
@@ -55,6 +56,7 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
     inTurn: (command: () => void) => command(),
     expect: () => undefined,
     defer: () => ({}),
+    countHeavy: () => undefined,
   } as unknown as Connection;
   const deliver = (): void => {
     for (const reply of inFlight.splice(0)) reply();

@@ -1,4 +1,5 @@
 /** A node with little memory logs its limits, rejects writes before it runs out, and can restart with its data. */
+// runner: same-node (heap use depends on the Node version)
 import * as assert from "uvu/assert";
 import { memoryLimits } from "../../src/node/memory.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";

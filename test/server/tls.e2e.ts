@@ -1,4 +1,5 @@
 /** TLS with unmodified clients, the `paxlock` command and HTTP, including certificate rotation. */
+// runner: same-node (TLS depends on the Node version)
 import { copyFile, writeFile } from "node:fs/promises";
 import { request } from "node:https";
 import { readFileSync } from "node:fs";

@@ -46,8 +46,11 @@ suite(
         await admin.call("ACL", "SETUSER", "billing", "resetkeys", "~billing:*", "-select");
         assert.not.match(await write("third"), "other-");
 
+        // The session IDs of earlier releases name no user, so two users can share such a session.
+        const session = "0".repeat(32);
+        await admin.call("LOCK.SESSION", "RESUME", session);
         await admin.call("LOCK.ACQUIRE", "taken-over", "other-session", 60_000, "BIND");
-        await user.call("LOCK.SESSION", "RESUME", String(await admin.call("LOCK.SESSION")));
+        assert.is(await user.call("LOCK.SESSION", "RESUME", session), session);
         await admin.call("LOCK.BREAK", "taken-over");
         assert.not.match(await write("fourth"), "other-");
 
@@ -55,6 +58,30 @@ suite(
         await admin.call("ACL", "SETUSER", "billing", "allkeys");
         assert.match(JSON.stringify(await admin.call("LOCK.DEADLOCKS")), "other-database");
         assert.not.match(JSON.stringify(await user.call("LOCK.DEADLOCKS")), "other-database");
+      });
+    });
+
+    test("only the user that opened a session can resume it", async () => {
+      await withPaxlock({}, async (node) => {
+        const [admin, first, second] = [
+          await node.client(),
+          await node.client(),
+          await node.client(),
+        ];
+        await admin.call("ACL", "SETUSER", ...BILLING);
+        for (const user of [first, second]) await user.call("AUTH", "billing", "x");
+        await first.call("LOCK.ACQUIRE", "billing:1", "owner", 0, "BIND");
+        const ofUser = String(await first.call("LOCK.SESSION"));
+        const ofAdmin = String(await admin.call("LOCK.SESSION"));
+
+        assert.match(JSON.stringify(await first.call("LOCK.SESSION", "RESUME", ofAdmin)), "NOPERM");
+        assert.match(JSON.stringify(await admin.call("LOCK.SESSION", "RESUME", ofUser)), "NOPERM");
+        assert.is(
+          await first.call("LOCK.SESSION"),
+          ofUser,
+          "a denial keeps the connection's session",
+        );
+        assert.is(await second.call("LOCK.SESSION", "RESUME", ofUser), ofUser);
       });
     });
 

@@ -1,8 +1,12 @@
 /** Ways in which a disk, a copy or a person damages a data folder. */
 import {
+  closeSync,
   copyFileSync,
+  fstatSync,
+  openSync,
   readdirSync,
   readFileSync,
+  readSync,
   rmSync,
   truncateSync,
   writeFileSync,
@@ -14,7 +18,9 @@ import { segmentNumber } from "../../src/storage/log-segment.ts";
 
 const SECTOR_BYTES = 512;
 const PAGE_BYTES = 4096;
-const ZEROS = Buffer.alloc(PAGE_BYTES);
+const CHUNK_BYTES = 32 * 1024;
+const ZEROS = Buffer.alloc(CHUNK_BYTES);
+const chunk = Buffer.alloc(CHUNK_BYTES);
 
 /** The data directory to damage, and the inputs for choosing the damage. */
 export interface Victim {
@@ -37,14 +43,20 @@ export function usedFiles(directory: string): string[] {
 
 /** Returns the offset after a file's last non-zero byte. The unused part of a segment is all zeros. */
 export function usedBytes(path: string): number {
-  const bytes = readFileSync(path);
-  let end = bytes.length;
-  // Skip whole pages first, because a segment ends in up to 16 MB of zeros.
-  while (end >= PAGE_BYTES && bytes.compare(ZEROS, 0, PAGE_BYTES, end - PAGE_BYTES, end) === 0) {
-    end -= PAGE_BYTES;
+  const file = openSync(path, "r");
+  try {
+    // Read backwards into one small buffer, because a segment ends in up to 16 MB of zeros.
+    for (let end = fstatSync(file).size; end > 0; end -= CHUNK_BYTES) {
+      const from = Math.max(0, end - CHUNK_BYTES);
+      let length = readSync(file, chunk, 0, end - from, from);
+      if (chunk.compare(ZEROS, 0, length, 0, length) === 0) continue;
+      while (chunk[length - 1] === 0) length -= 1;
+      return from + length;
+    }
+    return 0;
+  } finally {
+    closeSync(file);
   }
-  while (end > 0 && bytes[end - 1] === 0) end -= 1;
-  return end;
 }
 
 /** Changes a used block of a used file: `change` gets the bytes of the file and where the block is. */

@@ -56,7 +56,7 @@ async function refuses(opening: Promise<unknown>, code: string): Promise<void> {
 
 suite(
   "storage/folder",
-  (test) => {
+  (test, linuxTest) => {
     test("an existing directory keeps its identity, and ignores the one for a new directory", () =>
       withFolder(async (directory) => {
         await create(directory);
@@ -195,18 +195,21 @@ suite(
         });
       }));
 
-    test("a data directory unpacked without its lock socket opens, even if its former owner's pid is in use", () =>
-      withFolder(async (directory) => {
-        await create(directory);
-        const owner = { pid: process.ppid, socket: "owner-0123456789ab.sock" };
-        writeFileSync(join(directory, "owner-00000009.json"), JSON.stringify(owner));
+    linuxTest(
+      "a data directory unpacked without its lock socket opens, even if its former owner's pid is in use",
+      () =>
+        withFolder(async (directory) => {
+          await create(directory);
+          const owner = { pid: process.ppid, socket: "owner-0123456789ab.sock" };
+          writeFileSync(join(directory, "owner-00000009.json"), JSON.stringify(owner));
 
-        await withStorage(directory, (opened) => {
-          assert.is(logOf(opened, 0).length, 1);
-        });
-      }));
+          await withStorage(directory, (opened) => {
+            assert.is(logOf(opened, 0).length, 1);
+          });
+        }),
+    );
 
-    test("a folder that is open is refused though its socket was deleted", () =>
+    linuxTest("a folder that is open is refused though its socket was deleted", () =>
       withFolder((directory) =>
         withStorage(directory, async () => {
           for (const name of readdirSync(directory)) {
@@ -215,7 +218,8 @@ suite(
 
           assert.is((await refusal(directory)).code, "locked");
         }),
-      ));
+      ),
+    );
 
     test("exactly one of several concurrent opens of a data directory succeeds, even if the directory is new", () =>
       withFolder(async (directory) => {

@@ -44,6 +44,7 @@ type Output =
       readonly outbase: string;
       readonly splitting: boolean;
       readonly sourcemap: "linked";
+      readonly sourcesContent: false;
     };
 
 /** Sources that start sibling files as threads or processes. Those files must be built next to them. */
@@ -79,7 +80,7 @@ export function bundled(source: string, outdir: string): string {
  * file, because tests start hundreds of threads and loading many small files would dominate their startup.
  */
 export async function bundleAll(entries: readonly string[], outdir: string): Promise<void> {
-  const output = { outdir, outbase: root, sourcemap: "linked" } as const;
+  const output = { outdir, outbase: root, sourcemap: "linked", sourcesContent: false } as const;
   const edit: Edit = (text, path) =>
     located(text, relative(root, path) in STARTING ? bundled(path, outdir) : path);
   await Promise.all([

@@ -1,5 +1,5 @@
 /**
- * A network between nodes in which each direction of each link can be cut, delayed or reset.
+ * A network between nodes in which each direction of each link can be cut, delayed, throttled or reset.
  *
  * Each node has its own proxy: `--peers` has the proxy's address, and `--peer-bind` the node's. The proxy
  * reads the caller's node id from the handshake (only without TLS), so a rule can apply to one direction
@@ -20,7 +20,7 @@ interface Endpoint {
 }
 
 /** The id used for a caller whose handshake cannot be read. */
-const UNKNOWN = 0;
+export const UNKNOWN = 0;
 
 /** The offset of the caller's id in the handshake, after eight magic bytes, the version and the kind. */
 const CALLER_PLACE = 10;
@@ -28,16 +28,29 @@ const CALLER_PLACE = 10;
 interface Rule {
   cut: boolean;
   delayMs: number;
+  bitsPerSecond: number;
+  /** A connection with more chunks in flight is no longer read. */
+  windowChunks: number;
+  /** When the link will have sent the data that all its connections have queued. */
+  freeMs: number;
 }
+
+type CallerOf = (firstBytes: Buffer) => number | undefined;
 
 /** The proxies of a set of nodes, and the rule for each direction between them. */
 export class FlakyNetwork {
   readonly #proxies = new Map<number, Proxy>();
   readonly #rules = new Map<string, Rule>();
+  readonly #callerOf: CallerOf;
+
+  /** Pass `callerOf` for a protocol other than Paxlock's. */
+  constructor(callerOf: CallerOf = (firstBytes) => firstBytes[CALLER_PLACE]) {
+    this.#callerOf = callerOf;
+  }
 
   /** Makes the proxy of a node and returns its port. The node itself may start later. */
   async add(node: number, target: Endpoint, host = "127.0.0.1"): Promise<number> {
-    const proxy = new Proxy(node, target, (from, to) => this.#rule(from, to));
+    const proxy = new Proxy(node, target, (from, to) => this.#rule(from, to), this.#callerOf);
     this.#proxies.set(node, proxy);
     return proxy.listen(host);
   }
@@ -72,6 +85,16 @@ export class FlakyNetwork {
     this.#change(from, to, (rule) => {
       rule.delayMs = delayMs;
     });
+  }
+
+  /** Limits the bandwidth from `from` to `to`. Healing does not remove the limit. */
+  limit(from: number, to: number, bitsPerSecond: number): void {
+    this.#rule(from, to).bitsPerSecond = bitsPerSecond;
+  }
+
+  /** Removes the backpressure of one direction, which adds to the delay of a sender of many small messages. */
+  openWindow(from: number, to: number): void {
+    this.#rule(from, to).windowChunks = Infinity;
   }
 
   /** Removes the cut and delay of one direction, and delivers the held data. */
@@ -113,7 +136,7 @@ export class FlakyNetwork {
     const key = `${from}>${to}`;
     let rule = this.#rules.get(key);
     if (rule === undefined) {
-      rule = { cut: false, delayMs: 0 };
+      rule = { cut: false, delayMs: 0, bitsPerSecond: Infinity, windowChunks: 16, freeMs: 0 };
       this.#rules.set(key, rule);
     }
     return rule;
@@ -130,10 +153,17 @@ class Proxy {
   readonly #node: number;
   target: Endpoint;
   readonly #ruleOf: (from: number, to: number) => Rule;
+  readonly #callerOf: CallerOf;
   readonly #server: Server;
   readonly #tunnels = new Set<Tunnel>();
 
-  constructor(node: number, target: Endpoint, ruleOf: (from: number, to: number) => Rule) {
+  constructor(
+    node: number,
+    target: Endpoint,
+    ruleOf: (from: number, to: number) => Rule,
+    callerOf: CallerOf,
+  ) {
+    this.#callerOf = callerOf;
     this.#node = node;
     this.target = target;
     this.#ruleOf = ruleOf;
@@ -173,7 +203,7 @@ class Proxy {
   }
 
   #take(caller: Socket): void {
-    const tunnel = new Tunnel(caller, this.target, {
+    const tunnel = new Tunnel(caller, this.target, this.#callerOf, {
       towards: (from) => this.#ruleOf(from, this.#node),
       back: (from) => this.#ruleOf(this.#node, from),
     });
@@ -194,12 +224,13 @@ class Tunnel {
   constructor(
     near: Socket,
     target: Endpoint,
+    callerOf: CallerOf,
     rules: { readonly towards: (from: number) => Rule; readonly back: (from: number) => Rule },
   ) {
     const far = connect({ ...target, noDelay: true, allowHalfOpen: true });
     this.#sockets = [near, far];
     near.once("data", (chunk) => {
-      this.caller = chunk[CALLER_PLACE] ?? UNKNOWN;
+      this.caller = callerOf(chunk) ?? UNKNOWN;
     });
     const towards = new Pipe(near, far, () => rules.towards(this.caller));
     const back = new Pipe(far, near, () => rules.back(this.caller));
@@ -270,12 +301,15 @@ class Pipe {
       else this.#sink.write(next.what);
     }
     // Apply backpressure to the sender, as a real network would.
-    if (this.#held.length > 16) this.#source.pause();
+    if (this.#held.length > this.#rule().windowChunks) this.#source.pause();
     else this.#source.resume();
   }
 
   #hold(what: Buffer | "end" | "break"): void {
-    this.#held.push({ dueMs: performance.now() + this.#rule().delayMs, what });
+    const rule = this.#rule();
+    const bits = typeof what === "string" ? 0 : 8 * what.length;
+    rule.freeMs = Math.max(rule.freeMs, performance.now()) + (1_000 * bits) / rule.bitsPerSecond;
+    this.#held.push({ dueMs: rule.freeMs + rule.delayMs, what });
     this.pump();
   }
 }

@@ -32,8 +32,8 @@ export interface ClusterOptions {
 
 type Door = "redlock" | "sentinel" | "cluster" | "http" | "tls";
 
-/** A probe connects to every node, so it runs less often than usual. */
-const until = untilWith({ everyMs: 50 });
+/** A probe connects to every node, which takes over 10 ms of CPU time, so it runs less often than usual. */
+const until = untilWith({ everyMs: 50, slowestMs: 200 });
 
 /** Runs `body` with a cluster in which every group has a leader, then destroys the cluster. */
 export async function withPaxlockCluster<T>(

@@ -217,11 +217,19 @@ export function paxlockCommand(
     : ["--import", import.meta.resolve("tsx"), fileURLToPath(new URL("src/cli/main.ts", root))];
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("PAXLOCK_"));
   return {
-    command: process.execPath,
+    command: process.env["SERVER_NODE"] ?? process.execPath,
     args: [...entry, ...args],
-    env: { ...Object.fromEntries(inherited), ...env },
+    env: { ...Object.fromEntries(inherited), ...codeCache(args), ...env },
     ...(cwd !== undefined && { cwd }),
   };
+}
+
+/** From Node 22 on, the cache saves a third of a start. Servers have their own, because they change V8's flags. */
+function codeCache([command]: readonly string[]): NodeJS.ProcessEnv {
+  const directory = process.env["PAXLOCK_TEST_CODE_CACHE"];
+  if (directory === undefined) return {};
+  const isServer = command === "serve" || command === "local";
+  return { NODE_COMPILE_CACHE: join(directory, isServer ? "server" : "tools") };
 }
 
 function logLines(stdout: string): LogLine[] {

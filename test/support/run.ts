@@ -9,6 +9,8 @@ import { bundleAll } from "./bundle.ts";
 import { checksFor } from "./runner/checks.ts";
 import { runInOwnProcess, UNIT_WORKER, workerLane } from "./runner/execute.ts";
 import { MODES, planOf } from "./runner/plan.ts";
+import { missingPrerequisite } from "./runner/prerequisites.ts";
+import { killAllGroups } from "./runner/process-group.ts";
 import { progress } from "./runner/progress.ts";
 import { schedule } from "./runner/schedule.ts";
 import { bundles, removeWorkspace } from "./runner/workspace.ts";
@@ -21,6 +23,11 @@ async function main(): Promise<void> {
     return;
   }
   const plan = planOf(mode, patterns);
+  const missing = missingPrerequisite(plan);
+  if (missing !== null) {
+    progress.total.fail(missing);
+    return;
+  }
   const { unit, endToEnd, background } = plan;
   const checks = [...checksFor(plan)];
   const paths = [...unit, ...endToEnd, ...background].map(({ path }) => path);
@@ -44,8 +51,10 @@ async function main(): Promise<void> {
 }
 
 function finish(): void {
-  removeWorkspace();
+  // Running tests would write new files into the workspace.
+  killAllGroups();
   progress.close();
+  removeWorkspace();
 }
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {

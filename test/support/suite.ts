@@ -7,6 +7,7 @@
  */
 import { inspect } from "node:util";
 import { suite as uvuSuite } from "uvu";
+import { restoreFastStrings } from "./fast-strings.ts";
 import { ownClockMs } from "./own-clock.ts";
 import { missingPrograms, type Program } from "./programs.ts";
 import { record } from "./results.ts";
@@ -35,23 +36,27 @@ const ledger: LedgerEntry[] = [];
 const only = process.env["ONLY"] ? new RegExp(process.env["ONLY"]) : undefined;
 if (only && process.env["CI"]) throw new Error("ONLY is for local use, not for CI");
 
-/** Declares and runs one suite. */
+/** Declares and runs one suite. A `linuxTest` is skipped on other systems. */
 export function suite(
   name: string,
-  declare: (test: Test) => void,
+  declare: (test: Test, linuxTest: Test) => void,
   { timeoutMs = 5_000, needs = [], unavailable = null }: SuiteOptions = {},
 ): void {
+  restoreFastStrings();
   const inner = uvuSuite(name);
   const entry: LedgerEntry = { name, declared: 0, settled: 0 };
   ledger.push(entry);
   const missing = missingPrograms(typeof needs === "string" ? [needs] : needs);
   const skipAll = unavailable !== null || (missing.length > 0 && !process.env["CI"]);
   let skipped = 0;
-  declare((title, body) => {
+  const skip: Test = (title, body) => {
+    skipped += 1;
+    record({ kind: "test", suite: name, title, outcome: "skipped" });
+    inner.skip(title, body);
+  };
+  const test: Test = (title, body) => {
     if (skipAll || (only && !only.test(`${name} ${title}`))) {
-      skipped += 1;
-      record({ kind: "test", suite: name, title, outcome: "skipped" });
-      inner.skip(title, body);
+      skip(title, body);
       return;
     }
     entry.declared += 1;
@@ -68,7 +73,12 @@ export function suite(
         record({ kind: "test", suite: name, title, outcome });
       }
     });
-  });
+  };
+  const skipWithoutLinux: Test = (title, body) => {
+    console.log(`summary: skipped, needs Linux: ${title}`);
+    skip(title, body);
+  };
+  declare(test, process.platform === "linux" ? test : skipWithoutLinux);
   if (entry.declared + skipped === 0) throw new Error(`suite "${name}" declares no test`);
   if (skipAll) console.log(`suite "${name}" skipped: ${unavailable ?? missing.join(", ")}`);
   record({ kind: "suite", suite: name, declared: entry.declared + skipped, timeoutMs });

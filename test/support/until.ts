@@ -17,14 +17,23 @@ export type Until = <T extends Probed>(
   limitMs?: number,
 ) => Promise<Exclude<T, false | null>>;
 
-/** Returns {@link until} with other defaults, such as a limit that must end before a lease or the test's timeout. */
-export function untilWith({ limitMs: defaultLimitMs = 60_000, everyMs = 10 } = {}): Until {
+/**
+ * Returns {@link until} with other defaults, such as a limit that must end before a lease or the test's timeout.
+ * In a long wait, the interval between probes grows to `slowestMs`.
+ */
+export function untilWith({
+  limitMs: defaultLimitMs = 60_000,
+  everyMs = 10,
+  slowestMs = 0,
+} = {}): Until {
   return async <T extends Probed>(
     what: Description,
     probe: () => T | Promise<T>,
     limitMs = defaultLimitMs,
   ) => {
-    for (const endMs = ownClockMs() + limitMs; ; await sleep(everyMs)) {
+    const startMs = performance.now();
+    const pauseMs = () => Math.max(everyMs, Math.min(slowestMs, (performance.now() - startMs) / 4));
+    for (const endMs = ownClockMs() + limitMs; ; await sleep(pauseMs())) {
       // The last probe starts after the limit, so a stall during a probe cannot fail the wait.
       const isLast = ownClockMs() > endMs;
       const found: unknown = await probe();

@@ -1,4 +1,5 @@
-/** The build's transformation must not change what a program does, or its line numbers. */
+/** The build needs no POSIX shell, and its transformation keeps a program's behaviour and line numbers. */
+import { readFileSync } from "node:fs";
 import * as assert from "uvu/assert";
 import { inFunctionScope } from "../../.build/function-scope.ts";
 import { suite } from "../support/suite.ts";
@@ -14,6 +15,17 @@ async function assertEquivalent(before: string, after: string): Promise<void> {
 }
 
 suite("tidy/build", (test) => {
+  test("the scripts that build and install a package use only syntax that cmd.exe also has", () => {
+    const manifest = readFileSync(new URL("../../package.json", import.meta.url), "utf8");
+    const { scripts } = JSON.parse(manifest) as { scripts: Record<string, string> };
+    for (const [name, script] of Object.entries(scripts)) {
+      if (!/^(build|pack|pre)/.test(name)) continue;
+      for (const command of script.replaceAll(/"[^"$%`]*"/g, "text").split(/ && | \|\| /)) {
+        assert.match(command, /^(node|npm) [\w ./:-]+$/, `${name}: ${command}`);
+      }
+    }
+  });
+
   test("a chunk keeps its imports, exports and hoisted functions", async () => {
     const text = `import {
         basename as name,

@@ -32,6 +32,7 @@ import {
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const readText = (path: string): string => readFileSync(join(root, path), "utf8");
+const INDEX = "docs/README.md";
 const LOCKS = "docs/locks.md";
 const pages = readPages();
 const readme = pages.get(README) ?? "";
@@ -268,15 +269,15 @@ suite("tidy/docs: references", (test) => {
     );
   });
 
-  test("the README links every page of the manual, and every other page can be reached", () => {
-    const linked = linkedFiles(README);
+  test("the index links every page of the manual, and every page can be reached from the README", () => {
+    const linked = [INDEX, ...linkedFiles(INDEX)];
     const reached = new Set([README]);
     for (const path of reached) for (const file of linkedFiles(path)) reached.add(file);
 
     assert.ok(pages.has("src/paxos/README.md") && pages.has("docs/reference/options.md"));
     assert.equal(
-      [...pages.keys()].filter((path) =>
-        path.startsWith("docs/") ? !linked.includes(path) : !reached.has(path),
+      [...pages.keys()].filter(
+        (path) => !reached.has(path) || (path.startsWith("docs/") && !linked.includes(path)),
       ),
       [],
     );

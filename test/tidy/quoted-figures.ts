@@ -11,7 +11,8 @@ export interface QuotedFigure {
 const LIMITS = "src/base/limits.ts";
 const BENCHMARKS = "docs/benchmarks.md";
 
-const THROUGHPUT = "pairs per second | 7,723 | 15,099 | 3,409 | 508 | 1,012 |";
+const THROUGHPUT = "pairs per second | 13,974 | see below | see below | 2,458 | 2,754 |";
+const REDIS = "7,723, one Redis server 15,099 and Redlock on five servers 3,409";
 const FAILOVER = "153 ms | not measured | none needed | 2,385 ms | 2,612 ms |";
 
 export const QUOTED_FIGURES: readonly QuotedFigure[] = [
@@ -19,9 +20,12 @@ export const QUOTED_FIGURES: readonly QuotedFigure[] = [
     "| Paxlock, `SET NX PX` | 271 | 1,279 | 7,723 |",
     "| One Redis server | 1,005 | 7,193 | 15,099 |",
     "| Redlock, five Redis servers | 491 | 1,616 | 3,409 |",
-    "| etcd, Lock RPC | 137 | 279 | 508 |",
-    "| ZooKeeper, lock recipe | 179 | 449 | 1,012 |",
-  ].map((source) => ({ quoted: THROUGHPUT, file: BENCHMARKS, source })),
+  ].map((source) => ({ quoted: REDIS, file: BENCHMARKS, source })),
+  {
+    quoted: THROUGHPUT,
+    file: BENCHMARKS,
+    source: "100 workers | 13,974 (81 µs) | 2,458 (562 µs) | 2,754 (555 µs) |",
+  },
   ...["| Paxlock | 153 |", "| etcd | 2,385 |", "| ZooKeeper | 2,612 |"].map((source) => ({
     quoted: FAILOVER,
     file: BENCHMARKS,

@@ -1,6 +1,6 @@
 /**
  * Generates documentation sections from the code's declarations: commands, differences, errors, options,
- * layers, dependencies and limits. `npm run docs` writes them, and `docs.test.ts` checks them.
+ * metrics, layers, dependencies and limits. `npm run docs` writes them, and `docs.test.ts` checks them.
  *
  * Each section appears in one page, between `<!-- generated: name -->` and `<!-- /generated: name -->`. To
  * add one, add a row to {@link SECTIONS} and the two markers to a page.
@@ -15,6 +15,7 @@ import { ALL } from "../../src/commands/table.ts";
 import { OPTIONS, SECTIONS as OPTION_SECTIONS } from "../../src/config/options.ts";
 import type { Option } from "../../src/config/options.ts";
 import { describeBounds, describeDefault } from "../../src/config/values.ts";
+import { METRICS } from "../../src/http/metrics.ts";
 import { kindOf, readResults, type Result } from "../clients/results.ts";
 import { MEANT_DIFFERENCES } from "../differential/meant-differences.ts";
 import { COMMAND_GROUPS, COMMAND_NOTES, OWN_GROUPS } from "./command-notes.ts";
@@ -34,6 +35,7 @@ export const SECTIONS: ReadonlyMap<string, () => string> = new Map([
   ["differences", differenceTable],
   ["errors", () => errorTable(ERROR_CODES)],
   ["options", () => optionTables(OPTIONS)],
+  ["metrics", metricTable],
   ["layers-drawing", () => fenced("mermaid", mermaid())],
   ["layers", layerTable],
   ["dependencies", dependencyTable],
@@ -248,6 +250,11 @@ function allowedValues(option: Option): string | null {
 
 function specialValue(zero: string): string {
   return zero.startsWith("empty: ") ? zero.replace("empty", "If empty") : `0: ${zero}`;
+}
+
+function metricTable(): string {
+  const rows = METRICS.map(({ name, help }) => [`\`${name}\``, `${help}.`]);
+  return markdownTable(["metric", "meaning"], rows);
 }
 
 function layerTable(): string {

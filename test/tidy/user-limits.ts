@@ -20,6 +20,7 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       "REQUEST_ARGUMENTS_MAX",
       "REPLY_BYTES_MAX",
       "PATTERN_BYTES_MAX",
+      "PATTERN_COMPARISONS_MAX",
       "COMBINED_ELEMENTS_MAX",
     ],
   ],
@@ -59,6 +60,7 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       ["EVALUATED_SCRIPTS_MAX", "EVALUATED_SCRIPT_BYTES_MAX"],
       "ENTRY_OPERATIONS_MAX",
       "TRANSACTION_REPLY_BYTES_MAX",
+      "OPERATION_STEPS_MAX",
       "WATCHED_BYTES_MAX",
     ],
   ],
@@ -84,6 +86,8 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       ["FORWARDED_NODE_OPERATIONS_MAX", "FORWARDED_BYTES_MAX"],
       "CLIENTS_HELD_INPUT_BYTES_MAX",
       "CONNECTION_REPLY_BYTES_MAX",
+      "CLIENTS_REPLY_BYTES_MAX",
+      "HEAVY_WINDOW_MAX",
       "CLIENT_NAME_BYTES_MAX",
       "HTTP_CONNECTIONS_MAX",
       "HTTP_WAITS_MAX",
@@ -113,6 +117,7 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
   [
     "Cluster",
     [
+      "MEMBERS_MAX",
       "CLUSTER_NODES_MAX",
       "NODE_ID_MAX",
       "GROUPS_MAX",

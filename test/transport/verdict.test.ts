@@ -44,6 +44,30 @@ async function linked(one: TestNode, two: TestNode): Promise<void> {
   await until("the nodes link", () => allLinked([one, two]));
 }
 
+const FOUNDER = { initialMembers: "1=one:1,2=two:1" };
+
+type Copied = Readonly<Record<NodeId, string>>;
+
+/** A node of a cluster that was restored from a copy of cluster "blue" with these data directories. */
+function successorOf(copied: Copied): NodeOptions & { readonly roster: Roster } {
+  const listed = Object.entries(copied).map(
+    ([node, id]) => [Number(node), { id, isRemoved: false }] as const,
+  );
+  const roster = { directories: new Map(), replaces: replacedEntries("blue", new Map(listed)) };
+  return { roster, identity: { clusterId: "green" } };
+}
+
+/** Node 1 knows the added node 2 by the directory `known`, and finds a restored cluster at its address. */
+async function isStoppedBy(copied: Copied, known: string | null): Promise<boolean> {
+  let isStopped = false;
+  await withPair({ initialMembers: "1=one:1" }, successorOf(copied), async (one) => {
+    if (known !== null) one.transport.setRoster(listing(2, known));
+    await until("node 1 is refused", () => one.logged(/refuses this node/).length > 0);
+    isStopped = one.answers.includes("2 replaced");
+  });
+  return isStopped;
+}
+
 suite("transport/verdict", (test) => {
   test("only handshake rejections that are permanent stop a node for good", () => {
     const kindOf = (code: string): string | undefined =>
@@ -177,17 +201,28 @@ suite("transport/verdict", (test) => {
   });
 
   test("a node of a restored cluster stops only the nodes of the cluster that it replaces", async () => {
-    const roster = {
-      directories: new Map(),
-      replaces: replacedEntries("blue", listing(1, "folder 1").directories),
-    };
-    const successor = { roster, identity: { clusterId: "green" } };
-    await withPair({}, successor, (one) => hears(one, "2 replaced"));
+    const successor = successorOf({ 1: "folder 1", 2: "lost" });
+    await withPair(FOUNDER, successor, (one) => hears(one, "2 replaced"));
     for (const stranger of [{ clusterId: "red" }, { incarnation: "of another blue cluster" }]) {
-      await withPair(stranger, successor, (one) => hears(one, "2 cluster"));
+      await withPair({ ...FOUNDER, ...stranger }, successor, (one) => hears(one, "2 cluster"));
     }
-    const unrecorded = { ...successor, roster: { ...roster, replaces: ["blue"] } };
-    await withPair({}, unrecorded, (one) => hears(one, "2 replaced"));
+    for (const incomplete of [{}, { 1: "folder 1" }]) {
+      await withPair(FOUNDER, successorOf(incomplete), (one) => hears(one, "2 replaced"));
+    }
+  });
+
+  test("a restored cluster does not stop a node that dials a member added after the copy [D5]", async () => {
+    assert.not.ok(await isStoppedBy({ 1: "folder 1" }, "added later"));
+  });
+
+  test("a replacement is ignored at the address of an added member that was never seen [D5]", async () => {
+    assert.not.ok(await isStoppedBy({}, null));
+    assert.ok(await isStoppedBy({}, "lost"));
+  });
+
+  test("a node that the copy does not list stops only if it knows the replaced member's directory [D5]", async () => {
+    assert.ok(await isStoppedBy({ 2: "lost" }, "lost"));
+    assert.not.ok(await isStoppedBy({ 2: "lost" }, "of another blue cluster"));
   });
 
   test("two clusters with the same ID do not stop each other when an address changes hands", async () => {

@@ -9,6 +9,7 @@ export const INTERNAL_KINDS = [
   ...(["split-change", "split-seal", "split-found"] as const),
   "leader-preference" as const,
   "backup-done" as const,
+  ...(["state-scan", "raise-tokens"] as const),
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
   ...(["history-rewind", "history-late-start"] as const),
   ...(["recovery-step", "recovery-read"] as const),
@@ -17,6 +18,8 @@ export const INTERNAL_KINDS = [
 
 export type InternalOperation = OperationOf<(typeof INTERNAL_KINDS)[number]>;
 
+const INTERNAL: ReadonlySet<Operation["kind"]> = new Set(INTERNAL_KINDS);
+
 export function isInternal(operation: Operation): operation is InternalOperation {
-  return INTERNAL_KINDS.some((kind) => kind === operation.kind);
+  return INTERNAL.has(operation.kind);
 }

@@ -187,7 +187,7 @@ export function nameOf(
 function describe(operation: Operation): string {
   const owner = "owner" in operation ? operation.owner : null;
   const keys = "key" in operation ? [operation.key] : "keys" in operation ? operation.keys : [];
-  return [operation.kind, owner ?? [], keys].flat().join(" ");
+  return [operation.kind, ...(owner === null ? [] : [owner]), ...keys].join(" ");
 }
 
 export function show(value: unknown): string {

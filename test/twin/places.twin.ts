@@ -1,6 +1,6 @@
 /**
  * The reference model of the phases of a polling client's place in a queue [L18], with the times of
- * `docs/reference/queue-places.md`.
+ * `docs/fair-queueing.md`.
  */
 import type { Acquisition } from "../../src/machine/locks/lock-operation.ts";
 import { CALLED } from "../../src/machine/error-replies.ts";

@@ -430,6 +430,20 @@ function historyLosses(log: Recorder): void {
   log.run({ kind: "history-configure", version: 4, sinks: ["other"], ...options });
 }
 
+/** Pins the fingerprint and the hash of a scan, which replicas of different releases compare. */
+function replicaChecks(log: Recorder): void {
+  const options = { id: "a1", cluster: "paxlock", renewals: false, keepMs: 0, bytesMax: 9_000 };
+  log.run({ kind: "history-configure", version: 1, sinks: ["stdout"], keys: [], ...options });
+  log.command("set plain an-owner-with-a-long-name px 9000");
+  log.command("hset hash field value");
+  log.run({ kind: "script-load", sha: "a".repeat(40), body: "return 1" });
+  log.run(asking("ticket", "a", { ...asker(9), ...WAIT, async: true }));
+  log.run({ kind: "raise-tokens", epoch: 1, counter: 503 });
+  log.run({ kind: "raise-tokens", epoch: 0, counter: 4 });
+  numberedRequests(log);
+  for (const group of [0, 1]) log.run({ kind: "state-scan", cursor: 0 }, group);
+}
+
 function backup(log: Recorder): void {
   for (const wallMs of [1_000, Number.MAX_SAFE_INTEGER]) log.run({ kind: "backup-done", wallMs });
 }
@@ -593,4 +607,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "leader-preference", level: 8, run: leaderPreference },
   { name: "numbered-requests", level: 9, run: numberedRequests },
   { name: "places", level: 10, run: places },
+  { name: "replica-checks", level: 11, run: replicaChecks },
 ];

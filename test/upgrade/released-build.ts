@@ -31,7 +31,7 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "5aff1c2d2afb2dccee300be3507a2f3d62a413b6", version: "0.4.0", featureLevel: 7 },
   LAST_RELEASE,
   { commit: "064a038b3dc500d9a47e3b7530a409122890ccae", version: "0.6.0", featureLevel: 9 },
-  { commit: "21d94876437a89a0369a05c528f7dfe21f0be8eb", version: "0.7.1", featureLevel: 10 },
+  { commit: "fd6d500bdef7caf784de1439901059008ef253b1", version: "0.7.3", featureLevel: 10 },
 ];
 
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */

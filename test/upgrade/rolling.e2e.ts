@@ -4,7 +4,7 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { VERSION } from "../../src/config/version.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, FEATURES, ROLLBACK_LEVEL_MIN } from "../../src/machine/feature-level.ts";
 import { beginMove, followMove, taken, textOf } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -20,9 +20,8 @@ const CHECKOUT = new URL("../../", import.meta.url);
 const NODES = [1, 2, 3];
 const LEASE_MS = 3_600_000;
 const NEW = [VERSION, FEATURE_LEVEL] as const;
-/** Version 0.4.0 is the oldest release to which an upgrade can be rolled back. */
 const ROLLBACK_RELEASES = UPGRADED_RELEASES.filter(
-  ({ featureLevel }) => featureLevel >= 7 && featureLevel < FEATURE_LEVEL,
+  ({ featureLevel }) => featureLevel >= ROLLBACK_LEVEL_MIN,
 );
 
 /** Returns a node's client port, and the Redlock port of node 1, where the test load took its Redlock lock. */
@@ -158,6 +157,7 @@ async function upgradeFrom(release: ReleasedCommit): Promise<void> {
 /** Upgrades with `--hold-feature-level`, rolls back to the old release, upgrades again, and confirms. */
 async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promise<void> {
   const root = await releasedBuild(commit);
+  const raisesLevel = held < FEATURE_LEVEL;
   const hold = ["--hold-feature-level", String(held)];
   const args = ["--groups", "2", "--history", "stdout"];
   await withPaxlockCluster({ root, args, doors: ["redlock"] }, async (cluster, scratch) => {
@@ -191,18 +191,21 @@ async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promi
       ];
       assert.is((await runPaxlock(backup)).code, 0);
       const shown = await status(cluster, 3);
-      assert.match(
-        shown,
-        `feature level in use: ${held}, supported by all nodes: ${FEATURE_LEVEL}`,
-      );
-      assert.match(shown, "an upgrade awaits confirmation (held by nodes 1, 2, 3)");
-      assert.match(shown, `or roll back to a release with feature level ${held}`);
+      if (raisesLevel) {
+        assert.match(
+          shown,
+          `feature level in use: ${held}, supported by all nodes: ${FEATURE_LEVEL}`,
+        );
+        assert.match(shown, "an upgrade awaits confirmation (held by nodes 1, 2, 3)");
+        assert.match(shown, `or roll back to a release with feature level ${held}`);
+      } else assert.not.match(shown, "awaits confirmation");
       const expected = await answers(portsOf(cluster, 1), load.queries);
 
       // The old release reads the new one's log on node 1, and its checkpoints on the other nodes.
       await cluster.node(1).kill();
       await roll(root, [], [1]);
-      assert.match(await command(2, "PAXOS.UPGRADE", "CONFIRM"), "the release of node 1");
+      const early = await command(2, "PAXOS.UPGRADE", "CONFIRM");
+      assert.match(early, raisesLevel ? "the release of node 1" : /^OK$/);
       await roll(root, [], [2, 3]);
       assert.equal(await answers(portsOf(cluster, 2), load.queries), expected);
       token = await passLockAround(cluster, token);
@@ -219,24 +222,32 @@ async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promi
         .node(1)
         .restart(root)
         .then(() => "it started", String);
-      assert.match(downgrade, `has feature level ${FEATURE_LEVEL}, and this release`);
+      const refusal = `has feature level ${FEATURE_LEVEL}, and this release`;
+      assert.match(downgrade, raisesLevel ? refusal : "it started");
     } finally {
       load.close();
     }
   });
 }
 
-/** The upgrades mostly wait, so they run side by side. */
+/** Two upgrades use both cores. More clusters would only add heartbeats while they wait for a CPU. */
 async function forEachRelease(
   releases: readonly ReleasedCommit[],
   upgrade: (release: ReleasedCommit) => Promise<void>,
 ): Promise<void> {
-  const results = await Promise.allSettled(releases.map(upgrade));
-  for (const [index, result] of results.entries()) {
-    if (result.status === "fulfilled") continue;
-    const from = releases[index]?.version;
-    throw new Error(`upgrade from ${from}: ${String(result.reason)}`, { cause: result.reason });
-  }
+  const queue = [...releases];
+  const failures: Error[] = [];
+  const lane = async (): Promise<void> => {
+    for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
+      try {
+        await upgrade(next);
+      } catch (cause) {
+        failures.push(new Error(`upgrade from ${next.version}: ${String(cause)}`, { cause }));
+      }
+    }
+  };
+  await Promise.all([lane(), lane()]);
+  if (failures[0] !== undefined) throw failures[0];
 }
 
 suite(

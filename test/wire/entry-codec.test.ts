@@ -21,6 +21,7 @@ import { truncations } from "./damage.ts";
 import {
   internalEntry,
   backupEntry,
+  replicaChecksEntry,
   directoryEntry,
   nodeIdEntry,
   recoveryEntry,
@@ -421,6 +422,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(directoryEntry), bytes);
   });
 
+  test("the operations of replica checks have their golden bytes", () => {
+    const bytes = golden("log-v2/replica-checks", () => encodeEntry(replicaChecksEntry));
+
+    assert.equal(decodeEntry(bytes), replicaChecksEntry);
+    assert.equal(encodeEntry(replicaChecksEntry), bytes);
+  });
+
   test("the record of a backup has its golden bytes", () => {
     const bytes = golden("log-v2/backup-done", () => encodeEntry(backupEntry));
 
@@ -481,6 +489,7 @@ suite("wire/entry-codec", (test) => {
         transactionEntry,
         internalEntry,
         backupEntry,
+        replicaChecksEntry,
         nodeIdEntry,
         placementEntry,
         splitEntry,

@@ -152,6 +152,14 @@ export const directoryEntry: Entry = {
   operations: [{ kind: "member-directory", node: 130, id: "00ff", isRemoved: true }],
 };
 
+export const replicaChecksEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    { kind: "state-scan", cursor: 2 ** 42 + 7 },
+    { kind: "raise-tokens", epoch: 31, counter: 503 },
+  ],
+};
+
 export const backupEntry: Entry = {
   ...internalEntry,
   operations: [{ kind: "backup-done", wallMs: 1_800_000_000_000 }],

@@ -257,6 +257,8 @@ const fields: {
     nodes: fc.array(fc.integer({ min: 1, max: 255 }), { maxLength: 3 }),
     zones: fc.array(text, { maxLength: 2 }),
   },
+  "state-scan": { cursor: row },
+  "raise-tokens": { epoch: row, counter: row },
   "backup-done": { wallMs: row },
   "history-rewind": {
     stream: fc.string(),

@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import fc from "fast-check";
 import type { StateRow } from "../../src/machine/state.ts";
-import { MEMBERS_MAX } from "../../src/paxos/membership.ts";
+import { MEMBERS_MAX } from "../../src/base/limits.ts";
 import {
   META_VERSION,
   decodeGroupMeta,
@@ -12,6 +12,7 @@ import {
   encodeMachineMeta,
   encodeRows,
   encodeStateRow,
+  isNewerMeta,
 } from "../../src/wire/state-codec.ts";
 import { crc32c } from "../../src/base/crc32c.ts";
 import { golden, released } from "../support/golden.ts";
@@ -187,6 +188,23 @@ suite("wire/state-codec", (test) => {
     assert.equal(encodeGroupMeta(boundedMeta), bytes);
   });
 
+  test("a fingerprint is stored in a version that earlier releases can decode", () => {
+    const withFields = (fields: object) => ({
+      ...boundedMeta,
+      machine: { ...boundedMeta.machine, level: 11, ...fields },
+    });
+    const meta = withFields({ fingerprint: 2 ** 32 - 1 });
+    const bytes = golden("state-v5/fingerprint", () => encodeGroupMeta(meta));
+
+    assert.is(bytes[0], 5);
+    assert.equal(decodeGroupMeta(bytes), meta);
+    assert.equal(encodeGroupMeta(meta), bytes);
+    for (const fields of [{ fingerprint: 0 }, { level: 10 }]) {
+      const highRows = withFields({ flushedBelow: [2 ** 52], ...fields });
+      assert.equal(decodeGroupMeta(encodeGroupMeta(highRows)), highRows);
+    }
+  });
+
   test("a state with a future version is rejected", () => {
     const bytes = encodeGroupMeta(boundedMeta);
     const later = bytes.slice(0, -4);
@@ -194,7 +212,9 @@ suite("wire/state-codec", (test) => {
     const check = new DataView(new ArrayBuffer(4));
     check.setUint32(0, crc32c(later, 0, later.length), true);
 
-    assert.is(decodeGroupMeta(Uint8Array.from([...later, ...new Uint8Array(check.buffer)])), null);
+    const newer = Uint8Array.from([...later, ...new Uint8Array(check.buffer)]);
+    assert.is(decodeGroupMeta(newer), null);
+    assert.equal([newer, bytes, later].map(isNewerMeta), [true, false, false]);
   });
 
   test("the row of a waiter needs at most 60 bytes in addition to its strings", () => {

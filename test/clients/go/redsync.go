@@ -20,9 +20,9 @@ func openRedsync(place Place, lease Lease) *Library {
 	locks := redsync.New(pools...)
 	take := func(ctx context.Context, name string, waits bool) (*Lock, error) {
 		mutex := locks.NewMutex(name, redsync.WithExpiry(lease.length))
-		lock := mutex.TryNodeContext
+		lock := mutex.TryLockContext
 		if waits {
-			lock = mutex.NodeContext
+			lock = mutex.LockContext
 		}
 		if err := lock(ctx); err != nil {
 			return nil, ofServers(err, errTaken)

@@ -11,6 +11,9 @@ import { get, setNx } from "../../replica/world.ts";
 import { suite } from "../../support/suite.ts";
 import { HOLD, keysOf, LIVE, LOCK, LOST, Scene } from "./abandon-scene.ts";
 import { edit, settle } from "../placement/placed-world.ts";
+import type { Operation } from "../../../src/machine/operation.ts";
+import { encodeEntry } from "../../../src/wire/entry-codec.ts";
+import { localEntry } from "../../machine/machine-fixture.ts";
 
 const TODAY_MS = 1_800_000_000_000;
 const DAY_MS = 86_400_000;
@@ -76,6 +79,45 @@ suite(
       assert.is(scene.progress, "[]");
       assert.is(scene.abandon(`1 ${HOLD} FORCEHOLD`)["hold-ms"], 1000);
       assert.is(scene.abandon(`1 ${HOLD}`)["group"], 1);
+    });
+
+    test("[R1] the write freeze is checked against the log that a restarted survivor has not applied", () => {
+      const scene = new Scene();
+      const survivor = scene.world.leader(1);
+      assert.is(scene.run(setNx(keysOf(1, 2)[1] ?? "", "owner", 60_000)), OK);
+      scene.lose(4, 5, 6);
+      survivor.start();
+      scene.world.pass(10_000);
+
+      assert.is(survivor.group(1).machine.inspect.longestLease(), 0);
+      scene.assertRefused(`1 ${HOLD}`, /leases of up to 60000 ms/);
+    });
+
+    test("[R1] the write freeze is checked against entries after a gap, and the plan doubts their scripts", () => {
+      const scene = new Scene();
+      const { id: leader } = scene.world.leader(1);
+      const survivor = scene.world.follower(1);
+      const { ballot, nextIndex, chosenIndex: chosen } = survivor.group(1).paxos;
+      const operations: Operation[] = [
+        setNx(keysOf(1, 2)[1] ?? "", "owner", 60_000),
+        {
+          kind: "eval",
+          db: 0,
+          sha: "0".repeat(40),
+          body: null,
+          keys: [],
+          args: [],
+          readOnly: false,
+        },
+      ];
+      const value = encodeEntry(localEntry({ nowMs: 1, wallMs: 1, operations }));
+      const message = { kind: "accept", ballot, index: nextIndex + 5, value, chosen } as const;
+      survivor.core.replica.received(leader, { kind: "paxos", group: 1, message });
+      scene.lose(...[4, 5, 6].filter((id) => id !== survivor.id));
+
+      scene.assertRefused(`1 ${HOLD}`, /leases of up to 60000 ms/);
+      const plan = scene.abandon("1 HOLD 60000 DRYRUN");
+      assert.match(textOf(plan["warnings"] ?? null), /Could not fully check the hold/);
     });
 
     test("[R1] without a surviving replica, the write freeze is checked against the other groups, and the plan says so", () => {

@@ -4,6 +4,7 @@ import type { GroupId } from "../../../src/base/ids.ts";
 import { keySlot, KeySlots } from "../../../src/base/key-slots.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
+import { Keyspace } from "../../../src/machine/keyspace/keyspace.ts";
 import { changeMapOperation } from "../../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
@@ -90,6 +91,38 @@ suite("cluster/abandon", (test) => {
     scene.recover();
 
     assert.is(scene.run(get(LOCK)), "kept");
+  });
+
+  test("a survivor contributes everything before an entry that throws, and no part of that entry [R4]", () => {
+    const scene = new Scene();
+    const { world } = scene;
+    const [, , half = "", poison = "", later = ""] = keysOf(1, 5);
+    const survivor = world.leader(1);
+    survivor.group(1).requestCheckpoint();
+    world.pass(100);
+    assert.is(scene.run(put(LOCK)), OK);
+    const answers = [half, poison].map((key) => survivor.write(1, put(key)));
+    for (const answer of answers) world.answered(answer);
+    const token = scene.token(later, "old");
+    scene.kill(4, 5, 6);
+    const create = Reflect.get(Keyspace.prototype, "create");
+    Keyspace.prototype.create = function (...args) {
+      create.apply(this, args);
+      if (args[1] === poison) throw new TypeError("planted");
+    };
+    try {
+      survivor.start();
+      world.pass(LEADERLESS_MS);
+      scene.recover();
+    } finally {
+      Keyspace.prototype.create = create;
+    }
+
+    const values = [LOST, LOCK, half, poison].map((key) => scene.run(get(key)));
+    assert.equal(values, ["kept", "kept", null, null]);
+    assert.ok(scene.token(later, "new") > token);
+    const event = survivor.events.find(({ kind }) => kind === "left-out");
+    assert.match(JSON.stringify(event), /of group 1, operation 2 of 2 \(set\): planted/);
   });
 
   test("without a survivor, tokens exceed those of a group that was far ahead, also after a restart", () => {

@@ -138,10 +138,8 @@ async function split(cluster: PaxlockCluster, stray: RespClient): Promise<void> 
     "TENANTS",
     "orders",
   );
-  assert.is(
-    (await runPaxlock(["split", "--cancel", ...at(5)])).stdout,
-    "The split is cancelled.\n",
-  );
+  const cancelled = await runPaxlock(["split", "--cancel", ...at(5)]);
+  assert.is(cancelled.stdout, "The split is cancelled.\n", cancelled.stderr);
 
   const first = new ManagedProcess(paxlockCommand([...SPLIT, ...at(4), ...at(6)]));
   await first.until(() => (first.stdout === "" ? null : true));

@@ -4,6 +4,8 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"example.com/app/paxlock"
+	"github.com/redis/go-redis/v9"
 )
 
 func must[T any](value T, err error) T {
@@ -39,6 +42,7 @@ func outcome(err error, success string) string {
 func hold(ctx context.Context, job string, client *paxlock.Client, key, wait string, inbox chan string) error {
 	lock, err := client.Acquire(ctx, key, must(time.ParseDuration(wait+"ms")))
 	if err != nil {
+		fmt.Println(job, "failed", err)
 		return err
 	}
 	fmt.Println(job, "granted", lock.Token)
@@ -57,11 +61,20 @@ func main() {
 	clients := map[string]*paxlock.Client{}
 	inboxes := map[string]chan string{}
 	cancels := map[string]context.CancelFunc{}
+	configure := func(*redis.Options) {}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		words := strings.Fields(lines.Text())
 		switch command, name, args := words[0], words[1], words[2:]; command {
+		case "tls":
+			configure = func(o *redis.Options) {
+				o.TLSConfig.RootCAs = x509.NewCertPool()
+				o.TLSConfig.RootCAs.AppendCertsFromPEM(must(os.ReadFile(name + ".pem")))
+				for _, path := range args {
+					o.TLSConfig.Certificates = []tls.Certificate{must(tls.LoadX509KeyPair(path+".pem", path+".key"))}
+				}
+			}
 		case "client":
-			clients[name] = must(paxlock.New(must(time.ParseDuration(args[0]+"ms")), args[1:]...))
+			clients[name] = must(paxlock.NewWithOptions(must(time.ParseDuration(args[0]+"ms")), configure, args[1:]...))
 		case "acquire":
 			ctx, cancel := context.WithCancel(context.Background())
 			client, inbox := clients[args[0]], make(chan string, 8)

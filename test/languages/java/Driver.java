@@ -1,23 +1,39 @@
+import java.io.File;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.Scanner;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.function.Consumer;
+import redis.clients.jedis.DefaultJedisClientConfig;
+import redis.clients.jedis.SslOptions;
 
 /** Runs the commands of ../driver.ts with docs/examples/Paxlock.java. */
 public final class Driver {
   private record Job(Thread thread, BlockingQueue<String> inbox) {}
 
-  public static void main(String[] args) {
+  public static void main(String[] args) throws Exception {
     var clients = new HashMap<String, Paxlock>();
     var jobs = new HashMap<String, Job>();
+    Consumer<DefaultJedisClientConfig.Builder> configure = options -> {};
     for (var lines = new Scanner(System.in); lines.hasNextLine(); ) {
       String[] words = lines.nextLine().split(" ");
       String name = words[1];
       switch (words[0]) {
+        case "tls" -> {
+          char[] password = "changeit".toCharArray();
+          var tls = SslOptions.builder().trustStoreType("PKCS12").truststore(new File(name + ".p12"), password);
+          if (words.length > 2) {
+            tls.keyStoreType("PKCS12").keystore(new File(words[2] + ".p12"), password);
+            configure = options -> options.sslOptions(tls.build());
+          } else { // With a socket factory, Jedis 6 itself does not check the host name.
+            var factory = tls.build().createSslContext().getSocketFactory();
+            configure = options -> options.sslSocketFactory(factory);
+          }
+        }
         case "client" ->
-            clients.put(name, new Paxlock(millis(words[2]), Arrays.copyOfRange(words, 3, words.length)));
+            clients.put(name, new Paxlock(millis(words[2]), configure, Arrays.copyOfRange(words, 3, words.length)));
         case "acquire" -> {
           var client = clients.get(words[2]);
           var inbox = new LinkedBlockingQueue<String>();
@@ -50,12 +66,11 @@ public final class Driver {
       return "lost";
     } catch (Paxlock.NotAcquiredException error) {
       return "not-acquired";
-    } catch (Paxlock.UnavailableException error) {
-      return "unavailable";
     } catch (InterruptedException error) {
       return "cancelled";
     } catch (RuntimeException error) {
-      return error.toString();
+      System.out.println(job + " failed " + error);
+      return error instanceof Paxlock.UnavailableException ? "unavailable" : error.toString();
     }
   }
 

@@ -52,22 +52,28 @@ const typesOfSource: Check = () =>
     "null",
   ]);
 
-/** Returns the format, lint and type checks. `ofSource` type-checks `src`. */
-function staticChecks(ofSource: Check): readonly Check[] {
-  const cached = ["--incremental", "--tsBuildInfoFile", ".tmp/types.tsbuildinfo"];
-  const lint = ["node_modules/oxlint/bin/oxlint", "--deny-warnings"];
-  return [
-    () => step("lint", lint),
-    ofSource,
-    () => step("types", [TSC, "-p", "tsconfig.json", "--noEmit", ...cached]),
-    () => step("types of the pure folders", [TSC, "-p", "src/tsconfig.pure.json", "--noEmit"]),
-    () => step("format", ["node_modules/oxfmt/bin/oxfmt", "--check"]),
-  ];
-}
+/** The build includes these checks. */
+const TYPES_OF_PRODUCT: readonly Check[] = [
+  typesOfSource,
+  () => step("types of the dashboard", [TSC, "-p", "src/http/dashboard"]),
+];
+
+const CACHED = ["--incremental", "--tsBuildInfoFile", ".tmp/types.tsbuildinfo"];
+const OTHER_TYPES: readonly Check[] = [
+  () => step("types", [TSC, "-p", "tsconfig.json", "--noEmit", ...CACHED]),
+  () => step("types of the pure folders", [TSC, "-p", "src/tsconfig.pure.json", "--noEmit"]),
+];
+
+const LINT: readonly Check[] = [
+  () => step("lint", ["node_modules/oxlint/bin/oxlint", "--deny-warnings"]),
+  () => step("format", ["node_modules/oxfmt/bin/oxfmt", "--check"]),
+];
 
 /** `PAXLOCK_TEST_BUILT` skips the build. */
-export function checksFor({ isVerified, needsBuild }: Plan): readonly Check[] {
+export function checksFor({ checks, needsBuild }: Plan): readonly Check[] {
   const builds = needsBuild && !process.env["PAXLOCK_TEST_BUILT"];
-  if (isVerified) return staticChecks(builds ? build : typesOfSource);
-  return builds ? [build] : [];
+  const steps = builds ? [build] : [];
+  if (checks.includes("lint")) steps.push(...LINT);
+  if (checks.includes("typecheck")) steps.push(...(builds ? [] : TYPES_OF_PRODUCT), ...OTHER_TYPES);
+  return steps;
 }

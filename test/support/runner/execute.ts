@@ -1,14 +1,13 @@
 /** Runs bundled test files in child processes, and reports their results. */
 import { mkdtempSync, readdirSync, readFileSync } from "node:fs";
-import { join, sep } from "node:path";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { SIMULATOR_NODE } from "../../sim/simulator-node.ts";
-import { nodelessFolders } from "../../tidy/layers.cjs";
 import { bundled } from "../bundle.ts";
 import type { Tally } from "../results.ts";
 import { failureOf, runNode } from "./process-group.ts";
 import { progress } from "./progress.ts";
-import { nameOf, type TestFile } from "./test-files.ts";
+import { isPure, nameOf, type TestFile } from "./test-files.ts";
 import { Watch } from "./watch.ts";
 import { bundles, scratch, scratchFiles } from "./workspace.ts";
 
@@ -21,11 +20,14 @@ const PURE_FLAGS = [
   "--initial-old-space-size=256",
   "--max-inlined-bytecode-size=100",
   "--max-inlined-bytecode-size-cumulative=200",
+  // Keeps compiled code through the garbage collections between two tests that need it.
+  "--no-flush-bytecode",
+  "--retain-maps-for-n-gc=1000",
 ];
 
 const isLong = ({ kind }: TestFile): boolean => kind === "long";
-const isPure = ({ kind, name }: TestFile): boolean =>
-  kind === "test" && nodelessFolders.includes(name.split(sep)[1] ?? "");
+const keepsNode = ({ tags }: TestFile): boolean =>
+  tags.includes("smoke") || tags.includes("same-node");
 
 /**
  * Returns a function that runs the files in a worker process until none is left, and replaces a worker that dies.
@@ -82,10 +84,11 @@ async function unitWorker(
   });
   // Some long tests load sources that they have changed.
   const loader = files.every(isLong) ? ["--import", "tsx"] : [];
-  const flags = files.every(isPure) ? PURE_FLAGS : [];
+  const onlyComputes = files.every(isPure) || files.every(isLong);
+  const flags = onlyComputes ? PURE_FLAGS : [];
   const paths = files.map(({ path }) => path);
   const args = [...flags, ...loader, ...program(UNIT_WORKER), claims, bundles, ...paths];
-  const node = files.every(isLong) ? SIMULATOR_NODE : process.execPath;
+  const node = onlyComputes ? SIMULATOR_NODE : process.execPath;
   const ended = await runNode({
     args,
     output,
@@ -121,6 +124,10 @@ export async function runInOwnProcess(file: TestFile): Promise<void> {
     results,
     watch: (pid) => watch.check(pid),
     isOnline: file.tags.includes("online"),
+    env: {
+      PAXLOCK_TEST_CODE_CACHE: join(scratch, "code-cache"),
+      ...(keepsNode(file) && { SERVER_NODE: undefined }),
+    },
   });
   watch.take();
   tally.close();

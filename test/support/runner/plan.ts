@@ -1,10 +1,12 @@
 /** Selects the checks and test files of each mode of the runner. */
 import { join, sep } from "node:path";
-import { findTests, isFile, type TestFile } from "./test-files.ts";
+import { findTests, isFile, isPure, type TestFile } from "./test-files.ts";
+
+/** `lint` includes the formatting. */
+const STATIC_CHECKS = ["lint", "typecheck"] as const;
 
 export interface Plan {
-  /** Whether format, lint and types are checked. */
-  readonly isVerified: boolean;
+  readonly checks: readonly (typeof STATIC_CHECKS)[number][];
   readonly needsBuild: boolean;
   /** Run first, in shared worker processes. */
   readonly unit: readonly TestFile[];
@@ -19,6 +21,7 @@ export const MODES = [
   "all",
   "release",
   "verify",
+  ...STATIC_CHECKS,
   "unit",
   "smoke",
   "e2e",
@@ -38,15 +41,23 @@ export function planOf(mode: Mode, patterns: readonly string[]): Plan {
   const files = findTests(patterns, ["test", "long", "e2e"]);
   switch (mode) {
     case "quick":
-      return { ...byKind(files.filter(isQuick)), isVerified: true };
+      return { ...byKind(files.filter(isQuick)), checks: STATIC_CHECKS };
     case "long":
       return byKind(files.filter((file) => !isQuick(file) && !isRelease(file)));
-    case "all":
-      return { ...byKind(files.filter((file) => !isRelease(file))), isVerified: true };
+    case "all": {
+      const plan = byKind(files.filter((file) => !isRelease(file)));
+      // Like the long tests, these only compute, so they can use the CPU time that the other files leave.
+      const unit = plan.unit.filter((file) => !isPure(file));
+      const background = [...plan.unit.filter(isPure), ...plan.background];
+      return { ...plan, unit, background, checks: STATIC_CHECKS };
+    }
     case "release":
       return byKind(files.filter(isRelease));
     case "verify":
-      return { ...inWorkers(files.filter(isUnit).filter(isTidy)), isVerified: true };
+      return { ...inWorkers(files.filter(isUnit).filter(isTidy)), checks: STATIC_CHECKS };
+    case "lint":
+    case "typecheck":
+      return { ...inWorkers([]), checks: [mode] };
     case "unit":
       return inWorkers(
         files.filter((file) =>
@@ -67,7 +78,7 @@ export function planOf(mode: Mode, patterns: readonly string[]): Plan {
 
 function byKind(files: readonly TestFile[]): Plan {
   return {
-    isVerified: false,
+    checks: [],
     needsBuild: true,
     unit: files.filter(isUnit),
     endToEnd: files.filter(isEndToEnd),
@@ -76,5 +87,5 @@ function byKind(files: readonly TestFile[]): Plan {
 }
 
 function inWorkers(unit: readonly TestFile[]): Plan {
-  return { isVerified: false, needsBuild: false, unit, endToEnd: [], background: [] };
+  return { checks: [], needsBuild: false, unit, endToEnd: [], background: [] };
 }

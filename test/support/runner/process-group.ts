@@ -12,10 +12,12 @@ const groups = new Set<number>();
 /** The lane numbers of the running processes. `ports.ts` gives each lane its own ports. */
 const busyLanes = new Set<number>();
 
-// This also covers a closed output pipe, which ends the runner early.
-process.once("exit", () => {
+export function killAllGroups(): void {
   for (const group of groups) killGroup(group);
-});
+}
+
+// This also covers a closed output pipe, which ends the runner early.
+process.once("exit", killAllGroups);
 
 interface Ended {
   readonly code: number | null;
@@ -38,6 +40,8 @@ interface Command {
   readonly node?: string;
   /** True if the process connects to a package registry. */
   readonly isOnline?: boolean;
+  /** Overrides inherited variables. */
+  readonly env?: NodeJS.ProcessEnv;
 }
 
 /** Runs `node <args>` in a process group of its own, its output in a file. */
@@ -53,6 +57,7 @@ export async function runNode(command: Command): Promise<Ended> {
     stdio: ["ignore", fd, fd],
     env: {
       ...process.env,
+      ...command.env,
       // With this variable, every Node process parses all root certificates at startup, which takes up to 100 ms.
       ...(command.isOnline !== true && { NODE_EXTRA_CA_CERTS: undefined }),
       PAXLOCK_TEST_RESULTS: results,

@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { suite } from "../suite.ts";
 import { planOf, type Mode } from "./plan.ts";
+import { missingPrerequisite } from "./prerequisites.ts";
 import { schedule } from "./schedule.ts";
 import { findTests, parseTestFile, type Tag, type TestFile } from "./test-files.ts";
 
@@ -32,6 +33,15 @@ suite("support/runner", (test) => {
       [...all, ...namesIn("release")].sort(),
       findTests([], ["test", "long", "e2e"]).map(({ name }) => name),
     );
+  });
+
+  test("a Node.js that is too old for the linter stops only the modes that lint", () => {
+    const quick = planOf("quick", []);
+    for (const version of ["20.12.0", "22.11.0"]) {
+      assert.match(String(missingPrerequisite(quick, version)), "oxlint needs Node.js");
+      assert.is(missingPrerequisite({ ...quick, checks: ["typecheck"] }, version), null);
+    }
+    assert.is(missingPrerequisite(quick, "20.19.0"), null);
   });
 
   test("timed files run alone, timed-light files in pairs, and then the others, slow ones first", async () => {

@@ -1,7 +1,8 @@
 /** Finds test files, and reads how each one is run from its name and its `// runner:` lines. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
-import { join, relative, resolve } from "node:path";
+import { join, relative, resolve, sep } from "node:path";
 import { fileURLToPath } from "node:url";
+import { nodelessFolders } from "../../tidy/layers.cjs";
 
 export const root = fileURLToPath(new URL("../../../", import.meta.url));
 
@@ -9,7 +10,7 @@ const KINDS = ["test", "long", "e2e", "clients"] as const;
 export type Kind = (typeof KINDS)[number];
 
 /** `test/README.md` describes the tags. */
-const TAGS = ["timed", "timed-light", "slow", "smoke", "online", "release"] as const;
+const TAGS = ["timed", "timed-light", "slow", "smoke", "online", "same-node", "release"] as const;
 export type Tag = (typeof TAGS)[number];
 
 const TAGS_OF_KIND: Readonly<Record<Kind, readonly Tag[]>> = {
@@ -26,6 +27,11 @@ export interface TestFile {
   /** The kind of test, from the file name's suffix. Null for an explicitly named file with no known suffix. */
   readonly kind: Kind | null;
   readonly tags: readonly Tag[];
+}
+
+/** True for a unit test of code that imports no Node module. */
+export function isPure({ kind, name }: TestFile): boolean {
+  return kind === "test" && nodelessFolders.includes(name.split(sep)[1] ?? "");
 }
 
 /** `patterns` are files, or parts of a path. Without patterns, returns all files of the kinds. */

@@ -19,5 +19,6 @@ export function scratchFiles(): { output: string; results: string } {
 }
 
 export function removeWorkspace(): void {
-  for (const made of [scratch, bundles]) rmSync(made, { recursive: true, force: true });
+  for (const made of [scratch, bundles])
+    rmSync(made, { recursive: true, force: true, maxRetries: 5 });
 }

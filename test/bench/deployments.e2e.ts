@@ -1,0 +1,45 @@
+/** Runs short forms of the deployments benchmark. ZooKeeper takes part if it is installed. */
+// runner: release
+// runner: online (Go downloads etcd and the clients)
+// runner: timed (unfinished pairs fail after five seconds)
+import * as assert from "uvu/assert";
+import { measureDeployments } from "../../bench/deployments/deployments.ts";
+import { readPlan } from "../../bench/deployments/plan.ts";
+import { zookeeperService } from "../../bench/peers/servers/zookeeper.ts";
+import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+
+const system = [
+  "paxlock",
+  "etcd",
+  ...(zookeeperService().missing().length > 0 ? [] : ["zookeeper"]),
+];
+
+async function measure(loop: string, topology: string) {
+  const plan = readPlan({ system, loop: [loop], topology: [topology], rate: ["20"], seconds: "1" });
+  const { rows, failures } = await withTemporaryDirectory((directory) =>
+    measureDeployments({ directory, plan, rounds: 1, short: true, progress: () => undefined }),
+  );
+  assert.equal(failures, []);
+  return rows;
+}
+
+suite(
+  "bench/deployments",
+  (test) => {
+    test("both kinds of lock work on every system", async () => {
+      const rows = await measure("closed", "machine");
+      assert.is(rows.length, 4 * system.length);
+      for (const row of rows)
+        assert.ok(row.pairsPerSecond.min > 0 && row.remarks.length === 0, JSON.stringify(row));
+    });
+
+    test("no system bypasses the delayed links", async () => {
+      const rows = await measure("open", "regions");
+      assert.is(rows.length, 2 * system.length);
+      for (const row of rows)
+        assert.ok(row.medianMs.min >= 30 && row.medianMs.max < Infinity, JSON.stringify(row));
+    });
+  },
+  { timeoutMs: 600_000, needs: ["go", "cc"] },
+);

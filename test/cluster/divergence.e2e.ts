@@ -1,0 +1,114 @@
+/** The steps of "Replicas differ" in `docs/operations.md`, with real processes and a planted determinism bug. */
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import * as assert from "uvu/assert";
+import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
+import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
+import type { Paxlock } from "../support/paxlock-process.ts";
+import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
+import { withPlantedBug } from "../support/planted-build.ts";
+import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
+
+/** A node that is started with `--zone N` skips N tokens when it creates the key `trigger`. */
+const SKIPS_TOKENS = {
+  after: "createItem(db, key, value, deadlineMs, content = null) {",
+  insert: `if (key === "trigger") this.raiseTokens(0, this.tokenCounter + Number(process.argv.at(-1)));`,
+};
+
+const cli = ({ port }: Paxlock, ...args: string[]) => runPaxlock([...args, "--port", `${port}`]);
+
+async function tokenFrom(node: Paxlock, key: string): Promise<number> {
+  return until(`a grant of ${key}`, async () => {
+    const reply = await (await node.client()).call("LOCK.ACQUIRE", key, "owner", "1500");
+    return Array.isArray(reply) && Number(reply[0]);
+  });
+}
+
+async function untilQuarantined(cluster: PaxlockCluster, ids: readonly number[]): Promise<void> {
+  for (const id of ids) {
+    await until(`node ${id} is quarantined`, async () => {
+      return (await cluster.status(id))?.groups[0]?.divergence?.isQuarantined === true;
+    });
+  }
+}
+
+suite(
+  "replicas differ",
+  (test) => {
+    test("a diverged node is named, stays quarantined, and serves again only with --replica-mismatch warn", () =>
+      withPlantedBug(SKIPS_TOKENS, (root) =>
+        withPaxlockCluster({ doors: ["http"] }, async (cluster) => {
+          const [bad, good] = [cluster.node(1), cluster.node(2)];
+          await bad.restart(root, ["--zone", "500"]);
+          await cluster.untilWell();
+          await tokenFrom(good, "before");
+          const equal = await cli(good, "verify");
+          assert.equal(
+            [equal.code, equal.stdout],
+            [0, "group 0: the replicas on nodes 1, 2, 3 are equal\n"],
+          );
+
+          await tokenFrom(good, "trigger");
+          await untilQuarantined(cluster, [1]);
+          await until("the log names the cause", () => bad.stdout.includes("is quarantined"));
+          let attempt = 0;
+          await until(
+            "the tokens rise",
+            async () => (await tokenFrom(good, `${(attempt += 1)}`)) > 500,
+          );
+          for (const command of ["status", "verify"]) {
+            const { code, stdout } = await cli(good, command);
+            assert.is(code, 1);
+            assert.match(stdout, /diverged in group 0 .* replace node 1/s);
+          }
+
+          await bad.restart();
+          const http = `http://127.0.0.1:${cluster.doorPort(1, "http")}`;
+          assert.is((await fetch(`${http}/readyz`)).status, 503);
+          assert.match(
+            await (await fetch(`${http}/metrics`)).text(),
+            /^paxlock_group_quarantined\{.*\} 1$/m,
+          );
+
+          const file = join(cluster.directory(1), "diverged-0.json");
+          assert.ok(existsSync(file));
+          writeFileSync(file, "{");
+          await bad.restart();
+          await until("a damaged file still counts", () =>
+            bad.stdout.includes("so its replica is quarantined"),
+          );
+
+          for (const id of cluster.ids)
+            await cluster.node(id).restart(undefined, ["--replica-mismatch", "warn"]);
+          assert.ok((await tokenFrom(bad, "after")) > 500);
+        }),
+      ));
+
+    test("if no majority agrees, a restore from the data directories continues above every side", () =>
+      withPlantedBug(SKIPS_TOKENS, (root) =>
+        withPaxlockCluster({}, async (cluster) => {
+          for (const id of [1, 2]) await cluster.node(id).restart(root, ["--zone", `${id}000`]);
+          await cluster.untilWell();
+          await tokenFrom(cluster.node(3), "trigger");
+          await untilQuarantined(cluster, cluster.ids);
+          assert.match(
+            (await cli(cluster.node(3), "status")).stdout,
+            /no majority agrees.* paxlock restore/s,
+          );
+
+          for (const id of cluster.ids) await cluster.node(id).stop();
+          await withPaxlock(
+            { args: ["--bootstrap", "restore", "--cluster-id", "new"] },
+            async (fresh) => {
+              const directories = cluster.ids.map((id) => cluster.directory(id));
+              const restored = await cli(fresh, "restore", ...directories, "--hold", "2s");
+              assert.is(restored.code, 0, restored.stderr);
+              assert.ok((await tokenFrom(fresh, "trigger")) > 2001);
+            },
+          );
+        }),
+      ));
+  },
+  { timeoutMs: 120_000 },
+);

@@ -1,0 +1,56 @@
+"""Runs the commands of ../driver.ts with the asyncio interface of docs/examples/paxlock.py."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+
+from driver import ERRORS, check, report, tls_options
+from paxlock import Lock, Paxlock
+
+
+async def work(job: str, lock: Lock, inbox: asyncio.Queue[str]) -> None:
+    while await inbox.get() == "check":
+        check(job, lock)
+
+
+async def hold(job: str, client: Paxlock, key: str, wait: float, inbox: asyncio.Queue[str]) -> None:
+    try:
+        async with client.async_lock(key, wait=wait) as lock:
+            report(job, f"granted {lock.token}")
+            try:
+                await work(job, lock, inbox)
+            except asyncio.CancelledError:
+                if lock.lost.is_set():
+                    report(job, "notified")
+                    await work(job, lock, inbox)
+                raise
+        report(job, "ended released")
+    except asyncio.CancelledError:
+        report(job, "ended cancelled")
+    except Exception as error:
+        report(job, f"failed {error}")
+        report(job, f"ended {ERRORS.get(type(error), error)}")
+
+
+async def main() -> None:
+    clients: dict[str, Paxlock] = {}
+    inboxes: dict[str, asyncio.Queue[str]] = {}
+    tasks: dict[str, asyncio.Task[None]] = {}
+    options: dict[str, str] = {}
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        command, name, *args = line.split()
+        if command == "tls":
+            options = tls_options(name, *args)
+        elif command == "client":
+            clients[name] = Paxlock(args[1:], ttl=int(args[0]) / 1000, **options)
+        elif command == "acquire":
+            inboxes[name] = asyncio.Queue()
+            tasks[name] = asyncio.create_task(hold(name, clients[args[0]], args[1], int(args[2]) / 1000, inboxes[name]))
+        elif command == "cancel":
+            tasks[name].cancel()
+        else:
+            inboxes[name].put_nowait(command)
+
+
+asyncio.run(main())

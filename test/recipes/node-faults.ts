@@ -1,0 +1,135 @@
+/** Fails the node that the recipes use, checks that they keep their locks, and measures how long acquisitions wait. */
+import { setTimeout as sleep } from "node:timers/promises";
+import * as assert from "uvu/assert";
+import { withPrograms, type Driver } from "../languages/driver.ts";
+import { measured } from "../support/bystander.ts";
+import { FlakyNetwork } from "../support/flaky-proxy.ts";
+import { taken } from "../support/moves.ts";
+import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
+import { acquire, LEASE_MS, type Ports, type Programs } from "./programs.ts";
+
+export const FAULTS = ["killed", "frozen", "cut off", "restarted"] as const;
+export type Fault = (typeof FAULTS)[number];
+export const ROLES = ["leader", "follower"] as const;
+
+export const TARGET_MS: Readonly<Record<Fault, number>> = {
+  killed: 1_000,
+  frozen: 4_000,
+  "cut off": 4_000,
+  restarted: 1_000,
+};
+
+/** The fault comes just before the first renewal, when the least time is left. */
+const FAULT_AFTER_MS = 2_700;
+const ACQUIRE_EVERY_MS = 400;
+
+export interface Testbed {
+  readonly cluster: PaxlockCluster;
+  readonly network: FlakyNetwork;
+  readonly scratch: string;
+  readonly ports: Ports;
+}
+
+interface Scene {
+  readonly fault: Fault;
+  readonly role: (typeof ROLES)[number];
+  /** The node that fails, which is also its position in the clients' list of Sentinels. */
+  readonly victim: number;
+}
+
+export interface Recovery {
+  readonly recipe: string;
+  /** The duration of the slowest acquisition. */
+  readonly waitMs: number;
+  /** The delay that other load on the machine may have caused. */
+  readonly heldUpMs: number;
+}
+
+export async function withTestbed(body: (testbed: Testbed) => Promise<void>): Promise<void> {
+  const network = new FlakyNetwork();
+  await withPaxlockCluster({ network, doors: ["sentinel", "http"] }, async (cluster, scratch) => {
+    const ports = {
+      main: cluster.ids.map((id) => cluster.clientPort(id)),
+      sentinel: cluster.ids.map((id) => cluster.doorPort(id, "sentinel")),
+    };
+    await body({ cluster, network, scratch, ports });
+  });
+}
+
+async function makeLeader(cluster: PaxlockCluster, id: number): Promise<void> {
+  await taken(await cluster.node(id).client(), "PAXOS.PREFER", "NODE", id);
+  await cluster.until(`node ${id} leads`, ({ groups }) =>
+    groups[0]?.leader === id ? null : "another node leads",
+  );
+}
+
+/** Starts acquisitions at a fixed rate for one lease, and returns the duration of the slowest. */
+async function longestWait(driver: Driver): Promise<number> {
+  const waits = Array.from({ length: LEASE_MS / ACQUIRE_EVERY_MS }, async (_, index) => {
+    await sleep(index * ACQUIRE_EVERY_MS);
+    const startMs = performance.now();
+    const { job } = await acquire(driver);
+    driver.send(`release ${job.name}`);
+    return performance.now() - startMs;
+  });
+  return Math.max(...(await Promise.all(waits)));
+}
+
+/**
+ * The programs connect while the victim leads. If it then becomes a follower, some libraries stay with it, and the
+ * others use it only as a Sentinel.
+ */
+export async function survive(
+  { cluster, network }: Testbed,
+  programs: Programs,
+  { fault, role, victim }: Scene,
+): Promise<Recovery[]> {
+  const node = cluster.node(victim);
+  const survivor = (victim % cluster.ids.length) + 1;
+  const pids = cluster.ids.filter((id) => id !== victim).map((id) => cluster.node(id).pid);
+  const observer = await cluster.node(survivor).client();
+  await makeLeader(cluster, victim);
+  return withPrograms(programs, async (drivers) => {
+    await Promise.all(drivers.map(async (driver) => (await acquire(driver)).job.end()));
+    if (role === "follower") await makeLeader(cluster, survivor);
+    const holders = await Promise.all(drivers.map(acquire));
+    const tokens = async () => {
+      const found: Record<string, unknown> = {};
+      for (const { key } of holders) found[key] = await taken(observer, "LOCK.TOKEN", key);
+      return found;
+    };
+    const [before] = await Promise.all([tokens(), sleep(FAULT_AFTER_MS)]);
+    assert.not.ok(Object.values(before).includes(null), JSON.stringify(before));
+
+    const inject = {
+      killed: async () => node.kill(),
+      frozen: () => node.signal("SIGSTOP"),
+      "cut off": () => network.isolate(victim),
+      restarted: async () => node.restart(),
+    }[fault];
+    const { result, heldUpMs } = await measured(pids, async () => {
+      const [, waits] = await Promise.all([inject(), Promise.all(drivers.map(longestWait))]);
+      return waits;
+    });
+
+    // A failover extends leases, so a lock that still exists has not necessarily been renewed.
+    for (const { key } of holders) {
+      assert.ok(
+        Number(await taken(observer, "PTTL", key)) > 3_000,
+        `${key} is renewed: ${role} ${fault}`,
+      );
+    }
+    // The requests that the victim still has must not disturb the holders.
+    network.healAll();
+    if (fault === "frozen") node.signal("SIGCONT");
+    if (fault === "killed") await node.restart();
+    await cluster.untilWell();
+    assert.equal(await tokens(), before);
+    for (const { job } of holders) assert.equal(job.seen("ended"), [], job.name);
+    return drivers.map(({ language }, index) => ({
+      recipe: language,
+      waitMs: result[index] ?? NaN,
+      heldUpMs,
+    }));
+  });
+}

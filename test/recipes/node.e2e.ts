@@ -1,0 +1,51 @@
+/** Runs the Node.js recipes of `docs/failover.md` while their node fails. */
+// runner: timed-light (measures recovery times)
+import * as assert from "uvu/assert";
+import { overlapping } from "../languages/overlap.ts";
+import { suite } from "../support/suite.ts";
+import { loseReplies } from "./lost-replies.ts";
+import { FAULTS, ROLES, survive, TARGET_MS, withTestbed } from "./node-faults.ts";
+import { nodeRecipes } from "./programs.ts";
+
+suite(
+  "recipes/node",
+  (test) => {
+    // Two clusters run in step, so that they start their programs before either measures.
+    const group = () => overlapping<null>(test, async (use) => use(null));
+    const [first, second] = [group(), group()];
+
+    for (const [index, fault] of FAULTS.entries()) {
+      const inGroup = index < FAULTS.length / 2 ? first : second;
+      inGroup(
+        `holders keep their locks and acquisitions resume when their node is ${fault}`,
+        async () => {
+          await withTestbed(async (testbed) => {
+            const programs = await nodeRecipes(testbed.scratch, testbed.ports);
+            for (const role of ROLES) {
+              for (const { recipe, waitMs, heldUpMs } of await survive(testbed, programs, {
+                fault,
+                role,
+                victim: 1,
+              })) {
+                assert.ok(
+                  waitMs - heldUpMs <= TARGET_MS[fault],
+                  `${recipe} at a ${role} waited ${waitMs} ms`,
+                );
+              }
+            }
+          });
+        },
+      );
+    }
+
+    first("lost replies and late requests have the documented effects", async () => {
+      assert.equal(await loseReplies(nodeRecipes), {
+        redlock5: { acquire: "fails", unlock: "fails" },
+        redlock4: { acquire: "succeeds", unlock: "fails" },
+        "redis-semaphore": { acquire: "waits for its own lease", unlock: "succeeds" },
+        "node-redis": { acquire: "succeeds", unlock: "succeeds" },
+      });
+    });
+  },
+  { timeoutMs: 180_000 },
+);

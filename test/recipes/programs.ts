@@ -1,0 +1,157 @@
+/** Builds a driver around each recipe in `docs/failover.md`. Only the port numbers differ from the printed code. */
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import type { Driver, Job } from "../languages/driver.ts";
+import { goProgram, javaProgram, pythonProgram } from "../languages/projects.ts";
+import { compile } from "../support/bundle.ts";
+import type { SpawnOptions } from "../support/managed-process.ts";
+import { untilWith } from "../support/until.ts";
+import { readMarkdown } from "../tidy/markdown.ts";
+
+export type Programs = Readonly<Record<string, SpawnOptions>>;
+/** The ports of three nodes. */
+export type Ports = Readonly<Record<"main" | "sentinel", readonly number[]>>;
+/** Builds programs below `scratch`. */
+export type Build = (scratch: string, ports: Ports) => Promise<Programs>;
+
+export const LEASE_MS = 10_000;
+
+const root = fileURLToPath(new URL("../../", import.meta.url));
+const drivers = join(root, "test/recipes/drivers");
+
+/** Returns the code block whose first line is a comment with this file name. */
+export function printedFile(name: string, page = "docs/failover.md"): string {
+  const { blocks } = readMarkdown(readFileSync(join(root, page), "utf8"));
+  const block = blocks.find(({ text }) => /^\S+ (\S+)\n/.exec(text)?.[1] === name);
+  if (block === undefined) throw new Error(`${page} does not show ${name}`);
+  return block.text;
+}
+
+/** Gives a project the Node.js libraries, with the chosen version of redlock. */
+export function linkPackages(cwd: string, redlock: "redlock4" | "redlock5"): void {
+  mkdirSync(join(cwd, "node_modules"));
+  for (const name of ["ioredis", "redis", "redis-semaphore", "redlock"]) {
+    const installed = join(root, "node_modules", name === "redlock" ? redlock : name);
+    symlinkSync(installed, join(cwd, "node_modules", name), "dir");
+  }
+}
+
+function project(scratch: string, ports: Ports, files: readonly string[]): string {
+  const cwd = mkdtempSync(join(scratch, "project-"));
+  cpSync(drivers, cwd, { recursive: true });
+  const ported = (_: string, prefix: string, port: string): string =>
+    String(ports[prefix === "" ? "main" : "sentinel"][Number(port) - 6379]);
+  for (const name of files) {
+    writeFileSync(join(cwd, name), printedFile(name).replace(/\b(2?)(6379|6380|6381)\b/g, ported));
+  }
+  return cwd;
+}
+
+let nodeDriver: Promise<string> | undefined;
+
+async function nodeProgram(cwd: string, file: string): Promise<SpawnOptions> {
+  linkPackages(cwd, file === "redlock4.mjs" ? "redlock4" : "redlock5");
+  const driver = await (nodeDriver ??= compile("test/recipes/drivers/node.ts"));
+  return { command: process.execPath, args: [driver, join(cwd, file)] };
+}
+
+export const nodeRecipes: Build = async (scratch, ports) => {
+  const build = async (file: string) =>
+    nodeProgram(project(scratch, ports, ["connection.mjs", file]), file);
+  return {
+    redlock5: await build("redlock5.mjs"),
+    redlock4: await build("redlock4.mjs"),
+    "redis-semaphore": await build("semaphore.mjs"),
+    "node-redis": await build("node-redis.mjs"),
+  };
+};
+
+export const otherRecipes: Build = async (scratch, ports) => {
+  const cwd = project(scratch, ports, [
+    "locks.py",
+    "locks.go",
+    "RedissonLocks.java",
+    "SpringLocks.java",
+  ]);
+  const [python, redsync, java] = await Promise.all([
+    pythonProgram(cwd, join(drivers, "requirements.txt"), "driver.py"),
+    goProgram(cwd, join(root, "test/clients/go"), "."),
+    javaProgram(cwd, join(root, "test/clients/java/pom.xml"), "Driver.java"),
+  ]);
+  const jvm = (name: string): SpawnOptions => ({ ...java, args: [...java.args, name] });
+  return {
+    "redis-py": python,
+    redsync,
+    Redisson: jvm("Redisson"),
+    Spring: jvm("Spring"),
+    ShedLock: jvm("ShedLock"),
+  };
+};
+
+/** Returns redlock 5 with the options that the manual names for a password. */
+export async function recipeWithPassword(
+  scratch: string,
+  ports: Ports,
+  password: string,
+): Promise<SpawnOptions> {
+  const cwd = project(scratch, ports, ["connection.mjs", "redlock5.mjs"]);
+  const file = join(cwd, "connection.mjs");
+  const login = `password: "${password}", sentinelPassword: "${password}",`;
+  writeFileSync(file, readFileSync(file, "utf8").replace("new Redis({", `$& ${login}`));
+  return nodeProgram(cwd, "redlock5.mjs");
+}
+
+/** Returns three copies of redlock 5 behind HAProxy, which sends one to each node. */
+export async function balancedRecipes(scratch: string, port: number): Promise<Programs> {
+  const cwd = project(scratch, { main: [], sentinel: [] }, ["redlock5.mjs"]);
+  writeFileSync(
+    join(cwd, "connection.mjs"),
+    printedFile("haproxy.mjs").replace("6300", String(port)),
+  );
+  const program = await nodeProgram(cwd, "redlock5.mjs");
+  return { "HAProxy#1": program, "HAProxy#2": program, "HAProxy#3": program };
+}
+
+const KEY_PREFIXES = new Map([
+  ["redis-semaphore", "mutex:"],
+  ["Spring", "locks:"],
+  ["ShedLock", "job-lock:default:"],
+]);
+const untilReported = untilWith({ everyMs: 25 });
+const retry = untilWith({ everyMs: 100 });
+let locks = 0;
+
+export interface Attempt {
+  readonly job: Job;
+  /** The key under which the library stores the lock. */
+  readonly key: string;
+}
+
+/** Starts to acquire a lock that has never been used. */
+export function attempt(driver: Driver): Attempt {
+  const name = `lock-${(locks += 1)}-of-${driver.language}`;
+  const key = `${KEY_PREFIXES.get(driver.language) ?? ""}${name}`;
+  return { job: driver.client(LEASE_MS, [])(name), key };
+}
+
+/** Waits for the result of an attempt. Hundreds may wait at once in the process that also relays the peer traffic, so the probe is cheap. */
+export async function isGranted(driver: Driver, { name }: Job): Promise<boolean> {
+  let scanned = 0;
+  const event = await untilReported(`${name} has a result`, () => {
+    const from = scanned;
+    scanned = driver.stdout.lastIndexOf("\n") + 1;
+    return (
+      ["granted", "ended"].find((word) => driver.stdout.includes(`${name} ${word}`, from)) ?? null
+    );
+  });
+  return event === "granted";
+}
+
+/** Repeats {@link attempt} until the library grants a lock. */
+export async function acquire(driver: Driver): Promise<Attempt> {
+  return retry(`${driver.language} acquires a lock`, async () => {
+    const started = attempt(driver);
+    return (await isGranted(driver, started.job)) && started;
+  });
+}

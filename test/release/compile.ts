@@ -1,0 +1,24 @@
+/** Compiles the Go and Java programs that CI does not run, so that a rename cannot break them unnoticed. */
+import { cpSync, mkdtempSync } from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
+import { javaProgram, output } from "../languages/projects.ts";
+import { otherRecipes } from "../recipes/programs.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+
+const GO_MODULES = ["test/clients/go", "bench/deployments/go"];
+const JAVA_PROGRAMS = [
+  "test/clients/java/Main.java",
+  "test/clients/java/Fencing.java",
+  "bench/fairness/JedisWorkers.java",
+];
+
+await withTemporaryDirectory(async (scratch) => {
+  await otherRecipes(scratch, { main: [1, 2, 3], sentinel: [4, 5, 6] });
+  for (const cwd of GO_MODULES)
+    await output({ command: "go", args: ["build", "-o", scratch, "./..."], cwd });
+  for (const path of JAVA_PROGRAMS) {
+    const cwd = mkdtempSync(join(scratch, "java-"));
+    cpSync(dirname(path), cwd, { recursive: true });
+    await javaProgram(cwd, resolve("test/clients/java/pom.xml"), basename(path));
+  }
+});

@@ -1,0 +1,50 @@
+/** What stops a release, and where a failed one resumes. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import * as assert from "uvu/assert";
+import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { releaseProblems } from "./checks.ts";
+import { runStages } from "./stages.ts";
+
+const READY = {
+  version: "0.10.0",
+  lockfileVersion: "0.10.0",
+  changelog: "# Changelog\r\n\r\n## 0.10.0\r\n\r\n- New.\r\n\r\n## 0.9.0\r\n\r\n- Old.\r\n",
+  released: ["0.9.0"],
+  uncommitted: [],
+  isShallow: false,
+};
+
+suite("release", (test) => {
+  test("each unmet condition is named", () => {
+    assert.equal(releaseProblems(READY), []);
+    for (const [change, expected] of [
+      [{ version: "0.10" }, "not of the form"],
+      [{ released: ["0.10.0"] }, "already released"],
+      [{ released: ["0.11.0"] }, "already released"],
+      [{ lockfileVersion: "0.9.0" }, "package-lock.json"],
+      [{ changelog: "## 0.9.0\n\n- Old.\n" }, "changelog"],
+      [{ changelog: "## 0.10.0\n\n## 0.9.0\n\n- Old.\n" }, "changelog"],
+      [{ uncommitted: ["src/a.ts"] }, "src/a.ts"],
+      [{ isShallow: true }, "full history"],
+    ] as const) {
+      assert.match(releaseProblems({ ...READY, ...change }).join(), expected);
+    }
+  });
+
+  test("a release resumes at the failed stage, unless the sources have changed", () =>
+    withTemporaryDirectory((directory) => {
+      const [log, fixed] = [join(directory, "log"), join(directory, "fixed")];
+      const stages = { a: `printf a >>'${log}'`, b: `printf b >>'${log}'; test -e '${fixed}'` };
+      const ran = () => readFileSync(log, "utf8");
+
+      assert.throws(() => runStages(stages, directory, () => "one"), /failed/);
+      writeFileSync(fixed, "");
+      runStages(stages, directory, () => "one");
+      assert.is(ran(), "abb");
+      runStages(stages, directory, () => "two");
+      assert.is(ran(), "abbab");
+      assert.throws(() => runStages(stages, directory, ran), /changed during/);
+    }));
+});

@@ -1,0 +1,34 @@
+/** Runs the long stages of a release, and remembers which have passed, so that a failed release can resume. */
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+/** These variables would select fewer tests, skip the build or overwrite the expected results. */
+const TEST_VARIABLES =
+  /^(ONLY|REWRITE|SEED|NODES|(MUTANT|PAXLOCK_|CHAOS_|CRASH_|HEAVY_|\w+_TWIN_).*)$/;
+
+/** Runs a shell command, which must succeed. With `CI`, a missing tool fails its tests instead of skipping them. */
+export function run(command: string): void {
+  const inherited = Object.entries(process.env).filter(([name]) => !TEST_VARIABLES.test(name));
+  const env = { ...Object.fromEntries(inherited), CI: "true" };
+  const { status } = spawnSync(command, { shell: true, stdio: "inherit", env });
+  if (status !== 0) throw new Error(`${command} failed; run npm run release again to resume`);
+}
+
+/** `sourceId` identifies the files under test. A stage counts only for the files with which it began and ended. */
+export function runStages(
+  commands: Readonly<Record<string, string>>,
+  directory: string,
+  sourceId: () => string,
+): void {
+  const id = sourceId();
+  mkdirSync(directory, { recursive: true });
+  for (const [name, command] of Object.entries(commands)) {
+    const mark = join(directory, `${id}-${name}`);
+    console.log(`== ${command}${existsSync(mark) ? " (passed earlier)" : ""}`);
+    if (existsSync(mark)) continue;
+    run(command);
+    if (sourceId() !== id) throw new Error(`the checkout changed during ${command}`);
+    writeFileSync(mark, "");
+  }
+}
