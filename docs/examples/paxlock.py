@@ -1,27 +1,38 @@
 """A fair, renewed, exclusive Paxlock lock. Copy this file into your project.
 
-Needs redis-py 8. MIT licence. docs/writing-a-client.md explains the rules.
+Needs Python 3.9 and redis-py 5. MIT licence. docs/writing-a-client.md explains the rules.
 """
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 import math
 import os
+import queue
 import random
 import re
+import socket
 import threading
 import time
 import uuid
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from concurrent import futures
-from contextlib import contextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager, suppress
+from dataclasses import dataclass, field
 from typing import Any
 
 import redis
 from redis import exceptions
 
-_TEMPORARY = re.compile(r"(TRYAGAIN|CLUSTERDOWN|UNKNOWN|MISCONF|STALE) |QUOTA .* come back in")
+_NODE_FAILURE = re.compile(r"(TRYAGAIN|CLUSTERDOWN|UNKNOWN|MISCONF) ")
+_REPEATABLE = re.compile(r"STALE |QUOTA .* come back in")
+_BAD_CERTIFICATE = re.compile(r"\[SSL: \w*(CERTIFICATE|UNKNOWN_CA)")
+_ACQUIRE_TIME = 10  # Added to the wait. Outlasts a failover or a slow name lookup.
+_RELEASE_TIME = 5
+_WITHDRAW_TIME = 0.1  # After an error, a slower withdrawal continues in the background.
+_STEP_TIME = 20  # A connection that is silent for this long is closed.
+_LISTED = 10  # With many waiters, parsing longer lists of the queue would delay renewals.
 _LONGEST_WAIT = 24 * 3600  # A longer wait takes several requests.
 
 
@@ -45,11 +56,16 @@ class Paxlock:
         if isinstance(urls, str) or not urls or not 1 <= ttl < math.inf:
             raise ValueError("pass a list of redis:// URLs, and a ttl of at least 1 second")
         self._ttl = ttl
-        self._timeout = min(2, ttl / 5)  # Leaves a renewal time to try three nodes.
-        options.update(socket_timeout=self._timeout, socket_connect_timeout=self._timeout)
+        self._patience = min(2, ttl / 5)  # Leaves a renewal time to try three nodes.
+        options.update(socket_timeout=_STEP_TIME, socket_connect_timeout=_STEP_TIME)
+        options.setdefault("redis_connect_func", _log_in)
         # Waiting requests must not use up the connections that renewals need.
         options.update(max_connections=2**31, protocol=2)
         self._pools = [redis.ConnectionPool.from_url(url, **options) for url in urls]
+        for pool in self._pools:
+            verifies = pool.connection_kwargs.get("ssl_cert_reqs", "required") not in (None, "none", 0)
+            if verifies and pool.connection_class is redis.SSLConnection:
+                pool.connection_kwargs.setdefault("ssl_check_hostname", True)  # Off in redis-py 5.
         # A failover to another database or tenant would find the lock free.
         logins = [pool.connection_kwargs for pool in self._pools]
         if len({(one.get("username"), one.get("db", 0)) for one in logins}) > 1:
@@ -59,17 +75,44 @@ class Paxlock:
     @contextmanager
     def lock(self, key: str, *, wait: float = 0) -> Iterator[Lock]:
         """Holds `key` during a `with` block, which raises LockLost at its end after a loss."""
-        if not wait >= 0:
-            raise ValueError("wait must be 0 or more")
         lock, pid = Lock(self, key), os.getpid()
         lock._acquire(wait)
         try:
-            threading.Thread(target=lock._keep_renewing, daemon=True).start()
-            threading.Thread(target=lock._watch_deadline, daemon=True).start()
+            _in_thread(lock._watch_deadline)
             yield lock
         finally:
             if os.getpid() == pid:  # A forked child must not release its parent's lock.
                 lock._release()
+        if lock.lost.is_set():
+            lock.check()
+
+    @asynccontextmanager
+    async def async_lock(self, key: str, *, wait: float = 0) -> AsyncIterator[Lock]:
+        """Holds `key` during an `async with` block. A loss cancels the block, which raises LockLost."""
+        lock = Lock(self, key)
+        await lock._acquire_async(wait)
+        task: Any = asyncio.current_task()
+        is_inside, interrupted, is_own_cancellation = True, False, False
+
+        def interrupt(_: object) -> None:
+            nonlocal interrupted
+            interrupted = is_inside and task.cancel()
+
+        try:
+            watch = asyncio.wrap_future(_in_thread(lock._watch_deadline))
+            watch.add_done_callback(interrupt)
+            try:
+                yield lock
+            finally:
+                is_inside = False
+                watch.cancel()
+                # Before Python 3.11, a task does not count its cancellations.
+                is_own_cancellation = interrupted and not (hasattr(task, "uncancel") and task.uncancel())
+        except asyncio.CancelledError:
+            if not is_own_cancellation:
+                raise
+        finally:
+            await asyncio.wrap_future(_in_thread(lock._release, must_run=True))
         if lock.lost.is_set():
             lock.check()
 
@@ -78,40 +121,34 @@ class Paxlock:
         for pool in self._pools:
             pool.disconnect()
 
-    def _call(self, node: int, args: Sequence[Any], wait: float = 0) -> Any:
-        connection = self._pools[node].get_connection()
+    def _call(self, attempt: _Attempt, *args: Any) -> Any:
+        pool = self._pools[attempt.node]
+        connection = pool.get_connection(args[0]) if redis.VERSION < (5, 3) else pool.get_connection()
         try:
-            if wait > 0:  # Keeps the queue position if this connection closes.
-                connection.send_command("LOCK.SESSION")
+            if attempt.wait > 0:
+                connection.send_command("LOCK.SESSION")  # Keeps the queue position if this connection closes.
                 connection.read_response()
+                args += ("WAIT", math.ceil(attempt.wait * 1000))
             connection.send_command(*args)
-            if not connection.can_read(wait + self._timeout):
-                raise redis.TimeoutError("the node did not reply")
+            while attempt.wait > 0 and not connection.can_read(1):
+                if time.monotonic() > attempt.replaced + _STEP_TIME:
+                    raise redis.TimeoutError("the node did not reply")
             return connection.read_response()
-        except BaseException:
-            connection.disconnect()  # The next request must not receive this one's reply.
+        except BaseException as error:
+            if not _REPEATABLE.match(str(error)):
+                connection.disconnect()  # The next request must not receive this one's reply.
             raise
         finally:
-            self._pools[node].release(connection)
+            pool.release(connection)
 
-    def _call_waiting(self, node: int, args: Sequence[Any], wait: float) -> Any:
-        """Probes the node during the wait, because a frozen node keeps its connections open."""
-        reply: futures.Future[Any] = futures.Future()
 
-        def run() -> None:
-            try:
-                reply.set_result(self._call(node, [*args, "WAIT", math.ceil(wait * 1000)], wait))
-            except Exception as error:
-                reply.set_exception(error)
-
-        threading.Thread(target=run, daemon=True).start()
-        while not futures.wait([reply], self._timeout / 2).done:
-            try:
-                self._call(node, ["LOCK.TOKEN", args[1]])
-            except redis.RedisError as error:
-                if _is_temporary(error):
-                    raise
-        return reply.result()
+@dataclass
+class _Attempt:
+    node: int
+    wait: float = 0
+    is_retry: bool = False
+    sent: float = field(default_factory=time.monotonic)
+    replaced: float = math.inf  # When the next attempt started or the request ended.
 
 
 class Lock:
@@ -124,11 +161,12 @@ class Lock:
         self._client = client
         self._owner = uuid.uuid4().hex
         self._ttl_ms = round(client._ttl * 1000)
-        self._numbers = itertools.count(1)
+        self._number = 0
         self._deadline = 0.0
-        self._mutex = threading.Lock()
+        self._mutex = threading.RLock()
         self._ended = threading.Event()
         self._reason = ""
+        self._wake: Callable[[], None] = lambda: None  # Makes the current request notice `_ended`.
 
     def check(self) -> None:
         """Raises LockLost unless the lock is held. Call it before a step that cannot be undone."""
@@ -138,7 +176,8 @@ class Lock:
     def _is_held(self) -> bool:
         if time.monotonic() >= self._deadline:
             self._end("the lease could not be renewed in time")
-        return not self._ended.is_set()
+        with self._mutex:  # Waits until `lost` is set too.
+            return not self._ended.is_set()
 
     def _end(self, reason: str, is_loss: bool = True) -> None:
         with self._mutex:
@@ -147,33 +186,57 @@ class Lock:
                 self._ended.set()
                 if is_loss:
                     self.lost.set()
+                self._wake()
 
     def _acquire(self, wait: float) -> None:
+        if not wait >= 0:
+            raise ValueError("wait must be 0 or more")
         end = time.monotonic() + wait
-        retry = self._retry_after(wait)
+        limit = end + _ACQUIRE_TIME
         try:
             while True:
-                reply, sent, _ = self._send(retry, "LOCK.ACQUIRE", self._ttl_ms, wait_until=end)
+                reply, sent, _ = self._send(limit, "LOCK.ACQUIRE", self._ttl_ms, wait_until=end)
                 if reply is not None:
                     self._accept(reply, sent)
                     # The grant may have happened at any time during the wait.
                     is_fresh = self._deadline - time.monotonic() > self._client._ttl * 2 / 3
-                    if is_fresh or self._renew(retry):
+                    while not is_fresh and self._renew(limit):
+                        is_fresh = self._deadline > time.monotonic()  # A reply can outlast its lease.
+                    if is_fresh:
+                        _in_thread(self._keep_renewing)
                         return
                 if time.monotonic() >= end:
-                    break
-        except BaseException:
-            with suppress(Unavailable, redis.RedisError):
-                self._send(self._retry_after(0), "LOCK.RELEASE", "WITHDRAW")
+                    raise NotAcquired(f"{self.key} was not free within {wait} s")
+        except BaseException as error:
+            self._end("the request was withdrawn", is_loss=False)
+            is_refused = isinstance(error, NotAcquired)
+            if self._number > 1 or not is_refused:  # Only a single refused attempt leaves no doubt.
+                limit = time.monotonic() + _RELEASE_TIME
+                withdrawal = _in_thread(self._send, limit, "LOCK.RELEASE", "WITHDRAW", must_run=True)
+                futures.wait([withdrawal], _RELEASE_TIME if is_refused else _WITHDRAW_TIME)
             raise
-        raise NotAcquired(f"{self.key} was not free within {wait} s")
+
+    async def _acquire_async(self, wait: float) -> None:
+        acquisition = _in_thread(self._acquire, wait)
+
+        def undo() -> None:
+            if acquisition.exception() is None:  # The grant came before the cancellation.
+                self._release()
+
+        try:
+            await asyncio.wrap_future(acquisition)
+        except asyncio.CancelledError:
+            self._end("the request was cancelled", is_loss=False)
+            with suppress(asyncio.TimeoutError, redis.RedisError):
+                await asyncio.wait_for(asyncio.wrap_future(_in_thread(undo)), _WITHDRAW_TIME)
+            raise
 
     def _accept(self, reply: Sequence[Any], sent: float) -> None:
         self.token = int(reply[0])
         self._deadline = sent + (reply[1] * 0.99 - 2) / 1000  # Allows for drift and rounding.
 
-    def _renew(self, retry: Callable[[], bool]) -> bool:
-        reply, sent, _ = self._send(retry, "LOCK.RENEW", self._ttl_ms, "TOKEN", self.token)
+    def _renew(self, limit: float) -> bool:
+        reply, sent, _ = self._send(limit, "LOCK.RENEW", self._ttl_ms, "TOKEN", self.token)
         if reply is not None:
             self._accept(reply, sent)
         return reply is not None
@@ -181,7 +244,7 @@ class Lock:
     def _keep_renewing(self) -> None:
         try:
             while not self._ended.wait(self._deadline - time.monotonic() - self._client._ttl * 2 / 3):
-                if self._is_held() and not self._renew(self._is_held):
+                if self._is_held() and not self._renew(self._deadline):
                     self._end("the lock was broken or has expired")
         except Exception as error:
             self._end(f"the renewal failed: {error}")
@@ -194,43 +257,137 @@ class Lock:
         was_held = self._is_held()
         self._end("the lock was released", is_loss=False)
         with suppress(Unavailable):  # The lease then expires.
-            reply, _, retried = self._send(self._retry_after(0), "LOCK.RELEASE", "TOKEN", self.token)
+            limit = time.monotonic() + _RELEASE_TIME
+            reply, _, retried = self._send(limit, "LOCK.RELEASE", "TOKEN", self.token)
             if was_held and reply == 0 and not retried:
                 self._reason = "the lock was broken or has expired"
                 self.lost.set()
 
-    def _retry_after(self, wait: float) -> Callable[[], bool]:
-        """Allows retries during `wait`, and then for long enough to outlast a failover."""
-        limit = time.monotonic() + wait + 5
-        return lambda: time.monotonic() < limit
-
     def _send(
-        self, retry: Callable[[], bool], command: str, *rest: Any, wait_until: float = -math.inf
+        self, limit: float, command: str, *rest: Any, wait_until: float = -math.inf
     ) -> tuple[Any, float, bool]:
-        """Tries the nodes in turn. Returns the reply, its send time, and whether it is a retry's."""
-        client, node, failures = self._client, self._client._current, 0
+        """Returns the first reply to any attempt, that attempt's send time, and whether it was a retry.
+
+        An attempt that fails or is silent starts another at the next node. A silent one may still succeed.
+        """
+        client, nodes = self._client, len(self._client._pools)
         # Redlock ports, which do not share their locks, reject IDs with this prefix.
-        seq_id = ("failover/" if len(client._pools) > 1 else "") + self._owner
-        while True:
-            args = [command, self.key, self._owner, *rest, "SEQ", seq_id, next(self._numbers)]
-            sent = time.monotonic()
-            wait = min(wait_until - sent, _LONGEST_WAIT)
+        args = [command, self.key, self._owner, *rest, "SEQ", ("failover/" if nodes > 1 else "") + self._owner]
+        # An event is an attempt with its result, or with a report from `_probe`.
+        events: queue.SimpleQueue[tuple[Any, futures.Future[Any] | str]] = queue.SimpleQueue()
+        self._wake = lambda: events.put((None, "ended"))
+
+        def start(node: int) -> _Attempt:
+            new = _Attempt(node, min(wait_until - time.monotonic(), _LONGEST_WAIT), started > 0)
+            with self._mutex:
+                number = self._number = self._number + 1
+            call = _in_thread(client._call, new, *args, number, must_run=new.wait <= 0)
+            call.add_done_callback(lambda _: events.put((new, call)))
+            if new.wait > 0:
+                _in_thread(self._probe, new, call, lambda report: events.put((new, report)))
+            return new
+
+        latest, leave_node, due, patience = _Attempt(client._current), False, -math.inf, 0.0
+        started = unanswered = 0
+        untrusted: set[int] = set()
+        error: BaseException | None = None
+        try:
+            while (now := time.monotonic()) < limit and (command == "LOCK.RELEASE" or not self._ended.is_set()):
+                if now >= due and events.empty():
+                    latest.replaced, node = now, latest.node
+                    if leave_node:  # The idle connections to this node are probably broken too.
+                        client._pools[node].disconnect(inuse_connections=False)
+                        node = client._current = (node + 1) % nodes
+                    latest, leave_node = start(node), True
+                    patience = client._patience * (2 ** (unanswered // nodes) + (0.5 if latest.wait > 0 else 0))
+                    due, started, unanswered = now + patience, started + 1, unanswered + 1
+                try:
+                    attempt, result = events.get(timeout=max(min(due, limit) - now, 0))
+                except queue.Empty:
+                    continue
+                now = time.monotonic()
+                if isinstance(result, str):
+                    if attempt is latest and now < latest.replaced:
+                        due, leave_node = (now + patience, True) if result == "queued" else (now, False)
+                    continue
+                unanswered -= 1
+                if result.exception() is None:
+                    if result.result() is None and attempt is not latest and now < wait_until:
+                        continue  # A later attempt has taken over the queue position.
+                    client._current = attempt.node
+                    return result.result(), attempt.sent, attempt.is_retry
+                error = result.exception()
+                if not _is_node_failure(error) and not _REPEATABLE.match(str(error)):
+                    raise error
+                if self.token == 0 and _BAD_CERTIFICATE.search(str(error)):  # A holder keeps trying.
+                    untrusted.add(attempt.node)
+                    if len(untrusted) == nodes:
+                        break
+                if attempt is latest:
+                    latest.replaced, leave_node = now, _is_node_failure(error)
+                    due = now + random.uniform(0, min(0.02 * started, 0.25))
+        finally:
+            latest.replaced = time.monotonic()
+        raise Unavailable(f"{command} {self.key}: {error or 'no reply'}") from error
+
+    def _probe(self, attempt: _Attempt, call: futures.Future[Any], report: Callable[[str], None]) -> None:
+        """Confirms a wait until it is in doubt. A frozen node and a dropped connection cause no error."""
+        client = self._client
+        for count in itertools.count(1):
+            is_done = futures.wait([call], client._patience / 2).done
+            if is_done or time.monotonic() >= min(attempt.replaced, attempt.sent + attempt.wait):
+                return
+            is_unknown = False
             try:
-                reply = client._call_waiting(node, args, wait) if wait > 0 else client._call(node, args)
-                return reply, sent, failures > 0
+                if count % 5 == 0:
+                    waiters = client._call(_Attempt(attempt.node), "LOCK.QUEUE", self.key, "COUNT", _LISTED)
+                    is_unknown = self._owner not in str(waiters)
+                    if is_unknown and len(waiters) < _LISTED:
+                        return
+                elif client._call(_Attempt(attempt.node), "LOCK.TOKEN", self.key, "OWNER", self._owner):
+                    return
             except redis.RedisError as error:
-                if not _is_temporary(error):
-                    raise
-                node = client._current = (node + 1) % len(client._pools)
-                failures += 1
-                time.sleep(random.uniform(0, min(0.02 * failures, 0.25)))
-                if not retry():
-                    raise Unavailable(f"{command} {self.key}: {error}") from error
+                if _is_node_failure(error):
+                    return
+                is_unknown = True
+            report("repeat" if is_unknown and time.monotonic() > attempt.sent + 60 else "queued")
 
 
-def _is_temporary(error: redis.RedisError) -> bool:
+def _log_in(connection: Any) -> None:
+    connection.on_connect()
+    if not connection.client_name:
+        with suppress(redis.ResponseError):  # The user may lack the permission.
+            name = re.sub("[^!-~]", "_", f"{socket.gethostname()}:{os.getpid()}")
+            connection.send_command("CLIENT", "SETNAME", name)
+            connection.read_response()
+
+
+def _in_thread(function: Callable[..., Any], *args: Any, must_run: bool = False) -> futures.Future[Any]:
+    """Starts a thread, because in a limited pool the waiters would block renewals and releases.
+
+    With `must_run`, uses the caller's thread if no other can start, as during interpreter shutdown.
+    """
+    result: futures.Future[Any] = futures.Future()
+    result.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            result.set_result(function(*args))
+        except Exception as error:
+            result.set_exception(error)
+
+    try:
+        threading.Thread(target=run, name="paxlock", daemon=True).start()
+    except RuntimeError:
+        if not must_run:
+            raise
+        run()
+    return result
+
+
+def _is_node_failure(error: BaseException | None) -> bool:
     if isinstance(error, (redis.ConnectionError, redis.TimeoutError)):
         return not isinstance(error, redis.AuthenticationError)
     # redis-py removes the code from the message of the errors that it knows.
     known = isinstance(error, (exceptions.TryAgainError, exceptions.ClusterDownError))
-    return known or _TEMPORARY.match(str(error)) is not None
+    return known or _NODE_FAILURE.match(str(error)) is not None
