@@ -42,11 +42,14 @@ async function work(port: number, during: () => Promise<void>): Promise<readonly
     client.disconnect();
     return done;
   });
+  // A client that fails must not end the process, which would hide the cause.
+  const settled = Promise.allSettled(turns);
   try {
     await during();
   } finally {
     over = true;
   }
+  await settled;
   return Promise.all(turns);
 }
 
@@ -131,7 +134,11 @@ suite(
               await haproxy.until(says("DOWN"));
               for (const [node, client] of sessions) {
                 const reply = await client.call("PING").catch(() => "closed");
-                assert.is(reply, node === cluster.clientPort(id) ? "closed" : "PONG");
+                assert.is(
+                  reply,
+                  node === cluster.clientPort(id) ? "closed" : "PONG",
+                  haproxy.stderr,
+                );
               }
               for (const [, client] of await openSessions(port)) client.close();
               await repair();
@@ -166,8 +173,6 @@ suite(
           const socket = connect(port, "127.0.0.1").on("error", () => undefined);
           socket.write("GET / HTTP/1.1\r\nHost: node\r\n\r\n");
           await once(socket, "data");
-          // HAProxy marks a server as down at once if its very first check fails. Each second has nine checks.
-          await haproxy.until(() => checks("/readyz") >= 12 || null);
           isReady = false;
           // Two failed checks of a node would close its connections.
           await haproxy.until(() => checks("/livez") >= 2 * 3 || socket.closed || null);

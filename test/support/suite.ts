@@ -30,6 +30,8 @@ interface LedgerEntry {
   readonly name: string;
   declared: number;
   settled: number;
+  /** uvu prints these only at the end of the suite, which a crash prevents. */
+  readonly errors: unknown[];
 }
 
 const ledger: LedgerEntry[] = [];
@@ -44,7 +46,7 @@ export function suite(
 ): void {
   restoreFastStrings();
   const inner = uvuSuite(name);
-  const entry: LedgerEntry = { name, declared: 0, settled: 0 };
+  const entry: LedgerEntry = { name, declared: 0, settled: 0, errors: [] };
   ledger.push(entry);
   const missing = missingPrograms(typeof needs === "string" ? [needs] : needs);
   const skipAll = unavailable !== null || (missing.length > 0 && !process.env["CI"]);
@@ -67,6 +69,7 @@ export function suite(
         await withDeadline(body, timeoutMs);
         outcome = "passed";
       } catch (thrown) {
+        entry.errors.push(thrown);
         throw thrown instanceof Error ? thrown : new Error(`threw ${inspect(thrown)}`);
       } finally {
         entry.settled += 1;
@@ -104,11 +107,12 @@ async function withDeadline(body: Body, timeoutMs: number): Promise<void> {
 }
 
 process.on("exit", () => {
-  for (const { name, declared, settled } of ledger) {
+  for (const { name, declared, settled, errors } of ledger) {
     if (settled === declared) continue;
     process.exitCode = 1;
     console.error(
       `suite "${name}": ${settled} of ${declared} tests settled before the process ended`,
     );
+    for (const error of errors) console.error(error);
   }
 });
