@@ -88,6 +88,8 @@ async function blockedCommandsAreDenied(
   await untilInfoHas(local, `blocked_clients:${commands.length + 1}`);
 
   assert.is(await admin.call("ACL", "SETUSER", "app", "resetkeys", "~kept:*", "-bzpopmin"), "OK");
+  // Another node applies the change slightly later, and would deliver a grant until then.
+  if (waitsAt !== changesAt) await untilInfoHas(local, "blocked_clients:1");
   assert.is(await admin.call("LOCK.RELEASE", "lock", "admin"), 1);
 
   for (const reply of await Promise.all(denied)) assert.match(textOf(reply), /^NOPERM/);
