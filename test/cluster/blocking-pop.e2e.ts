@@ -1,6 +1,7 @@
 /** Blocking pops on three real nodes: order, leader failure and cancelled waits. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { textOf } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
@@ -78,11 +79,9 @@ suite(
 
         const elements = left.map((_, index) => `e${index}`);
         for (;;) {
-          const reply = await feeder
-            .call("RPUSH", "k", ...elements)
-            .catch((error: unknown) => error);
+          const reply = await feeder.call("RPUSH", "k", ...elements);
           if (typeof reply === "number") break;
-          assert.match(String(reply), /CLUSTERDOWN|TRYAGAIN/);
+          assert.match(textOf(reply), /CLUSTERDOWN|TRYAGAIN/);
         }
         const answers = await Promise.all(left.map(async ({ answer }) => answer));
         assert.equal(
