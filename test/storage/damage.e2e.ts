@@ -9,13 +9,14 @@
  * `DAMAGE_SEED` the seed.
  */
 // runner: slow
-import { rmSync } from "node:fs";
+import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import type { StateWrite } from "../../src/base/ports.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { openFolder } from "../../src/storage/folder.ts";
+import { segmentName, segmentNumber } from "../../src/storage/log-segment.ts";
 import { StorageOpenError } from "../../src/storage/open-error.ts";
 import { scan } from "../../src/storage/recovery.ts";
 import { decodeStateRow } from "../../src/wire/state-codec.ts";
@@ -25,7 +26,8 @@ import { freePort } from "../support/ports.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { DAMAGES } from "./damages.ts";
+import { until } from "../support/until.ts";
+import { DAMAGES, isUsed } from "./damages.ts";
 import {
   accepted,
   checkpoint,
@@ -95,6 +97,18 @@ function isEarlierState(whole: Contents, found: Contents): boolean {
 }
 
 /**
+ * Waits until a directory has only the segments in use and a preallocated one. Segments are deleted and preallocated in
+ * the background, and closing the storage cancels that work.
+ */
+async function untilSegmentsSettle(directory: string, inUse: number): Promise<void> {
+  await until("old segments are deleted and the next one is preallocated", () => {
+    const segments = readdirSync(directory).flatMap((name) => segmentNumber(name) ?? []);
+    const newest = join(directory, segmentName(Math.max(...segments)));
+    return segments.length === inUse + 1 && !isUsed(newest);
+  });
+}
+
+/**
  * Creates a data directory with checkpoints, rows in all kinds of pages, truncated and live records, peers and
  * several segments. `crashed` receives a copy as after a crash, and `closed` a copy as after a clean shutdown.
  */
@@ -126,12 +140,14 @@ async function make(
         });
       }
       await save(checkpoint(3, 121, [stringRow(9_999, "x".repeat(9_000))]));
-      await stored((done) => {
-        storage.rememberPeer(2, { incarnation: "00ff00ff00ff00ff", boot: 7, session: "0a" }, done);
-      });
       for (let index = 121; index <= 120 + TAIL; index++) {
         await commit(storage, { log: [accepted(index % 2, index, 1_500)] });
       }
+      // The state file is written in order, so this also waits until it records the newest segment.
+      await stored((done) => {
+        storage.rememberPeer(2, { incarnation: "00ff00ff00ff00ff", boot: 7, session: "0a" }, done);
+      });
+      await untilSegmentsSettle(closed, storage.statistics().segments);
       copyFolder(closed, crashed);
     },
     { create },

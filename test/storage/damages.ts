@@ -37,8 +37,13 @@ export type Damage = (victim: Victim) => string;
 export function usedFiles(directory: string): string[] {
   return readdirSync(directory)
     .filter((name) => name === DATA_FILE || segmentNumber(name) !== null)
-    .filter((name) => usedBytes(join(directory, name)) > SECTOR_BYTES)
+    .filter((name) => isUsed(join(directory, name)))
     .sort();
+}
+
+/** Returns true if a file contains more than its header. */
+export function isUsed(path: string): boolean {
+  return usedBytes(path) > SECTOR_BYTES;
 }
 
 /** Returns the offset after a file's last non-zero byte. The unused part of a segment is all zeros. */
