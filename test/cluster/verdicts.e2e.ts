@@ -175,6 +175,9 @@ suite(
 
     test("a drill stops no node, even at the address of a member", async () => {
       await withPaxlockCluster({}, async (cluster) => {
+        // Node 1 may have missed the election, and then stores nothing of group 0 until the first log entry.
+        assert.is(await call(cluster, 1, "SET", "before", "kept"), "OK");
+        await cluster.untilWell();
         await cluster.node(1).stop();
         await untilLedBy(cluster, [2, 3]);
         const args = ["--node-id", "1", "--peers", `1=${cluster.peerAddress(1)}`];
