@@ -28,9 +28,10 @@ async function loseAcquireReply(
   relay: MutingRelay,
 ): Promise<Outcome["acquire"]> {
   const observer = await node.client();
+  // A library's time limit starts before the relay sees its request.
+  const startMs = performance.now();
   const { job, key } = attempt(driver);
   await relay.loseReply(key);
-  const startMs = performance.now();
   const hasLock = await isGranted(driver, job);
   const hasWaited = performance.now() - startMs > 0.9 * LEASE_MS;
   if (hasLock) await job.end();
