@@ -24,6 +24,17 @@ function awaitRoster(world: ClusterWorld, roster: string, at: readonly NodeId[])
   );
 }
 
+/** Returns a new cluster that has reached the roster's feature level while node 3 was cut off. */
+function worldWithoutNode3(): ClusterWorld {
+  const world = new ClusterWorld({ hasDirectories: true, groups: 1 });
+  world.cut(3);
+  world.until("a node leads", () => world.allLed());
+  assert.is(world.answered(world.node(1).write(0, setNx("lock", "owner", 1_000))), OK);
+  world.pass(1_000);
+  assert.ok(world.leader(0).core.group(0).summary.level >= FEATURES.memberDirectories);
+  return world;
+}
+
 suite("cluster/roster", (test) => {
   test("an idle cluster records all data directories, and a restarted node knows them at once", () => {
     const world = ClusterWorld.ready({ hasDirectories: true });
@@ -35,6 +46,25 @@ suite("cluster/roster", (test) => {
       id: "directory 1",
       isRemoved: false,
     });
+  });
+
+  test("no data directory is recorded until the leader has met every initial member", () => {
+    const world = worldWithoutNode3();
+    assert.is(rosterAt(world.leader(0)), "");
+    world.heal();
+    awaitRoster(world, "1 2 3", [1, 2, 3]);
+  });
+
+  test("an initial member that never started can be replaced, which starts the roster", () => {
+    const world = worldWithoutNode3();
+    world.join(4);
+    world.cut(3);
+    assert.is(world.answered(world.node(1).admin("paxos.addnode", "4", "node-4:7000")), OK);
+    world.until("node 4 votes", () =>
+      world.leader(0).core.members.some(({ id, voter }) => id === 4 && voter),
+    );
+    assert.is(world.answered(world.node(1).admin("paxos.removenode", "3")), OK);
+    awaitRoster(world, "1 2 4", [1, 2, 4]);
   });
 
   test("no data directory is recorded while an upgrade is held", () => {

@@ -80,6 +80,10 @@ type Change = readonly [NodeId, MemberDirectory];
 
 function unrecordedMembers({ members, catalog, outbound }: NodeContext): Change[] {
   const { directories } = catalog.roster;
+  // A member that was never met may know that the others have lost their data. Once they are in a roster, they
+  // would doubt its rejection: see `isCredible`.
+  if (directories.size === 0 && members.some(({ id }) => outbound.directoryOf(id) === null))
+    return [];
   return members.flatMap(({ id: node }): Change[] => {
     const id = directories.has(node) ? null : outbound.directoryOf(node);
     return id === null ? [] : [[node, { id, isRemoved: false }]];
@@ -87,7 +91,7 @@ function unrecordedMembers({ members, catalog, outbound }: NodeContext): Change[
 }
 
 /**
- * True while this node knows a member's data directory id that group 0 has not recorded. Membership changes wait
+ * True while a member's data directory id is due to be recorded in group 0. Membership changes wait
  * meanwhile, so that every later leader knows the directories of all earlier members.
  */
 export function isRosterBehind(context: NodeContext): boolean {
