@@ -1,5 +1,5 @@
 /** Sends the requests for one group to the local replica if that is the leader, and otherwise to the leader's node. */
-import type { Ballot, GroupId, Millis } from "../base/ids.ts";
+import type { Ballot, GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { BOOTSTRAP_WAIT_MS, bootstrapLevel } from "../group/bootstrap-level.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -43,8 +43,10 @@ export class GroupClient implements Group {
   #closedError: ErrorReply | null = null;
   /** The ballot of the leader that {@link followSummary} last saw. */
   #ballot: Ballot = 0;
-  /** When a request first had to wait for the feature level of a new cluster. */
-  #waitingSinceMs: Millis | null = null;
+  /** The leader that was last prompted to raise the feature level of a new cluster. */
+  #promptedLeader: NodeId = 0;
+  /** When a request first had to wait for that leader. */
+  #waitingSinceMs: Millis = 0;
   /** When such a request first arrived after the leader's wait must have ended. */
   #dueSinceMs: Millis | null = null;
 
@@ -163,7 +165,12 @@ export class GroupClient implements Group {
     if (bootstrapLevel(this.#context, catalog.releaseLevel) < level) return false;
     if (this.summary.leader === 0) return true;
     const nowMs = clock.monotonicMs();
-    this.#waitingSinceMs ??= nowMs;
+    // Each leader has its own wait.
+    if (this.summary.leader !== this.#promptedLeader) {
+      this.#promptedLeader = this.summary.leader;
+      this.#waitingSinceMs = nowMs;
+      this.#dueSinceMs = null;
+    }
     if (nowMs - this.#waitingSinceMs > BOOTSTRAP_WAIT_MS) this.#dueSinceMs ??= nowMs;
     // Only a log entry raises the level.
     this.write(NO_OP, { resolve: () => undefined });
