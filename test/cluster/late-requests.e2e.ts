@@ -143,7 +143,7 @@ suite(
     ] as const) {
       test(title, async () => {
         await withPaxlockCluster({ args }, async (cluster) => {
-          const leader = (await cluster.view())?.groups[0]?.leader ?? 0;
+          const leader = await cluster.leader();
           const [one = 0, other = 0] = cluster.ids.filter((id) => id !== leader);
           const minds = [...CHANGED_MINDS, ...CHANGED_MINDS];
           // Clients switch nodes in both directions, so it does not matter which node is heard first or leads next.

@@ -143,7 +143,10 @@ export function deploymentScenes(test: Test, clients: Clients): void {
       await withPrograms({ redlock, ...programs }, async ([recipe, ...drivers]) => {
         assert.ok(recipe);
         const ask = `redis-cli -p ${ports.sentinel[0]} -a ${password} SENTINEL get-master-addr-by-name mymaster`;
-        const leader = Number((await shell(cwd, [ask])).split("\n")[1]);
+        const leader = await until(
+          "Sentinel names a node",
+          async () => Number((await shell(cwd, [ask])).split("\n")[1]) || null,
+        );
         const urls = [...new Set([leader, ...ports.main])].map(
           (port) => `redis://:${password}@127.0.0.1:${port}`,
         );

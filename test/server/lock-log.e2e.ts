@@ -22,7 +22,7 @@ suite(
     test("each node logs the long holds and waits of its own clients, whichever node leads", async () => {
       const args = ["--log-lock-holds-longer-than", "1s", "--log-lock-waits-longer-than", "500ms"];
       await withPaxlockCluster({ args }, async (cluster) => {
-        const leader = (await cluster.view())?.groups[0]?.leader ?? 0;
+        const leader = await cluster.leader();
         const nodes = [cluster.node(leader), cluster.node((leader % 3) + 1)] as const;
         for (const [index, node] of nodes.entries()) {
           const client = await node.client();

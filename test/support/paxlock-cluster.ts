@@ -180,13 +180,22 @@ export class PaxlockCluster {
       if (late !== undefined) return `group ${late.group} has members that are behind`;
       return view.problems[0] ?? null;
     });
-    // The view queries each node directly, so it can look healthy before a new node has all its links.
+    // The view queries each node directly, so it can look healthy before a new node has all its links, or
+    // before a follower has heard from a new leader.
     for (const { node } of nodes) {
-      await until(`node ${node} is connected to all members`, async () => {
+      await until(`node ${node} is connected to all members and knows the leaders`, async () => {
         const status = await this.status(node);
-        return status?.nodes.every(({ connected }) => connected) === true;
+        return (
+          status?.nodes.every(({ connected }) => connected) === true &&
+          status.groups.every(({ leader }) => leader !== 0)
+        );
       });
     }
+  }
+
+  /** Waits until group 0 has a leader, and returns its ID. */
+  async leader(): Promise<number> {
+    return until("a node leads", async () => (await this.view())?.groups[0]?.leader || null);
   }
 
   /** Waits until `missing` returns null. On timeout, the error includes its last result. */
