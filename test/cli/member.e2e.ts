@@ -135,7 +135,7 @@ suite(
         const directory = join(cluster.directory(3), "..", "copy");
         const filter = (path: string): boolean => !basename(path).startsWith("owner");
         // The node is paused, so that no file changes or disappears during the copy.
-        original.signal("SIGSTOP");
+        await original.freeze();
         cpSync(cluster.directory(3), directory, { recursive: true, filter });
         original.signal("SIGCONT");
         const serve = ["serve", "--dir", directory, "--port", String(await freePort())];

@@ -54,6 +54,18 @@ function descendants(pid: number): number[] {
   }
 }
 
+/** True if every thread of a process is stopped. Linux only. */
+function isStopped(pid: number): boolean {
+  try {
+    return readdirSync(`/proc/${pid}/task`).every((thread) =>
+      /^State:\s+T/m.test(readFileSync(`/proc/${pid}/task/${thread}/status`, "utf8")),
+    );
+  } catch {
+    // A thread has just exited.
+    return false;
+  }
+}
+
 export class ManagedProcess {
   readonly pid: number;
   readonly #child: ChildProcess;
@@ -98,6 +110,12 @@ export class ManagedProcess {
   /** Sends a signal; false when the process has ended. */
   signal(signal: NodeJS.Signals): boolean {
     return this.#child.kill(signal);
+  }
+
+  /** Sends SIGSTOP. On Linux, it also waits until all threads have finished their system calls and stopped. */
+  async freeze(): Promise<void> {
+    this.signal("SIGSTOP");
+    if (process.platform === "linux") await this.until(() => isStopped(this.pid));
   }
 
   /** Sends a signal and waits up to `limitMs` for the process to exit. */

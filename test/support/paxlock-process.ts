@@ -140,6 +140,11 @@ export class Paxlock {
     this.#process.signal(signal);
   }
 
+  /** See {@link ManagedProcess.freeze}. */
+  async freeze(): Promise<void> {
+    await this.#process.freeze();
+  }
+
   /** Sends a signal and waits for the process to exit. */
   async kill(signal: NodeJS.Signals = "SIGKILL"): Promise<Exit> {
     return this.#process.end(signal);

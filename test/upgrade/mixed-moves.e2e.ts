@@ -86,11 +86,11 @@ async function moveUnderLoad(cluster: PaxlockCluster, name: string): Promise<voi
 }
 
 /** Copies each node's data directory into `scratch`. The node is paused meanwhile, so the copy is a valid crash image. */
-function copyDirectories(cluster: PaxlockCluster, scratch: string): void {
+async function copyDirectories(cluster: PaxlockCluster, scratch: string): Promise<void> {
   // The owner's files belong to the running process.
   const filter = (path: string): boolean => !basename(path).startsWith("owner");
   for (const id of cluster.ids) {
-    cluster.node(id).signal("SIGSTOP");
+    await cluster.node(id).freeze();
     try {
       cpSync(cluster.directory(id), join(scratch, String(id)), { recursive: true, filter });
     } finally {
@@ -108,7 +108,7 @@ async function assertSameState(
   const [expected, ...others] = await until("all logs end at the same indexes", async () => {
     await cluster.untilWell();
     return withTemporaryDirectory(async (scratch) => {
-      copyDirectories(cluster, scratch);
+      await copyDirectories(cluster, scratch);
       const nodes = [];
       for (const id of cluster.ids) {
         const groups = await (id === NEW ? replay : oldReplay)(join(scratch, String(id)));
