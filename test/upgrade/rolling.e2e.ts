@@ -10,6 +10,7 @@ import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 import type { Ports } from "./feature-load.ts";
 import { answers, FeatureLoad } from "./feature-load.ts";
 import { handOver } from "./hand-over.ts";
@@ -29,20 +30,22 @@ function portsOf(cluster: PaxlockCluster, id: number): Ports {
   return { client: cluster.clientPort(id), redlock: cluster.doorPort(1, "redlock") };
 }
 
-/** The output of `paxlock status`, which must exit with 0. */
+/** Waits until `paxlock status` exits with 0, and returns its output. It exits with 1 during an election. */
 async function status(
   cluster: PaxlockCluster,
   id: number,
   ...options: readonly string[]
 ): Promise<string> {
-  const { code, stdout, stderr } = await runPaxlock([
-    "status",
-    "--port",
-    String(cluster.clientPort(id)),
-    ...options,
-  ]);
-  assert.is(code, 0, stdout + stderr);
-  return stdout;
+  const args = ["status", "--port", String(cluster.clientPort(id)), ...options];
+  let output = "";
+  return until(
+    () => `paxlock status exits with 0\n${output}`,
+    async () => {
+      const { code, stdout, stderr } = await runPaxlock(args);
+      output = stdout + stderr;
+      return code === 0 && stdout;
+    },
+  );
 }
 
 /**
@@ -212,6 +215,10 @@ async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promi
 
       await roll(CHECKOUT, hold);
       assert.is(await command(3, "PAXOS.UPGRADE", "CONFIRM"), "OK");
+      await until(
+        "node 3 has applied the confirmation",
+        async () => (await cluster.status(3))?.groups[0]?.featureLevel === FEATURE_LEVEL,
+      );
       assert.is(await command(3, "PAXOS.PREFER", "NODE", "1"), "OK");
       await roll(CHECKOUT, hold, [2]);
       assert.match(await status(cluster, 2), `feature level in use: ${FEATURE_LEVEL}\n`);
