@@ -25,11 +25,13 @@ async function tokenFrom(node: Paxlock, key: string): Promise<number> {
   });
 }
 
+async function isQuarantined(cluster: PaxlockCluster, id: number): Promise<boolean> {
+  return (await cluster.status(id))?.groups[0]?.divergence?.isQuarantined === true;
+}
+
 async function untilQuarantined(cluster: PaxlockCluster, ids: readonly number[]): Promise<void> {
   for (const id of ids) {
-    await until(`node ${id} is quarantined`, async () => {
-      return (await cluster.status(id))?.groups[0]?.divergence?.isQuarantined === true;
-    });
+    await until(`node ${id} is quarantined`, async () => isQuarantined(cluster, id));
   }
 }
 
@@ -90,7 +92,14 @@ suite(
         withPaxlockCluster({}, async (cluster) => {
           for (const id of [1, 2]) await cluster.node(id).restart(root, ["--zone", `${id}000`]);
           await cluster.untilWell();
-          await tokenFrom(cluster.node(3), "trigger");
+          // A leader change can lose the reply, and quarantined replicas cannot grant a retry.
+          const client = await cluster.node(3).client();
+          await until(
+            "the trigger is applied",
+            async () =>
+              Array.isArray(await client.call("LOCK.ACQUIRE", "trigger", "owner", "1500")) ||
+              isQuarantined(cluster, 3),
+          );
           await untilQuarantined(cluster, cluster.ids);
           assert.match(
             (await cli(cluster.node(3), "status")).stdout,
