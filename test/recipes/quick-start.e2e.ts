@@ -79,13 +79,16 @@ async function failEachNode(inside: Inside, terminal: Driver): Promise<void> {
       const pid = await untilShown(terminal, id, "up");
       process.kill(pid, signal);
       try {
-        // Only a renewal makes the lease longer. The first one may have been sent before the fault.
+        // A failover can raise the remaining time, but only a renewal raises the time from grant to expiry.
+        // The first renewal may have been sent before the fault.
         let [renewals, lastMs] = [0, Infinity];
         await until(`the lock is renewed after ${signal} of node ${id}`, async () => {
-          const leftMs = Number(await call(other, "PTTL", "order:7"));
-          assert.ok(leftMs !== -2 && program.exit === null, program.describe());
-          if (leftMs > lastMs) renewals += 1;
-          lastMs = leftMs;
+          const info = await call(other, "LOCK.INFO", "order:7");
+          assert.ok(info !== "" && program.exit === null, program.describe());
+          const [, leftMs, heldMs] = /remaining-ms\n(\d+)\nsince-ms\n(\d+)/.exec(info) ?? [];
+          const totalMs = Number(leftMs) + Number(heldMs);
+          if (totalMs > lastMs) renewals += 1;
+          lastMs = totalMs;
           return renewals === 2;
         });
       } finally {
