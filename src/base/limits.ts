@@ -45,6 +45,9 @@ export const CONGESTION_WAIT_MS_MAX = 2_000;
  */
 export const WINDOW_ENTRIES = 8;
 
+/** From this round-trip time on, followers answer early. On a faster link, the extra work costs more than it saves. */
+export const DISTANT_MS = 1.5;
+
 /**
  * How often a leader sends entries to the followers that it does not need for a majority. They lag by this interval,
  * and requests wait for one or two intervals when a needed follower stalls.

@@ -52,10 +52,12 @@ import { PageSender } from "./page-sender.ts";
 import type { Recovered } from "./records.ts";
 import type { Campaigning, Following, RoleState } from "./roles.ts";
 import { Probe } from "./roles.ts";
+import { ReceivedVotes } from "./shared-votes.ts";
 import { validateChange } from "./validate-change.ts";
 
 /** Not re-entrant. After each call, the owner must run the effects from {@link takeEffects}. */
 export class PaxosGroup {
+  readonly receivedVotes: ReceivedVotes;
   readonly #settings: GroupSettings;
   readonly #isConfiguredThrifty: boolean;
   /** The membership that applies to entries after the last chosen one. */
@@ -108,6 +110,7 @@ export class PaxosGroup {
     this.#acceptor = new Acceptor(this.#settings, parts, promises);
     this.#catchUp = new CatchUp(this.#settings, { ...parts, acceptor: this.#acceptor });
     this.#pages = new PageSender(this.#settings, parts);
+    this.receivedVotes = new ReceivedVotes(options.self, parts);
     this.#ballot = promised;
     this.#highestBallot = promised;
     this.#isAlone = this.#membership.isAlone(options.self) && this.#log.openMembers().length === 0;
@@ -156,6 +159,10 @@ export class PaxosGroup {
   /** The duration of a leader lease. A restarted node refuses to vote for this long [P8]. */
   get leaseMs(): Millis {
     return this.#settings.leaseMs;
+  }
+
+  get clockDriftPpm(): number {
+    return this.#settings.clockDriftPpm;
   }
 
   /** True if this node asks for a lease while it is the leader. */
@@ -412,8 +419,30 @@ export class PaxosGroup {
     if (this.#state.kind === "leader") this.#state.leadership.relay(mayDefer);
   }
 
+  /** True if this leader has shared its vote for an entry that it has not applied. Clients may have seen that entry [P9]. */
+  get mayBeOvertaken(): boolean {
+    return (
+      this.#state.kind === "leader" && this.#state.leadership.sentVotes.index > this.#log.applied
+    );
+  }
+
+  get hasDistantMembers(): boolean {
+    return this.#state.kind === "leader" && this.#state.leadership.sentVotes.distant.size > 0;
+  }
+
+  mayShareVoteWith(member: NodeId): boolean {
+    return this.#state.kind === "leader" && this.#state.leadership.mayShareVoteWith(member);
+  }
+
+  /** Lets `member` commit all proposals so far by itself. Does nothing unless {@link mayShareVoteWith} is true. */
+  shareVote(member: NodeId): void {
+    if (this.#state.kind !== "leader" || !this.mayShareVoteWith(member)) return;
+    this.#state.leadership.shareVote(member);
+  }
+
   /** Reports that all `persist` effects up to `mark` are durable. */
   stored(mark: number): void {
+    if (this.#state.kind === "leader") this.#state.leadership.sentVotes.stored(mark);
     this.#outbox.stored(mark);
     this.#takeOwn();
   }
@@ -558,7 +587,7 @@ export class PaxosGroup {
           message.ballot === this.#ballot &&
           this.#membership.includes(from)
         ) {
-          this.#state.leadership.acknowledged(from, message);
+          this.#state.leadership.acknowledged(from, message, this.#nowMs);
         }
         break;
       case "nack":
@@ -633,6 +662,8 @@ export class PaxosGroup {
       this.#candidateTimer.progressed(this.#tick);
       this.#state.restoring.accepted(from, message.index);
       this.#resume(this.#state);
+    } else if (this.#state.kind === "follower") {
+      this.receivedVotes.received(from, message);
     }
   }
 

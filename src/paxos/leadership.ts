@@ -22,6 +22,7 @@ import type { AcceptMessage, HeartbeatAckMessage, HeartbeatMessage } from "./mes
 import type { GroupSettings } from "./options.ts";
 import type { Outbox } from "./outbox.ts";
 import { NO_OP } from "./records.ts";
+import { SentVotes } from "./shared-votes.ts";
 
 /** The components that a leader borrows from its group. */
 export interface LeadershipParts {
@@ -62,6 +63,7 @@ export class Leadership {
   readonly ballot: Ballot;
   /** The last log index recovered from earlier ballots. The state may be stale until this entry is applied [P9]. */
   readonly recoveredIndex: LogIndex;
+  readonly sentVotes: SentVotes;
   readonly #settings: GroupSettings;
   #membership: Membership;
   readonly #acceptor: Acceptor;
@@ -109,6 +111,7 @@ export class Leadership {
     this.#acceptor = parts.acceptor;
     this.#log = parts.log;
     this.#outbox = parts.outbox;
+    this.sentVotes = new SentVotes(parts.settings.distantMs);
     this.ballot = ballot;
     this.recoveredIndex = at.through;
     this.#nextIndex = this.recoveredIndex + 1;
@@ -245,6 +248,21 @@ export class Leadership {
     return this.#proposeNext(value);
   }
 
+  /** True if `member` is distant, and forms a majority with this node at every open log index. */
+  mayShareVoteWith(member: NodeId): boolean {
+    if (!this.sentVotes.distant.has(member) || this.#settings.takesLeases) return false;
+    return this.#change === null && this.#membership.quorum === 2 && this.#membership.has(member);
+  }
+
+  /** Sends `member` all proposals now, and this node's vote for them once they are durable [P3]. */
+  shareVote(member: NodeId): void {
+    const { ballot } = this;
+    const index = this.#nextIndex - 1;
+    this.#sendThrough(member, index);
+    this.#outbox.send(member, { kind: "accepted", ballot, index }, this.#outbox.barrier);
+    this.sentVotes.add(index, this.#outbox.barrier);
+  }
+
   /** Stops taking proposals, and proposes `members` once the pending ones are chosen [P10]. */
   change(members: readonly Member[]): void {
     assert(this.#change === null, "[P10] there is one change of membership at a time");
@@ -288,7 +306,8 @@ export class Leadership {
   }
 
   /** Counts a heartbeat acknowledgement in this ballot. */
-  acknowledged(member: NodeId, message: HeartbeatAckMessage): void {
+  acknowledged(member: NodeId, message: HeartbeatAckMessage, nowMs: Millis): void {
+    if (member !== this.#settings.self) this.sentVotes.measured(member, message.sentMs, nowMs);
     const lease = this.#lease;
     const { confirmedRound } = lease;
     lease.acknowledged(member, message, this.#tick);

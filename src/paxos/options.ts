@@ -24,6 +24,8 @@ export interface GroupOptions {
    * while `mustRelay` is true; a proposal is overdue after two calls. Default false.
    */
   readonly thrifty?: boolean;
+  /** The shortest round trip to a member with which a leader shares votes. 0 selects all members. Default Infinity. */
+  readonly distantMs?: Millis;
   /** Ticks between heartbeats. Default 2. */
   readonly heartbeatTicks?: number;
   /**
@@ -78,6 +80,7 @@ export function settle(options: GroupOptions): GroupSettings {
     self: options.self,
     window: options.window,
     thrifty: options.thrifty ?? false,
+    distantMs: options.distantMs ?? Infinity,
     heartbeatTicks: options.heartbeatTicks ?? 2,
     electionTicksMin: options.electionTicksMin ?? 12,
     electionTicksMax: options.electionTicksMax ?? 20,

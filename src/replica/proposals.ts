@@ -140,6 +140,11 @@ export class Proposals {
     return this.#lastIndex;
   }
 
+  /** The oldest entry in flight. */
+  get oldest(): Entry | undefined {
+    return this.#inFlight[0]?.entry;
+  }
+
   get hasLost(): boolean {
     return this.#lost.length > 0;
   }
@@ -200,7 +205,7 @@ export class Proposals {
       readonly members: number;
       readonly redlockQuorum: number;
     },
-  ): void {
+  ): Entry {
     const batch = present(this.#waiting.shift(), "a batch waits");
     this.#stripScripts(batch, machine);
     if (batch.changesScripts) this.#scriptChangesInFlight += 1;
@@ -238,6 +243,7 @@ export class Proposals {
     // 31 bits then makes it deoptimise the code that reads origins over and over.
     this.#inFlight.push({ batch, entry, bytes, index, sinceMs });
     if (this.#context.traces) reportStep(batch.sinks, "proposed", { slot: index });
+    return entry;
   }
 
   /** Removes and returns the batch that this node proposed for a committed log index, if there is one. */

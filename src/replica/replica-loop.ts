@@ -117,6 +117,7 @@ export class ReplicaLoop {
       if (group.isLeader) this.#lead(group);
       if (group.isApplying) this.#applying.add(group);
       this.#collect(group);
+      if (group.early.held.length > 0) group.early.deliver();
       group.forwards.flush();
       if (group.paxos.mustRelay) this.#relayLater(group);
     }

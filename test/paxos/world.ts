@@ -362,6 +362,7 @@ export class World {
         members: node.checkpointMembers,
         window: 4,
         thrifty: this.#thrifty,
+        distantMs: 0,
         takesLeases:
           this.#leases === "mixed"
             ? this.#seed.split(`leases ${node.id} ${node.life}`).chance(1, 2)
@@ -610,6 +611,7 @@ export class World {
         this.#nextValue += 1;
         this.tally.proposals += 1;
         group.propose(value);
+        group.shareVote(1 + (this.#nextValue % this.#nodes.length));
       }
       this.#runEffects(node);
     }

@@ -460,6 +460,7 @@ export class SimNode {
             : swarm.reads === "lease",
         leaseMs: swarm.leaseMs,
         clockDriftPpm: swarm.driftPpm,
+        distantMs: swarm.early ? 0 : Infinity,
         pageEntries: swarm.pageEntries,
         electionTicksMin: ELECTION_TICKS,
         electionTicksMax: 2 * ELECTION_TICKS,
