@@ -120,7 +120,7 @@ const HOLE_ODDS = 20;
 const HOLES_MAX = 2;
 /** Paced waits are far more frequent than move steps, so only one in this many may attract a fault. */
 const PACED_AIM_ODDS = 2;
-const EARLY_AIM_ODDS = 10;
+const EARLY_AIM_ODDS = 2;
 /** Without faults, every group has a leader by this time. */
 const CALM_FROM_MS = 1_500;
 /** Without faults, a deadlock must be detected within a second. */
