@@ -59,7 +59,7 @@ export interface HostedGroup {
   /** Starts a leadership transfer. Returns false if `to` cannot take over now. */
   handOver(to: NodeId): boolean;
   /** Sets whether the leader sends proposals to only a majority at first. */
-  useBareMajority(isOn: boolean): void;
+  useFastestMajority(isOn: boolean): void;
   /** Starts a membership change. Returns null, or the reason why the change was rejected. */
   changeMembers(change: MemberChange): string | null;
   /** Proposes an empty entry unless one is in flight, even if this node's disk has failed. */

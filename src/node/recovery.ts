@@ -116,7 +116,7 @@ function newPaxos(
   stored: ConstructorParameters<typeof PaxosGroup>[1],
 ): PaxosGroup {
   const own = { self, members, random: random.split(`group ${id}`) };
-  const defaults = { window: WINDOW_ENTRIES, thrifty: true, distantMs: DISTANT_MS };
+  const defaults = { window: WINDOW_ENTRIES, fastestMajority: true, distantMs: DISTANT_MS };
   return new PaxosGroup({ ...defaults, ...paxos, ...own }, stored);
 }
 

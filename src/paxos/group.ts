@@ -59,7 +59,7 @@ import { validateChange } from "./validate-change.ts";
 export class PaxosGroup {
   readonly receivedVotes: ReceivedVotes;
   readonly #settings: GroupSettings;
-  readonly #isConfiguredThrifty: boolean;
+  readonly #mayUseFastestMajority: boolean;
   /** The membership that applies to entries after the last chosen one. */
   #membership: Membership;
   readonly #outbox: Outbox;
@@ -93,7 +93,7 @@ export class PaxosGroup {
   /** Restores the group from its durable records. */
   constructor(options: GroupOptions, recovered: Recovered) {
     this.#settings = settle(options);
-    this.#isConfiguredThrifty = this.#settings.thrifty;
+    this.#mayUseFastestMajority = this.#settings.fastestMajority;
     this.#membership = new Membership(options.members);
     this.#electionTimer = new ElectionTimer(this.#settings);
     this.#candidateTimer = new CandidateTimer(this.#settings, this.#electionTimer);
@@ -284,27 +284,22 @@ export class PaxosGroup {
   }
 
   /**
-   * True if this node is a thrifty leader with a proposal that will soon be chosen or overdue. The caller may
+   * True if this node is a leader that uses its fastest majority, with a proposal that will soon be chosen or overdue. The caller may
    * then delay its next proposal to form a larger batch.
    */
   get expectsDecision(): boolean {
     return this.#state.kind === "leader" && this.#state.leadership.expectsDecision;
   }
 
-  /** True if this node is the leader and sends proposals to `member` in delayed batches; see the `thrifty` option. */
+  /** True if this node is the leader and sends proposals to `member` in delayed batches; see the `fastestMajority` option. */
   spares(member: NodeId): boolean {
     return this.#state.kind === "leader" && this.#state.leadership.spares(member);
   }
 
-  /** Suspends the `thrifty` option until {@link spareAgain} is called. */
-  spareNobody(): void {
-    this.#settings.thrifty = false;
-    if (this.#state.kind === "leader") this.#state.leadership.spareNobody();
-  }
-
-  /** Restores the configured value of the `thrifty` option. */
-  spareAgain(): void {
-    this.#settings.thrifty = this.#isConfiguredThrifty;
+  /** Suspends the `fastestMajority` option, or restores its configured value. */
+  useFastestMajority(isOn: boolean): void {
+    this.#settings.fastestMajority = isOn && this.#mayUseFastestMajority;
+    if (!isOn && this.#state.kind === "leader") this.#state.leadership.spareNobody();
   }
 
   /** One line for logs and scripts: `n1 leader 2.1 of n1 chosen 5 applied 5 next 6 promised 2.1`. */
@@ -412,7 +407,7 @@ export class PaxosGroup {
   }
 
   /**
-   * Sends the next batch to the followers that a thrifty leader skips: all chosen entries, and entries that have
+   * Sends the next batch to the followers outside the fastest majority: all chosen entries, and entries that have
    * been pending since the previous call. With `mayDefer`, a busy leader sends nothing unless an entry is overdue.
    */
   relay(mayDefer = false): void {

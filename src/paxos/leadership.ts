@@ -5,7 +5,7 @@
  *     ─────┤ ▫ ▪ ▫ ▫ ▪ ▫ ▫ ▫ ▫ ├───        ▫ proposed  ▪ chosen, but an earlier entry is not
  *          └──── window ────┘
  *
- * A *thrifty* leader sends each proposal only to the fastest majority. The other followers are *spared*: they
+ * A leader may send each proposal only to its *fastest majority*. The other followers are *spared*: they
  * receive entries in batches, once those are chosen or overdue (see {@link Leadership.relay}). Periodically
  * the leader sends a proposal to all followers (a *race*) to find out which are currently fastest.
  */
@@ -187,7 +187,7 @@ export class Leadership {
 
   /** True if there are proposals that {@link relay} has not sent yet. */
   get mustRelay(): boolean {
-    return this.#isThrifty && this.#relayedIndex < this.#nextIndex - 1;
+    return this.#usesFastestMajority && this.#relayedIndex < this.#nextIndex - 1;
   }
 
   /**
@@ -235,10 +235,12 @@ export class Leadership {
     return open < this.#settings.window;
   }
 
-  /** True if a thrifty leader has pending proposals, none of which is overdue. */
+  /** True if the fastest majority has pending proposals, none of which is overdue. */
   get expectsDecision(): boolean {
     const { chosen } = this.#log;
-    return this.#isThrifty && chosen < this.#nextIndex - 1 && chosen >= this.#relayedIndex;
+    return (
+      this.#usesFastestMajority && chosen < this.#nextIndex - 1 && chosen >= this.#relayedIndex
+    );
   }
 
   /** Proposes `value` at the next log index, and returns that index. */
@@ -331,11 +333,12 @@ export class Leadership {
   }
 
   /**
-   * Starts a round that confirms reads, and returns its number. A thrifty leader asks only the majority that confirmed
+   * Starts a round that confirms reads, and returns its number. It may ask only the fastest majority of
    * the previous round. If that has not answered by the next tick, {@link tick} asks everybody.
    */
   confirm(nowMs: Millis): number {
-    const isNarrow = this.#isThrifty && !this.#settings.takesLeases && this.#confirmers.length > 0;
+    const isNarrow =
+      this.#usesFastestMajority && !this.#settings.takesLeases && this.#confirmers.length > 0;
     if (!isNarrow) return this.sendHeartbeat(nowMs);
     this.#round += 1;
     this.#roundMs = nowMs;
@@ -454,8 +457,8 @@ export class Leadership {
     entry.sentRound = this.#round;
   }
 
-  get #isThrifty(): boolean {
-    return this.#settings.thrifty && this.#membership.quorum > 1;
+  get #usesFastestMajority(): boolean {
+    return this.#settings.fastestMajority && this.#membership.quorum > 1;
   }
 
   /**
@@ -464,7 +467,7 @@ export class Leadership {
    */
   #spareAllBut(votes: VoterSet): void {
     const { self } = this.#settings;
-    if (!this.#isThrifty || this.#change !== null || this.#handover !== null) return;
+    if (!this.#usesFastestMajority || this.#change !== null || this.#handover !== null) return;
     for (const { id, voter } of this.#membership.members) {
       if (id === self) continue;
       if (voter && (votes & this.#membership.only(id)) !== 0) this.#spareNoMore(id);

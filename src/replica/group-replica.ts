@@ -46,7 +46,7 @@ import { GroupTime } from "./group-time.ts";
 import { LeaderReads } from "./leader-reads.ts";
 import { LoadMeter } from "./load-meter.ts";
 import type { RecoveredGroup, ReplicaHooks, ReplicaOptions } from "./options.ts";
-import { Pacer } from "./pacer.ts";
+import { Pacer } from "./batching/pacer.ts";
 import type { InFlight } from "./proposals.ts";
 import { Proposals } from "./proposals.ts";
 import { Proposer } from "./proposer.ts";
@@ -306,9 +306,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.reads.readBehindWrites(operation, sink);
   }
 
-  useBareMajority(isOn: boolean): void {
-    if (isOn) this.paxos.spareAgain();
-    else this.paxos.spareNobody();
+  useFastestMajority(isOn: boolean): void {
+    this.paxos.useFastestMajority(isOn);
   }
 
   handOver(to: NodeId): boolean {
@@ -467,7 +466,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   notifyCommitIndex(): void {
     const willLearn =
       this.proposer.isReady &&
-      !this.proposals.isPaced(this.paxos) &&
+      !this.proposals.timing.isPaced(this.paxos) &&
       !this.#host.hooks.hasCommitLag();
     if (this.paxos.isLeader) {
       for (const node of this.#events.awaitedBy)

@@ -42,7 +42,7 @@ export class Proposer {
     // The script cache may be about to change, and the timestamp would be old by the time that it is applied.
     if (this.#group.isApplying) return false;
     if (alone) return this.#proposals.inFlight < LONE_WINDOW_ENTRIES;
-    return !paxos.expectsDecision || !this.#proposals.shouldGather;
+    return !paxos.expectsDecision || !this.#proposals.timing.shouldGather;
   }
 
   /** Proposes waiting batches until the window of uncommitted entries is full. */

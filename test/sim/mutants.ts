@@ -288,7 +288,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a paced wait never times out",
-    file: "replica/pacer.ts",
+    file: "replica/batching/pacer.ts",
     find: "    if (leftMs <= 0) return false;\n",
     replace: "",
     runs: 5,
@@ -296,7 +296,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the timer of a paced wait does not wake the group",
-    file: "replica/pacer.ts",
+    file: "replica/batching/pacer.ts",
     find: "      this.#wake();\n",
     replace: "",
     runs: 5,
