@@ -432,8 +432,10 @@ const EMPTY = new Uint8Array(0);
 export function latin1(bytes: Uint8Array, start: number, end: number): string {
   let text = "";
   for (let position = start; position < end; position += PIECE) {
-    const piece = bytes.subarray(position, Math.min(end, position + PIECE));
-    text += String.fromCharCode.apply(null, piece as unknown as number[]);
+    // `apply` is faster with a plain array than with a view of the bytes.
+    const codes = new Array<number>(Math.min(end - position, PIECE));
+    for (let at = 0; at < codes.length; at += 1) codes[at] = bytes[position + at] as number;
+    text += String.fromCharCode.apply(null, codes);
   }
   return text;
 }
