@@ -200,8 +200,6 @@ export const FEATURES = {
   operationSteps: 11,
   /** Scripts convert every NaN to the same text, whatever the CPU architecture. */
   portableNan: 11,
-  /** A leader may send its own vote to a follower, which then answers its clients. */
-  earlyAnswers: 11,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -23,9 +23,7 @@ export interface GroupOptions {
    * Sends proposals only to a majority until they are overdue. The caller must then call `relay` every few milliseconds
    * while `mustRelay` is true; a proposal is overdue after two calls. Default false.
    */
-  readonly fastestMajority?: boolean;
-  /** The shortest round trip to a member with which a leader shares votes. 0 selects all members. Default Infinity. */
-  readonly distantMs?: Millis;
+  readonly thrifty?: boolean;
   /** Ticks between heartbeats. Default 2. */
   readonly heartbeatTicks?: number;
   /**
@@ -69,8 +67,8 @@ export interface GroupOptions {
 }
 
 /** Options with every default filled in. */
-export type GroupSettings = Required<Omit<GroupOptions, "members" | "fastestMajority">> & {
-  fastestMajority: boolean;
+export type GroupSettings = Required<Omit<GroupOptions, "members" | "thrifty">> & {
+  thrifty: boolean;
 };
 
 /** Fills in the defaults and validates the options. */
@@ -79,8 +77,7 @@ export function settle(options: GroupOptions): GroupSettings {
   const settings: GroupSettings = {
     self: options.self,
     window: options.window,
-    fastestMajority: options.fastestMajority ?? false,
-    distantMs: options.distantMs ?? Infinity,
+    thrifty: options.thrifty ?? false,
     heartbeatTicks: options.heartbeatTicks ?? 2,
     electionTicksMin: options.electionTicksMin ?? 12,
     electionTicksMax: options.electionTicksMax ?? 20,

@@ -3,13 +3,11 @@ import * as assert from "uvu/assert";
 import {
   CHECKPOINT_LOG_BYTES,
   CHECKPOINT_NODE_LOG_BYTES,
-  VALUE_BYTES_MAX,
-} from "../../src/base/limits.ts";
-import {
   COMMIT_LAG_ENTRIES_MAX,
   COMMIT_LAG_ENTRY_BYTES_MAX,
   COMMIT_LAG_GROUPS_MIN,
-} from "../../src/replica/batching/thresholds.ts";
+  VALUE_BYTES_MAX,
+} from "../../src/base/limits.ts";
 import { OK } from "../../src/base/reply.ts";
 import type { EventKind } from "../../src/machine/events.ts";
 import type { EvalOperation } from "../../src/machine/operation.ts";
