@@ -1,4 +1,4 @@
-/** What a replica has learned by comparing its fingerprint with those of its group's other members. */
+/** The result of comparing a replica's fingerprint with those of the other members. */
 import type { GroupId, LogIndex, NodeId } from "../base/ids.ts";
 
 /** A member whose state differs from the local replica's. */

@@ -203,7 +203,7 @@ export class ClientRun implements LinkWorld, ProgramWorld {
     await runDrills(() => {
       this.tally.add("client drills");
       const host = this.#newHost(`drill${this.#links}`);
-      // One address stands for a load balancer.
+      // A single address simulates a load balancer.
       const addresses = random.chance(1, 2) ? { addresses: ["node:1"] } : {};
       const client = this.#newClient(host, "default", { ...DRILL_TIMEOUTS, ...addresses });
       return { client, rival, random, gateway: host.gateway, clock: host.platform.clock };
