@@ -1,4 +1,6 @@
 /** Compares Paxlock with etcd and ZooKeeper on one machine, in three zones and in three regions. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { NEAR_FOR_MS } from "../../src/paxos/shared-votes.ts";
 import { Testbed } from "../faults/testbed.ts";
 import { isSteady } from "../peers/warm-up.ts";
 import { delayLinks } from "./links.ts";
@@ -73,6 +75,7 @@ async function measureStage(
     }
   };
 
+  let settledMs = 0;
   await inTurn("warm-up", 0, async (testbed) => {
     await testbed.startAll();
     for (const lock of new Set(loads.map((load) => load.lock))) {
@@ -81,7 +84,11 @@ async function measureStage(
     }
     delayLinks(testbed.network, roundTripMs);
     for (const member of testbed.members) testbed.setFsync(member, fsyncMs);
+    // Paxlock remembers the short round trips of the warm-up, which a real deployment would not have.
+    if (testbed.system.name === "paxlock" && roundTripMs > 0)
+      settledMs = performance.now() + NEAR_FOR_MS;
   });
+  if (!run.short) await sleep(Math.max(0, settledMs - performance.now()));
   for (const load of loads) {
     const samples = new Map(testbeds.map((testbed) => [testbed, [] as Sample[]]));
     for (let round = 1; round <= run.rounds; round += 1) {

@@ -430,27 +430,14 @@ const EMPTY = new Uint8Array(0);
 
 /** Decodes the bytes from `start` up to but not including `end` as a string with one character per byte. */
 export function latin1(bytes: Uint8Array, start: number, end: number): string {
-  // Build the string in one call. Concatenation creates a rope, which V8 must flatten on first use.
-  const length = end - start;
-  if (length <= SHORT_TEXT) return (DECODERS[length] ??= decoderOf(length))(bytes, start);
   let text = "";
   for (let position = start; position < end; position += PIECE) {
-    const piece = bytes.subarray(position, Math.min(end, position + PIECE));
-    text += String.fromCharCode.apply(null, piece as unknown as number[]);
+    // `apply` is faster with a plain array than with a view of the bytes.
+    const codes = new Array<number>(Math.min(end - position, PIECE));
+    for (let at = 0; at < codes.length; at += 1) codes[at] = bytes[position + at] as number;
+    text += String.fromCharCode.apply(null, codes);
   }
   return text;
-}
-
-const SHORT_TEXT = 128;
-
-type Decoder = (bytes: Uint8Array, start: number) => string;
-
-const DECODERS = new Array<Decoder | null>(SHORT_TEXT + 1).fill(null);
-
-/** Generates a call with one argument per character, which is about twice as fast as `apply`. */
-function decoderOf(length: number): Decoder {
-  const codes = Array.from({ length }, (_, index) => `bytes[start + ${index}]`);
-  return new Function("bytes", "start", `return String.fromCharCode(${codes.join()});`) as Decoder;
 }
 
 /** Characters per `String.fromCharCode` call, well below the engine's limit on the number of arguments. */

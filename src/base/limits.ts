@@ -45,47 +45,8 @@ export const CONGESTION_WAIT_MS_MAX = 2_000;
  */
 export const WINDOW_ENTRIES = 8;
 
-/**
- * How often a leader sends entries to the followers that it does not need for a majority. They lag by this interval,
- * and requests wait for one or two intervals when a needed follower stalls.
- */
-export const RELAY_INTERVAL_MS = 4;
-
-/** Replaces {@link RELAY_INTERVAL_MS} under continuous load. Waking a node costs more than a small entry. */
-export const BUSY_RELAY_INTERVAL_MS = 20;
-
-/**
- * A smaller batch waits while another entry is in flight and not overdue. An entry costs the cluster as much CPU time
- * as about eighty operations.
- */
-export const GATHERED_OPERATIONS = 512;
-
-/**
- * Batches also wait behind an entry with this many operations, whatever the best commit time. A shortage of CPU time
- * slows commits down, and sending smaller entries would make it worse.
- */
-export const BUSY_ENTRY_OPERATIONS = 16;
-
-/** Under light load, batches wait only if the best commit time is within this limit, which caps the added latency. */
-export const GATHERING_ENTRY_MS_MAX = 1.5;
-
-/** A leader paces entries (see `replica/pacer.ts`) only if its pending operations would fill two busy entries. */
-export const PACED_OPERATIONS_MIN = 2 * BUSY_ENTRY_OPERATIONS;
-
-/** With more pending operations, entries are large enough without pacing. */
-export const PACED_OPERATIONS_MAX = 192;
-
-/** Slower entries become overdue and overlap, so pacing would add latency. This also limits the length of a wait. */
-export const PACED_COMMIT_MS_MAX = 1.5 * RELAY_INTERVAL_MS;
-
-/** From this many groups on, followers apply small entries in batches: see `replica/commit-lag.ts`. */
-export const COMMIT_LAG_GROUPS_MIN = 32;
-
-/** Committed entries that a follower collects before applying them. Keep it low: a new leader must recover them. */
-export const COMMIT_LAG_ENTRIES_MAX = 16;
-
-/** A larger entry has enough operations to be worth applying alone. */
-export const COMMIT_LAG_ENTRY_BYTES_MAX = 1024;
+/** From this round-trip time on, followers answer early. On a faster link, the extra work costs more than it saves. */
+export const DISTANT_MS = 1.5;
 
 /**
  * No client waits for the records of chosen entries, so they are written at the next tick or when they reach this

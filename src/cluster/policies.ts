@@ -12,7 +12,7 @@ import { AddressPolicy } from "./members/address-policy.ts";
 import { Drains } from "./members/drains.ts";
 import { MembershipPolicy } from "./members/membership-policy.ts";
 import { RosterPolicy } from "./members/roster-policy.ts";
-import { BareMajority } from "./placement/bare-majority.ts";
+import { FastestMajority } from "./placement/fastest-majority.ts";
 import { PlacementPolicy } from "./placement/placement-policy.ts";
 import { SplitPolicy } from "./split/split-policy.ts";
 import { TokenPolicy } from "./token-policy.ts";
@@ -54,7 +54,7 @@ export class Policies {
       this.drains,
       new CounterMarks(context, ask),
       new RestoreGate(context, this.levels),
-      new BareMajority(context),
+      new FastestMajority(context),
       new MembershipPolicy(context, this.leadership),
       this.preference,
       new AddressPolicy(context, ask),

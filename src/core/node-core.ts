@@ -10,12 +10,12 @@ import { assert, present } from "../base/assert.ts";
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import {
   BYTES_IN_FLIGHT_MAX,
-  COMMIT_LAG_GROUPS_MIN,
   FORWARDED_BYTES_MAX,
   FORWARDED_NODE_OPERATIONS_MAX,
   NODE_STATE_BYTES_MAX,
   OPERATIONS_IN_FLIGHT_MAX,
 } from "../base/limits.ts";
+import { COMMIT_LAG_GROUPS_MIN } from "../replica/batching/thresholds.ts";
 import type { Lineage } from "../base/lineage.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";

@@ -1,6 +1,6 @@
 /** The part of a group's interface that needs a replica on this node: mainly the duties of a leader. */
 import type { OutboxView } from "../base/history-sink.ts";
-import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
 import type { SnapshotView } from "../base/ports.ts";
 import type { PlaceViews } from "../machine/locks/lock-views.ts";
 import type { Role } from "../paxos/effects.ts";
@@ -42,6 +42,10 @@ export interface HostedGroup {
   readonly membersAreSettled: boolean;
   /** The time since the last applied entry was proposed, or null unless a majority has recently confirmed this leader. */
   readonly ageMs: Millis | null;
+  /** While a follower applies an entry from which it may answer early, an upper limit for its age. Otherwise null. */
+  readonly earlyAgeMs: Millis | null;
+  /** Followers may have answered writes from this time on that this leader has not applied. Null if there are none. */
+  readonly behindSinceMs: WallMillis | null;
   /** The size of the group's log on disk. */
   readonly logBytes: number;
   /** The `DurationCounts` of the lock waits that have ended. A snapshot replaces the array with an empty one. */
@@ -55,7 +59,7 @@ export interface HostedGroup {
   /** Starts a leadership transfer. Returns false if `to` cannot take over now. */
   handOver(to: NodeId): boolean;
   /** Sets whether the leader sends proposals to only a majority at first. */
-  useBareMajority(isOn: boolean): void;
+  useFastestMajority(isOn: boolean): void;
   /** Starts a membership change. Returns null, or the reason why the change was rejected. */
   changeMembers(change: MemberChange): string | null;
   /** Proposes an empty entry unless one is in flight, even if this node's disk has failed. */

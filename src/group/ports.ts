@@ -4,7 +4,7 @@
  *     GroupClient ── ReplicaPort ──▶ GroupReplica     requests, while this node is the leader
  *     ForwardQueue ◀─ ForwardPort ── GroupReplica     requests that change hands with the leadership
  */
-import type { NodeId } from "../base/ids.ts";
+import type { Millis, NodeId } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { HostedGroup } from "./hosted-group.ts";
@@ -63,6 +63,10 @@ export interface ForwardPort {
    * log indexes are committed, which might never happen in an idle group.
    */
   proposeNoOp(): void;
+  /** Returns a boot time before the request was first sent, or null if it has had its reply. */
+  sentMsOf(sequence: number): Millis | null;
+  /** Replies to a write, unless it has had its reply. Returns false, with no effect, while an earlier request has none. */
+  answerInOrder(sequence: number, reply: Reply): boolean;
   /** Sends the requests that are ready. Called whenever the replica loop processes the group. */
   flush(): void;
   /** Handles timeouts and retries. Called once per tick. */

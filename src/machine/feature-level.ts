@@ -200,6 +200,10 @@ export const FEATURES = {
   operationSteps: 11,
   /** Scripts convert every NaN to the same text, whatever the CPU architecture. */
   portableNan: 11,
+
+  // Level 12.
+  /** A leader may send its own vote to a follower, which then answers its clients. */
+  earlyAnswers: 12,
 } as const;
 
 /** The highest feature level that this build supports. */

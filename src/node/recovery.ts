@@ -2,7 +2,7 @@
 import { assert } from "../base/assert.ts";
 import { latin1 } from "../base/bytes.ts";
 import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
-import { WINDOW_ENTRIES } from "../base/limits.ts";
+import { DISTANT_MS, WINDOW_ENTRIES } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { Prng } from "../base/prng.ts";
 import { decodeMap, foundedGroups, foundersOf } from "../machine/cluster-map.ts";
@@ -116,7 +116,8 @@ function newPaxos(
   stored: ConstructorParameters<typeof PaxosGroup>[1],
 ): PaxosGroup {
   const own = { self, members, random: random.split(`group ${id}`) };
-  return new PaxosGroup({ window: WINDOW_ENTRIES, thrifty: true, ...paxos, ...own }, stored);
+  const defaults = { window: WINDOW_ENTRIES, fastestMajority: true, distantMs: DISTANT_MS };
+  return new PaxosGroup({ ...defaults, ...paxos, ...own }, stored);
 }
 
 /** Restores a group from its checkpoint, and loads its log without applying it. Throws if stored data is missing. */

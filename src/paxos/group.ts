@@ -52,12 +52,14 @@ import { PageSender } from "./page-sender.ts";
 import type { Recovered } from "./records.ts";
 import type { Campaigning, Following, RoleState } from "./roles.ts";
 import { Probe } from "./roles.ts";
+import { ReceivedVotes } from "./shared-votes.ts";
 import { validateChange } from "./validate-change.ts";
 
 /** Not re-entrant. After each call, the owner must run the effects from {@link takeEffects}. */
 export class PaxosGroup {
+  readonly receivedVotes: ReceivedVotes;
   readonly #settings: GroupSettings;
-  readonly #isConfiguredThrifty: boolean;
+  readonly #mayUseFastestMajority: boolean;
   /** The membership that applies to entries after the last chosen one. */
   #membership: Membership;
   readonly #outbox: Outbox;
@@ -91,7 +93,7 @@ export class PaxosGroup {
   /** Restores the group from its durable records. */
   constructor(options: GroupOptions, recovered: Recovered) {
     this.#settings = settle(options);
-    this.#isConfiguredThrifty = this.#settings.thrifty;
+    this.#mayUseFastestMajority = this.#settings.fastestMajority;
     this.#membership = new Membership(options.members);
     this.#electionTimer = new ElectionTimer(this.#settings);
     this.#candidateTimer = new CandidateTimer(this.#settings, this.#electionTimer);
@@ -108,6 +110,7 @@ export class PaxosGroup {
     this.#acceptor = new Acceptor(this.#settings, parts, promises);
     this.#catchUp = new CatchUp(this.#settings, { ...parts, acceptor: this.#acceptor });
     this.#pages = new PageSender(this.#settings, parts);
+    this.receivedVotes = new ReceivedVotes(options.self, parts);
     this.#ballot = promised;
     this.#highestBallot = promised;
     this.#isAlone = this.#membership.isAlone(options.self) && this.#log.openMembers().length === 0;
@@ -156,6 +159,10 @@ export class PaxosGroup {
   /** The duration of a leader lease. A restarted node refuses to vote for this long [P8]. */
   get leaseMs(): Millis {
     return this.#settings.leaseMs;
+  }
+
+  get clockDriftPpm(): number {
+    return this.#settings.clockDriftPpm;
   }
 
   /** True if this node asks for a lease while it is the leader. */
@@ -277,27 +284,22 @@ export class PaxosGroup {
   }
 
   /**
-   * True if this node is a thrifty leader with a proposal that will soon be chosen or overdue. The caller may
+   * True if this node is a leader that uses its fastest majority, with a proposal that will soon be chosen or overdue. The caller may
    * then delay its next proposal to form a larger batch.
    */
   get expectsDecision(): boolean {
     return this.#state.kind === "leader" && this.#state.leadership.expectsDecision;
   }
 
-  /** True if this node is the leader and sends proposals to `member` in delayed batches; see the `thrifty` option. */
+  /** True if this node is the leader and sends proposals to `member` in delayed batches; see the `fastestMajority` option. */
   spares(member: NodeId): boolean {
     return this.#state.kind === "leader" && this.#state.leadership.spares(member);
   }
 
-  /** Suspends the `thrifty` option until {@link spareAgain} is called. */
-  spareNobody(): void {
-    this.#settings.thrifty = false;
-    if (this.#state.kind === "leader") this.#state.leadership.spareNobody();
-  }
-
-  /** Restores the configured value of the `thrifty` option. */
-  spareAgain(): void {
-    this.#settings.thrifty = this.#isConfiguredThrifty;
+  /** Suspends the `fastestMajority` option, or restores its configured value. */
+  useFastestMajority(isOn: boolean): void {
+    this.#settings.fastestMajority = isOn && this.#mayUseFastestMajority;
+    if (!isOn && this.#state.kind === "leader") this.#state.leadership.spareNobody();
   }
 
   /** One line for logs and scripts: `n1 leader 2.1 of n1 chosen 5 applied 5 next 6 promised 2.1`. */
@@ -405,15 +407,37 @@ export class PaxosGroup {
   }
 
   /**
-   * Sends the next batch to the followers that a thrifty leader skips: all chosen entries, and entries that have
+   * Sends the next batch to the followers outside the fastest majority: all chosen entries, and entries that have
    * been pending since the previous call. With `mayDefer`, a busy leader sends nothing unless an entry is overdue.
    */
   relay(mayDefer = false): void {
     if (this.#state.kind === "leader") this.#state.leadership.relay(mayDefer);
   }
 
+  /** True if this leader has shared its vote for an entry that it has not applied. Clients may have seen that entry [P9]. */
+  get mayBeOvertaken(): boolean {
+    return (
+      this.#state.kind === "leader" && this.#state.leadership.sentVotes.index > this.#log.applied
+    );
+  }
+
+  get hasDistantMembers(): boolean {
+    return this.#state.kind === "leader" && this.#state.leadership.sentVotes.distant.size > 0;
+  }
+
+  mayShareVoteWith(member: NodeId): boolean {
+    return this.#state.kind === "leader" && this.#state.leadership.mayShareVoteWith(member);
+  }
+
+  /** Lets `member` commit all proposals so far by itself. Does nothing unless {@link mayShareVoteWith} is true. */
+  shareVote(member: NodeId): void {
+    if (this.#state.kind !== "leader" || !this.mayShareVoteWith(member)) return;
+    this.#state.leadership.shareVote(member);
+  }
+
   /** Reports that all `persist` effects up to `mark` are durable. */
   stored(mark: number): void {
+    if (this.#state.kind === "leader") this.#state.leadership.sentVotes.stored(mark);
     this.#outbox.stored(mark);
     this.#takeOwn();
   }
@@ -558,7 +582,7 @@ export class PaxosGroup {
           message.ballot === this.#ballot &&
           this.#membership.includes(from)
         ) {
-          this.#state.leadership.acknowledged(from, message);
+          this.#state.leadership.acknowledged(from, message, this.#nowMs);
         }
         break;
       case "nack":
@@ -633,6 +657,8 @@ export class PaxosGroup {
       this.#candidateTimer.progressed(this.#tick);
       this.#state.restoring.accepted(from, message.index);
       this.#resume(this.#state);
+    } else if (this.#state.kind === "follower") {
+      this.receivedVotes.received(from, message);
     }
   }
 

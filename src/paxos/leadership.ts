@@ -5,7 +5,7 @@
  *     ─────┤ ▫ ▪ ▫ ▫ ▪ ▫ ▫ ▫ ▫ ├───        ▫ proposed  ▪ chosen, but an earlier entry is not
  *          └──── window ────┘
  *
- * A *thrifty* leader sends each proposal only to the fastest majority. The other followers are *spared*: they
+ * A leader may send each proposal only to its *fastest majority*. The other followers are *spared*: they
  * receive entries in batches, once those are chosen or overdue (see {@link Leadership.relay}). Periodically
  * the leader sends a proposal to all followers (a *race*) to find out which are currently fastest.
  */
@@ -22,6 +22,7 @@ import type { AcceptMessage, HeartbeatAckMessage, HeartbeatMessage } from "./mes
 import type { GroupSettings } from "./options.ts";
 import type { Outbox } from "./outbox.ts";
 import { NO_OP } from "./records.ts";
+import { SentVotes } from "./shared-votes.ts";
 
 /** The components that a leader borrows from its group. */
 export interface LeadershipParts {
@@ -62,6 +63,7 @@ export class Leadership {
   readonly ballot: Ballot;
   /** The last log index recovered from earlier ballots. The state may be stale until this entry is applied [P9]. */
   readonly recoveredIndex: LogIndex;
+  readonly sentVotes: SentVotes;
   readonly #settings: GroupSettings;
   #membership: Membership;
   readonly #acceptor: Acceptor;
@@ -109,6 +111,7 @@ export class Leadership {
     this.#acceptor = parts.acceptor;
     this.#log = parts.log;
     this.#outbox = parts.outbox;
+    this.sentVotes = new SentVotes(parts.settings.distantMs);
     this.ballot = ballot;
     this.recoveredIndex = at.through;
     this.#nextIndex = this.recoveredIndex + 1;
@@ -184,7 +187,7 @@ export class Leadership {
 
   /** True if there are proposals that {@link relay} has not sent yet. */
   get mustRelay(): boolean {
-    return this.#isThrifty && this.#relayedIndex < this.#nextIndex - 1;
+    return this.#usesFastestMajority && this.#relayedIndex < this.#nextIndex - 1;
   }
 
   /**
@@ -232,10 +235,12 @@ export class Leadership {
     return open < this.#settings.window;
   }
 
-  /** True if a thrifty leader has pending proposals, none of which is overdue. */
+  /** True if the fastest majority has pending proposals, none of which is overdue. */
   get expectsDecision(): boolean {
     const { chosen } = this.#log;
-    return this.#isThrifty && chosen < this.#nextIndex - 1 && chosen >= this.#relayedIndex;
+    return (
+      this.#usesFastestMajority && chosen < this.#nextIndex - 1 && chosen >= this.#relayedIndex
+    );
   }
 
   /** Proposes `value` at the next log index, and returns that index. */
@@ -243,6 +248,21 @@ export class Leadership {
     assert(this.canPropose(), "the window has room for a proposal");
     assert(!isMembersValue(value), "[P10] only a change of membership proposes a membership");
     return this.#proposeNext(value);
+  }
+
+  /** True if `member` is distant, and forms a majority with this node at every open log index. */
+  mayShareVoteWith(member: NodeId): boolean {
+    if (!this.sentVotes.distant.has(member) || this.#settings.takesLeases) return false;
+    return this.#change === null && this.#membership.quorum === 2 && this.#membership.has(member);
+  }
+
+  /** Sends `member` all proposals now, and this node's vote for them once they are durable [P3]. */
+  shareVote(member: NodeId): void {
+    const { ballot } = this;
+    const index = this.#nextIndex - 1;
+    this.#sendThrough(member, index);
+    this.#outbox.send(member, { kind: "accepted", ballot, index }, this.#outbox.barrier);
+    this.sentVotes.add(index, this.#outbox.barrier);
   }
 
   /** Stops taking proposals, and proposes `members` once the pending ones are chosen [P10]. */
@@ -288,7 +308,8 @@ export class Leadership {
   }
 
   /** Counts a heartbeat acknowledgement in this ballot. */
-  acknowledged(member: NodeId, message: HeartbeatAckMessage): void {
+  acknowledged(member: NodeId, message: HeartbeatAckMessage, nowMs: Millis): void {
+    if (member !== this.#settings.self) this.sentVotes.measured(member, message.sentMs, nowMs);
     const lease = this.#lease;
     const { confirmedRound } = lease;
     lease.acknowledged(member, message, this.#tick);
@@ -312,11 +333,12 @@ export class Leadership {
   }
 
   /**
-   * Starts a round that confirms reads, and returns its number. A thrifty leader asks only the majority that confirmed
+   * Starts a round that confirms reads, and returns its number. It may ask only the fastest majority of
    * the previous round. If that has not answered by the next tick, {@link tick} asks everybody.
    */
   confirm(nowMs: Millis): number {
-    const isNarrow = this.#isThrifty && !this.#settings.takesLeases && this.#confirmers.length > 0;
+    const isNarrow =
+      this.#usesFastestMajority && !this.#settings.takesLeases && this.#confirmers.length > 0;
     if (!isNarrow) return this.sendHeartbeat(nowMs);
     this.#round += 1;
     this.#roundMs = nowMs;
@@ -435,8 +457,8 @@ export class Leadership {
     entry.sentRound = this.#round;
   }
 
-  get #isThrifty(): boolean {
-    return this.#settings.thrifty && this.#membership.quorum > 1;
+  get #usesFastestMajority(): boolean {
+    return this.#settings.fastestMajority && this.#membership.quorum > 1;
   }
 
   /**
@@ -445,7 +467,7 @@ export class Leadership {
    */
   #spareAllBut(votes: VoterSet): void {
     const { self } = this.#settings;
-    if (!this.#isThrifty || this.#change !== null || this.#handover !== null) return;
+    if (!this.#usesFastestMajority || this.#change !== null || this.#handover !== null) return;
     for (const { id, voter } of this.#membership.members) {
       if (id === self) continue;
       if (voter && (votes & this.#membership.only(id)) !== 0) this.#spareNoMore(id);

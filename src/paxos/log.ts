@@ -31,6 +31,8 @@ export class LogEntry {
   readonly index: LogIndex;
   ballot: Ballot;
   chosen = false;
+  /** The disk write that stores this ballot and value, or 0 if they were recovered from the disk. */
+  mark = 0;
   /** The voters that have accepted the entry. Used only by the leader of `ballot`. */
   votes: VoterSet = 0;
   /** The tick in which the entry was last sent. Used only by the leader of `ballot`. */
@@ -144,6 +146,7 @@ export class Log {
     assert(index > this.#cut, "only entries above the cut are accepted");
     const entry = this.#put(index, ballot, value);
     this.#outbox.record({ kind: "accepted", index, ballot, value });
+    entry.mark = this.#outbox.barrier;
     return entry;
   }
 

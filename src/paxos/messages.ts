@@ -67,7 +67,7 @@ export interface AcceptMessage {
   readonly chosen: LogIndex;
 }
 
-/** Phase 2b. */
+/** Phase 2b. From a leader, it is a shared vote for all entries of its ballot up to `index`: see `shared-votes.ts`. */
 export interface AcceptedMessage {
   readonly kind: "accepted";
   readonly ballot: Ballot;

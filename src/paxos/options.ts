@@ -23,7 +23,9 @@ export interface GroupOptions {
    * Sends proposals only to a majority until they are overdue. The caller must then call `relay` every few milliseconds
    * while `mustRelay` is true; a proposal is overdue after two calls. Default false.
    */
-  readonly thrifty?: boolean;
+  readonly fastestMajority?: boolean;
+  /** The shortest round trip to a member with which a leader shares votes. 0 selects all members. Default Infinity. */
+  readonly distantMs?: Millis;
   /** Ticks between heartbeats. Default 2. */
   readonly heartbeatTicks?: number;
   /**
@@ -67,8 +69,8 @@ export interface GroupOptions {
 }
 
 /** Options with every default filled in. */
-export type GroupSettings = Required<Omit<GroupOptions, "members" | "thrifty">> & {
-  thrifty: boolean;
+export type GroupSettings = Required<Omit<GroupOptions, "members" | "fastestMajority">> & {
+  fastestMajority: boolean;
 };
 
 /** Fills in the defaults and validates the options. */
@@ -77,7 +79,8 @@ export function settle(options: GroupOptions): GroupSettings {
   const settings: GroupSettings = {
     self: options.self,
     window: options.window,
-    thrifty: options.thrifty ?? false,
+    fastestMajority: options.fastestMajority ?? false,
+    distantMs: options.distantMs ?? Infinity,
     heartbeatTicks: options.heartbeatTicks ?? 2,
     electionTicksMin: options.electionTicksMin ?? 12,
     electionTicksMax: options.electionTicksMax ?? 20,

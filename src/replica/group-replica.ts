@@ -9,7 +9,7 @@
  */
 import { assert, present } from "../base/assert.ts";
 import type { OutboxView } from "../base/history-sink.ts";
-import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
 import { ENTRY_BYTES_MAX } from "../base/limits.ts";
 import type { SnapshotView } from "../base/ports.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
@@ -36,6 +36,7 @@ import type { Decided } from "./apply-backlog.ts";
 import { ApplyBacklog } from "./apply-backlog.ts";
 import { BatchReplies } from "./batch-replies.ts";
 import { Comparison } from "./comparison.ts";
+import { EarlyAnswers } from "./early-answers.ts";
 import { EntryEvents } from "./entry-events.ts";
 import { Failover } from "./failover.ts";
 import { ForwardedOperations } from "./forwarded-operations.ts";
@@ -45,7 +46,7 @@ import { GroupTime } from "./group-time.ts";
 import { LeaderReads } from "./leader-reads.ts";
 import { LoadMeter } from "./load-meter.ts";
 import type { RecoveredGroup, ReplicaHooks, ReplicaOptions } from "./options.ts";
-import { Pacer } from "./pacer.ts";
+import { Pacer } from "./batching/pacer.ts";
 import type { InFlight } from "./proposals.ts";
 import { Proposals } from "./proposals.ts";
 import { Proposer } from "./proposer.ts";
@@ -82,6 +83,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   readonly checkpoints: GroupCheckpoints;
   readonly agreement: Comparison;
   readonly backlog: ApplyBacklog;
+  readonly early: EarlyAnswers;
   diskRefusal: ErrorReply | null = null;
   /** True while the group is queued for the next round of the replica loop. */
   listed = false;
@@ -157,6 +159,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
       hooks: host.hooks,
     });
     this.backlog = new ApplyBacklog(context);
+    this.early = new EarlyAnswers(this, context, forwards);
     machine.buildEventsFor(context.events.demand);
   }
 
@@ -227,6 +230,15 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return this.time.nowMs() - this.#machine.nowMs;
   }
 
+  get earlyAgeMs(): Millis | null {
+    return this.early.ageMs;
+  }
+
+  get behindSinceMs(): WallMillis | null {
+    if (!this.paxos.mayBeOvertaken) return null;
+    return this.#unfinished === null ? (this.proposals.oldest?.wallMs ?? 0) : 0;
+  }
+
   get progress(): LogProgress {
     return this.paxos;
   }
@@ -294,9 +306,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.reads.readBehindWrites(operation, sink);
   }
 
-  useBareMajority(isOn: boolean): void {
-    if (isOn) this.paxos.spareAgain();
-    else this.paxos.spareNobody();
+  useFastestMajority(isOn: boolean): void {
+    this.paxos.useFastestMajority(isOn);
   }
 
   handOver(to: NodeId): boolean {
@@ -402,7 +413,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     if (batch !== null) {
       if (this.#context.traces) reportStep(batch.sinks, "chosen", { group: this.id, slot: index });
       this.#replies.begin(batch);
-    }
+    } else if (!isVoid && index <= this.paxos.receivedVotes.committedIndex) this.early.begin(entry);
     const replies = this.#machine.apply(entry, index, batch?.reads, this.#host.budgets.entries);
     this.#sliceApplied(decided, replies);
   }
@@ -411,6 +422,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.#unfinished = this.#machine.isMidEntry ? decided : null;
     this.#events.beforeReplies();
     this.#replies.send(replies, decided.index);
+    if (this.early.entry !== null) this.early.sliceApplied(replies);
     this.#events.afterReplies();
     if (this.#unfinished === null) this.#entryApplied(decided);
     this.#host.hooks.entryApplied(this.id, this.#machine.events, this.#lastOrigins);
@@ -418,6 +430,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   }
 
   #entryApplied({ index, value, members }: Decided): void {
+    this.early.entry = null;
     this.agreement.recent.add(index, this.#machine.fingerprint);
     this.paxos.applied(index);
     this.checkpoints.entryApplied(value.length);
@@ -453,7 +466,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   notifyCommitIndex(): void {
     const willLearn =
       this.proposer.isReady &&
-      !this.proposals.isPaced(this.paxos) &&
+      !this.proposals.timing.isPaced(this.paxos) &&
       !this.#host.hooks.hasCommitLag();
     if (this.paxos.isLeader) {
       for (const node of this.#events.awaitedBy)
@@ -483,6 +496,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     machine.buildEventsFor(this.#context.events.demand);
     this.agreement.stateReplaced();
     this.#unfinished = null;
+    this.early.entry = null;
     this.#installedIndex = index;
     this.#membersIndex = index;
     this.checkpoints.snapshotInstalled(index);

@@ -9,7 +9,7 @@
  */
 import { present } from "../base/assert.ts";
 import type { LogIndex } from "../base/ids.ts";
-import { PENDING_READ_BYTES_MAX } from "../base/limits.ts";
+import { PENDING_READ_BYTES_MAX, USERS_DATABASE } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
@@ -17,6 +17,7 @@ import type { ReplySink } from "../group/request.ts";
 import { isOriginSink } from "../group/request.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import { upgrade } from "../machine/legacy/json-commands.ts";
+import type { PlacedRead } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
 import { isHeavy } from "../machine/operations/heavy.ts";
 import { replyBytes } from "../resp/reply-size.ts";
@@ -26,6 +27,17 @@ import type { Proposals } from "./proposals.ts";
 import type { PendingRead } from "./read-index.ts";
 import { ReadIndexQueue } from "./read-index.ts";
 import type { SliceBudget } from "./slice-budget.ts";
+
+/**
+ * A lock's version names a whole entry. If writes of that entry follow the read, LOCK.WATCH gets the previous version,
+ * or its next call would miss them. `READ_VERSION` asks for an upper limit, and stays as it is.
+ */
+function midEntryReply({ operation, reply }: PlacedRead): Reply {
+  if (operation.kind !== "lock-state" || operation.db === USERS_DATABASE || !Array.isArray(reply))
+    return reply;
+  const [version, state] = reply as [number, Reply];
+  return [version - 1, state];
+}
 
 export class LeaderReads {
   /** The reads that wait for a majority. */
@@ -121,7 +133,7 @@ export class LeaderReads {
    * earlier read of the same pipeline may have been repeated on a newer state.
    */
   replyTo(
-    { reads, readSinks, proposedReads, abandoned, sinceTick }: Batch,
+    { operations, reads, readSinks, proposedReads, abandoned, sinceTick }: Batch,
     index: LogIndex,
     { from, to }: { readonly from: number; readonly to: number },
   ): void {
@@ -129,7 +141,8 @@ export class LeaderReads {
     const orderedReads = this.#group.leads ? proposedReads : 0;
     for (let position = from; position < to; position += 1) {
       const read = present(reads[position], "each sink has a read");
-      const { operation, reply } = read;
+      const { operation } = read;
+      const reply = read.after < operations.length ? midEntryReply(read) : read.reply;
       // The batch lives until its last slice.
       read.reply = null;
       const sink = present(readSinks[position], "each read has a sink");
@@ -171,7 +184,10 @@ export class LeaderReads {
 
   /** Returns undefined if the read must go through the log. While no entry can be stored, it never waits for a budget. */
   #readIfAffordable(operation: Operation): Reply | undefined {
-    if (this.#group.isApplying) return undefined;
+    const { isApplying, paxos } = this.#group;
+    if (isApplying) return undefined;
+    // A follower may have acknowledged a write that this state lacks.
+    if (paxos.mayBeOvertaken) return undefined;
     if (!isHeavy(operation)) return this.#readState(operation);
     const isOverBudget = this.#budget.isSpent || this.pending.isFull;
     if (isOverBudget && this.#group.diskRefusal === null) return undefined;

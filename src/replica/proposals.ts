@@ -14,13 +14,7 @@
  */
 import { present } from "../base/assert.ts";
 import type { Millis, LogIndex, WallMillis } from "../base/ids.ts";
-import {
-  BUSY_ENTRY_OPERATIONS,
-  ENTRY_BYTES_MAX,
-  ENTRY_OPERATIONS_MAX,
-  GATHERED_OPERATIONS,
-  GATHERING_ENTRY_MS_MAX,
-} from "../base/limits.ts";
+import { ENTRY_BYTES_MAX, ENTRY_OPERATIONS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Entry, Proposal } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
@@ -33,7 +27,8 @@ import type { PaxosGroup } from "../paxos/group.ts";
 import { encodeEntry } from "../wire/entry-codec.ts";
 import type { OriginName } from "./batch.ts";
 import { Batch } from "./batch.ts";
-import type { Pacer } from "./pacer.ts";
+import { BatchTiming } from "./batching/batch-timing.ts";
+import type { Pacer } from "./batching/pacer.ts";
 import { quorumToLog } from "./redlock-quorum.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
@@ -52,9 +47,6 @@ export interface InFlight {
 /** A batch closes after a fifth of the request timeout, because all its requests time out with the oldest one. */
 const BATCH_AGE_PARTS = 5;
 
-/** Added to the lowest observed commit latency after each entry, so that the estimate can rise again. */
-const LATENCY_DECAY_MS = 0.005;
-
 /**
  * Returns the operation without its script body. The fields are copied one by one, because a spread costs a
  * microsecond.
@@ -65,8 +57,8 @@ function withoutBody(operation: EvalOperation): EvalOperation {
 }
 
 export class Proposals {
+  readonly timing: BatchTiming;
   readonly #context: PeerContext;
-  readonly #pacer: Pacer;
   readonly #nextNumber: () => number;
   /** Oldest first; the last one takes new operations. */
   readonly #waiting: Batch[] = [];
@@ -86,13 +78,9 @@ export class Proposals {
   #lastIndex: LogIndex = 0;
   /** The number of batches in flight that may change the script cache. */
   #scriptChangesInFlight = 0;
-  /** The lowest recent commit latency. It reflects the network and the disks, without waits for a CPU. */
-  #fastestMs = Infinity;
-  /** True if the next batch can gather behind the latest proposal. Otherwise pacing would add latency. */
-  #mayPace = false;
 
   constructor(context: PeerContext, pacer: Pacer, nextNumber: () => number) {
-    this.#pacer = pacer;
+    this.timing = new BatchTiming(pacer, this.#waiting, this.#inFlight);
     this.#context = context;
     this.#nextNumber = nextNumber;
   }
@@ -105,31 +93,6 @@ export class Proposals {
     return this.#waiting.length > 0;
   }
 
-  /**
-   * True if the waiting batch should keep filling until the entry in flight commits: it is small, and commits are fast
-   * or the load is high.
-   */
-  get shouldGather(): boolean {
-    const operations = this.#waitingOperations;
-    if (this.#waiting.length > 1 || operations >= GATHERED_OPERATIONS) return false;
-    if ((this.#inFlight[0]?.batch.operations.length ?? 0) >= BUSY_ENTRY_OPERATIONS) return true;
-    return this.#fastestMs <= GATHERING_ENTRY_MS_MAX;
-  }
-
-  /** True if the waiting batch should keep filling although all proposals are committed: see {@link Pacer}. */
-  isPaced(paxos: PaxosGroup): boolean {
-    if (!this.#mayPace || this.#waiting.length !== 1 || paxos.chosenIndex < this.#lastIndex)
-      return false;
-    const waiting = this.#waitingOperations;
-    const unapplied = this.#inFlight.at(-1);
-    if (unapplied === undefined) return this.#pacer.delays(waiting);
-    return this.#pacer.wouldWait(unapplied.batch.operations.length + waiting);
-  }
-
-  get #waitingOperations(): number {
-    return this.#waiting[0]?.operations.length ?? 0;
-  }
-
   /** The number of proposed entries that are not decided yet. */
   get inFlight(): number {
     return this.#inFlight.length;
@@ -138,6 +101,11 @@ export class Proposals {
   /** The log index of this node's latest proposal, or 0. */
   get lastIndex(): LogIndex {
     return this.#lastIndex;
+  }
+
+  /** The oldest entry in flight. */
+  get oldest(): Entry | undefined {
+    return this.#inFlight[0]?.entry;
   }
 
   get hasLost(): boolean {
@@ -200,7 +168,7 @@ export class Proposals {
       readonly members: number;
       readonly redlockQuorum: number;
     },
-  ): void {
+  ): Entry {
     const batch = present(this.#waiting.shift(), "a batch waits");
     this.#stripScripts(batch, machine);
     if (batch.changesScripts) this.#scriptChangesInFlight += 1;
@@ -232,25 +200,19 @@ export class Proposals {
     const index = paxos.propose(bytes);
     this.#lastIndex = index;
     const sinceMs = this.#context.clock.monotonicMs();
-    if (this.#mayPace) this.#pacer.proposed(sinceMs);
-    this.#mayPace = paxos.expectsDecision;
+    this.timing.proposed(paxos, index, sinceMs);
     // With `index` first, V8 would share this literal's hidden class prefix with `OperationOrigin`. A log index beyond
     // 31 bits then makes it deoptimise the code that reads origins over and over.
     this.#inFlight.push({ batch, entry, bytes, index, sinceMs });
     if (this.#context.traces) reportStep(batch.sinks, "proposed", { slot: index });
+    return entry;
   }
 
   /** Removes and returns the batch that this node proposed for a committed log index, if there is one. */
   decided(index: LogIndex): InFlight | undefined {
     const flight = this.#inFlight.find((open) => open.index === index);
     if (flight === undefined) return undefined;
-    const tookMs = this.#context.clock.monotonicMs() - flight.sinceMs;
-    this.#fastestMs = Math.min(tookMs, this.#fastestMs + LATENCY_DECAY_MS);
-    if (this.#mayPace) {
-      let operations = this.#waitingOperations;
-      for (const { batch } of this.#inFlight) operations += batch.operations.length;
-      this.#pacer.committed(operations, tookMs);
-    }
+    this.timing.committed(this.#context.clock.monotonicMs() - flight.sinceMs);
     this.#removeInFlight(flight);
     return flight;
   }

@@ -7,6 +7,7 @@ import { disksBlockingQuorum } from "../group/peer-reports.ts";
 import { FEATURES, LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { MemberChange } from "../paxos/members.ts";
 import { changed } from "../paxos/members.ts";
+import { VoteSharing } from "./early-answers.ts";
 import type { GroupState } from "./group-state.ts";
 import type { ReplicaHooks } from "./options.ts";
 import type { Proposals } from "./proposals.ts";
@@ -16,6 +17,7 @@ export class Proposer {
   readonly #context: PeerContext;
   readonly #proposals: Proposals;
   readonly #hooks: ReplicaHooks;
+  readonly #sharing: VoteSharing;
   /** When this node first proposed an entry at the minimum feature level. */
   #waitingSinceMs: Millis | null = null;
 
@@ -24,6 +26,7 @@ export class Proposer {
     this.#context = context;
     this.#proposals = proposals;
     this.#hooks = hooks;
+    this.#sharing = new VoteSharing(group);
   }
 
   /** True if a batch is waiting or in flight. */
@@ -39,7 +42,7 @@ export class Proposer {
     // The script cache may be about to change, and the timestamp would be old by the time that it is applied.
     if (this.#group.isApplying) return false;
     if (alone) return this.#proposals.inFlight < LONE_WINDOW_ENTRIES;
-    return !paxos.expectsDecision || !this.#proposals.shouldGather;
+    return !paxos.expectsDecision || !this.#proposals.timing.shouldGather;
   }
 
   /** Proposes waiting batches until the window of uncommitted entries is full. */
@@ -56,7 +59,8 @@ export class Proposer {
         members: group.members.length,
         redlockQuorum: this.#hooks.redlockQuorum(),
       };
-      this.#proposals.propose(group.paxos, group.machine, stamp);
+      const entry = this.#proposals.propose(group.paxos, group.machine, stamp);
+      if (group.paxos.hasDistantMembers) this.#sharing.proposed(entry, this.#proposals.lastIndex);
     }
   }
 

@@ -9,9 +9,9 @@
  * The disk commit starts before entries are applied, so the disk and the CPU work in parallel.
  */
 import { present, unreachable } from "../base/assert.ts";
-import { BUSY_RELAY_INTERVAL_MS, RELAY_INTERVAL_MS } from "../base/limits.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { Decided } from "./apply-backlog.ts";
+import { RelayTimer } from "./batching/relay-timer.ts";
 import type { CheckpointSchedule } from "./checkpoint-schedule.ts";
 import type { DiskQueue, Marks } from "./disk-queue.ts";
 import type { ExpiryTimer } from "./expiry-timer.ts";
@@ -48,15 +48,13 @@ export class ReplicaLoop {
   #isPolling = false;
   /** The groups whose followers must be sent the commit index at the end of this round. */
   readonly #awaited = new Set<GroupReplica>();
-  /** The groups with entries that were sent to only a majority. A timer relays them to the remaining followers. */
-  readonly #relaying = new Set<GroupReplica>();
-  /** When all groups last had to relay their entries. */
-  #relayedMs = -Infinity;
+  readonly #relays: RelayTimer;
   #scheduled = false;
 
   constructor(context: PeerContext, parts: TurnParts) {
     this.#context = context;
     this.#parts = parts;
+    this.#relays = new RelayTimer(context, (group) => this.list(group));
   }
 
   /** Schedules a round of the loop that processes the group. */
@@ -117,31 +115,16 @@ export class ReplicaLoop {
       if (group.isLeader) this.#lead(group);
       if (group.isApplying) this.#applying.add(group);
       this.#collect(group);
+      if (group.early.held.length > 0) group.early.deliver();
       group.forwards.flush();
-      if (group.paxos.mustRelay) this.#relayLater(group);
+      if (group.paxos.mustRelay) this.#relays.add(group);
     }
   }
 
   #lead({ alone, paxos, proposals, proposer, reads }: GroupReplica): void {
-    const isDue = proposals.hasWaiting && !proposals.isPaced(paxos);
+    const isDue = proposals.hasWaiting && !proposals.timing.isPaced(paxos);
     if (isDue && (alone || !this.#parts.disk.isUnhealthy)) proposer.propose();
     reads.serve();
-  }
-
-  #relayLater(group: GroupReplica): void {
-    const isFirst = this.#relaying.size === 0;
-    this.#relaying.add(group);
-    if (!isFirst) return;
-    this.#context.scheduler.after(RELAY_INTERVAL_MS, () => {
-      const nowMs = this.#context.clock.monotonicMs();
-      const mayDefer = nowMs - this.#relayedMs < BUSY_RELAY_INTERVAL_MS;
-      if (!mayDefer) this.#relayedMs = nowMs;
-      for (const each of this.#relaying) {
-        each.paxos.relay(mayDefer);
-        this.list(each);
-      }
-      this.#relaying.clear();
-    });
   }
 
   /** Runs the group's pending Paxos effects. Returns false if there were none. */

@@ -23,7 +23,7 @@ import type { PaxosMessage } from "../paxos/messages.ts";
 import type { PeerMessage, SnapshotRequestMessage } from "../wire/peer-messages.ts";
 import { localCatalog } from "./applied-state.ts";
 import { CheckpointSchedule } from "./checkpoint-schedule.ts";
-import { withCommitLag } from "./commit-lag.ts";
+import { withCommitLag } from "./batching/commit-lag.ts";
 import { DiskQueue } from "./disk-queue.ts";
 import { ExpiryTimer } from "./expiry-timer.ts";
 import type { GroupHost } from "./group-replica.ts";
@@ -146,9 +146,9 @@ export class Replica implements GroupHost {
     const group = new GroupReplica(recovered, forwards, this);
     this.#byId[group.id] = group;
     this.#groups.splice(this.#groups.findLastIndex(({ id }) => id < group.id) + 1, 0, group);
-    // Sending to a bare majority pays off only with one busy group. With placement, `cluster/placement/bare-majority.ts` turns it
+    // Sending to the fastest majority pays off only with one busy group. With placement, `cluster/placement/fastest-majority.ts` turns it
     // on again where that is the case.
-    if (group.id > 0) for (const { paxos } of this.#groups) paxos.spareNobody();
+    if (group.id > 0) for (const { paxos } of this.#groups) paxos.useFastestMajority(false);
     return group;
   }
 

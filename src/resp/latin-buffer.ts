@@ -5,7 +5,7 @@
  * every call. They have existed since Node 6, but `@types/node` omits them.
  */
 import { assert } from "../base/assert.ts";
-import { type ByteWriter, latin1 } from "../base/bytes.ts";
+import type { ByteWriter } from "../base/bytes.ts";
 
 export interface LatinBuffer extends Buffer {
   /** The bytes `[start, end)` as a string of one character per byte. */
@@ -16,12 +16,8 @@ export interface LatinBuffer extends Buffer {
 
 const { latin1Slice } = Buffer.prototype as LatinBuffer;
 
-/** Up to this length, JavaScript is faster than calling `latin1Slice`. */
-const SHORT_BYTES_MAX = 40;
-
-/** Like {@link latin1}, but faster for long strings. */
+/** Like `latin1` in `base/bytes.ts`, but faster. */
 export function nativeLatin1(bytes: Uint8Array, start: number, end: number): string {
-  if (end - start <= SHORT_BYTES_MAX) return latin1(bytes, start, end);
   return latin1Slice.call(bytes, start, end);
 }
 

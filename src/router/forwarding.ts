@@ -16,7 +16,7 @@
  */
 import { present, unreachable } from "../base/assert.ts";
 import { backOff } from "../base/backoff.ts";
-import type { GroupId, NodeId } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import { FORWARDED_OPERATIONS_MAX, STRANGER_WAIT_MS } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
@@ -52,6 +52,8 @@ class PendingForward implements SentRequest {
   readonly isHeavy: boolean;
   /** 0 until it is sent for the first time. */
   sequence = 0;
+  /** A boot time before it was first sent. */
+  sentMs: Millis | null = null;
   /** The number of copies that were sent and not rejected. Any of them may have been executed. */
   exposures = 0;
   /** The number of times that it was sent or added to this node's own log. */
@@ -228,9 +230,11 @@ export class ForwardQueue implements ForwardPort {
       this.#progressTick = this.#context.tick;
       this.#silences = 0;
     }
+    const sentMs = Math.floor(this.#context.clock.boottimeMs());
     let sent = 0;
     for (; sent < this.#unsent.length && this.#windowHasRoom; sent += 1) {
       const item = present(this.#unsent[sent], "within bounds");
+      item.sentMs = sentMs;
       this.#assignSequence(item);
       this.#send(leader, item);
     }
@@ -262,12 +266,29 @@ export class ForwardQueue implements ForwardPort {
     if (item === undefined) return;
     this.#progressTick = this.#context.tick;
     this.#silences = 0;
-    if (message.outcome === "reply") {
-      if (item.sequence === this.#floor && item.isHeavy) this.#heavyReplyTick = this.#context.tick;
-      const isTraced = this.#context.traces && !item.read;
-      if (isTraced) item.context?.trace?.reached("chosen", { group: this.#group });
-      item.resolve(message.reply, message.attempt);
-    } else this.#refused(from, item, message);
+    if (message.outcome === "reply") this.#answered(item, message.reply, message.attempt);
+    else this.#refused(from, item, message);
+  }
+
+  sentMsOf(sequence: number): Millis | null {
+    return this.#sent.get(sequence)?.sentMs ?? null;
+  }
+
+  answerInOrder(sequence: number, reply: Reply): boolean {
+    const item = this.#sent.get(sequence);
+    if (item === undefined) return true;
+    if (sequence !== this.#floor) return false;
+    this.#progressTick = this.#context.tick;
+    this.#silences = 0;
+    this.#answered(item, reply, item.attempts);
+    return true;
+  }
+
+  #answered(item: PendingForward, reply: Reply, attempt: number): void {
+    if (item.sequence === this.#floor && item.isHeavy) this.#heavyReplyTick = this.#context.tick;
+    const isTraced = this.#context.traces && !item.read;
+    if (isTraced) item.context?.trace?.reached("chosen", { group: this.#group });
+    item.resolve(reply, attempt);
   }
 
   witnessOf(sequence: number): KeyWitness | null {

@@ -29,11 +29,12 @@ import type { RoutedSink } from "./lane.ts";
 import type { LockCleanups } from "./lock-cleanups.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { LockRequestOperation } from "./lock-replies.ts";
-import { isWait } from "./lock-replies.ts";
+import { grantAfter, isWait } from "./lock-replies.ts";
 import type { RequestHost } from "./lock-request.ts";
 import { LockRequest } from "./lock-request.ts";
 import type { LockSession } from "./lock-session.ts";
 import { NO_GROUP } from "./routes.ts";
+import { promptMs } from "./staleness-guard.ts";
 
 /** A period in which messages from a group's leader may have been delayed. */
 interface Delay {
@@ -134,6 +135,14 @@ export class LockRequestTracker implements RequestHost {
     const isFromLeader = from === this.context.group(end.group).summary.leader && end.isCurrent;
     if (!request.isGrant(reply) || (isFromLeader && sinceMs === null)) request.ended(end);
     else request.confirmGrant(isFromLeader && sinceMs !== null ? { reply, sinceMs } : null);
+  }
+
+  /** Delivers a recent grant from this node's own log. Everything else is left to the leader's notification. */
+  grantedEarly(group: GroupId, end: WaitEndedEvent, ageMs: Millis | null): void {
+    if (ageMs === null || ageMs > promptMs(this.context)) return;
+    const request = this.#find(group, end);
+    const reply = grantAfter(end.reply, ageMs);
+    if (request?.isQueued === true && request.isGrant(reply)) request.ended({ ...end, reply });
   }
 
   /**

@@ -25,6 +25,8 @@ export function notifyEndedWaits(context: NodeContext, requests: LockRequestTrac
         const message = notificationOf(id, event, ageMs);
         if (event.node === context.self) requests.told(context.self, message);
         else context.outbound.add(event.node, message);
+      } else if (event.node === context.self) {
+        requests.grantedEarly(id, event, hosted?.earlyAgeMs ?? null);
       }
     }
   });

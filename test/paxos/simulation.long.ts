@@ -37,7 +37,7 @@ const OF_CHANGES: readonly (keyof Tally)[] = [
 
 function run(setting: Setting, seed: number): { tally: Tally; history: string } {
   const leases = (["all", "mixed", "none"] as const)[seed % 3] ?? "all";
-  const world = new World(seed, { ...setting, thrifty: seed % 2 === 0, leases });
+  const world = new World(seed, { ...setting, fastestMajority: seed % 2 === 0, leases });
   try {
     const tally = world.run();
     return { tally, history: JSON.stringify([tally, world.witness.history]) };

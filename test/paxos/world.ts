@@ -162,8 +162,8 @@ export interface Setting {
    * restarted node begins with the initial membership.
    */
   readonly growing?: boolean;
-  /** Leaders ask a bare majority, and relay to the others. */
-  readonly thrifty?: boolean;
+  /** Leaders ask the fastest majority, and relay to the others. */
+  readonly fastestMajority?: boolean;
   /** The nodes that take leases. With `mixed`, a node decides again whenever it starts. Default `all`. */
   readonly leases?: "all" | "none" | "mixed";
 }
@@ -171,7 +171,7 @@ export interface Setting {
 export class World {
   readonly tally: Tally = emptyTally();
   readonly witness: Witness;
-  readonly #thrifty: boolean;
+  readonly #fastestMajority: boolean;
   readonly #leases: Setting["leases"];
   readonly #network: Prng;
   readonly #disk: Prng;
@@ -199,7 +199,7 @@ export class World {
 
   constructor(seed: number, setting: Setting, tamper: Tamper = {}) {
     const { nodes, growing = false, changing = growing } = setting;
-    this.#thrifty = setting.thrifty ?? false;
+    this.#fastestMajority = setting.fastestMajority ?? false;
     this.#leases = setting.leases ?? "all";
     const kind = growing ? " growing" : changing ? " changing" : "";
     const root = new Prng(`${nodes}${kind} nodes, seed ${seed}`);
@@ -361,7 +361,8 @@ export class World {
         self: node.id,
         members: node.checkpointMembers,
         window: 4,
-        thrifty: this.#thrifty,
+        fastestMajority: this.#fastestMajority,
+        distantMs: 0,
         takesLeases:
           this.#leases === "mixed"
             ? this.#seed.split(`leases ${node.id} ${node.life}`).chance(1, 2)
@@ -610,6 +611,7 @@ export class World {
         this.#nextValue += 1;
         this.tally.proposals += 1;
         group.propose(value);
+        group.shareVote(1 + (this.#nextValue % this.#nodes.length));
       }
       this.#runEffects(node);
     }

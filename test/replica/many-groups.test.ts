@@ -3,11 +3,13 @@ import * as assert from "uvu/assert";
 import {
   CHECKPOINT_LOG_BYTES,
   CHECKPOINT_NODE_LOG_BYTES,
+  VALUE_BYTES_MAX,
+} from "../../src/base/limits.ts";
+import {
   COMMIT_LAG_ENTRIES_MAX,
   COMMIT_LAG_ENTRY_BYTES_MAX,
   COMMIT_LAG_GROUPS_MIN,
-  VALUE_BYTES_MAX,
-} from "../../src/base/limits.ts";
+} from "../../src/replica/batching/thresholds.ts";
 import { OK } from "../../src/base/reply.ts";
 import type { EventKind } from "../../src/machine/events.ts";
 import type { EvalOperation } from "../../src/machine/operation.ts";

@@ -1,6 +1,9 @@
 /** Tests when a busy leader waits for the next requests of its clients. */
 import * as assert from "uvu/assert";
-import { PACED_OPERATIONS_MAX, PACED_OPERATIONS_MIN } from "../../src/base/limits.ts";
+import {
+  PACED_OPERATIONS_MAX,
+  PACED_OPERATIONS_MIN,
+} from "../../src/replica/batching/thresholds.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
 import { suite } from "../support/suite.ts";

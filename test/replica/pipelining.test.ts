@@ -1,12 +1,12 @@
 /** Pipelined log entries: how many may be in flight, and what happens to those whose predecessor was lost. */
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
+import { WINDOW_ENTRIES } from "../../src/base/limits.ts";
 import {
   BUSY_ENTRY_OPERATIONS,
   GATHERED_OPERATIONS,
   RELAY_INTERVAL_MS,
-  WINDOW_ENTRIES,
-} from "../../src/base/limits.ts";
+} from "../../src/replica/batching/thresholds.ts";
 import type { Proposal } from "../../src/machine/entry.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";

@@ -88,7 +88,7 @@ suite("replica/quorum-reads", (test) => {
 
   test("a deposed leader that is elected again does not answer a read from its earlier term", () => {
     const { world, leader } = begin();
-    leader.group(0).useBareMajority(false);
+    leader.group(0).useFastestMajority(false);
     const write = leader.write(0, set("other", "1"));
     world.pass(1);
     world.cut(leader.id);

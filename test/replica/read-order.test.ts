@@ -206,7 +206,7 @@ suite("replica/read-order", (test) => {
   test("a read that a deposed leader passes on does not see a newer state than the next read", () => {
     for (const isCommitted of [true, false]) {
       const { world, leader } = begin();
-      leader.group(0).useBareMajority(false);
+      leader.group(0).useFastestMajority(false);
       delayRound(leader);
       if (!isCommitted) world.cut(leader.id);
       const send = connect(leader);

@@ -34,6 +34,9 @@ const POLLING = ["--polling", "--lock-clients=3", "--short", "--no-moves", "--fa
 /** Runs in which a leader paces its entries. */
 const PACED = ["--paced", "--groups=1", "--faults=none"] as const;
 
+/** Small runs in which followers answer early. */
+const EARLY = ["--early", "--short", "--nodes=3", "--reads=quorum", "--no-moves"] as const;
+
 /** Clients that wait for elements of lists. */
 const ELEMENTS = ["--lock-clients=0", "--element-clients=8"] as const;
 
@@ -238,8 +241,55 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (id === self) level = Math.max(level, outbound.featureLevelOf(id));",
   },
   {
+    title: "a shared vote is sent before the leader's fsync",
+    file: "paxos/leadership.ts",
+    // The guard of reads starts at once too, so that only the loss of the entry can reveal the bug.
+    find: "this.#outbox.barrier);\n    this.sentVotes.add(index, this.#outbox.barrier);",
+    replace: "0);\n    this.sentVotes.add(index, 0);",
+    flags: EARLY,
+  },
+  {
+    title: "a shared vote counts before the follower's fsync",
+    file: "paxos/shared-votes.ts",
+    find: "mark = Math.max(mark, entry.mark);",
+    replace: "",
+    flags: EARLY,
+  },
+  {
+    title: "a shared vote counts for an entry of another ballot",
+    known: "mutant-36",
+    file: "paxos/shared-votes.ts",
+    find: "if (entry?.ballot !== ballot) break;",
+    replace: "if (entry === undefined) break; if (entry.ballot !== ballot) entry.chosen = true;",
+    flags: [...EARLY, "--faults=network,crash", "--clients=8", "--lock-clients=0"],
+    runs: 600,
+  },
+  {
+    title: "a shared vote is sent among five voters",
+    file: "paxos/leadership.ts",
+    find: "this.#membership.quorum === 2 && ",
+    replace: "",
+    flags: [...EARLY, "--nodes=5"],
+  },
+  {
+    title: "a read misses a write that a shared vote has committed",
+    known: "mutant-16",
+    file: "replica/leader-reads.ts",
+    find: "if (paxos.mayBeOvertaken) return undefined;",
+    replace: "",
+    flags: [...EARLY, "--clients=16", "--lock-clients=0"],
+    runs: 200,
+  },
+  {
+    title: "a grant after a shared vote ignores its age",
+    file: "router/lock-request-tracker.ts",
+    find: "grantAfter(end.reply, ageMs);",
+    replace: "end.reply;",
+    scenario: { file: "replica/early-answers.test.ts", title: "remaining lease" },
+  },
+  {
     title: "a paced wait never times out",
-    file: "replica/pacer.ts",
+    file: "replica/batching/pacer.ts",
     find: "    if (leftMs <= 0) return false;\n",
     replace: "",
     runs: 5,
@@ -247,7 +297,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the timer of a paced wait does not wake the group",
-    file: "replica/pacer.ts",
+    file: "replica/batching/pacer.ts",
     find: "      this.#wake();\n",
     replace: "",
     runs: 5,
@@ -446,8 +496,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a leader counts its lease from the answer, not from the question",
     file: "paxos/group.ts",
-    find: "this.#state.leadership.acknowledged(from, message);",
-    replace: "this.#state.leadership.acknowledged(from, { ...message, sentMs: this.#nowMs });",
+    find: "this.#state.leadership.acknowledged(from, message, this.#nowMs);",
+    replace:
+      "this.#state.leadership.acknowledged(from, { ...message, sentMs: this.#nowMs }, this.#nowMs);",
     runs: 400,
     flags: ["--faults=network,pause,clock"],
     known: "mutant-20",

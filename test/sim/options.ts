@@ -81,6 +81,7 @@ export const USAGE = `npm run sim -- [flags]
   --addresses        an operator changes the addresses of members
   --polling          SET NX clients use --nx-wait; combine it with --lock-clients
   --sliced           replicas apply entries in the smallest possible slices; not with --split
+  --early            followers answer early, however near their leader is
   --paced            a crowd of fast clients makes leaders pace their entries
   --reads=MODE       quorum, lease or mixed: whether leaders take leases. Default: drawn
   --short            a second under faults, with few clients
@@ -140,6 +141,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         addresses: { type: "boolean" },
         polling: { type: "boolean" },
         sliced: { type: "boolean" },
+        early: { type: "boolean" },
         paced: { type: "boolean" },
         short: { type: "boolean" },
         faults: { type: "string" },
@@ -196,6 +198,7 @@ class Reader {
       "scripts",
       "polling",
       "paced",
+      "early",
       "sliced",
       "history",
       "addresses",

@@ -5,12 +5,13 @@
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { simulate } from "./command-line.ts";
-import { OF_PACING, OF_SLICES } from "./tally.ts";
+import { OF_EARLY_ANSWERS, OF_PACING, OF_SLICES } from "./tally.ts";
 
 const RUNS = 100;
 const CLIENT_RUNS = 150;
 const PACED_RUNS = 5;
 const SLICED_RUNS = 12;
+const EARLY_RUNS = 30;
 /** A timeout for hangs. */
 const LIMIT_MS = 1_200_000;
 
@@ -43,6 +44,12 @@ suite(
     test(`${SLICED_RUNS} runs that apply entries in slices pass, and slices meet faults`, async () => {
       const output = await passed("--sliced", "--seed=ci", `--runs=${SLICED_RUNS}`);
       for (const kind of OF_SLICES) assert.match(output, new RegExp(`^ +${kind} +[1-9]`, "m"));
+    });
+
+    test(`${EARLY_RUNS} runs with early answers pass, and the answers meet faults`, async () => {
+      const output = await passed("--early", "--short", "--seed=ci", `--runs=${EARLY_RUNS}`);
+      for (const kind of OF_EARLY_ANSWERS)
+        assert.match(output, new RegExp(`^ +${kind} +[1-9]`, "m"));
     });
 
     test(`${PACED_RUNS} runs with pacing pass, and waits complete, time out and meet faults`, async () => {

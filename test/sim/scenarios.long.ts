@@ -4,7 +4,7 @@
  * events that the run must contain.
  */
 import * as assert from "uvu/assert";
-import { COMMIT_LAG_GROUPS_MIN } from "../../src/base/limits.ts";
+import { COMMIT_LAG_GROUPS_MIN } from "../../src/replica/batching/thresholds.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { runOnce } from "./outcome.ts";
 import { SteadyCluster } from "./placement/steady-cluster.ts";

@@ -460,6 +460,7 @@ export class SimNode {
             : swarm.reads === "lease",
         leaseMs: swarm.leaseMs,
         clockDriftPpm: swarm.driftPpm,
+        distantMs: swarm.early ? 0 : Infinity,
         pageEntries: swarm.pageEntries,
         electionTicksMin: ELECTION_TICKS,
         electionTicksMax: 2 * ELECTION_TICKS,
@@ -493,7 +494,8 @@ export class SimNode {
       storageRetryMs: 50,
       storagePatienceMs: swarm.requestTimeoutMs,
       diskPatienceMs: 2 * swarm.leaseMs,
-      policyMs: swarm.leaseMs / 2,
+      // A follower answers early only after a report, which is sent with every fifth policy run.
+      policyMs: swarm.leaseMs / (swarm.early ? 6 : 2),
       steadyMs: 3 * swarm.leaseMs,
       handbackIntervalMs: swarm.leaseMs,
       stopHandoverMs: 500,

@@ -51,6 +51,7 @@ import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { newMachine } from "../../src/node/recovery.ts";
 import { nativeScripts } from "./script-engine.ts";
 import { WholeEntries } from "./whole-entries.ts";
+import { countEarlyAnswers } from "./early-answers.ts";
 import { PacedWaits } from "./checkers/paced-waits.ts";
 import { SameEvents } from "./checkers/same-events.ts";
 import { SameState } from "./checkers/same-state.ts";
@@ -119,6 +120,7 @@ const HOLE_ODDS = 20;
 const HOLES_MAX = 2;
 /** Paced waits are far more frequent than move steps, so only one in this many may attract a fault. */
 const PACED_AIM_ODDS = 2;
+const EARLY_AIM_ODDS = 2;
 /** Without faults, every group has a leader by this time. */
 const CALM_FROM_MS = 1_500;
 /** Without faults, a deadlock must be detected within a second. */
@@ -575,6 +577,11 @@ export class Simulation implements World, FaultyWorld {
       created: (core) => {
         this.#placement?.observe(node(), core);
         this.#split?.observe(node(), core);
+        if (!this.swarm.early) return;
+        countEarlyAnswers(core, this.tally, (group) => {
+          if (this.#aim.chance(1, EARLY_AIM_ODDS))
+            this.#aimAt(group, "faults aimed at an early answer");
+        });
       },
       whole: this.swarm.sliced ? this.#whole : undefined,
       sliced: (group) => {

@@ -81,6 +81,8 @@ export interface Swarm {
   readonly paced: boolean;
   /** Replicas apply entries in the smallest possible slices. */
   readonly sliced: boolean;
+  /** Leaders share their votes with all followers, see `early-answers.ts`. Otherwise they share none. */
+  readonly early: boolean;
   /** Nodes export their history, see `history-run.ts`. */
   readonly history: boolean;
   /** An operator changes the addresses of members, see `address-changes.ts`. */
@@ -350,6 +352,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     polling: false,
     paced: false,
     sliced: false,
+    early: false,
     history: false,
     addresses: false,
     verify: false,

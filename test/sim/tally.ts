@@ -63,6 +63,14 @@ export const OF_PACING = [
 /** These are counted only with `--sliced`. */
 export const OF_SLICES = ["unfinished slices", "faults aimed at a slice"] as const;
 
+/** These are counted only with `--early`. */
+export const OF_EARLY_ANSWERS = [
+  "early answers",
+  "early answers held",
+  "early grants",
+  "faults aimed at an early answer",
+] as const;
+
 const KINDS = [
   "events",
   "operations",
@@ -143,6 +151,7 @@ const KINDS = [
   "over rate",
   ...OF_PACING,
   ...OF_SLICES,
+  ...OF_EARLY_ANSWERS,
   // From here to "remote gaps": only with placement.
   "replica moves",
   "replica moves back",
@@ -254,6 +263,7 @@ const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_REAL_CLIENTS,
   ...OF_PACING,
   ...OF_SLICES,
+  ...OF_EARLY_ANSWERS,
   "address changes",
   "state scans",
   "SET NX granted in turn",

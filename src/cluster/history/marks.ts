@@ -16,12 +16,14 @@ const TIMEOUT_MS: Millis = 500;
  * confirmed leader has marks, because another replica may lack the newest events.
  */
 export function marksOf(hosted: HostedGroup): StreamMark[] {
-  const { outbox } = hosted;
+  const { outbox, behindSinceMs } = hosted;
   const { stream, sequence, sinks } = outbox;
   if (stream === "" || hosted.ageMs === null) return [];
   const pending = sinks.flatMap(({ confirmed }) => outbox.read(confirmed, 1)?.events ?? []);
   return [
-    { stream, sequence },
+    behindSinceMs === null
+      ? { stream, sequence }
+      : { stream, sequence, untilMs: Math.max(0, Math.floor(behindSinceMs) - 1) },
     ...pending.map((event) => ({
       stream,
       sequence: event.sequence - 1,

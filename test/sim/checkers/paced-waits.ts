@@ -1,8 +1,8 @@
-/** Counts how the waits of `replica/pacer.ts` end, and checks that none delays a batch beyond the limit. */
+/** Counts how the waits of `replica/batching/pacer.ts` end, and checks that none delays a batch beyond the limit. */
 import type { GroupId } from "../../../src/base/ids.ts";
-import { PACED_COMMIT_MS_MAX } from "../../../src/base/limits.ts";
+import { PACED_COMMIT_MS_MAX } from "../../../src/replica/batching/thresholds.ts";
 import type { GroupReplica } from "../../../src/replica/group-replica.ts";
-import { COMPLETE_PART } from "../../../src/replica/pacer.ts";
+import { COMPLETE_PART } from "../../../src/replica/batching/pacer.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Tally } from "../tally.ts";
 import { Violation } from "./checker.ts";
@@ -50,7 +50,7 @@ export class PacedWaits {
   #observe(group: GroupReplica): Wait {
     const { proposals } = group;
     const decided = proposals.decided.bind(proposals);
-    const isPaced = proposals.isPaced.bind(proposals);
+    const isPaced = proposals.timing.isPaced.bind(proposals.timing);
     const newestOperations = (): number => proposals.newest?.operations.length ?? 0;
     const wait: Wait = { ms: null };
     let expected = 0;
@@ -59,7 +59,7 @@ export class PacedWaits {
       if (flight !== undefined) expected = flight.batch.operations.length + newestOperations();
       return flight;
     };
-    proposals.isPaced = (paxos) => {
+    proposals.timing.isPaced = (paxos) => {
       const isDelayed = isPaced(paxos);
       if (isDelayed) {
         if (wait.ms === null) this.#began(group.id);

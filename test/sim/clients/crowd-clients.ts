@@ -2,7 +2,7 @@
  * Closed-loop clients that are numerous and fast enough to make a leader pace its entries. Each locks and unlocks keys
  * of its own, so every reply is predictable. Some writes have a pipelined read, which joins the delayed batch.
  */
-import { PACED_OPERATIONS_MIN } from "../../../src/base/limits.ts";
+import { PACED_OPERATIONS_MIN } from "../../../src/replica/batching/thresholds.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { OK } from "../../../src/base/reply.ts";
@@ -49,20 +49,20 @@ export class CrowdClients {
 
   start(): void {
     for (let client = 0; client < CLIENTS; client += 1) this.#lockAndUnlock();
-    this.#keepBareMajority();
+    this.#keepFastestMajority();
   }
 
   /**
-   * A leader paces only while it sends to a bare majority. With several groups, that takes placement and idle
+   * A leader paces only while it sends to the fastest majority. With several groups, that takes placement and idle
    * neighbours, which a short run rarely has.
    */
-  #keepBareMajority(): void {
+  #keepFastestMajority(): void {
     const { events, nodes } = this.#world;
     for (const { core } of nodes) {
-      for (const group of core?.replica.groups ?? []) group.useBareMajority(true);
+      for (const group of core?.replica.groups ?? []) group.useFastestMajority(true);
     }
     events.in(BARE_MAJORITY_EVERY_MS * 1000, () => {
-      if (!this.stopped) this.#keepBareMajority();
+      if (!this.stopped) this.#keepFastestMajority();
     });
   }
 

@@ -1,4 +1,4 @@
-/** With placement, a leader sends proposals to a bare majority while no other busy group shares its hosts. */
+/** With placement, a leader sends proposals to the fastest majority while no other busy group shares its hosts. */
 import * as assert from "uvu/assert";
 import type { GroupId } from "../../../src/base/ids.ts";
 import { NO_OP } from "../../../src/group/no-op.ts";
@@ -21,8 +21,8 @@ function sparesUnderLoad(world: ClusterWorld, groups: readonly GroupId[]): boole
   return groups.map((group) => sparing.has(group));
 }
 
-suite("cluster/bare-majority", (test) => {
-  test("a leader replicates to a bare majority unless another busy group shares one of its hosts", () => {
+suite("cluster/fastest-majority", (test) => {
+  test("a leader replicates to the fastest majority unless another busy group shares one of its hosts", () => {
     const world = placedWorld({ groups: 3 });
     edit(world, { kind: "hosts", group: 1, hosts: [4, 5, 6] });
     edit(world, { kind: "hosts", group: 2, hosts: [1, 2, 3] });

@@ -10,9 +10,9 @@
  * Pacing halves the number of entries and fsyncs. If waits often time out, the clients are slow or do not depend on
  * replies, and pacing pauses.
  */
-import type { Millis } from "../base/ids.ts";
-import { PACED_COMMIT_MS_MAX, PACED_OPERATIONS_MAX, PACED_OPERATIONS_MIN } from "../base/limits.ts";
-import type { PeerContext } from "../group/context.ts";
+import type { Millis } from "../../base/ids.ts";
+import { PACED_COMMIT_MS_MAX, PACED_OPERATIONS_MAX, PACED_OPERATIONS_MIN } from "./thresholds.ts";
+import type { PeerContext } from "../../group/context.ts";
 
 /** A wait ends with this part of the expected operations, so that a few slow clients do not delay the others. */
 export const COMPLETE_PART = 0.9;

@@ -8,10 +8,10 @@
  * Scripts' messages, tickets and routing changes are not delayed, because the leader sends a heartbeat for them: see
  * `GroupReplica.notifyCommitIndex`.
  */
-import { COMMIT_LAG_ENTRIES_MAX, COMMIT_LAG_ENTRY_BYTES_MAX } from "../base/limits.ts";
-import type { EventDemand } from "../machine/events.ts";
-import type { AcceptMessage } from "../paxos/messages.ts";
-import type { GroupReplica } from "./group-replica.ts";
+import { COMMIT_LAG_ENTRIES_MAX, COMMIT_LAG_ENTRY_BYTES_MAX } from "./thresholds.ts";
+import type { EventDemand } from "../../machine/events.ts";
+import type { AcceptMessage } from "../../paxos/messages.ts";
+import type { GroupReplica } from "../group-replica.ts";
 
 /** Returns the message with the follower's own commit index, or unchanged if its entries should be applied now. */
 export function withCommitLag(

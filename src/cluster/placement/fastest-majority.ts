@@ -1,5 +1,5 @@
 /**
- * Decides, under placement, which groups send their proposals to a bare majority (the `thrifty` option of Paxos).
+ * Decides, under placement, which groups send their proposals to the fastest majority (the `fastestMajority` option of Paxos).
  *
  * That pays off only while a group has its hosts to itself. Two busy groups would skip different followers, so every
  * node would fsync as often as before and would relay entries as well.
@@ -14,7 +14,7 @@ const INTERVAL_MS: Millis = 1_000;
 /** A group that logs fewer entries than this causes too few fsyncs to matter. */
 const BUSY_ENTRIES_PER_SECOND = 25;
 
-export class BareMajority {
+export class FastestMajority {
   readonly #context: NodeContext;
   /** The applied log index of each group at the last check. */
   readonly #applied = new Map<GroupId, LogIndex>();
@@ -38,7 +38,7 @@ export class BareMajority {
       const hosts = hostsOf(group);
       const sharesHost = (other: Group): boolean =>
         other.id !== group.id && hostsOf(other).some((node) => hosts.includes(node));
-      group.useBareMajority(!busy.some(sharesHost));
+      group.useFastestMajority(!busy.some(sharesHost));
     }
   }
 }

@@ -1,5 +1,5 @@
 /**
- * A thrifty leader sends proposals to a bare majority. Tests which nodes it picks, and when the others get the entries.
+ * A leader sends proposals to the fastest majority. Tests which nodes it picks, and when the others get the entries.
  */
 import * as assert from "uvu/assert";
 import { ballotOf } from "../../src/paxos/ballot.ts";
@@ -20,9 +20,9 @@ function votes(node: PaxosGroup, voter: number, index: number): void {
   node.step(voter, { kind: "accepted", ballot: node.ballot, index }, AWAKE_MS);
 }
 
-/** Returns a thrifty leader of three nodes. Node 2 was the fastest to accept its first entry. */
+/** Returns a leader of three nodes. Node 2 was the fastest to accept its first entry. */
 function sparing3(): PaxosGroup {
-  const node = leader({ options: { thrifty: true } });
+  const node = leader({ options: { fastestMajority: true } });
   node.propose(value("a"));
   assert.equal(accepts(node), ["1→2", "1→3"]);
   votes(node, 2, 1);
@@ -30,8 +30,8 @@ function sparing3(): PaxosGroup {
   return node;
 }
 
-suite("paxos/thrifty", (test) => {
-  test("a thrifty leader sends proposals to the fastest follower, and relays chosen entries to the other", () => {
+suite("paxos/fastest-majority", (test) => {
+  test("a leader sends proposals to the fastest follower, and relays chosen entries to the other", () => {
     const node = sparing3();
     assert.not.ok(node.mustRelay);
     for (const index of [2, 3]) {
@@ -90,12 +90,12 @@ suite("paxos/thrifty", (test) => {
     assert.equal(accepts(node), ["3→2", "3→3", "4→3"]);
   });
 
-  test("a leader that stops being thrifty sends its delayed entries and all later ones to every follower", () => {
+  test("a leader that stops using its fastest majority sends its delayed entries and all later ones to every follower", () => {
     const node = sparing3();
     node.propose(value("b"));
     assert.equal(accepts(node), ["2→2"]);
 
-    node.spareNobody();
+    node.useFastestMajority(false);
     assert.equal(accepts(node), ["2→3"]);
     votes(node, 2, 2);
     node.propose(value("c"));
@@ -104,7 +104,7 @@ suite("paxos/thrifty", (test) => {
     assert.equal([node.mustRelay, node.expectsDecision], [false, false]);
   });
 
-  test("a thrifty leader periodically sends three proposals to all followers, and the third selects the fastest", () => {
+  test("a leader periodically sends three proposals to all followers, and the third selects the fastest", () => {
     const node = sparing3();
     tick(node, 4);
     const asked = [2, 2, 3, 3].map((first, index) => {
@@ -160,7 +160,7 @@ suite("paxos/thrifty", (test) => {
   }
 
   test("with five nodes, two followers get proposals, and retransmissions reach the others", () => {
-    const node = leader({ members: [1, 2, 3, 4, 5], options: { thrifty: true } });
+    const node = leader({ members: [1, 2, 3, 4, 5], options: { fastestMajority: true } });
     node.propose(value("a"));
     settle(node);
     for (const voter of [5, 3]) votes(node, voter, 1);

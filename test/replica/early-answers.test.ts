@@ -1,0 +1,158 @@
+/** A distant follower answers after one round trip, and nobody can then read an older state. */
+import * as assert from "uvu/assert";
+import { OK } from "../../src/base/reply.ts";
+import { NEAR_FOR_MS } from "../../src/paxos/shared-votes.ts";
+import { suite } from "../support/suite.ts";
+import type { ClusterOptions } from "./cluster-world.ts";
+import { ClusterWorld, textOf } from "./cluster-world.ts";
+import { plant, skipsTokens } from "./determinism-bugs.ts";
+import { acquire, LockClient } from "./lock-world.ts";
+import type { Answer } from "./world.ts";
+import { get, setNx } from "./world.ts";
+
+const ROUND_TRIP_MS = 30;
+
+function start(options: ClusterOptions = {}, roundTripMs = ROUND_TRIP_MS) {
+  const world = new ClusterWorld({ groups: 1, ...options });
+  world.linkMs = roundTripMs / 2;
+  world.until("node 1 leads", () => world.node(1).leads(0));
+  world.answered(world.node(1).write(0, setNx("first", "x")));
+  world.pass(3_000);
+  /** Waits for the reply, and returns the number of whole round trips that it took. */
+  const trips = (answer: Answer): number => {
+    const sinceMs = world.clock.monotonicMs();
+    world.answered(answer);
+    return Math.floor((world.clock.monotonicMs() - sinceMs) / ROUND_TRIP_MS);
+  };
+  return { world, trips, leader: world.node(1), two: world.node(2), three: world.node(3) };
+}
+
+suite("replica/early-answers", (test) => {
+  test("a write takes one round trip at every node, and has one reply", () => {
+    const { world, trips } = start();
+    for (const node of world.nodes) {
+      const answer = node.write(0, setNx(`key ${node.id}`, "owner"));
+      assert.is(trips(answer), 1);
+      world.pass(200);
+      assert.equal(answer.replies, [OK]);
+    }
+  });
+
+  test("the leader replies if it has five voters, a lease, an older peer or a held level", () => {
+    const older = [{ featureLevels: { 3: 10 } }, { heldLevels: { 1: 10, 2: 10, 3: 10 } }];
+    for (const options of [{ nodes: 5 }, { leases: [1] }, ...older]) {
+      const { trips, two } = start(options);
+      assert.is(trips(two.write(0, setNx("k", "owner"))), 2, JSON.stringify(options));
+    }
+  });
+
+  test("a leader shares no vote with a follower that was near recently", () => {
+    const { world, leader, two } = start({}, 0);
+    world.answered(two.write(0, setNx("k", "owner")));
+    assert.not.ok(leader.group(0).paxos.hasDistantMembers);
+    world.linkMs = ROUND_TRIP_MS / 2;
+    world.pass(NEAR_FOR_MS - 1_000);
+    assert.not.ok(leader.group(0).paxos.hasDistantMembers);
+    world.pass(2_000);
+    assert.ok(leader.group(0).paxos.hasDistantMembers);
+  });
+
+  test("a read at any node sees a write that the leader has not applied", () => {
+    const { world, leader, two } = start();
+    const write = two.write(0, setNx("k", "owner"));
+    world.pass(1);
+    world.inputDelays.set(1, 50);
+    world.answered(write);
+    assert.ok(leader.group(0).paxos.chosenIndex < two.group(0).paxos.chosenIndex);
+    assert.ok((leader.group(0).behindSinceMs ?? Infinity) <= world.clock.wallMs());
+    const reads = world.nodes.map((node) => node.read(0, get("k")));
+    for (const read of reads) assert.is(world.answered(read), "owner");
+    assert.is(leader.group(0).behindSinceMs, null);
+  });
+
+  test("an answered write survives the loss of the follower and a crash of the leader", () => {
+    const { world, trips, leader, two, three } = start();
+    world.cut(3);
+    assert.is(trips(two.write(0, setNx("k", "owner"))), 1);
+    two.kill();
+    leader.kill();
+    world.heal();
+    leader.start();
+    assert.is(world.answered(three.read(0, get("k"))), "owner");
+  });
+
+  test("the leader's reply arrives if either disk is stuck", () => {
+    for (const id of [1, 2]) {
+      const { world, trips, two } = start();
+      world.node(id).disk.stuck = true;
+      assert.is(trips(two.write(0, setNx("k", "owner"))), 2);
+    }
+  });
+
+  test("an early answer waits for an earlier read, and no longer", () => {
+    const { world, two } = start();
+    const read = two.read(0, get("k"));
+    world.pass(10);
+    const write = two.write(0, setNx("k", "owner"));
+    world.until("a reply", () => read.replies.length + write.replies.length > 0);
+    assert.equal([read.replies, write.replies], [[null], [OK]]);
+  });
+
+  test("a waiter's early grant has no more than the remaining lease", () => {
+    const { world, trips, leader, two } = start();
+    const holder = new LockClient(leader);
+    world.answered(holder.ask(acquire("0", "holder")));
+    const waiter = new LockClient(two).ask(acquire("0", "waiter", { ttlMs: 1_000 }));
+    world.pass(1_000);
+    const releasedMs = world.clock.monotonicMs();
+    holder.release("0", "holder");
+    assert.is(trips(waiter), 0);
+    const [, toldMs] = world.answered(waiter) as [string, number];
+    const leftMs = releasedMs + 1_000 - world.clock.monotonicMs();
+    assert.ok(toldMs <= leftMs && toldMs > leftMs - ROUND_TRIP_MS, `${toldMs} of ${leftMs} ms`);
+  });
+
+  test("reads continue if all disks fail before the leader's vote has left", () => {
+    const { world, leader, two } = start();
+    for (const { disk } of world.nodes) disk.failing = "no space left";
+    two.write(0, setNx("k", "owner"));
+    world.pass(3_000);
+    assert.is(world.answered(leader.read(0, get("first"))), "x");
+  });
+
+  test("a waiter does not keep reads in the log", () => {
+    const { world, leader, two } = start();
+    world.answered(new LockClient(leader).ask(acquire("0", "holder")));
+    new LockClient(two).ask(acquire("0", "waiter"));
+    const indexAfterReads = (): number => {
+      for (let count = 0; count < 50; count += 1) {
+        leader.read(0, get("first"));
+        world.pass(5);
+      }
+      return leader.group(0).paxos.nextIndex;
+    };
+    assert.is(indexAfterReads(), indexAfterReads());
+  });
+
+  test("a lock that is read before a grant in the same entry has an older version than the grant", () => {
+    const { world, leader } = start();
+    const state = { kind: "lock-state", db: 0, key: "k" } as const;
+    leader.write(0, setNx("other", "owner"));
+    const before = leader.readBehindWrites(0, state);
+    leader.write(0, setNx("k", "owner"));
+    const after = leader.readBehindWrites(0, state);
+    const [version] = world.answered(after) as [number];
+    assert.equal(world.answered(before), [version - 1, null]);
+  });
+
+  test("a follower that differs gives no answers, even if it keeps serving", () => {
+    const { world, trips, leader, two } = start();
+    for (const node of world.nodes) Reflect.set(node.group(0).agreement, "isEnforced", false);
+    plant(two, skipsTokens(500));
+    world.answered(leader.write(0, setNx("wrong", "owner")));
+    world.until("the mismatch is found", () => two.group(0).agreement.mismatches.length > 0);
+    const write = two.write(0, setNx("k", "owner"));
+    assert.is(trips(write), 2);
+    assert.is(textOf(world.answered(write)), textOf(OK));
+  });
+});
