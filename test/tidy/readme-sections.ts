@@ -164,24 +164,30 @@ function keyOfLibrary({ language, library }: Result): string {
   return `${language} ${library}`;
 }
 
-/** One row for each library version and mode. A kind of test is marked as failed if any of its runs failed. */
+/**
+ * One row for each library version and set of tests, with the ports on which that set ran. A kind of test is marked as
+ * failed if any of its runs failed.
+ */
 export function libraryTable(results: readonly Result[]): string {
   const rows = new Map<string, Result[]>();
   for (const result of results) {
     const key = `${keyOfLibrary(result)} ${result.version} ${result.mode}`;
     rows.set(key, [...(rows.get(key) ?? []), result]);
   }
-  return markdownTable(
-    ["library", "language", "port", "tests"],
-    [...rows.values()].map((runs) => {
-      const [{ library, version, language, mode }] = runs as [Result];
-      const kinds = [...new Set(runs.map(kindOf))].sort().map((kind) => {
-        const hasFailed = runs.some((run) => kindOf(run) === kind && run.passed === null);
-        return hasFailed ? `**${kind} failed**` : kind;
-      });
-      return [`${library} ${version}`, language, PORTS[mode], kinds.join(", ")];
-    }),
-  );
+  const merged = new Map<string, string[]>();
+  for (const runs of rows.values()) {
+    const [{ library, version, language, mode }] = runs as [Result];
+    const kinds = [...new Set(runs.map(kindOf))].sort().map((kind) => {
+      const hasFailed = runs.some((run) => kindOf(run) === kind && run.passed === null);
+      return hasFailed ? `**${kind} failed**` : kind;
+    });
+    const [name, tests] = [`${library} ${version}`, kinds.join(", ")];
+    const key = `${language} ${name} ${tests}`;
+    const earlier = merged.get(key)?.[2];
+    const ports = earlier === undefined ? PORTS[mode] : `${earlier}, ${PORTS[mode]}`;
+    merged.set(key, [name, language, ports, tests]);
+  }
+  return markdownTable(["library", "language", "port", "tests"], [...merged.values()]);
 }
 
 const PORTS: Readonly<Record<Result["mode"], string>> = {
@@ -191,10 +197,24 @@ const PORTS: Readonly<Record<Result["mode"], string>> = {
   cluster: "Cluster",
 };
 
+/** How the titles begin of the differences that the manual describes outside their table. */
+const DESCRIBED_ELSEWHERE = [
+  "Stream commands",
+  "Keys are limited",
+  "Expiry times above",
+  "A script that exceeds a limit",
+];
+
+/** The tests compare with Redis 7.0 and the manual with 7.2, so the changes between the two are left out. */
 function differenceTable(): string {
+  const listed = MEANT_DIFFERENCES.filter(
+    ({ title, reason }) =>
+      reason !== "As in Redis 7.2." &&
+      !DESCRIBED_ELSEWHERE.some((start) => title.startsWith(start)),
+  );
   return markdownTable(
     ["difference", "reason"],
-    MEANT_DIFFERENCES.map(({ title, reason }) => [title, reason]),
+    listed.map(({ title, reason }) => [title, reason]),
   );
 }
 
@@ -220,6 +240,10 @@ export function optionTables(options: readonly Option[]): string {
   }).join("\n");
 }
 
+/** Sentences that many options repeat, and that the introduction of the page states once. */
+const STATED_ONCE =
+  /^(If empty: (none|no [\w ]+)|The advertised port must reach this node|0: the listening port)\.$/;
+
 function optionRow(option: Option): string[] {
   const minusOne = option.kind === "duration" ? option.minusOne : undefined;
   const sentences = [
@@ -233,7 +257,7 @@ function optionRow(option: Option): string[] {
   return [
     `\`--${option.name}\`${unit}`,
     describeDefault(option) ?? "",
-    sentences.filter((sentence) => sentence !== null).join(" "),
+    sentences.filter((sentence) => sentence !== null && !STATED_ONCE.test(sentence)).join(" "),
   ].map((cell) => cell.replace(/[*$]/g, "\\$&"));
 }
 
