@@ -46,7 +46,7 @@ export interface BenchOptions {
   readonly faults?: readonly string[];
   /** Built checkouts of other commits. */
   readonly beside: readonly string[];
-  /** The commit that the `cost` suite compares with, if one was named. */
+  /** The commit that the `cost` and `deployments` suites compare with, if one was named. */
   readonly commit?: string;
   /** The parent of the run's temporary directory, which selects the disk to measure. Null for `.tmp`. */
   readonly directory: string | null;
@@ -74,8 +74,9 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|fig
                  about 9 minutes, and needs Python, Go, Ruby, Java and Maven
   peers          Paxlock compared with etcd, ZooKeeper, redlock over five Redis, and one Redis;
                  about 20 minutes
-  deployments    Paxlock, a current etcd and ZooKeeper with Go clients, on one machine, in three
-                 zones and in three regions; about 20 minutes, and needs Go
+  deployments [commit]
+                 Paxlock, a current etcd, ZooKeeper and a commit with Go clients, on one machine,
+                 in three zones and in three regions; about 30 minutes, and needs Go
   faults         Paxlock and etcd with one slow or broken node; about 40 minutes
   soak           heap, leadership and readiness under saturating and light load; 45 minutes
   queries        who held a lock at a given time, on ten million events in PostgreSQL;
@@ -144,7 +145,7 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
   for (const [index, name] of positionals.entries()) {
     const section = [...SECTIONS, ...NAMED_SECTIONS].find((known) => known === name);
     if (section !== undefined) sections.push(section);
-    else if (positionals[index - 1] === "cost") commit = name;
+    else if (["cost", "deployments"].includes(positionals[index - 1] ?? "")) commit = name;
     else return { kind: "wrong", message: `unknown benchmark "${name}"` };
   }
   const rounds = values.rounds === undefined ? null : Number(values.rounds);

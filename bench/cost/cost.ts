@@ -1,7 +1,6 @@
 /** Measures the work per lock/unlock pair of this checkout and of an earlier commit. */
-import { fileURLToPath } from "node:url";
-import { commitId } from "../../test/support/checkout.ts";
-import { LAST_RELEASE, releasedBuild } from "../../test/upgrade/released-build.ts";
+import { LAST_RELEASE } from "../../test/upgrade/released-build.ts";
+import { earlierBuild } from "../earlier-build.ts";
 import { table } from "../report.ts";
 import { median, ratios, type Summary } from "../statistics.ts";
 import type { NodeCost, ProbedOptions } from "./probed-cluster.ts";
@@ -49,13 +48,10 @@ export interface CostRun {
 }
 
 export async function measureCost(run: CostRun): Promise<CostRow[]> {
-  const revision = run.commit ?? LAST_RELEASE.commit;
-  const commit = commitId(fileURLToPath(new URL("../../", import.meta.url)), revision);
-  if (commit === null) throw new Error(`"${revision}" is neither a benchmark nor a commit`);
-  const root = await releasedBuild(commit);
+  const { name, root } = await earlierBuild(run.commit ?? LAST_RELEASE.commit);
   const rows: CostRow[] = [];
   for (const workload of run.short ? WORKLOADS.slice(0, 1) : WORKLOADS) {
-    run.progress(`cost of ${workload.name}, compared with ${commit.slice(0, 8)}`);
+    run.progress(`cost of ${workload.name}, compared with ${name}`);
     const options = { workload, directory: run.directory };
     const [current, earlier] = [await countCalls(options), await countCalls({ ...options, root })];
     rows.push(rowOf(workload.name, "calls", [current], [earlier]));

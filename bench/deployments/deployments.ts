@@ -4,10 +4,10 @@ import { NEAR_FOR_MS } from "../../src/paxos/shared-votes.ts";
 import { Testbed } from "../faults/testbed.ts";
 import { isSteady } from "../peers/warm-up.ts";
 import { delayLinks } from "./links.ts";
-import { runLoad, type Sample } from "./load.ts";
+import { runLoad, type Sample, type Settings } from "./load.ts";
 import { DELAYS, readPlan, type Load, type Plan } from "./plan.ts";
 import { loadName, summarizeSamples, type DeploymentsReport } from "./results.ts";
-import { buildGo, prepareSubject, type Subject } from "./systems.ts";
+import { buildGo, prepareCommit, prepareSubject, type Subject } from "./systems.ts";
 
 /** The length is fixed, because a JVM's throughput can stall while its compiler is still busy. */
 const WARM_UP = { workers: 100, seconds: 3.5, windows: 6 };
@@ -17,6 +17,8 @@ interface Options {
   readonly rounds: number;
   readonly short: boolean;
   readonly plan?: Plan;
+  /** An earlier commit that takes part as another system. */
+  readonly commit?: string;
   readonly progress: (line: string) => void;
 }
 
@@ -30,6 +32,7 @@ export async function measureDeployments(options: Options): Promise<DeploymentsR
   const { systems, stages, seconds } = options.plan ?? readPlan({ short: options.short });
   options.progress("building the Go programs, which takes minutes the first time");
   const subjects = await Promise.all(systems.map(prepareSubject));
+  if (options.commit !== undefined) subjects.push(await prepareCommit(options.commit));
   const report: DeploymentsReport = {
     titles: subjects.map(({ title }) => title),
     rows: [],
@@ -85,7 +88,7 @@ async function measureStage(
     delayLinks(testbed.network, roundTripMs);
     for (const member of testbed.members) testbed.setFsync(member, fsyncMs);
     // Paxlock remembers the short round trips of the warm-up, which a real deployment would not have.
-    if (testbed.system.name === "paxlock" && roundTripMs > 0)
+    if (testbed.system.client === "paxlock" && roundTripMs > 0)
       settledMs = performance.now() + NEAR_FOR_MS;
   });
   if (!run.short) await sleep(Math.max(0, settledMs - performance.now()));
@@ -93,9 +96,8 @@ async function measureStage(
     const samples = new Map(testbeds.map((testbed) => [testbed, [] as Sample[]]));
     for (let round = 1; round <= run.rounds; round += 1) {
       await inTurn(`${loadName(load)}, round ${round}`, round, async (testbed) => {
-        samples
-          .get(testbed)
-          ?.push(await runLoad(testbed, load, { ...run, seed: round, roundTripMs }));
+        const sample = await measure(testbed, load, { ...run, seed: round, roundTripMs });
+        samples.get(testbed)?.push(sample);
       });
     }
     for (const [testbed, own] of samples) {
@@ -108,6 +110,17 @@ async function measureStage(
         });
     }
   }
+}
+
+/** Reads are measured while the followers take locks at the same rate, which is their worst case in Paxlock. */
+async function measure(testbed: Testbed<Subject>, load: Load, settings: Settings): Promise<Sample> {
+  if (!("readRate" in load)) return runLoad(testbed, load, settings);
+  const writes = { lock: load.lock, at: "followers", rate: load.readRate } as const;
+  const [sample] = await Promise.all([
+    runLoad(testbed, load, settings),
+    runLoad(testbed, writes, { ...settings, seed: -1 - (settings.seed ?? 0), roundTripMs: 0 }),
+  ]);
+  return sample;
 }
 
 /** Returns false if the throughput was still rising at the end. */

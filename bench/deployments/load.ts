@@ -30,7 +30,7 @@ export interface Sample extends Output {
   readonly hasLeaderChanged: boolean;
 }
 
-interface Settings {
+export interface Settings {
   /** The path of the load generator. */
   readonly generator: string;
   readonly seconds: number;
@@ -53,9 +53,9 @@ export async function runLoad(
     followers: members.filter((one) => one !== leader),
   };
   const args = [
-    ...[`-system=${system.name}`, `-window=${seconds}s`, `-seed=${seed}`],
+    ...[`-system=${system.client}`, `-window=${seconds}s`, `-seed=${seed}`],
     `-queued=${load.lock === "queued"}`,
-    "rate" in load ? `-rate=${load.rate}` : `-workers=${load.workers}`,
+    ...arrivalFlags(load),
     ...targets[load.at].map(({ clientPort }) => `127.0.0.1:${clientPort}`),
   ];
   const child = spawn(generator, args, { stdio: ["pipe", "pipe", "inherit"] });
@@ -88,6 +88,11 @@ export async function runLoad(
     await closed;
     await untilIdle(serverCpu);
   }
+}
+
+function arrivalFlags(load: Load): string[] {
+  if ("workers" in load) return [`-workers=${load.workers}`];
+  return "rate" in load ? [`-rate=${load.rate}`] : [`-rate=${load.readRate}`, "-reads"];
 }
 
 const IDLE = { cores: 0.25, windowMs: 100, windowsMax: 50 };

@@ -1,7 +1,7 @@
 /** The cases of the deployments benchmark, and the options that select some of them. */
 export const CHOICES = {
-  /** The open loop runs first, because the closed loop leaves larger heaps behind. */
-  loop: ["open", "closed"],
+  /** The open loops run first, because the closed loop leaves larger heaps behind. */
+  loop: ["open", "reads", "closed"],
   topology: ["machine", "zones", "regions"],
   system: ["paxlock", "etcd", "zookeeper"],
   rate: ["20", "500", "2000"],
@@ -22,7 +22,7 @@ export const DELAYS: Record<Topology, { readonly roundTripMs: number; readonly f
 export type Load = {
   readonly lock: "simple" | "queued";
   readonly at: "all" | "leader" | "followers";
-} & ({ readonly workers: number } | { readonly rate: number });
+} & ({ readonly workers: number } | { readonly rate: number } | { readonly readRate: number });
 
 export interface Plan {
   readonly systems: readonly SystemName[];
@@ -50,17 +50,20 @@ export function readPlan(values: Values): Plan {
   const closed = (["simple", "queued"] as const).flatMap((lock) =>
     [100, 500].map((workers): Load => ({ lock, at: "all", workers })),
   );
-  const open = selected("rate").flatMap((rate) =>
-    (["leader", "followers"] as const).map((at): Load => ({
-      lock: "simple",
-      at,
-      rate: Number(rate),
-    })),
-  );
+  const atEachRate = (arrivals: (rate: number) => { rate: number } | { readRate: number }) =>
+    selected("rate").flatMap((rate) =>
+      (["leader", "followers"] as const).map((at): Load => ({
+        lock: "simple",
+        at,
+        ...arrivals(Number(rate)),
+      })),
+    );
+  const open = atEachRate((rate) => ({ rate }));
+  const reads = atEachRate((readRate) => ({ readRate }));
   const stages = selected("topology").map((topology) => ({
     topology,
     loads: selected("loop").flatMap(
-      (loop) => ({ open, closed: topology === "machine" ? closed : [] })[loop],
+      (loop) => ({ open, reads, closed: topology === "machine" ? closed : [] })[loop],
     ),
   }));
   return {

@@ -2,7 +2,7 @@
 import { table, thousands } from "../report.ts";
 import { median, quantile, ratios, summarize, type Summary } from "../statistics.ts";
 import type { Sample } from "./load.ts";
-import { DELAYS, type Load, type SystemName, type Topology } from "./plan.ts";
+import { DELAYS, type Load, type Topology } from "./plan.ts";
 
 const P99_SAMPLES_MIN = 500;
 /** The backlog of a system that keeps up varies by less than the larger of these. */
@@ -25,7 +25,7 @@ interface Result {
 interface Row extends Result {
   readonly topology: Topology;
   readonly load: Load;
-  readonly system: SystemName;
+  readonly system: string;
 }
 
 export interface DeploymentsReport {
@@ -71,9 +71,9 @@ function isOverloaded({ arrived, completed }: Sample): boolean {
 }
 
 export function loadName(load: Load): string {
-  return "rate" in load
-    ? `${thousands(load.rate)}/s at the ${load.at}`
-    : `${load.lock} lock, ${load.workers} workers`;
+  if ("workers" in load) return `${load.lock} lock, ${load.workers} workers`;
+  const rate = "rate" in load ? thousands(load.rate) : `${thousands(load.readRate)} reads`;
+  return `${rate}/s at the ${load.at}`;
 }
 
 type Column = readonly [title: string, cell: (row: Row) => string];
@@ -101,7 +101,7 @@ export function deploymentsText(
         : range(ratios(ours[field].values, row[field].values));
     },
   ];
-  const latency: Column = ["median to acquire, ms", (row) => range(row.medianMs)];
+  const latency: Column = ["median, ms", (row) => range(row.medianMs)];
   const closed: Column[] = [
     ["pairs/s", (row) => range(row.pairsPerSecond, whole)],
     ratio("pairsPerSecond"),
@@ -113,7 +113,10 @@ export function deploymentsText(
       (row) => `${whole(row.pairsPerSecond.median)} of ${whole(row.offeredPerSecond)}`,
     ],
     ["probed round trip, ms", (row) => (roundTripMs > 0 ? decimal(row.roundTripMs) : "")],
-    ["limit, ms", () => decimal(roundTripMs + fsyncMs + diskSyncMs)],
+    [
+      "limit, ms",
+      ({ load }) => decimal(roundTripMs + ("readRate" in load ? 0 : fsyncMs + diskSyncMs)),
+    ],
     latency,
     ratio("medianMs"),
   ];
@@ -128,12 +131,17 @@ export function deploymentsText(
       section(
         `Open loop: ${name}`,
         open(delays),
-        rows.filter(({ load, topology }) => "rate" in load && topology === name),
+        rows.filter(({ load, topology }) => !("workers" in load) && topology === name),
       ),
     ),
     ...stillRising.map((name) => `Throughput was still rising after the warm-up: ${name}.`),
     ...failures.map((failure) => `FAILED: ${failure}`),
   ].join("\n\n");
+}
+
+/** Reads share the servers with locks, so their CPU time is unknown. */
+function cpu(field: "serverMicros" | "clientMicros"): Column[1] {
+  return (row) => (row[field] === null || "readRate" in row.load ? "" : whole(row[field]));
 }
 
 function section(heading: string, own: readonly Column[], rows: readonly Row[]): string[] {
@@ -143,8 +151,8 @@ function section(heading: string, own: readonly Column[], rows: readonly Row[]):
     ["system", (row) => row.system],
     ...own,
     ["p99, ms", (row) => (row.p99Ms === null ? "" : decimal(row.p99Ms))],
-    ["server CPU, µs/pair", (row) => (row.serverMicros === null ? "" : whole(row.serverMicros))],
-    ["client CPU, µs/pair", (row) => (row.clientMicros === null ? "" : whole(row.clientMicros))],
+    ["server CPU, µs/pair", cpu("serverMicros")],
+    ["client CPU, µs/pair", cpu("clientMicros")],
     ["memory, MB", (row) => whole(row.residentBytes / 1e6)],
     ["remarks", (row) => row.remarks.join("; ")],
   ];

@@ -2,7 +2,8 @@
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { freePortRange } from "../../test/support/ports.ts";
-import { ETCD, PAXLOCK, type Servers } from "../faults/systems.ts";
+import { earlierBuild } from "../earlier-build.ts";
+import { ETCD, PAXLOCK, paxlockServer, type Servers } from "../faults/systems.ts";
 import { etcdVersion } from "../peers/servers/etcd.ts";
 import { paxlockService } from "../peers/servers/paxlock.ts";
 import {
@@ -14,7 +15,9 @@ import {
 import type { SystemName } from "./plan.ts";
 
 export interface Subject extends Servers {
-  readonly name: SystemName;
+  readonly name: string;
+  /** Selects the load generator's client. */
+  readonly client: SystemName;
   readonly title: string;
 }
 
@@ -30,12 +33,13 @@ export function buildGo(name: string, goPackage: string): string {
 export async function prepareSubject(name: SystemName): Promise<Subject> {
   switch (name) {
     case "paxlock":
-      return { ...PAXLOCK, name, title: paxlockService().title() };
+      return { ...PAXLOCK, name, client: name, title: paxlockService().title() };
     case "etcd": {
       const command = buildGo("etcd", "go.etcd.io/etcd/server/v3");
       return {
         ...ETCD,
         name,
+        client: name,
         title: `three etcd ${etcdVersion(command)}`,
         command: (member, all) => ({ ...ETCD.command(member, all), command }),
       };
@@ -43,6 +47,17 @@ export async function prepareSubject(name: SystemName): Promise<Subject> {
     case "zookeeper":
       return prepareZookeeper();
   }
+}
+
+export async function prepareCommit(revision: string): Promise<Subject> {
+  const { name, root } = await earlierBuild(revision);
+  return {
+    ...PAXLOCK,
+    name,
+    client: "paxlock",
+    title: `three Paxlock of commit ${name}`,
+    command: (member, all) => paxlockServer(member, all, root),
+  };
 }
 
 async function prepareZookeeper(): Promise<Subject> {
@@ -55,6 +70,7 @@ async function prepareZookeeper(): Promise<Subject> {
   const firstElectionPort = await freePortRange(3, 100);
   return {
     name: "zookeeper",
+    client: "zookeeper",
     title: title(),
     command(member, all) {
       // A server listens on the address in its own entry, and reaches the others through their proxies.

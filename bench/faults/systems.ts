@@ -51,15 +51,24 @@ async function call({ clientPort: port }: Member, ...words: readonly string[]) {
 const statusOf = (asked: Member, { id } = asked) =>
   call(asked, "PAXOS.STATUS", `${id}`).then(readStatus, () => null);
 
+/** `root` selects the build of another commit. */
+export function paxlockServer(
+  { id, directory, clientPort, peerPort }: Member,
+  all: readonly Member[],
+  root?: URL,
+): SpawnOptions {
+  const args = [
+    ...["serve", "--node-id", `${id}`, "--dir", directory, "--port", `${clientPort}`],
+    ...["--peer-bind", `127.0.0.1:${peerPort}`],
+    ...["--peers", all.map((peer) => `${peer.id}=127.0.0.1:${peer.proxyPort}`).join()],
+  ];
+  return paxlockCommand(args, {}, undefined, root);
+}
+
 export const PAXLOCK: System = {
   name: "Paxlock",
   openClient: openRedisScript,
-  command: ({ id, directory, clientPort, peerPort }, all) =>
-    paxlockCommand([
-      ...["serve", "--node-id", `${id}`, "--dir", directory, "--port", `${clientPort}`],
-      ...["--peer-bind", `127.0.0.1:${peerPort}`],
-      ...["--peers", all.map((peer) => `${peer.id}=127.0.0.1:${peer.proxyPort}`).join()],
-    ]),
+  command: paxlockServer,
   async state(member) {
     const group = (await statusOf(member))?.groups[0];
     if (group === undefined) return null;

@@ -34,6 +34,13 @@ suite(
         assert.ok(row.pairsPerSecond.min > 0 && row.remarks.length === 0, JSON.stringify(row));
     });
 
+    test("reads work on every system", async () => {
+      const rows = await measure("reads", "machine");
+      assert.is(rows.length, 2 * system.length);
+      for (const row of rows)
+        assert.ok(row.pairsPerSecond.min > 0 && row.remarks.length === 0, JSON.stringify(row));
+    });
+
     test("no system bypasses the delayed links", async () => {
       const rows = await measure("open", "regions");
       assert.is(rows.length, 2 * system.length);

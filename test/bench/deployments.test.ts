@@ -24,7 +24,7 @@ suite("bench/deployments", (test) => {
   test("the closed loop runs only on one machine", () => {
     assert.equal(
       readPlan({}).stages.map(({ loads }) => loads.length),
-      [10, 6, 6],
+      [16, 12, 12],
     );
     assert.match(planError({ loop: ["closed"], topology: ["zones"] }, true) ?? "", "machine");
   });

@@ -27,19 +27,30 @@ var ctx = context.Background()
 // The unlock function is valid only without an error.
 type locker func(key string) (unlock func() error, err error)
 
-func connect(system, address string, queued bool) (locker, error) {
+type requestKind int
+
+const (
+	simpleLock requestKind = iota
+	queuedLock
+	// A linearizable read of the key takes the place of the acquisition.
+	read
+)
+
+func noUnlock() error { return nil }
+
+func connect(system, address string, kind requestKind) (locker, error) {
 	switch system {
 	case "paxlock":
-		return connectPaxlock(address, queued)
+		return connectPaxlock(address, kind)
 	case "etcd":
-		return connectEtcd(address, queued)
+		return connectEtcd(address, kind)
 	case "zookeeper":
-		return connectZookeeper(address, queued)
+		return connectZookeeper(address, kind)
 	}
 	return nil, fmt.Errorf("unknown system %q", system)
 }
 
-func connectPaxlock(address string, queued bool) (locker, error) {
+func connectPaxlock(address string, kind requestKind) (locker, error) {
 	client, err := rueidis.NewClient(rueidis.ClientOption{
 		InitAddress:       []string{address},
 		ForceSingleClient: true,
@@ -51,6 +62,11 @@ func connectPaxlock(address string, queued bool) (locker, error) {
 	if err != nil {
 		return nil, err
 	}
+	if kind == read {
+		return func(key string) (func() error, error) {
+			return noUnlock, client.Do(ctx, client.B().Exists().Key(key).Build()).Error()
+		}, nil
+	}
 	released := func(reply rueidis.RedisResult) error {
 		count, err := reply.AsInt64()
 		if err == nil && count != 1 {
@@ -58,7 +74,7 @@ func connectPaxlock(address string, queued bool) (locker, error) {
 		}
 		return err
 	}
-	if queued {
+	if kind == queuedLock {
 		leaseMs := strconv.FormatInt(lease.Milliseconds(), 10)
 		call := func(words ...string) rueidis.RedisResult {
 			return client.Do(ctx, client.B().Arbitrary(words...).Build())
@@ -76,16 +92,22 @@ func connectPaxlock(address string, queued bool) (locker, error) {
 	}, nil
 }
 
-func connectEtcd(address string, queued bool) (locker, error) {
+func connectEtcd(address string, kind requestKind) (locker, error) {
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, err
+	}
+	if kind == read {
+		return func(key string) (func() error, error) {
+			_, err := client.Get(ctx, key)
+			return noUnlock, err
+		}, nil
 	}
 	session, err := concurrency.NewSession(client, concurrency.WithTTL(int(lease.Seconds())))
 	if err != nil {
 		return nil, err
 	}
-	if queued {
+	if kind == queuedLock {
 		return func(key string) (func() error, error) {
 			mutex := concurrency.NewMutex(session, key)
 			return func() error { return mutex.Unlock(ctx) }, mutex.Lock(ctx)
@@ -107,13 +129,23 @@ func connectEtcd(address string, queued bool) (locker, error) {
 	}, nil
 }
 
-func connectZookeeper(address string, queued bool) (locker, error) {
+func connectZookeeper(address string, kind requestKind) (locker, error) {
 	client, _, err := zk.Connect([]string{address}, lease, zk.WithLogInfo(false))
 	if err != nil {
 		return nil, err
 	}
+	if kind == read {
+		return func(key string) (func() error, error) {
+			// Without the sync, a server answers from its own state, which may be stale.
+			if _, err := client.Sync("/"); err != nil {
+				return nil, err
+			}
+			_, _, err := client.Exists("/" + key)
+			return noUnlock, err
+		}, nil
+	}
 	acl := zk.WorldACL(zk.PermAll)
-	if queued {
+	if kind == queuedLock {
 		return func(key string) (func() error, error) {
 			lock := zk.NewLock(client, "/"+key, acl)
 			return lock.Unlock, lock.Lock()

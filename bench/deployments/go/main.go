@@ -128,6 +128,7 @@ func check(err error) {
 func main() {
 	system := flag.String("system", "", "paxlock, etcd or zookeeper")
 	queued := flag.Bool("queued", false, "use the system's queued lock")
+	reads := flag.Bool("reads", false, "read a key instead of locking it")
 	workers := flag.Int("workers", 0, "workers of the closed loop")
 	rate := flag.Float64("rate", 0, "pairs per second of the open loop")
 	seed := flag.Int64("seed", 0, "selects the schedule of the open loop")
@@ -141,9 +142,15 @@ func main() {
 	// The heap is small, so the default would spend the servers' CPU time on frequent collections.
 	debug.SetGCPercent(800)
 
+	kind := simpleLock
+	if *reads {
+		kind = read
+	} else if *queued {
+		kind = queuedLock
+	}
 	r := run{result: result{AcquireMs: []float64{}}}
 	for _, address := range flag.Args() {
-		connection, err := connect(*system, address, *queued)
+		connection, err := connect(*system, address, kind)
 		check(err)
 		r.lockers = append(r.lockers, connection)
 	}
