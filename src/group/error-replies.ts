@@ -119,6 +119,12 @@ export const DISK_TOO_SLOW = errorReply(
   "TRYAGAIN the disk did not complete earlier writes in time; nothing was changed, retry",
 );
 
+/** A read has its place behind a log entry that was not committed in time. */
+export const READ_STALLED = errorReply(
+  "TRYAGAIN this read waited for an earlier write whose outcome is not known; it had no " +
+    "effect, retry",
+);
+
 /** A read cannot be retried, because it might see a later write of its pipeline. */
 export const READ_LOST = errorReply(
   "TRYAGAIN the leader of the group changed, or its reply was lost, while this read " +

@@ -57,6 +57,8 @@ export interface PlacedRead {
   readonly operation: Operation;
   /** The number of the entry's operations that run before this read. */
   readonly after: number;
+  /** When the read arrived, if that was after the entry had been stamped. It sees the leases of that time. */
+  readonly arrival?: { readonly nowMs: Millis; readonly wallMs: WallMillis } | null;
   /** Set by {@link Machine.apply}. */
   reply: Reply;
 }
@@ -363,7 +365,12 @@ export class Machine {
       if (isCharged && budget.isSpent) return false;
       if (isCharged) budget.start();
       events.beginOperation(entry.operations.length + this.readsDone, null);
-      read.reply = this.read(read.operation, entry);
+      const { operation, arrival = null } = read;
+      // A lost entry is proposed again with a new stamp.
+      read.reply = this.read(
+        operation,
+        arrival !== null && arrival.nowMs > entry.nowMs ? arrival : entry,
+      );
       events.endOperation();
       this.#keyspace.begin(entry, false);
       if (isCharged) budget.charge(read.reply);

@@ -414,11 +414,14 @@ export class PaxosGroup {
     if (this.#state.kind === "leader") this.#state.leadership.relay(mayDefer);
   }
 
-  /** True if this leader has shared its vote for an entry that it has not applied. Clients may have seen that entry [P9]. */
+  /** The last log index for which this leader's vote has left. Clients may have seen that entry [P9]. */
+  get sharedIndex(): LogIndex {
+    return this.#state.kind === "leader" ? this.#state.leadership.sentVotes.index : 0;
+  }
+
+  /** True if this leader has shared its vote for an entry that it has not applied. */
   get mayBeOvertaken(): boolean {
-    return (
-      this.#state.kind === "leader" && this.#state.leadership.sentVotes.index > this.#log.applied
-    );
+    return this.sharedIndex > this.#log.applied;
   }
 
   get hasDistantMembers(): boolean {

@@ -7,7 +7,9 @@
  */
 import { present } from "../base/assert.ts";
 import type { ClientIdentity } from "../base/client-identity.ts";
+import type { LogIndex, Millis, WallMillis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
+import { READ_STALLED } from "../group/error-replies.ts";
 import type { OperationOrigin } from "../machine/entry.ts";
 import type { PlacedRead } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -18,11 +20,21 @@ import { isOriginSink } from "../group/request.ts";
 /** Identifies a forwarded operation across resends. */
 export type OriginName = Omit<OperationOrigin, "index">;
 
+/** Describes a read that joined a batch in flight, and whose confirmation overlaps the commit [P9]. */
+export interface Arrival {
+  readonly nowMs: Millis;
+  readonly wallMs: WallMillis;
+  /** The log index of the first entry that is proposed after the read arrived. */
+  readonly nextIndex: LogIndex;
+  /** A heartbeat round that began after the read arrived, or null until one has. */
+  round: number | null;
+}
+
 export class Batch {
   readonly operations: Operation[] = [];
   readonly clients: ClientIdentity[] = [];
   readonly sinks: ReplySink[] = [];
-  readonly reads: PlacedRead[] = [];
+  readonly reads: (PlacedRead & { readonly arrival: Arrival | null })[] = [];
   readonly readSinks: ReplySink[] = [];
   readonly origins: OperationOrigin[] = [];
   /** The arrival tick of the oldest request. */
@@ -58,8 +70,8 @@ export class Batch {
     return this.add(operation, sink);
   }
 
-  addRead(operation: Operation, sink: ReplySink): void {
-    this.reads.push({ operation, after: this.operations.length, reply: null });
+  addRead(operation: Operation, sink: ReplySink, arrival: Arrival | null = null): void {
+    this.reads.push({ operation, after: this.operations.length, arrival, reply: null });
     this.readSinks.push(sink);
   }
 
@@ -109,12 +121,11 @@ export class Batch {
    * Fails the requests of this node's own clients. The batch may still be applied, and forwarded requests then
    * get replies.
    */
-  abandon(reply: Reply): void {
+  abandon(reply: Reply, readReply: Reply = READ_STALLED): void {
     if (this.#isClaimed || this.#abandoned) return;
     this.#abandoned = true;
-    for (const sinks of [this.sinks, this.readSinks]) {
-      for (const sink of sinks) if (!isOriginSink(sink)) sink.resolve(reply);
-    }
+    for (const sink of this.sinks) if (!isOriginSink(sink)) sink.resolve(reply);
+    for (const sink of this.readSinks) if (!isOriginSink(sink)) sink.resolve(readReply);
   }
 
   /** Ends all requests of a batch whose outcome this node will never learn. */
@@ -123,7 +134,7 @@ export class Batch {
     for (const sinks of [this.sinks, this.readSinks]) {
       for (const sink of sinks) {
         if (isOriginSink(sink)) sink.forgotten();
-        else if (!this.#abandoned) sink.resolve(reply);
+        else if (!this.#abandoned) sink.resolve(sinks === this.sinks ? reply : READ_STALLED);
       }
     }
   }

@@ -52,10 +52,18 @@ export class VoteSharing {
     }
     const hasWaiters = machine.inspect.waiterCount > 0;
     for (const [node, lastIndex] of this.#lastWrites) {
-      // Any write may end a wait. Sharing an entry that only serves reads would send the next reads through the log too.
-      if (lastIndex === index || (hasWaiters && operations.length > 0)) paxos.shareVote(node);
+      if (!this.#mayAnswer(node)) this.#lastWrites.delete(node);
+      // Any write may end a wait. Sharing an entry that only serves reads would make the next reads wait for it.
+      else if (lastIndex === index || (hasWaiters && operations.length > 0)) paxos.shareVote(node);
       else if (!hasWaiters && lastIndex <= machine.finishedIndex) this.#lastWrites.delete(node);
     }
+  }
+
+  /** False for a follower that is silent, or that differs and may not know it yet [Q2]. */
+  #mayAnswer(follower: NodeId): boolean {
+    const { agreement, paxos } = this.#group;
+    if (agreement.mismatches.some(({ node }) => node === follower)) return false;
+    return paxos.delayMsOf(follower) <= paxos.leaseMs;
   }
 }
 

@@ -5,7 +5,8 @@
  * 2. The read must follow a log entry: it joins a batch and runs at its position in that entry.
  * 3. Otherwise the state is read now, and the result is returned once a majority confirms the leadership.
  *
- * A heavy read also takes the second path once the turn's budget is spent, because entries are applied in slices.
+ * A heavy read also takes the second path once the turn's budget is spent, because entries are applied in slices. So does
+ * any read while a follower may have answered from an entry that the leader has not applied: it joins that entry.
  */
 import { present } from "../base/assert.ts";
 import type { LogIndex } from "../base/ids.ts";
@@ -21,7 +22,7 @@ import type { PlacedRead } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
 import { isHeavy } from "../machine/operations/heavy.ts";
 import { replyBytes } from "../resp/reply-size.ts";
-import type { Batch } from "./batch.ts";
+import type { Arrival, Batch } from "./batch.ts";
 import type { GroupState } from "./group-state.ts";
 import type { Proposals } from "./proposals.ts";
 import type { PendingRead } from "./read-index.ts";
@@ -46,6 +47,8 @@ export class LeaderReads {
   readonly #context: PeerContext;
   readonly #proposals: Proposals;
   readonly #budget: SliceBudget;
+  /** The reads that have joined a batch in flight, and have no heartbeat round yet. */
+  #arrivals: Arrival[] = [];
 
   constructor(group: GroupState, context: PeerContext, proposals: Proposals, budget: SliceBudget) {
     this.#budget = budget;
@@ -69,7 +72,7 @@ export class LeaderReads {
   tryRead(operation: Operation): Reply | undefined {
     const { leads, alone, paxos, meter } = this.#group;
     if (!leads || !(alone || paxos.takesLeases)) return undefined;
-    if (this.#group.agreement.isSuspended) return undefined;
+    if (this.#group.agreement.isSuspended || paxos.mayBeOvertaken) return undefined;
     const reply = this.#readIfAffordable(operation);
     if (reply === undefined) return undefined;
     meter.count(operation);
@@ -88,6 +91,14 @@ export class LeaderReads {
       this.#proposals.building().addRead(operation, sink);
       return true;
     }
+    if (paxos.mayBeOvertaken) {
+      // The reply may lack an acknowledged write. It has only shown that the read needs no new entry to expire a key.
+      const shared = this.#proposals.at(paxos.sharedIndex);
+      if (shared === null || shared.closedToReads)
+        this.#proposals.building().addRead(operation, sink);
+      else shared.addRead(operation, sink, this.#arrive());
+      return true;
+    }
     if (this.hasLease()) {
       sink.resolve(reply);
     } else {
@@ -102,14 +113,23 @@ export class LeaderReads {
   readBehindWrites(operation: Operation, sink: ReplySink): boolean {
     const { newest } = this.#proposals;
     if (newest === null || newest.closedToReads) return this.read(operation, sink);
-    newest.addRead(operation, sink);
+    // On short links, one round for all reads of the entry costs less than the round trip that an early one saves.
+    const { leads, paxos } = this.#group;
+    const overlaps = leads && paxos.hasDistantMembers && !this.#proposals.hasWaiting;
+    newest.addRead(operation, sink, overlaps ? this.#arrive() : null);
     return true;
   }
 
   /** Starts a heartbeat round for new pending reads, and replies to those whose round has completed. */
   serve(): void {
     const { paxos, isLeader } = this.#group;
-    if (!isLeader || !paxos.isLeader || this.pending.size === 0) return;
+    if (!isLeader || !paxos.isLeader) return;
+    if (this.#arrivals.length > 0) {
+      const round = paxos.confirm(this.#context.clock.monotonicMs());
+      for (const arrival of this.#arrivals) arrival.round = round;
+      this.#arrivals = [];
+    }
+    if (this.pending.size === 0) return;
     this.pending.begin(paxos, this.#context.clock.monotonicMs());
     if (!this.#group.leads) return;
     for (;;) {
@@ -141,7 +161,7 @@ export class LeaderReads {
     const orderedReads = this.#group.leads ? proposedReads : 0;
     for (let position = from; position < to; position += 1) {
       const read = present(reads[position], "each sink has a read");
-      const { operation } = read;
+      const { operation, arrival } = read;
       const reply = read.after < operations.length ? midEntryReply(read) : read.reply;
       // The batch lives until its last slice.
       read.reply = null;
@@ -149,16 +169,11 @@ export class LeaderReads {
       const isForwarded = isOriginSink(sink);
       if (abandoned && !isForwarded) continue;
       if (position < orderedReads || hasLease) sink.resolve(this.#refreshed(operation, reply));
-      else if (this.#group.leads)
-        this.pending.add({
-          operation,
-          sink,
-          sinceTick,
-          reply,
-          bytes: replyBytes(reply, PENDING_READ_BYTES_MAX),
-          nextIndex: index + 1,
-        });
-      else if (isForwarded) sink.refused(errors.NOT_LEADING);
+      else if (this.#group.leads) {
+        const bytes = replyBytes(reply, PENDING_READ_BYTES_MAX);
+        const nextIndex = arrival?.nextIndex ?? index + 1;
+        this.pending.add({ operation, sink, sinceTick, reply, bytes, nextIndex }, arrival?.round);
+      } else if (isForwarded) sink.refused(errors.NOT_LEADING);
       else sink.resolve(errors.READ_LOST);
     }
   }
@@ -169,6 +184,14 @@ export class LeaderReads {
       if (isOriginSink(sink)) sink.refused(errors.NO_LEADER_IN_TIME);
       else sink.resolve(errors.NO_LEADER_IN_TIME);
     }
+  }
+
+  #arrive(): Arrival {
+    const { time, paxos } = this.#group;
+    const nowMs = time.nowMs();
+    const arrival = { nowMs, wallMs: time.wallMs(nowMs), nextIndex: paxos.nextIndex, round: null };
+    this.#arrivals.push(arrival);
+    return arrival;
   }
 
   #resolve(reads: readonly PendingRead[]): void {
@@ -184,10 +207,7 @@ export class LeaderReads {
 
   /** Returns undefined if the read must go through the log. While no entry can be stored, it never waits for a budget. */
   #readIfAffordable(operation: Operation): Reply | undefined {
-    const { isApplying, paxos } = this.#group;
-    if (isApplying) return undefined;
-    // A follower may have acknowledged a write that this state lacks.
-    if (paxos.mayBeOvertaken) return undefined;
+    if (this.#group.isApplying) return undefined;
     if (!isHeavy(operation)) return this.#readState(operation);
     const isOverBudget = this.#budget.isSpent || this.pending.isFull;
     if (isOverBudget && this.#group.diskRefusal === null) return undefined;

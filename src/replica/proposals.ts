@@ -128,6 +128,11 @@ export class Proposals {
     return this.#waiting.at(-1) ?? this.#lastProposed;
   }
 
+  /** Returns the batch in flight at this log index, or null. */
+  at(index: LogIndex): Batch | null {
+    return this.#inFlight.find((open) => open.index === index)?.batch ?? null;
+  }
+
   /** Returns the batch to which a request should be added. `sinceTick` is the arrival tick of the request. */
   building(sinceTick: number = this.#context.tick): Batch {
     const last = this.#waiting.at(-1);
@@ -286,7 +291,8 @@ export class Proposals {
       if (batch.sinceTick <= lateTick) batch.abandon(replies.inFlight);
     }
     for (const batch of this.#lost) {
-      if (batch.sinceTick <= lateTick) batch.abandon(errors.NO_LEADER_IN_TIME);
+      if (batch.sinceTick <= lateTick)
+        batch.abandon(errors.NO_LEADER_IN_TIME, errors.NO_LEADER_IN_TIME);
     }
   }
 

@@ -26,7 +26,7 @@ interface Round {
   readonly number: number;
   /** The commit index when the round started. The log must be applied up to here before the replies are sent. */
   readonly index: LogIndex;
-  reads: readonly PendingRead[];
+  reads: PendingRead[];
 }
 
 const NONE: readonly PendingRead[] = [];
@@ -47,8 +47,12 @@ export class ReadIndexQueue {
     return this.#bytes >= PENDING_READ_BYTES_MAX;
   }
 
-  add(read: PendingRead): void {
-    this.#gathering.push(read);
+  /** `round` is a heartbeat round that began after the read arrived. Reads still leave in the order of these calls. */
+  add(read: PendingRead, round: number | null = null): void {
+    const last = this.#rounds.at(-1);
+    if (round === null || this.#gathering.length > 0) this.#gathering.push(read);
+    else if (last !== undefined && last.number >= round) last.reads.push(read);
+    else this.#rounds.push({ number: round, index: 0, reads: [read] });
     this.#size += 1;
     this.#bytes += read.bytes;
   }

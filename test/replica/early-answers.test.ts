@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { NEAR_FOR_MS } from "../../src/paxos/shared-votes.ts";
+import { pttl } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import type { ClusterOptions } from "./cluster-world.ts";
 import { ClusterWorld, textOf } from "./cluster-world.ts";
@@ -39,7 +40,7 @@ suite("replica/early-answers", (test) => {
   });
 
   test("the leader replies if it has five voters, a lease, an older peer or a held level", () => {
-    const older = [{ featureLevels: { 3: 10 } }, { heldLevels: { 1: 10, 2: 10, 3: 10 } }];
+    const older = [{ featureLevels: { 3: 11 } }, { heldLevels: { 1: 11, 2: 11, 3: 11 } }];
     for (const options of [{ nodes: 5 }, { leases: [1] }, ...older]) {
       const { trips, two } = start(options);
       assert.is(trips(two.write(0, setNx("k", "owner"))), 2, JSON.stringify(options));
@@ -68,6 +69,74 @@ suite("replica/early-answers", (test) => {
     const reads = world.nodes.map((node) => node.read(0, get("k")));
     for (const read of reads) assert.is(world.answered(read), "owner");
     assert.is(leader.group(0).behindSinceMs, null);
+  });
+
+  test("a read during an early answer takes one round trip, and needs no entry", () => {
+    const { world, trips, leader, two } = start();
+    for (const { disk } of world.nodes) disk.ms = 20;
+    two.write(0, setNx("k", "owner"));
+    world.until("the vote has left", () => leader.group(0).paxos.mayBeOvertaken);
+    const { nextIndex } = leader.group(0).paxos;
+    const sinceMs = world.clock.monotonicMs();
+    const read = leader.read(0, get("k"));
+    assert.is(trips(read), 1);
+    assert.ok(world.clock.monotonicMs() - sinceMs < ROUND_TRIP_MS + 5);
+    assert.equal([read.replies, leader.group(0).paxos.nextIndex], [["owner"], nextIndex]);
+  });
+
+  test("a read during an early answer sees the leases of its own time", () => {
+    const { world, leader, two } = start();
+    const sinceMs = world.clock.monotonicMs();
+    leader.write(0, setNx("short", "owner", 100));
+    world.answered(leader.write(0, setNx("long", "owner", 1_000)));
+    world.pass(40);
+    two.write(0, setNx("k", "owner"));
+    world.pass(sinceMs + 101 - world.clock.monotonicMs());
+    assert.ok(leader.group(0).paxos.mayBeOvertaken);
+    const [left, expired] = [leader.read(0, pttl("long")), leader.read(0, get("short"))];
+    assert.ok((world.answered(left) as number) <= 900, textOf(world.answered(left)));
+    assert.is(world.answered(expired), null);
+  });
+
+  test("a deposed leader does not answer a read from an entry that it commits late", () => {
+    const { world, leader, two } = start();
+    const first = two.write(0, setNx("k", "owner"));
+    world.until("the vote has left", () => leader.group(0).paxos.mayBeOvertaken);
+    leader.freeze();
+    world.answered(first);
+    // The follower's vote is on its way, but the news of the election will be late.
+    world.inputDelays.set(1, 5_000);
+    world.until("another node leads", () => world.ledByAnother(0, leader));
+    world.answered(world.leader(0).write(0, setNx("later", "owner")));
+    assert.ok(leader.group(0).paxos.mayBeOvertaken);
+    const read = leader.read(0, get("later"));
+    leader.thaw();
+    assert.is.not(world.answered(read), null);
+  });
+
+  test("a read behind an entry that no follower can store gets a retryable error", () => {
+    const { world, leader, two, three } = start();
+    for (const { disk } of [two, three]) disk.failing = "no space left";
+    two.write(0, setNx("k", "owner"));
+    world.pass(1_000);
+    assert.match(textOf(world.answered(leader.read(0, get("first")))), /^TRYAGAIN this read/);
+  });
+
+  test("a leader shares no vote with a follower that is silent or differs", () => {
+    for (const fault of ["silent", "differs"]) {
+      const { world, leader, two } = start();
+      for (const node of world.nodes) Reflect.set(node.group(0).agreement, "isEnforced", false);
+      world.answered(new LockClient(leader).ask(acquire("0", "holder")));
+      new LockClient(leader).ask(acquire("0", "waiter"));
+      if (fault === "differs") plant(two, skipsTokens(500));
+      world.answered(two.write(0, setNx("k", "owner")));
+      if (fault === "silent") two.kill();
+      world.pass(3_000);
+      leader.write(0, setNx("other", "owner"));
+      world.pass(10);
+      assert.ok(leader.group(0).machine.inspect.waiterCount > 0);
+      assert.not.ok(leader.group(0).paxos.mayBeOvertaken, fault);
+    }
   });
 
   test("an answered write survives the loss of the follower and a crash of the leader", () => {

@@ -257,7 +257,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a shared vote counts for an entry of another ballot",
-    known: "mutant-36",
+    known: "mutant-42",
     file: "paxos/shared-votes.ts",
     find: "if (entry?.ballot !== ballot) break;",
     replace: "if (entry === undefined) break; if (entry.ballot !== ballot) entry.chosen = true;",
@@ -273,12 +273,19 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a read misses a write that a shared vote has committed",
-    known: "mutant-16",
+    known: "mutant-55",
     file: "replica/leader-reads.ts",
-    find: "if (paxos.mayBeOvertaken) return undefined;",
-    replace: "",
+    find: "if (paxos.mayBeOvertaken) {",
+    replace: "if (false) {",
     flags: [...EARLY, "--clients=16", "--lock-clients=0"],
     runs: 200,
+  },
+  {
+    title: "a read that joins an entry with a shared vote is not confirmed",
+    file: "replica/leader-reads.ts",
+    find: "nextIndex }, arrival?.round);",
+    replace: "nextIndex }, 0);",
+    scenario: { file: "replica/early-answers.test.ts", title: "deposed leader" },
   },
   {
     title: "a grant after a shared vote ignores its age",
