@@ -61,6 +61,8 @@ export interface PlacedRead {
   readonly arrival?: { readonly nowMs: Millis; readonly wallMs: WallMillis } | null;
   /** Set by {@link Machine.apply}. */
   reply: Reply;
+  /** Set by {@link Machine.apply}: see {@link Machine.sawDue}. */
+  sawDue?: boolean;
 }
 
 /** Decides where a slice ends. Only heavy operations are charged, and a slice ends only before one. */
@@ -294,6 +296,15 @@ export class Machine {
     return isComplete ? reply : PATTERN_TOO_SLOW;
   }
 
+  /** Like {@link read}, for a read that will be repeated: it counts no keyspace hits or misses. */
+  trialRead(...args: Parameters<Machine["read"]>): Reply {
+    const { hits, misses } = this.#keyspace;
+    const reply = this.read(...args);
+    this.#keyspace.hits = hits;
+    this.#keyspace.misses = misses;
+    return reply;
+  }
+
   /** True if the last {@link read} found an overdue key. */
   get sawDue(): boolean {
     return this.#keyspace.sawDue;
@@ -365,12 +376,8 @@ export class Machine {
       if (isCharged && budget.isSpent) return false;
       if (isCharged) budget.start();
       events.beginOperation(entry.operations.length + this.readsDone, null);
-      const { operation, arrival = null } = read;
-      // A lost entry is proposed again with a new stamp.
-      read.reply = this.read(
-        operation,
-        arrival !== null && arrival.nowMs > entry.nowMs ? arrival : entry,
-      );
+      read.reply = this.read(read.operation, read.arrival ?? entry);
+      read.sawDue = this.sawDue;
       events.endOperation();
       this.#keyspace.begin(entry, false);
       if (isCharged) budget.charge(read.reply);

@@ -3,7 +3,6 @@ import { present } from "../base/assert.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { PeerContext } from "../group/context.ts";
-import { isOriginSink } from "../group/request.ts";
 import type { Batch } from "./batch.ts";
 import type { EntryEvents } from "./entry-events.ts";
 import type { GroupState } from "./group-state.ts";
@@ -83,10 +82,6 @@ export class BatchReplies {
     const batch = this.#batch;
     if (batch === null) return;
     this.#batch = null;
-    const rest = [...batch.sinks.slice(this.#nextWrite), ...batch.readSinks.slice(this.#nextRead)];
-    for (const sink of rest) {
-      if (isOriginSink(sink)) sink.forgotten();
-      else if (!batch.abandoned) sink.resolve(reply);
-    }
+    batch.forgetFrom({ write: this.#nextWrite, read: this.#nextRead }, reply);
   }
 }

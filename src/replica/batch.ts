@@ -26,6 +26,8 @@ export interface Arrival {
   readonly wallMs: WallMillis;
   /** The log index of the first entry that is proposed after the read arrived. */
   readonly nextIndex: LogIndex;
+  /** True if the read was sent before the reply to a write, so that it may run at that write's time. */
+  readonly isBehindWrites: boolean;
   /** A heartbeat round that began after the read arrived, or null until one has. */
   round: number | null;
 }
@@ -34,7 +36,7 @@ export class Batch {
   readonly operations: Operation[] = [];
   readonly clients: ClientIdentity[] = [];
   readonly sinks: ReplySink[] = [];
-  readonly reads: (PlacedRead & { readonly arrival: Arrival | null })[] = [];
+  readonly reads: (PlacedRead & { arrival: Arrival | null })[] = [];
   readonly readSinks: ReplySink[] = [];
   readonly origins: OperationOrigin[] = [];
   /** The arrival tick of the oldest request. */
@@ -71,7 +73,13 @@ export class Batch {
   }
 
   addRead(operation: Operation, sink: ReplySink, arrival: Arrival | null = null): void {
-    this.reads.push({ operation, after: this.operations.length, arrival, reply: null });
+    this.reads.push({
+      operation,
+      after: this.operations.length,
+      arrival,
+      reply: null,
+      sawDue: false,
+    });
     this.readSinks.push(sink);
   }
 
@@ -130,13 +138,17 @@ export class Batch {
 
   /** Ends all requests of a batch whose outcome this node will never learn. */
   forget(reply: Reply): void {
-    if (!this.claimReplies()) return;
-    for (const sinks of [this.sinks, this.readSinks]) {
-      for (const sink of sinks) {
-        if (isOriginSink(sink)) sink.forgotten();
-        else if (!this.#abandoned) sink.resolve(sinks === this.sinks ? reply : READ_STALLED);
-      }
-    }
+    if (this.claimReplies()) this.forgetFrom({ write: 0, read: 0 }, reply);
+  }
+
+  /** Like {@link forget}, for the caller that has claimed the replies and sent those before these positions. */
+  forgetFrom(first: { readonly write: number; readonly read: number }, reply: Reply): void {
+    const end = (sink: ReplySink, error: Reply): void => {
+      if (isOriginSink(sink)) sink.forgotten();
+      else if (!this.#abandoned) sink.resolve(error);
+    };
+    for (const sink of this.sinks.slice(first.write)) end(sink, reply);
+    for (const sink of this.readSinks.slice(first.read)) end(sink, READ_STALLED);
   }
 
   /** Returns a new batch with only the forwarded requests, to retry an abandoned batch. */

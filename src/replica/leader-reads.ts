@@ -96,7 +96,7 @@ export class LeaderReads {
       const shared = this.#proposals.at(paxos.sharedIndex);
       if (shared === null || shared.closedToReads)
         this.#proposals.building().addRead(operation, sink);
-      else shared.addRead(operation, sink, this.#arrive());
+      else shared.addRead(operation, sink, this.#arrive({ isBehindWrites: false }));
       return true;
     }
     if (this.hasLease()) {
@@ -115,8 +115,9 @@ export class LeaderReads {
     if (newest === null || newest.closedToReads) return this.read(operation, sink);
     // On short links, one round for all reads of the entry costs less than the round trip that an early one saves.
     const { leads, paxos } = this.#group;
-    const overlaps = leads && paxos.hasDistantMembers && !this.#proposals.hasWaiting;
-    newest.addRead(operation, sink, overlaps ? this.#arrive() : null);
+    const overlaps =
+      leads && (paxos.hasDistantMembers || paxos.mayBeOvertaken) && !this.#proposals.hasWaiting;
+    newest.addRead(operation, sink, overlaps ? this.#arrive({ isBehindWrites: true }) : null);
     return true;
   }
 
@@ -162,7 +163,7 @@ export class LeaderReads {
     for (let position = from; position < to; position += 1) {
       const read = present(reads[position], "each sink has a read");
       const { operation, arrival } = read;
-      const reply = read.after < operations.length ? midEntryReply(read) : read.reply;
+      const reply = this.#replyOf(read, operations.length);
       // The batch lives until its last slice.
       read.reply = null;
       const sink = present(readSinks[position], "each read has a sink");
@@ -186,10 +187,23 @@ export class LeaderReads {
     }
   }
 
-  #arrive(): Arrival {
+  #replyOf(read: Batch["reads"][number], writes: number): Reply {
+    // An unapplied write set a TTL that ran out before the read arrived. A new entry could follow later writes of its pipeline.
+    const isOverdue = read.sawDue === true && read.arrival?.isBehindWrites === false;
+    if (isOverdue && this.#group.diskRefusal === null) return errors.READ_OVERDUE;
+    return read.after < writes ? midEntryReply(read) : read.reply;
+  }
+
+  #arrive({ isBehindWrites }: Pick<Arrival, "isBehindWrites">): Arrival {
     const { time, paxos } = this.#group;
     const nowMs = time.nowMs();
-    const arrival = { nowMs, wallMs: time.wallMs(nowMs), nextIndex: paxos.nextIndex, round: null };
+    const arrival = {
+      nowMs,
+      wallMs: time.wallMs(nowMs),
+      nextIndex: paxos.nextIndex,
+      isBehindWrites,
+      round: null,
+    };
     this.#arrivals.push(arrival);
     return arrival;
   }
@@ -218,9 +232,12 @@ export class LeaderReads {
   }
 
   #readState(operation: Operation): Reply {
-    const { machine, time } = this.#group;
+    const { machine, paxos, time } = this.#group;
     const nowMs = time.nowMs();
-    return machine.read(operation, { nowMs, wallMs: time.wallMs(nowMs) });
+    const context = { nowMs, wallMs: time.wallMs(nowMs) };
+    return paxos.mayBeOvertaken
+      ? machine.trialRead(operation, context)
+      : machine.read(operation, context);
   }
 
   /**

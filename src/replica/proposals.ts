@@ -266,7 +266,11 @@ export class Proposals {
     const lost = this.takeLost()
       .map((batch) => (batch.abandoned ? batch.forOrigins() : batch))
       .filter(({ sinks, readSinks }) => sinks.length + readSinks.length > 0);
-    for (const batch of lost) this.#context.load.add(batch.operations.length, batch.bytes);
+    for (const { operations, bytes, reads } of lost) {
+      this.#context.load.add(operations.length, bytes);
+      // The new entry gives these reads their time and their confirmation.
+      for (const read of reads) read.arrival = null;
+    }
     this.#waiting.unshift(...lost);
   }
 

@@ -98,6 +98,26 @@ suite("replica/early-answers", (test) => {
     assert.is(world.answered(expired), null);
   });
 
+  test("a read never returns a key that expired before the leader applied its write", () => {
+    const { world, leader, two } = start();
+    world.answered(two.write(0, setNx("k", "owner", 10)));
+    world.pass(2);
+    assert.match(textOf(world.answered(leader.read(0, get("k")))), /^TRYAGAIN .* just expired/);
+    assert.is(world.answered(leader.read(0, get("k"))), null);
+  });
+
+  test("a read during an early answer counts as one keyspace hit", () => {
+    const { world, leader, two } = start();
+    world.answered(two.write(0, setNx("k", "owner")));
+    const { inspect } = leader.group(0).machine;
+    const { keyspaceHits, keyspaceMisses } = inspect;
+    world.answered(leader.read(0, get("k")));
+    assert.equal(
+      [inspect.keyspaceHits, inspect.keyspaceMisses],
+      [keyspaceHits + 1, keyspaceMisses],
+    );
+  });
+
   test("a deposed leader does not answer a read from an entry that it commits late", () => {
     const { world, leader, two } = start();
     const first = two.write(0, setNx("k", "owner"));
