@@ -21,17 +21,16 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "ERR",
     meaning:
-      'The command or an argument is invalid, or a script failed. If the message says "internal error", the node logs a stack trace and closes the connection.',
+      'The command or an argument is invalid, or a script failed. After an "internal error", the node logs a stack trace and closes the connection.',
     retry: "never",
     advice: "Correct the request.",
   },
   {
     code: "WRONGTYPE",
     meaning:
-      "The command does not support the key's type, for example GET on a hash or on a shared lock. Using one key as both a semaphore and a lock also returns WRONGTYPE.",
+      "The command does not support the key's type, or one key is used as both a semaphore and a lock.",
     retry: "after-change",
-    advice:
-      "Check the key with TYPE or LOCK.INFO, then use another key or wait until the conflicting lock is released.",
+    advice: "Check the key with TYPE or LOCK.INFO. Use another key, or wait for the release.",
   },
   {
     code: "NOAUTH",
@@ -47,8 +46,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   },
   {
     code: "NOPERM",
-    meaning:
-      "The user lacks permission for the command, key or channel. A blocked command fails with NOPERM if its permission is revoked while it waits.",
+    meaning: "The user lacks permission for the command, key or channel.",
     retry: "after-change",
     advice: "Find the denial in ACL LOG, and grant the permission with ACL SETUSER.",
   },
@@ -60,7 +58,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   },
   {
     code: "DENIED",
-    meaning: "Protected mode rejected a client from another machine, because no password is set.",
+    meaning: "Protected mode rejected a client from another machine.",
     retry: "after-change",
     advice: "Set a password.",
   },
@@ -97,18 +95,15 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   },
   {
     code: "DEADLOCK",
-    meaning:
-      "The request would complete a cycle of owners that wait for each other. The message shows the cycle.",
+    meaning: "The request would complete the cycle of waiting owners that the message shows.",
     retry: "after-change",
-    advice:
-      "Release the locks that you hold, and retry. To prevent deadlocks, acquire locks in a fixed order.",
+    advice: "Release your locks and retry. To prevent deadlocks, acquire locks in a fixed order.",
   },
   {
     code: "LIMITDIFFERS",
-    meaning:
-      "The request specifies a different total number of permits than the existing semaphore has.",
+    meaning: "The request's limit differs from the semaphore's.",
     retry: "after-change",
-    advice: "Use the same semaphore limit in all clients, or change it with LOCK.SETOPTIONS.",
+    advice: "Use the same limit in all clients, or change it with LOCK.SETOPTIONS.",
   },
   {
     code: "UNBLOCKED",
@@ -125,21 +120,20 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "WRONGCLUSTER",
     meaning:
-      "The cluster was split, and the tenant, the user or the default databases belong to the other cluster. The command did not run.",
+      "A split gave the tenant, user or default databases to another cluster. The command did not run.",
     retry: "after-change",
-    advice: "Connect to one of the addresses in the message.",
+    advice: "Connect to an address in the message.",
   },
   {
     code: "CROSSSLOT",
-    meaning:
-      "The command's keys belong to different Paxos groups, and Paxlock cannot move them into one group.",
+    meaning: "The command's keys cannot be moved into one group.",
     retry: "never",
     advice: "Give related keys the same hash tag, as in {order7}:a and {order7}:b.",
   },
   {
     code: "LIMIT",
     meaning:
-      "The request or its reply exceeds a fixed limit. Tenants also receive LIMIT if a lease is too long or a request is too expensive.",
+      "The request or its reply exceeds a fixed limit, or a tenant's limit on leases or request cost.",
     retry: "never",
     advice: "Send or request less. The message names the limit.",
   },
@@ -153,10 +147,9 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "QUOTA",
     meaning:
-      "The tenant has reached one of its configured limits, or has too many subscriptions or waiting HTTP requests on this node.",
+      "The tenant has reached a configured limit, or has too many subscriptions or waiting HTTP requests on this node.",
     retry: "safe",
-    advice:
-      "The error message says when to retry. Check TENANT USAGE, and raise limits with TENANT SET.",
+    advice: "The message says when to retry. Check TENANT USAGE, and raise limits with TENANT SET.",
   },
   {
     code: "MISCONF",
@@ -167,7 +160,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "NOHISTORY",
     meaning:
-      "LOCK.HISTORY has nothing to read: history is off, it is not stored in PostgreSQL, or the database has no cluster, or several, with that ID.",
+      "History is off or not in PostgreSQL, or the database has no cluster, or several, with that ID.",
     retry: "after-change",
     advice: "Check the node's --history option.",
   },
@@ -181,7 +174,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "UNKNOWN",
     meaning:
-      "The leader or the disk did not respond in time, or a command such as FLUSHALL reached only some Paxos groups. The command may have taken effect, or may still do so.",
+      "The leader or the disk did not respond in time, or a command such as FLUSHALL reached only some groups. The command may have taken effect, or may still do so.",
     retry: "after-change",
     advice:
       "Read the key to learn the outcome, or retry if the command is idempotent. Paxlock's own client retries automatically, but Redis libraries do not.",
@@ -189,7 +182,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "CLUSTERDOWN",
     meaning:
-      "The key's Paxos group has no reachable leader, or this node is not a cluster member. The command did not run.",
+      "The key's group has no reachable leader, or this node is not a cluster member. The command did not run.",
     retry: "safe",
     advice: "Retry after a delay, or at another node.",
   },

@@ -19,8 +19,7 @@ export interface MeantDifference {
 /** `run-program.ts` checks this difference itself, because there is no reply to compare. */
 export const CLOSED_FOR_STRANGERS: MeantDifference = {
   title: "An unauthenticated client with many unread replies is not disconnected.",
-  reason:
-    "Paxlock stops reading the client's requests, whereas Redis disconnects the client at 1 KB of unread replies.",
+  reason: "Paxlock stops reading its requests, whereas Redis disconnects it at 1 KB.",
   applies: () => false,
   example: [],
 };
@@ -117,8 +116,7 @@ const NEWER: readonly MeantDifference[] = [
 const NARROWER: readonly MeantDifference[] = [
   {
     title: "`WATCH` on a nonexistent key does not notice if the key is created and deleted again.",
-    reason:
-      "`WATCH` detects changes by comparing version numbers, and a missing key has no version.",
+    reason: "`WATCH` compares version numbers, and a missing key has none.",
     applies: (pair) => isCalled(pair, "exec") && /^(\*-1|_)\r\n$/.test(pair.theirs),
     example: [],
   },
@@ -131,15 +129,14 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "If a script calls an unknown command, the error names that command.",
-    reason: "A line number is not enough, because scripts often call several commands on one line.",
+    reason: "One line often calls several commands.",
     applies: ({ theirs, ours }) =>
       theirs === ours.replace(/(Unknown Redis command called from script): '[^']*'/, "$1"),
     example: [["EVAL", "return redis.call('nosuch')", "0"]],
   },
   {
     title: "`ACL SETUSER` rejects selectors and the names of module commands.",
-    reason:
-      "Instead of an ACL selector, create a second user. Paxlock has no modules, so it rejects their commands as unknown.",
+    reason: "Paxlock has no modules. Instead of a selector, create a second user.",
     applies: (pair) =>
       isCalled(pair, "acl", "setuser") &&
       /^-ERR .*(selectors are not supported|Unknown command)/.test(pair.ours),
@@ -154,8 +151,7 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "`PUBLISH` and `SPUBLISH` return 0 in a script.",
-    reason:
-      "A script's messages are delivered only after it ends, so the script cannot know the number of receivers.",
+    reason: "A script's messages are delivered only after it ends.",
     applies: ({ args, theirs, ours }) =>
       /^eval/i.test(args[0] ?? "") &&
       /publish/i.test(args[1] ?? "") &&
@@ -166,8 +162,7 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "Scripts cannot call `PUBSUB`.",
-    reason:
-      "A script must give the same result on every node, but each node has different subscribers.",
+    reason: "Scripts must be deterministic, but each node has different subscribers.",
     applies: ({ args, ours }) =>
       /^eval/i.test(args[0] ?? "") &&
       /pubsub/i.test(args[1] ?? "") &&
@@ -184,7 +179,7 @@ const NARROWER: readonly MeantDifference[] = [
     title:
       "A write that changes neither a string's value nor its expiry does not invalidate client-side caches.",
     reason:
-      "Otherwise the rueidislock library would loop forever, because it rewrites its lock after every invalidation.",
+      "Otherwise rueidislock would loop forever, because it rewrites its lock after every invalidation.",
     applies: NEVER,
     example: [],
   },
@@ -197,7 +192,7 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "`CONFIG` covers only Paxlock's settings, some of which are read-only.",
-    reason: "Other Redis settings would have no effect in Paxlock. `appendonly` is always `yes`.",
+    reason: "Other settings would have no effect. `appendonly` is always `yes`.",
     applies: (pair) => isCalled(pair, "config", "get", "set") && pair.args[2] === "appendonly",
     example: [["CONFIG", "GET", "appendonly"]],
   },
@@ -227,7 +222,7 @@ const NARROWER: readonly MeantDifference[] = [
   {
     title:
       "With several groups, scripts and transactions cannot run whole-database commands such as `DBSIZE`.",
-    reason: "A script or transaction runs in one Paxos group, which has only some of the keys.",
+    reason: "They run in one group, which has only some keys.",
     applies: ({ ours }) =>
       /CROSSSLOT (Script attempted to access all keys|a transaction runs)/.test(ours),
     severalGroups: true,
@@ -254,7 +249,7 @@ const TIMES: readonly MeantDifference[] = [
   },
   {
     title: "`DBSIZE` does not count a key written with an expiry in the past.",
-    reason: "Paxlock deletes an already expired key immediately, whereas Redis deletes it lazily.",
+    reason: "Paxlock deletes it immediately, whereas Redis does so lazily.",
     applies: (pair) =>
       isCalled(pair, "dbsize") && Number(pair.ours.slice(1)) < Number(pair.theirs.slice(1)),
     example: [["SET", "k", "v", "PXAT", "1"], ["DBSIZE"]],
@@ -280,7 +275,7 @@ const TIMES: readonly MeantDifference[] = [
   },
   {
     title: "`QUIT` closes the connection even after `CLIENT REPLY OFF`.",
-    reason: "Redis leaves the connection open if replies are off.",
+    reason: "Redis leaves it open.",
     applies: NEVER,
     example: [],
   },
@@ -290,14 +285,14 @@ const TIMES: readonly MeantDifference[] = [
 const SCRIPTS: readonly MeantDifference[] = [
   {
     title: "Lua's `tostring` prints the address of any table or function as zero.",
-    reason: "Real memory addresses would make a script's result differ between nodes.",
+    reason: "Real addresses differ between nodes.",
     applies: ({ theirs, ours }) => ADDRESS.test(theirs) && ours.includes(": 0x000000000000"),
     example: [["EVAL", "return tostring({})", "0"]],
   },
   {
     title:
       "Scripts cannot iterate over or serialise a Lua table whose keys are tables or functions.",
-    reason: "The iteration order would depend on memory addresses, which differ between nodes.",
+    reason: "The order would depend on each node's memory addresses.",
     applies: ({ ours }) => ours.includes("is not deterministic"),
     example: [["EVAL", "return cmsgpack.pack({[{}] = 1})", "0"]],
   },
@@ -309,7 +304,7 @@ const SCRIPTS: readonly MeantDifference[] = [
   },
   {
     title: "If both arguments of `math.pow` or `math.fmod` are invalid, the error names the first.",
-    reason: "In Redis, which argument is named depends on the C compiler.",
+    reason: "In Redis, this depends on the C compiler.",
     applies: ({ theirs, ours }) =>
       /bad argument #2 to '(pow|fmod)'/.test(theirs) &&
       /bad argument #1 to '(pow|fmod)'/.test(ours),

@@ -17,25 +17,21 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   { commands: ["delifeq"], note: "`DELIFEQ key value` equals `DELEX key IFEQ value`." },
   {
     commands: ["mget", "del", "unlink", "exists", "touch"],
-    note: "These commands are not atomic if their keys belong to different Paxos groups.",
+    note: "These commands are not atomic across groups.",
   },
   {
     commands: ["keys", "randomkey", "dbsize", "flushall", "flushdb"],
-    note: "These commands run on one Paxos group at a time, so they are not atomic. `FLUSHALL` and `FLUSHDB` ignore `ASYNC` and `SYNC`.",
+    note: "These commands are not atomic across groups. `FLUSHALL` and `FLUSHDB` ignore `ASYNC` and `SYNC`.",
   },
-  { commands: ["scan"], note: "Cursor values have a different format than in Redis." },
+  { commands: ["scan"], note: "Cursors have a different format." },
   { commands: ["hscan", "sscan", "zscan"], note: "Return the whole collection in one call." },
   {
     commands: ["hrandfield", "srandmember", "zrandmember"],
     note: "A negative count can request at most 100,000 elements.",
   },
   {
-    commands: ["wait", "waitaof"],
-    note: "`WAIT` immediately returns 0, and `WAITAOF` returns `[1, 0]`, because acknowledged writes are already on disk.",
-  },
-  {
-    commands: ["eval", "evalsha", "eval_ro", "evalsha_ro"],
-    note: "Scripts are [deterministic and limited](redis-differences.md#scripts-and-transactions).",
+    commands: ["waitaof"],
+    note: "Immediately returns `[1, 0]`, because acknowledged writes are already on disk.",
   },
   {
     commands: ["script"],
@@ -44,10 +40,6 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   {
     commands: ["exec"],
     note: "In a transaction, blocking commands return immediately, and `PUBLISH` returns 0. A command that cannot run in a transaction, such as `SUBSCRIBE`, yields an error in the `EXEC` reply.",
-  },
-  {
-    commands: ["subscribe", "psubscribe"],
-    note: "The channel `__lock@<db>__:<key>` carries [lock events](../locks.md#events).",
   },
   {
     commands: ["publish", "spublish"],
@@ -73,7 +65,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["monitor"],
-    note: "Shows only the commands that other clients send to this node, not those run by scripts. Commands longer than 1 MB are truncated in the output.",
+    note: "Shows only the commands that other clients send to this node, not those run by scripts. Commands longer than 1 MB are truncated.",
   },
   { commands: ["slowlog"], note: "Logged durations include waiting for disk writes." },
   {
@@ -86,7 +78,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["sentinel"],
-    note: "Works only on `--sentinel-port`. The supported subcommands are `CKQUORUM`, `GET-MASTER-ADDR-BY-NAME`, `MASTER`, `MASTERS`, `REPLICAS` and `SENTINELS`.",
+    note: "Works only on `--sentinel-port`, and supports `CKQUORUM`, `GET-MASTER-ADDR-BY-NAME`, `MASTER`, `MASTERS`, `REPLICAS` and `SENTINELS`.",
   },
 ];
 
