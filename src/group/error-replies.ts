@@ -125,12 +125,6 @@ export const READ_STALLED = errorReply(
     "effect, retry",
 );
 
-/** A read found a key whose whole TTL was shorter than the commit of the write that set it. */
-export const READ_OVERDUE = errorReply(
-  "TRYAGAIN a key of this read has just expired, and its deletion is not committed yet; " +
-    "it had no effect, retry",
-);
-
 /** A read cannot be retried, because it might see a later write of its pipeline. */
 export const READ_LOST = errorReply(
   "TRYAGAIN the leader of the group changed, or its reply was lost, while this read " +

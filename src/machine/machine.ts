@@ -61,8 +61,6 @@ export interface PlacedRead {
   readonly arrival?: { readonly nowMs: Millis; readonly wallMs: WallMillis } | null;
   /** Set by {@link Machine.apply}. */
   reply: Reply;
-  /** Set by {@link Machine.apply}: see {@link Machine.sawDue}. */
-  sawDue?: boolean;
 }
 
 /** Decides where a slice ends. Only heavy operations are charged, and a slice ends only before one. */
@@ -377,7 +375,6 @@ export class Machine {
       if (isCharged) budget.start();
       events.beginOperation(entry.operations.length + this.readsDone, null);
       read.reply = this.read(read.operation, read.arrival ?? entry);
-      read.sawDue = this.sawDue;
       events.endOperation();
       this.#keyspace.begin(entry, false);
       if (isCharged) budget.charge(read.reply);

@@ -26,8 +26,6 @@ export interface Arrival {
   readonly wallMs: WallMillis;
   /** The log index of the first entry that is proposed after the read arrived. */
   readonly nextIndex: LogIndex;
-  /** True if the read was sent before the reply to a write, so that it may run at that write's time. */
-  readonly isBehindWrites: boolean;
   /** A heartbeat round that began after the read arrived, or null until one has. */
   round: number | null;
 }
@@ -73,13 +71,7 @@ export class Batch {
   }
 
   addRead(operation: Operation, sink: ReplySink, arrival: Arrival | null = null): void {
-    this.reads.push({
-      operation,
-      after: this.operations.length,
-      arrival,
-      reply: null,
-      sawDue: false,
-    });
+    this.reads.push({ operation, after: this.operations.length, arrival, reply: null });
     this.readSinks.push(sink);
   }
 

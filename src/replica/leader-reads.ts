@@ -40,6 +40,8 @@ function midEntryReply({ operation, reply }: PlacedRead): Reply {
   return [version - 1, state];
 }
 
+type ReadMethod = "read" | "trialRead";
+
 export class LeaderReads {
   /** The reads that wait for a majority. */
   readonly pending = new ReadIndexQueue();
@@ -86,17 +88,13 @@ export class LeaderReads {
     const { leads, meter, paxos } = this.#group;
     if (leads) meter.count(operation);
     const mayRead = leads && !this.#group.agreement.isSuspended;
+    if (mayRead && paxos.mayBeOvertaken) {
+      this.#join(this.#proposals.at(paxos.sharedIndex), operation, sink);
+      return true;
+    }
     const reply = mayRead ? this.#readIfAffordable(operation) : undefined;
     if (reply === undefined || this.#sawExpiredKey) {
       this.#proposals.building().addRead(operation, sink);
-      return true;
-    }
-    if (paxos.mayBeOvertaken) {
-      // The reply may lack an acknowledged write. It has only shown that the read needs no new entry to expire a key.
-      const shared = this.#proposals.at(paxos.sharedIndex);
-      if (shared === null || shared.closedToReads)
-        this.#proposals.building().addRead(operation, sink);
-      else shared.addRead(operation, sink, this.#arrive({ isBehindWrites: false }));
       return true;
     }
     if (this.hasLease()) {
@@ -117,7 +115,8 @@ export class LeaderReads {
     const { leads, paxos } = this.#group;
     const overlaps =
       leads && (paxos.hasDistantMembers || paxos.mayBeOvertaken) && !this.#proposals.hasWaiting;
-    newest.addRead(operation, sink, overlaps ? this.#arrive({ isBehindWrites: true }) : null);
+    if (overlaps) this.#join(newest, operation, sink);
+    else newest.addRead(operation, sink);
     return true;
   }
 
@@ -163,7 +162,7 @@ export class LeaderReads {
     for (let position = from; position < to; position += 1) {
       const read = present(reads[position], "each sink has a read");
       const { operation, arrival } = read;
-      const reply = this.#replyOf(read, operations.length);
+      const reply = read.after < operations.length ? midEntryReply(read) : read.reply;
       // The batch lives until its last slice.
       read.reply = null;
       const sink = present(readSinks[position], "each read has a sink");
@@ -187,25 +186,25 @@ export class LeaderReads {
     }
   }
 
-  #replyOf(read: Batch["reads"][number], writes: number): Reply {
-    // An unapplied write set a TTL that ran out before the read arrived. A new entry could follow later writes of its pipeline.
-    const isOverdue = read.sawDue === true && read.arrival?.isBehindWrites === false;
-    if (isOverdue && this.#group.diskRefusal === null) return errors.READ_OVERDUE;
-    return read.after < writes ? midEntryReply(read) : read.reply;
-  }
-
-  #arrive({ isBehindWrites }: Pick<Arrival, "isBehindWrites">): Arrival {
+  /**
+   * Adds a read to a batch in flight, unless a trial shows that it needs a new entry to expire a key. The trial cannot
+   * see a TTL that an unapplied entry sets. If that TTL has run out, the read returns the key with no time left.
+   */
+  #join(batch: Batch | null, operation: Operation, sink: ReplySink): void {
+    if (
+      batch === null ||
+      batch.closedToReads ||
+      this.#readIfAffordable(operation, "trialRead") === undefined ||
+      this.#sawExpiredKey
+    ) {
+      this.#proposals.building().addRead(operation, sink);
+      return;
+    }
     const { time, paxos } = this.#group;
     const nowMs = time.nowMs();
-    const arrival = {
-      nowMs,
-      wallMs: time.wallMs(nowMs),
-      nextIndex: paxos.nextIndex,
-      isBehindWrites,
-      round: null,
-    };
+    const arrival = { nowMs, wallMs: time.wallMs(nowMs), nextIndex: paxos.nextIndex, round: null };
     this.#arrivals.push(arrival);
-    return arrival;
+    batch.addRead(operation, sink, arrival);
   }
 
   #resolve(reads: readonly PendingRead[]): void {
@@ -215,29 +214,26 @@ export class LeaderReads {
   /** Repeats a lock request lookup just before replying, so that the remaining lease in the reply is current. */
   #refreshed(operation: Operation, reply: Reply): Reply {
     return this.#group.leads && upgrade(operation, FEATURE_LEVEL).kind === "lock-requests"
-      ? this.#readState(operation)
+      ? this.#readState(operation, "read")
       : reply;
   }
 
   /** Returns undefined if the read must go through the log. While no entry can be stored, it never waits for a budget. */
-  #readIfAffordable(operation: Operation): Reply | undefined {
+  #readIfAffordable(operation: Operation, method: ReadMethod = "read"): Reply | undefined {
     if (this.#group.isApplying) return undefined;
-    if (!isHeavy(operation)) return this.#readState(operation);
+    if (!isHeavy(operation)) return this.#readState(operation, method);
     const isOverBudget = this.#budget.isSpent || this.pending.isFull;
     if (isOverBudget && this.#group.diskRefusal === null) return undefined;
     this.#budget.start();
-    const reply = this.#readState(operation);
+    const reply = this.#readState(operation, method);
     this.#budget.charge(reply);
     return reply;
   }
 
-  #readState(operation: Operation): Reply {
-    const { machine, paxos, time } = this.#group;
+  #readState(operation: Operation, method: ReadMethod): Reply {
+    const { machine, time } = this.#group;
     const nowMs = time.nowMs();
-    const context = { nowMs, wallMs: time.wallMs(nowMs) };
-    return paxos.mayBeOvertaken
-      ? machine.trialRead(operation, context)
-      : machine.read(operation, context);
+    return machine[method](operation, { nowMs, wallMs: time.wallMs(nowMs) });
   }
 
   /**

@@ -98,12 +98,22 @@ suite("replica/early-answers", (test) => {
     assert.is(world.answered(expired), null);
   });
 
-  test("a read never returns a key that expired before the leader applied its write", () => {
+  test("a key whose TTL is shorter than its commit causes no error, and has no time left", () => {
     const { world, leader, two } = start();
     world.answered(two.write(0, setNx("k", "owner", 10)));
     world.pass(2);
-    assert.match(textOf(world.answered(leader.read(0, get("k")))), /^TRYAGAIN .* just expired/);
+    assert.is(world.answered(leader.read(0, pttl("k"))), 0);
     assert.is(world.answered(leader.read(0, get("k"))), null);
+  });
+
+  test("a forwarded read behind a read that joined an entry does not see an expired key", () => {
+    const { world, leader, two, three } = start({}, 140);
+    leader.write(0, setNx("k", "owner", 1_000));
+    world.pass(920);
+    two.write(0, setNx("other", "owner"));
+    world.pass(125);
+    three.read(0, get("first"));
+    assert.is(world.answered(three.read(0, get("k"))), null);
   });
 
   test("a read during an early answer counts as one keyspace hit", () => {

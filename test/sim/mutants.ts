@@ -275,7 +275,7 @@ export const MUTANTS: readonly Mutant[] = [
     title: "a read misses a write that a shared vote has committed",
     known: "mutant-55",
     file: "replica/leader-reads.ts",
-    find: "if (paxos.mayBeOvertaken) {",
+    find: "if (mayRead && paxos.mayBeOvertaken) {",
     replace: "if (false) {",
     flags: [...EARLY, "--clients=16", "--lock-clients=0"],
     runs: 200,
