@@ -7,6 +7,7 @@ import {
   leadMs,
 } from "../../backup/counter-floor.ts";
 import { freezeFor, longestKnownLease } from "../../backup/freeze-time.ts";
+import { formatDuration } from "../../base/format-duration.ts";
 import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
 import type { AbandonPlan, AbandonRequest } from "../../commands/paxos/paxos-abandon.ts";
 import { findGroup } from "../../group/group.ts";
@@ -19,7 +20,7 @@ import type { ClusterRecord } from "../../machine/records.ts";
 import type { CounterFloor } from "../../machine/restore/fields.ts";
 import { MERGED_FREEZE_MS } from "../../machine/restore/fields.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import { best, durationText, nodesText } from "../balance/cluster-state.ts";
+import { best, nodesText } from "../balance/cluster-state.ts";
 import { clusterIdOf } from "../status/status.ts";
 import { agreedOffset } from "./clocks.ts";
 import { targetAmong } from "./abandon-round.ts";
@@ -257,7 +258,7 @@ class Planner {
     if (offsetsMs.length < 2) this.#warnings.push("Could not compare the clocks of the nodes.");
     const offsetMs = agreedOffset(offsetsMs);
     if (offsetMs === null && tokensAbove === null) {
-      const spread = durationText(Math.max(...offsetsMs) - Math.min(...offsetsMs));
+      const spread = formatDuration(Math.max(...offsetsMs) - Math.min(...offsetsMs));
       return `the clocks of the nodes differ by ${spread}, so no safe token can be computed; correct the wrong clocks, or ${GIVE_TOKEN}`;
     }
     // A fast clock would raise the tokens above those of later restores.
@@ -274,7 +275,7 @@ class Planner {
     const latestMs = clock.wallMs() + (offsetMs ?? Math.max(...offsetsMs));
     const aheadMs = leadMs(floor, latestMs);
     if (aheadMs <= CLOCK_TOLERANCE_MS) return floor;
-    const risk = `for ${durationText(catchUpMs(floor, latestMs))}, a restore of an earlier backup could issue lower tokens`;
+    const risk = `for ${formatDuration(catchUpMs(floor, latestMs))}, a restore of an earlier backup could issue lower tokens`;
     const computed = floorFor(known, { nowMs: Math.max(latestMs, copiedMs), copiedMs }, 0n);
     if (
       typeof computed !== "string" &&

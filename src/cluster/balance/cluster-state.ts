@@ -120,7 +120,3 @@ export function hashSlotsText(slots: KeySlots): string {
   const { size } = [...new Set(slots.namespaces)].reduce((all, one) => all.union(one));
   return `${size} hash ${size === 1 ? "slot" : "slots"}`;
 }
-
-export function durationText(ms: Millis): string {
-  return ms < 120_000 ? `${Math.round(ms / 1_000)} s` : `${Math.round(ms / 60_000)} minutes`;
-}

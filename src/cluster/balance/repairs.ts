@@ -1,11 +1,12 @@
 /** Plans the replacement of one replica: on a lost node, on a node that is being removed, or in a crowded zone. */
+import { formatDuration } from "../../base/format-duration.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { Outage } from "../../admin/status.ts";
 import type { ClusterMap } from "../../machine/cluster-map.ts";
 import { hostsOf, isBalancing, isDraining, zoneOf } from "../../machine/placement.ts";
 import { isLeaving } from "../../machine/split/sides.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
-import { best, bytesAt, durationText, totalAt, usableNodes } from "./cluster-state.ts";
+import { best, bytesAt, totalAt, usableNodes } from "./cluster-state.ts";
 
 /** Counts the pairs of nodes that share a zone. A node without a zone shares none. */
 export function zoneConflicts(map: ClusterMap, nodes: readonly NodeId[]): number {
@@ -39,7 +40,7 @@ export function replaceLost(state: ClusterState, warnings: Warnings): Step | nul
           `two replicas would share a zone; add a node in zone ${zoneOf(map, node) || "of its own"}, or use PAXOS.REMOVENODE`,
         );
       } else {
-        const reason = `node ${node} ${fault}, and has been for ${durationText(faultMs)}`;
+        const reason = `node ${node} ${fault}, and has been for ${formatDuration(faultMs, "coarse")}`;
         return replacement(map, group.id, { from: node, to: found }, reason);
       }
     }

@@ -289,7 +289,7 @@ suite(
       scene.lose(5, 6);
       for (const id of [1, 2]) skew(scene, id, DAY_MS);
 
-      scene.assertRefused(`1 ${HOLD}`, /^ERR the clocks of the nodes differ by 1440 minutes/);
+      scene.assertRefused(`1 ${HOLD}`, /^ERR the clocks of the nodes differ by 24 h 0 min/);
       const floor = scene.abandon(`1 ${HOLD} TOKENSABOVE ${token}`)["tokens-above"] as string;
 
       assert.ok(BigInt(floor) > token && BigInt(floor) <= restoredToken(scene));

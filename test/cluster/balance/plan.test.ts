@@ -196,7 +196,7 @@ suite("balancer: failures and operators", (test) => {
     assert.is(assertQuiet(model, 9 * MINUTE).detail, "node 5 is unreachable");
     model.run(MINUTE);
     model.settle();
-    assert.match(model.describe(), "node 5 is unreachable, and has been for 10 minutes");
+    assert.match(model.describe(), "node 5 is unreachable, and has been for 10 min");
     assert.not.ok(model.slots.some((_, id) => hostsOf(model.map, id).includes(5)));
   });
 
