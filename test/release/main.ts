@@ -47,6 +47,9 @@ async function release(): Promise<void> {
 
   // The later stages need the Go that .ci/run installs if the system has none.
   process.env["PATH"] += `${delimiter}${resolve(".tmp/go/bin")}`;
+  // They also use its Node for servers and simulations. The planted bugs would otherwise take twice as long.
+  const newestNode = resolve(`.tmp/node-26/node_modules/node-linux-${process.arch}/bin/node`);
+  Object.assign(process.env, { SERVER_NODE: newestNode, SIMULATOR_NODE: newestNode });
   runStages(STAGES, ".tmp/release/passed", sourceId);
   run("npm run --silent docs");
   const results = changed(["."]);

@@ -3,6 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export PAXLOCK_TEST_BUILT=1
+unset SERVER_NODE SIMULATOR_NODE
 
 # Paxos, the machine, the replica and the router use no Node APIs, so only the engine could break them. A seed must
 # give the same digest under every Node, because replicas would otherwise diverge.

@@ -171,6 +171,7 @@ async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promi
       for (const id of ids) {
         await cluster.node(id).restart(build, options);
         await cluster.untilWell();
+        await status(cluster, id);
       }
     };
     try {
