@@ -14,7 +14,7 @@ import { assert } from "./assert.ts";
 /** Estimated size at which a batch is closed. This keeps each apply and each frame short. */
 export const ENTRY_BYTES_MAX = 1024 * 1024;
 
-/** Commands in one transaction or log entry. Running 4,096 commands blocks the node for about 5 ms. */
+/** Commands in one transaction or log entry. Running them blocks the node for about 5 ms. */
 export const ENTRY_OPERATIONS_MAX = 4096;
 
 /**
@@ -61,16 +61,12 @@ export const UNHURRIED_LOG_BYTES_MAX = 256 * 1024;
 export const LONE_WINDOW_ENTRIES = 2;
 
 /**
- * HTTP connections. At the limit, the node closes the longest-idle connection of the client group with the most
- * connections. Clients are grouped by tenant, with one extra group for users without a tenant and one for
- * unauthenticated clients.
+ * HTTP connections. At the limit, the node closes the longest-idle connection of the tenant with the most. Users
+ * without a tenant count as one tenant, and unauthenticated clients as another.
  */
 export const HTTP_CONNECTIONS_MAX = 1_024;
 
-/**
- * HTTP requests waiting for locks. The limit keeps some of the 1,024 HTTP connections free for health checks and lock
- * releases.
- */
+/** HTTP requests waiting for locks. The other HTTP connections stay free for health checks and lock releases. */
 export const HTTP_WAITS_MAX = 768;
 
 /**
@@ -149,8 +145,7 @@ export const DEFAULT_NODE_CAPACITY = 20_000;
 export const PLACEMENT_ACTIONS_KEPT_MAX = 16;
 
 /**
- * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. Each undeclared key makes Paxlock move
- * the script's keys into one group and rerun the script.
+ * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. Each one costs a slot move and a rerun.
  */
 export const SCRIPT_RERUNS_MAX = 16;
 
@@ -431,8 +426,8 @@ export const TENANT_PACE_FACTOR = 2;
 export const TENANT_PACE_EXTRA = 2_000;
 
 /**
- * Lua instructions per extra request. Every 1,000 instructions count as one more request against a tenant's rate limit.
- * That is about the CPU cost of a simple request.
+ * Lua instructions per extra request. They cost about as much CPU time as a simple request, so they count against
+ * `RATE`.
  */
 export const TENANT_REQUEST_STEPS = 1_000;
 
@@ -451,22 +446,17 @@ export const TENANT_REQUEST_MS_MAX = 2_000;
  */
 export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
 
-/**
- * Free Lua instructions per request. A script's first 2,000 instructions, enough for any lock library, do not count
- * against a tenant's rate limit.
- */
+/** Free Lua instructions per request. They are enough for any lock library, and do not count against `RATE`. */
 export const TENANT_FREE_STEPS = 2_000;
 
 /**
- * Burst of Lua instructions, per group. A tenant's scripts may briefly run 500,000 instructions (a few milliseconds)
- * more than its rate limit allows. After a longer burst, the tenant's scripts, transactions, scans and reads fail with
- * `QUOTA`.
+ * Burst of Lua instructions, per group. A tenant may exceed its rate by these few milliseconds of work. After that, its
+ * scripts, transactions, scans and reads fail with `QUOTA`.
  */
 export const TENANT_BURST_STEPS = 500_000;
 
 /**
- * Lua instructions per script while a tenant is throttled. A throttled tenant can still release and extend locks,
- * because lock scripts need only about 1,000 instructions.
+ * Lua instructions per script while a tenant is throttled. Scripts that release or extend locks need only about 1,000.
  */
 export const TENANT_DEBTOR_STEPS = 5_000;
 
@@ -512,7 +502,7 @@ export const STATE_DATABASES = REDLOCK_LOCKS_DATABASE + 1;
 /** Bits of a password from ACL GENPASS, as in Redis. */
 export const PASSWORD_BITS_MAX = 4096;
 
-/** Users. Whenever an ACL user is modified, every node scans all users in memory. */
+/** Users. Every node scans all users whenever one changes. */
 export const USERS_MAX = 4096;
 
 /**
@@ -537,8 +527,8 @@ export const PATTERN_BYTES_MAX = 1024;
 export const PATTERN_FREE_COMPARISONS = 4;
 
 /**
- * Pattern comparisons of one read or published message, beyond four per byte of each name. Matching blocks the node. For a
- * message, the node disconnects the subscribers of the patterns that it could not match within the limit.
+ * Pattern comparisons of one read or published message, beyond four per byte of each name. Matching blocks the node.
+ * For a message, the node disconnects the subscribers of the patterns that it could not finish.
  */
 export const PATTERN_COMPARISONS_MAX = 20_000_000;
 
@@ -549,8 +539,8 @@ export const CLIENT_NAME_BYTES_MAX = 1024;
 export const IDENTITY_NAME_BYTES_MAX = 128;
 
 /**
- * Total size of the values that a script or transaction replaces or deletes. The old values stay in memory in case the
- * changes must be rolled back.
+ * Total size of the values that a script or transaction replaces or deletes. The old values stay in memory for a
+ * rollback.
  */
 export const SCRIPT_REPLACED_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -590,7 +580,7 @@ export const LIST_SCANNED_MAX = Math.floor(VALUE_BYTES_MAX / ELEMENT_OVERHEAD_BY
 export const OPERATION_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Lease or expiry time. Longer times would produce deadlines that JavaScript cannot represent exactly.
+ * Lease or expiry time. JavaScript cannot represent later deadlines exactly.
  *
  * This is about 142,000 years.
  */
@@ -609,7 +599,7 @@ export const CLIENT_OVERHEAD_BYTES = 128;
 
 /**
  * Memory for keys and values. One gigabyte holds about three million locks. Data is also limited to about 40% of the
- * smallest Node.js heap in the cluster, because a node holds two copies while receiving a snapshot.
+ * cluster's smallest Node.js heap, because a node holds two copies while receiving a snapshot.
  *
  * Each key counts with its value and {@link ITEM_OVERHEAD_BYTES}. The leader records the lowest limit of all nodes in
  * the log.
@@ -672,7 +662,7 @@ export const LOCK_OWNER_BYTES_MAX = 1024;
 /** Size of `DATA`. `DATA` holds a short note, such as a host name. */
 export const LOCK_DATA_BYTES_MAX = 4096;
 
-/** Size of `REASON`. The reason for `LOCK.BREAK` or `LOCK.REVOKE` is stored with the lock and sent to subscribers. */
+/** Size of `REASON`. The reason is stored with the lock and sent to subscribers. */
 export const LOCK_REASON_BYTES_MAX = 1024;
 
 /** Duration of a lock's `WAIT`, `DELAY` or `CLAIM` option. Node.js timers cannot run for longer than about 24 days. */
@@ -705,7 +695,7 @@ export const LOCK_WATCH_MS_DEFAULT = 30_000;
 /** Highest PRIORITY. The lowest is 0. */
 export const LOCK_PRIORITY_MAX = 9;
 
-/** Permits of a semaphore. More permits allow more holders, which slows down `LOCK.INFO`. */
+/** Permits of a semaphore. More holders would slow down `LOCK.INFO`. */
 export const LOCK_PERMITS_MAX = 65_536;
 
 /** Keys in `LOCK.ACQUIREALL`. All the locks are granted in one atomic step, which must stay short. */
@@ -764,9 +754,8 @@ export const ELEMENT_ANSWERS_BYTES_MAX = 16 * 1024 * 1024;
 export const LOST_SESSION_KEPT_MS = 3_600_000;
 
 /**
- * Records of ended client sessions, per group. Paxlock remembers ended sessions so that `LOCK.SESSION RESUME` can tell
- * a reconnecting client that it lost locks. The limit covers several failed nodes. Session records are kept for up to
- * an hour, and use at most a quarter of the group's memory.
+ * Records of ended client sessions, per group. `LOCK.SESSION RESUME` needs them to report lost locks. The limit covers
+ * several failed nodes. Records last up to an hour, and use at most a quarter of the group's memory.
  */
 export const LOST_SESSIONS_MAX = 50_000;
 
@@ -863,7 +852,7 @@ export const LOCK_SEQUENCE_OVERHEAD_BYTES = 640;
 /** Default COUNT of LOCK.QUEUE. */
 export const LOCK_QUEUE_COUNT_DEFAULT = 100;
 
-/** Waiters that one `LOCK.QUEUE` call returns (`COUNT`). Listing 10,000 waiters blocks the node for about 100 ms. */
+/** Waiters that one `LOCK.QUEUE` call returns (`COUNT`). Listing them blocks the node for about 100 ms. */
 export const LOCK_QUEUE_COUNT_MAX = 10_000;
 
 /** Default COUNT of LOCK.LIST. */
@@ -914,8 +903,8 @@ export const LOCK_WATCHERS_MAX = 100_000;
 export const LOCK_CHANGES_KEPT_MAX = 16_384;
 
 /**
- * Waiting lock requests per group that one deadlock search examines. The node serves no clients while it searches for
- * deadlocks. With more than 20,000 waiting requests, a deadlock may go undetected until the queues shrink.
+ * Waiting lock requests per group that one deadlock search examines. The search blocks the node. Beyond the limit, a
+ * deadlock may go undetected until the queues shrink.
  */
 export const LOCK_EDGES_LOOKED_MAX = 20_000;
 
@@ -957,16 +946,16 @@ export const CONNECTION_SUBSCRIPTIONS_MAX = 16_384;
 export const SUBSCRIPTION_OVERHEAD_BYTES = 256;
 
 /**
- * Memory for a node's subscriptions. The limit is enough for about 400,000 subscriptions. One tenant may use at most
- * half of the subscription memory not used by others.
+ * Memory for a node's subscriptions. The limit is enough for about 400,000 subscriptions. A tenant may use half of what
+ * others leave free.
  *
  * The estimate assumes names of 64 bytes, plus {@link SUBSCRIPTION_OVERHEAD_BYTES} each.
  */
 export const SUBSCRIPTIONS_BYTES_MAX = 128 * 1024 * 1024;
 
 /**
- * Distinct subscription patterns on a node. Every published message is matched against every pattern. If other clients
- * use N patterns, one tenant may use at most (4,096 − N)/2.
+ * Distinct subscription patterns on a node. Every published message is matched against every pattern. A tenant may use
+ * half of what others leave free.
  *
  * A short pattern takes about 120 ns, and matching blocks the node.
  */
@@ -1058,10 +1047,7 @@ export const TRACKED_PREFIXES_BYTES_MAX = 256 * 1024;
  */
 export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
 
-/**
- * Total size of a transaction's replies. Replies are buffered in memory; once they reach the limit, the remaining
- * replies become errors.
- */
+/** Total size of a transaction's replies. Replies are buffered in memory. Those beyond the limit become errors. */
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
@@ -1111,7 +1097,7 @@ export const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 export const CONNECTION_INPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Replies that wait for one connection. A connection that exceeds the limit is closed to free memory.
+ * Replies that wait for one connection. At the limit, the connection is closed to free memory.
  *
  * Replies that share memory with the keys do not count.
  */
@@ -1185,7 +1171,7 @@ export const SCRIPT_ALLOCATED_BYTES_MAX = 256 * 1024 * 1024;
 export const SCRIPT_REPLY_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Nesting depth of a script's reply. Without a limit, a Lua table that contains itself would produce an endless reply.
+ * Nesting depth of a script's reply. A Lua table that contains itself would produce an endless reply.
  *
  * Redis stops near the end of its C stack.
  */

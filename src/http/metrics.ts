@@ -101,7 +101,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_upgrade_held",
-    help: "1 while this node's --hold-feature-level holds back an upgrade, otherwise 0",
+    help: "1 while this node's --hold-feature-level holds back an upgrade",
     read: (server) => {
       const own = server.status().nodes.find(({ node }) => node === server.nodeId);
       return [[Number(own?.pinnedLevel !== undefined)]];
@@ -109,7 +109,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_peer_connected",
-    help: "1 if this node has a link to the other member, otherwise 0",
+    help: "1 if this node has a link to the other member",
     read: peers(({ connected }) => [Number(connected)]),
   },
   {
@@ -136,7 +136,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_certificate_lifetime_seconds",
-    help: "Total validity period of that certificate, in seconds",
+    help: "Total validity period of that certificate",
     read: certificates(({ validFromMs, validToMs }) => (validToMs - validFromMs) / 1000),
   },
   {
@@ -172,12 +172,12 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_group_applied_entries_total",
-    help: "Log entries of the group that this node has applied; absent if the node does not host the group",
+    help: "Log entries that this node has applied, per hosted group",
     read: groups(({ isHosted, appliedIndex }) => (isHosted ? appliedIndex : null)),
   },
   {
     name: "paxlock_group_log_bytes",
-    help: "Size of the group's log on this node's disk, in bytes",
+    help: "Size of the group's log on this node's disk",
     read: groups(({ logBytes }) => logBytes),
   },
   {
@@ -210,7 +210,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_disk_damaged_files_total",
-    help: "Files in the data directory that were found damaged",
+    help: "Damaged files found in the data directory",
     read: (server) => [[server.statistics().damagedFiles]],
   },
   {
@@ -220,7 +220,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_disk_commit_seconds_total",
-    help: "Total time spent writing and fsyncing commits, in seconds",
+    help: "Total time spent writing and fsyncing commits",
     read: (server) => [[server.statistics().commitMicroseconds / 1e6]],
   },
   {
@@ -230,7 +230,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_restore_incomplete",
-    help: "1 while the cluster awaits a restore or loads its data, otherwise 0",
+    help: "1 while the cluster awaits a restore or loads its data",
     read: (server) => [[Number((server.recovery()?.state ?? "held") !== "held")]],
   },
   {
@@ -245,17 +245,17 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_history_pending_events",
-    help: "Buffered events that the history sink has not confirmed, in the groups that this node hosts",
+    help: "Buffered events that the history sink has not confirmed, in hosted groups",
     read: sinks(({ pending }) => pending),
   },
   {
     name: "paxlock_history_lag_seconds",
-    help: "Age of the oldest buffered event that the history sink has not confirmed, in seconds",
+    help: "Age of the oldest buffered event that the history sink has not confirmed",
     read: sinks(({ lagMs }) => lagMs / 1000),
   },
   {
     name: "paxlock_history_dropped_events",
-    help: "Events lost in gaps since the history sink was added, in the groups that this node hosts",
+    help: "Events lost in gaps since the history sink was added, in hosted groups",
     read: sinks(({ dropped }) => dropped),
   },
   {
@@ -265,7 +265,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_state_bytes",
-    help: "Memory used by keys, values, locks and waiters on this node, in bytes",
+    help: "Memory used by keys, values, locks and waiters on this node",
     read: (server) => [[server.memory().state]],
   },
   {
@@ -275,12 +275,12 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_keys",
-    help: "Number of keys per database in the whole cluster, including held locks",
+    help: "Keys per database in the whole cluster, including held locks",
     read: keys,
   },
   {
     name: "paxlock_hosted_keys",
-    help: "Number of keys in the groups that this node hosts",
+    help: "Keys in the groups that this node hosts",
     read: (server) => [[totalKeys(server.groupStatistics().filter(({ isHosted }) => isHosted))]],
   },
   {
@@ -340,12 +340,11 @@ const COUNTED = {
   paxlock_command_seconds:
     "Command latency from arrival to reply, excluding commands that waited for a lock",
   paxlock_lock_events_total:
-    "Lock events in the groups that this node hosts; several nodes count each event, so do not sum over nodes",
+    "Lock events in hosted groups; every host counts each event, so do not sum over nodes",
   paxlock_group_lock_events_total:
     "Lock events per hosted group; for the cluster total, take the maximum per group and sum over groups",
   paxlock_lock_wait_seconds: "Time that granted requests spent in the queue, in hosted groups",
-  paxlock_lock_hold_seconds:
-    "Time from the grant of a lock to the end of the hold, in hosted groups",
+  paxlock_lock_hold_seconds: "Duration of ended holds, in hosted groups",
   paxlock_redlock_conflicts_total:
     "Times that a name was locked through both the Redlock ports and the main port, in hosted groups; such a lock can have two holders",
 } as const;

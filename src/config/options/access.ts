@@ -22,7 +22,7 @@ export const ACCESS_OPTIONS = [
     meaning:
       "File with the default user's password, read at startup. One trailing newline is ignored.",
     zero: "empty: no file",
-    danger: "Make the file readable only by the account that runs Paxlock.",
+    danger: "Make the file readable only by the node.",
   },
   {
     name: "rescue-default-user",
@@ -30,7 +30,7 @@ export const ACCESS_OPTIONS = [
     ...YES_OR_NO,
     default: false,
     meaning:
-      "On this node only, grants the default user all permissions and resets its password to requirepass. Use this option when nobody can log in.",
+      "On this node only, grants the default user all permissions and resets its password to requirepass.",
     danger: "Remove the option after repairing the ACL users.",
   },
   {
@@ -49,9 +49,8 @@ export const ACCESS_OPTIONS = [
     default: [],
     countMax: 64,
     meaning:
-      "Names allowed in the HTTP Host header, besides localhost and IP addresses. To prevent DNS rebinding attacks, a node without a password rejects unlisted host names. If this list is empty and protected-mode is no, requests without an Origin header may use any host name.",
+      "Names allowed in the HTTP Host header, besides localhost and IP addresses. A node without a password rejects other names. If this list is empty and protected-mode is no, requests without an Origin header may use any host name.",
     zero: "empty: no extra names",
-    danger:
-      "If you allow every name (*) and set no password, a malicious web page can release locks through DNS rebinding.",
+    danger: "With * and no password, a malicious web page can release locks through DNS rebinding.",
   },
 ] as const satisfies readonly Option[];

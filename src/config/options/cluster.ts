@@ -17,10 +17,10 @@ export const CLUSTER_OPTIONS = [
     default: [],
     countMax: CLUSTER_NODES_MAX,
     meaning:
-      "Peer addresses of all initial members, including this node: 1=host:port,2=host:port,3=host:port. Host names are resolved on every connection attempt. Change members later with paxlock member. To move a node, restart it with a new address in its own entry.",
+      "Peer addresses of all initial members, including this node: 1=host:port,2=host:port,3=host:port. Host names are resolved on every connection attempt. Change members later with paxlock member.",
     zero: "empty: a single node",
     danger:
-      "At their first start, all initial members need the same list. Use an odd number of nodes. Without peer-tls-cert, anyone who can reach the peer ports can change every lock.",
+      "At their first start, all initial members need the same list. Without peer-tls-cert, anyone who can reach the peer ports can change every lock.",
   },
   {
     name: "join",
@@ -40,10 +40,9 @@ export const CLUSTER_OPTIONS = [
     default: "",
     bytesMax: 4_096,
     meaning:
-      "Client addresses or redis:// URLs of the cluster, separated by commas. Replaces --node-id and --join. An empty node that may not bootstrap, or that --peers does not list, obtains a new ID there. A starting node that is not a member adds itself, and removes a lost member that has its --peer-address. The node logs in with its own password, or with the login in a URL.",
+      "Client addresses or redis:// URLs of the cluster, separated by commas. Replaces --node-id and --join. An empty node that may not bootstrap, or that --peers does not list, obtains a new ID there. A starting node that is not a member adds itself, and removes a lost member that has its --peer-address. It logs in with its own password or a URL's login.",
     zero: "empty: an operator adds and removes nodes",
-    danger:
-      "A removed node joins again under a new ID if it is started with an empty data directory.",
+    danger: "A removed node that starts empty joins again under a new ID.",
   },
   {
     name: "peer-address",
@@ -77,8 +76,7 @@ export const CLUSTER_OPTIONS = [
     placeholder: "name",
     default: "",
     lengthMax: 64,
-    meaning:
-      "The node's failure domain, such as a rack. Placement spreads each group's replicas across zones, and PAXOS.PREFER can choose the zone of the leaders.",
+    meaning: "The node's failure domain, such as a rack. Placement and PAXOS.PREFER use it.",
     zero: "empty: the node shares a zone with no other node",
     danger: "Use at least three zones.",
   },
@@ -91,7 +89,7 @@ export const CLUSTER_OPTIONS = [
     min: 0,
     max: FEATURE_LEVEL,
     meaning:
-      "Keeps the cluster at this feature level until PAXOS.UPGRADE CONFIRM, so that an upgrade can be rolled back. Use the level that paxlock status shows before the upgrade. An existing cluster keeps its level even if this one is higher.",
+      "Keeps the cluster at this feature level until PAXOS.UPGRADE CONFIRM, so that an upgrade can be rolled back. Use the level that paxlock status shows before the upgrade.",
     zero: "the level rises as soon as all nodes are upgraded",
     danger: "Features of higher levels are unavailable until you confirm.",
   },
@@ -104,7 +102,7 @@ export const CLUSTER_OPTIONS = [
     choices: ["yes", "no", "restore"],
     synonyms: { true: "yes", false: "no" },
     meaning:
-      "Whether a node with an empty data directory may start a new cluster. If set to no, an empty node exits unless it is joining a cluster (--join yes). The value restore starts a new cluster that serves no keys until paxlock restore has completed. In production, set bootstrap to no once every initial member has connected.",
+      "Whether a node with an empty data directory may start a new cluster. With no, it exits unless it is joining. With restore, the new cluster serves no keys until paxlock restore has completed. In production, choose no once every initial member has connected.",
     danger:
       "If set to yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
   },
@@ -117,10 +115,10 @@ export const CLUSTER_OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "Before starting a new cluster, an empty node waits this long in case an existing cluster contacts it. If every peer confirms that this node is new, the node waits only a third as long. So does the only voter of a cluster when it restarts.",
+      "How long an empty node waits to hear from an existing cluster before it bootstraps. If every peer confirms that this node is new, the node waits only a third as long. So does the only voter of a cluster when it restarts.",
     zero: "skip the wait, but still ask the nodes in --peers whether a cluster exists",
     danger:
-      "If the wait is too short, a node that lost its data may start a second cluster before its peers reach it. Allow for DNS caching.",
+      "If the wait is too short, a node that lost its data may start a second cluster. Allow for DNS caching.",
   },
   {
     name: "peer-bind",
@@ -138,10 +136,10 @@ export const CLUSTER_OPTIONS = [
     section: "Cluster",
     ...FILE,
     meaning:
-      "PEM or DER file with the certificate chain for mutual TLS between nodes. The certificate must name this node's host as written in --peers. The certificate's extended key usage must include serverAuth and clientAuth. If you replace the file, new connections use it without a restart.",
+      "PEM or DER file with the certificate chain for mutual TLS between nodes. It must name this node's host as in --peers, and allow serverAuth and clientAuth.",
     zero: "empty: no TLS between nodes",
     danger:
-      "Enable peer TLS on all nodes at the same time. Nodes cannot reconnect to each other once the certificate expires.",
+      "Enable peer TLS on all nodes at the same time. Nodes cannot reconnect once the certificate expires.",
   },
   {
     name: "peer-tls-key",
@@ -177,11 +175,10 @@ export const CLUSTER_OPTIONS = [
     default: 1_000,
     min: 0,
     max: 600_000,
-    meaning:
-      "How long a client's session survives after its connection closes. A client that sends LOCK.SESSION RESUME to any node within the grace period keeps its queue positions and BIND locks.",
+    meaning: "How long a disconnected client keeps its session, queue positions and BIND locks.",
     zero: "the session ends with the connection",
     danger:
-      "Allow enough time for a client to reconnect. Locks that a crashed client acquired with BIND stay held for the grace period.",
+      "Allow enough time for LOCK.SESSION RESUME. A crashed client's BIND locks stay held this long.",
   },
   {
     name: "session-timeout",
@@ -193,7 +190,7 @@ export const CLUSTER_OPTIONS = [
     meaning:
       "How long a node may be unreachable before its clients lose their sessions, BIND locks and queue positions.",
     danger:
-      "Use the same value on all nodes. Choose a timeout longer than a failover or process pause. A longer timeout delays the release of BIND locks after a node dies.",
+      "Use the same value on all nodes. It should outlast a failover or process pause. A longer timeout delays the release of BIND locks after a node dies.",
   },
   {
     name: "balance-interval",
@@ -250,9 +247,9 @@ export const CLUSTER_OPTIONS = [
     min: 50,
     max: 60_000,
     meaning:
-      "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds of this timeout, so that nodes rarely start elections at the same time.",
+      "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds of this timeout, to avoid simultaneous elections.",
     danger:
-      "This timeout must not be shorter than --leader-lease. Low values cause needless elections under load, and high values slow failover.",
+      "This timeout must be at least --leader-lease. Low values cause needless elections under load, and high values slow failover.",
   },
   {
     name: "leader-lease",
@@ -263,9 +260,9 @@ export const CLUSTER_OPTIONS = [
     max: 60_000,
     zero: "no lease",
     meaning:
-      "Without a lease, the leader confirms reads with a majority, which takes one round trip. With a lease, followers promise after each heartbeat not to elect another leader for this long, and the leader answers reads without contacting them.",
+      "How long after each heartbeat the leader may answer reads without a round trip to a majority.",
     danger:
-      "A failover waits until the lease has expired, and reads depend on the nodes' clock rates. A rolling restart can change between 0 and 600ms. Nodes reject each other if their values differ in any other way, so stop all nodes for such a change.",
+      "A failover waits until the lease has expired, and reads depend on the nodes' clock rates. Stop all nodes to change it, except between 0 and 600ms.",
   },
   {
     name: "peer-queue-bytes",
@@ -275,7 +272,7 @@ export const CLUSTER_OPTIONS = [
     min: MB,
     max: 4 * GB,
     meaning:
-      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. A message larger than this limit is still sent if the queue is empty.",
+      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. An empty queue accepts a message of any size.",
     danger: "A larger queue uses more memory when a peer stalls.",
   },
 ] as const satisfies readonly Option[];

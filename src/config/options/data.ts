@@ -23,7 +23,7 @@ export const DATA_OPTIONS = [
     min: 1,
     max: GROUPS_MAX,
     meaning:
-      "Number of Paxos groups in a new cluster. Add or remove groups later with PAXOS.GROUPS. A joining node must set --groups to the cluster's original group count. When restarting a node, omit --groups or leave it unchanged.",
+      "Number of Paxos groups in a new cluster. Change it later with PAXOS.GROUPS. A joining node needs the original value, and a restarting node accepts no other.",
     danger: "More groups increase CPU time per lock operation.",
   },
   {
@@ -32,7 +32,7 @@ export const DATA_OPTIONS = [
     ...YES_OR_NO,
     default: true,
     meaning:
-      "Allows commands, scripts and transactions whose keys are in several Paxos groups. If a command's keys span groups, Paxlock first moves their hash slots into the lowest-numbered of those groups. If set to no, commands that span groups fail with CROSSSLOT.",
+      "Allows commands, scripts and transactions whose keys span groups, by moving their hash slots into one group. If set to no, they fail with CROSSSLOT.",
     danger: "Multi-key commands on unrelated keys can eventually gather all hash slots in group 0.",
   },
   {
@@ -54,8 +54,7 @@ export const DATA_OPTIONS = [
     default: 1,
     min: 1,
     max: NODE_ID_MAX,
-    meaning:
-      "ID of this node, required if --peers is set without --auto-join. The ID is stored in the data directory and cannot change.",
+    meaning: "ID of this node, required if --peers is set without --auto-join. It cannot change.",
     danger: "Two nodes with the same ID break all guarantees.",
   },
   {
@@ -66,7 +65,7 @@ export const DATA_OPTIONS = [
     default: "",
     lengthMax: CLUSTER_ID_LENGTH_MAX,
     meaning:
-      "Cluster name, stored in the data directory. A node rejects data directories and peers with a different cluster name. A split gives the leaving nodes a new name, and they accept both names here.",
+      "Cluster name. A node rejects data directories and peers with another name. Nodes that leave in a split accept the old and the new name here.",
     zero: `empty: "${DEFAULT_CLUSTER_ID}" for a node with --peers. A standalone node generates a name at its first start`,
     danger: "Give clusters on the same network different names.",
   },

@@ -11,10 +11,10 @@ export const HISTORY_OPTIONS = [
     placeholder: "url",
     default: [],
     meaning:
-      "Records lock events and administrative actions in PostgreSQL, in MongoDB, or as JSON lines in a file or on standard output. With paxlock local, embedded needs no database server. Repeat the option for several sinks. A sink is in use for as long as any node of the cluster names it.",
+      "Records lock events and administrative actions in PostgreSQL, MongoDB, a file or standard output. With paxlock local, embedded needs no database server. Repeat the option for several sinks.",
     zero: "empty: no history",
     danger:
-      "Use the same value on all nodes. Other users of the machine can read a command line, so put a URL with a password in the environment or the configuration file.",
+      "Use the same value on all nodes. A password on the command line is visible in the process list.",
   },
   {
     name: "history-read-url",
@@ -56,7 +56,7 @@ export const HISTORY_OPTIONS = [
     placeholder: "patterns",
     default: "",
     meaning:
-      "Limits history to the keys that match one of these patterns. If nodes disagree, a key that matches any node's pattern is recorded.",
+      "Limits history to keys that match these patterns. If nodes disagree, all their patterns apply.",
     zero: "empty: all keys",
     danger:
       "The value of a recorded string key is stored as its owner, so exclude keys that hold secrets.",
@@ -69,7 +69,7 @@ export const HISTORY_OPTIONS = [
     placeholder: "form",
     default: "text",
     meaning:
-      "How history stores owners, which include the values of string keys: as text, or as a SHA-256 digest. Queries by owner find both forms.",
+      "Whether history stores owners, including string values, as text or as SHA-256 digests.",
     danger:
       "It applies to the events that this node exports, so use the same value on all nodes. A digest does not hide a value that can be guessed.",
   },
@@ -89,8 +89,8 @@ export const HISTORY_OPTIONS = [
     min: 64 * KB,
     max: 4 * GB,
     meaning:
-      "Memory for events that a sink has not stored yet, divided evenly among the groups. An event takes about 100 bytes. When the buffer is full, the oldest events are dropped and the sink records a gap. If nodes disagree, the smallest size applies.",
+      "Memory for events that a sink has not stored yet, divided evenly among the groups. An event takes about 100 bytes. A full buffer drops its oldest events. If nodes disagree, the smallest size applies.",
     danger:
-      "It limits the database outage that history survives, and adds to the memory that each node needs.",
+      "It limits the database outage that history survives, and adds to each node's memory use.",
   },
 ] as const satisfies readonly Option[];

@@ -29,7 +29,7 @@ export const LIMITS_OPTIONS = [
     min: MB,
     max: REQUEST_BULK_BYTES_MAX,
     meaning: "Command arguments longer than this size cause a protocol error.",
-    danger: `Raising this option does not raise the ${VALUE_BYTES_MAX / MB}mb limit on stored values.`,
+    danger: `This option does not raise the ${VALUE_BYTES_MAX / MB}mb limit on stored values.`,
   },
   {
     name: "client-query-buffer-limit",
@@ -39,7 +39,7 @@ export const LIMITS_OPTIONS = [
     min: MB,
     max: 256 * MB,
     meaning: "A client is disconnected if one request exceeds this size.",
-    danger: `Use at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that a client exceeding the fixed ${OPERATION_BYTES_MAX / MB}mb command limit receives an error instead of being disconnected.`,
+    danger: `Use at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that a command over the fixed ${OPERATION_BYTES_MAX / MB}mb limit gets an error instead.`,
   },
   {
     name: "output-buffer-limit",

@@ -18,7 +18,7 @@ export const LOGS_OPTIONS = [
     min: -1,
     max: SECONDS_MAX * 1_000_000,
     minusOne: "log nothing",
-    meaning: "Commands slower than this threshold are recorded in SLOWLOG.",
+    meaning: "SLOWLOG records commands slower than this.",
     zero: "log every command",
     danger: "Recording many commands slows the node.",
   },
@@ -42,7 +42,7 @@ export const LOGS_OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "Logs the name and address of any client of this node whose wait for a lock exceeds this threshold.",
+      "Logs the name and address of this node's clients that wait longer than this for a lock.",
     zero: "disabled",
     danger: "At most 20 lines per second are logged.",
   },
@@ -54,7 +54,7 @@ export const LOGS_OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "Logs a line when a client of this node has held a lock this long, and another when the lock is released or lost. Keys written by SET without NX are not tracked.",
+      "Logs when a client of this node has held a lock this long, and when that hold ends. Keys written by SET without NX are not tracked.",
     zero: "disabled",
     danger: "Tracking costs CPU and memory, so a node tracks at most 100,000 locks.",
   },
@@ -86,7 +86,7 @@ export const LOGS_OPTIONS = [
     placeholder: "url",
     default: "",
     meaning:
-      "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces to the URL. HTTP requests with a traceparent header are traced.",
+      "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces to the URL.",
     zero: "empty: no tracing",
     danger: "Traces contain lock names. A collector outage does not affect locks.",
   },

@@ -59,10 +59,10 @@ export const NETWORK_OPTIONS = [
     ...PORT,
     default: 0,
     meaning:
-      "TCP port for Redlock clients. Each node serves a separate replicated database on this port, so Redlock clients see independent Redis servers. Configure clients with every node's Redlock address.",
+      "TCP port for Redlock clients. Each node imitates an independent Redis server, so give clients every node's address.",
     zero: "disabled",
     danger:
-      "There are only 16 Redlock databases, so nodes whose IDs differ by a multiple of 16 share one. Keys on this port are separate from keys on the main port.",
+      "There are only 16 Redlock databases, so nodes whose IDs differ by a multiple of 16 share one. Redlock keys are separate from the main port's.",
   },
   {
     name: "redlock-quorum",
@@ -73,7 +73,7 @@ export const NETWORK_OPTIONS = [
     min: 0,
     max: REDLOCK_DATABASES,
     meaning:
-      "Number of Redlock ports that must grant a lock before Paxlock shows it and gives it a fencing token. If clients list only some of the nodes, set it to a majority of their list. It does not affect which client gets a lock.",
+      "Number of Redlock ports that must grant a lock before Paxlock shows it and gives it a fencing token. Use a majority of the nodes that clients list. It does not affect which client gets a lock.",
     zero: "a majority of the nodes",
     danger: "Use the same value on all nodes.",
   },
@@ -83,7 +83,7 @@ export const NETWORK_OPTIONS = [
     ...PORT,
     default: 0,
     meaning:
-      "TCP port for Redis Sentinel clients. Sentinel replies name the leader of group 0 as the master, whatever master name is requested.",
+      "TCP port for Redis Sentinel clients. Every master name resolves to the leader of group 0.",
     zero: "disabled",
     danger: "Commands such as GET are unavailable on this port.",
   },
@@ -95,7 +95,7 @@ export const NETWORK_OPTIONS = [
     default: "mymaster",
     lengthMax: 253,
     meaning:
-      "Master name returned by SENTINEL MASTERS. Clients such as redis-py must be configured with this name.",
+      "Master name returned by SENTINEL MASTERS. Clients such as redis-py must use this name.",
     danger: "Use the same name on all nodes.",
   },
   {
@@ -104,7 +104,7 @@ export const NETWORK_OPTIONS = [
     ...YES_OR_NO,
     default: true,
     meaning:
-      "Whether address discovery on sentinel-port requires a login. Choose no if your clients send no password to Sentinel. If set to no, the port publishes only failover messages (+switch-master).",
+      "Whether address discovery on sentinel-port requires a login. If set to no, the port publishes only failover messages (+switch-master).",
     danger: "If set to no, anyone can read the node addresses and master names.",
   },
   {
@@ -116,7 +116,7 @@ export const NETWORK_OPTIONS = [
       "TCP port for Redis Cluster clients. Each node that enables this port advertises a share of the hash slots.",
     zero: "disabled",
     danger:
-      "This port serves only database 0. On this port, DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications cover only this node's hash slots.",
+      "This port serves only database 0. DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications cover only this node's hash slots.",
   },
   {
     name: "cluster-redirect",
@@ -141,7 +141,7 @@ export const NETWORK_OPTIONS = [
     section: "Network",
     ...FILE,
     meaning:
-      "PEM or DER file with the certificate chain that the node presents to clients. The file may also contain the private key. If you replace the file with a valid one, new connections use it without a restart.",
+      "PEM or DER file with the certificate chain that the node presents to clients. It may also contain the private key.",
     zero: "empty: no TLS for clients",
     danger: "The certificate must name the host that clients connect to.",
   },
@@ -169,8 +169,8 @@ export const NETWORK_OPTIONS = [
     section: "Network",
     ...FILE,
     meaning:
-      "PEM or DER file with the CA certificates that verify clients. The paxlock command-line tools use the same file to verify the node's certificate.",
-    zero: "empty: client certificates cannot be verified, so set --tls-auth-clients no",
+      "PEM or DER file with the CA certificates that verify clients. The paxlock commands verify the node with it.",
+    zero: "empty: clients cannot be verified, so set --tls-auth-clients no",
     danger: "Every certificate signed by these CAs is accepted.",
   },
   {
@@ -224,8 +224,7 @@ export const NETWORK_OPTIONS = [
     default: "",
     meaning: "Allowed TLS 1.2 ciphers, in OpenSSL syntax.",
     zero: "empty: the Node.js defaults",
-    danger:
-      "At least one listed cipher must be supported by the client and match the certificate's key type.",
+    danger: "One cipher must suit both the client and the certificate's key type.",
   },
   {
     name: "tls-ciphersuites",
@@ -299,7 +298,7 @@ export const NETWORK_OPTIONS = [
     default: "no",
     choices: ["yes", "no", "optional"],
     meaning:
-      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. The value optional verifies a certificate only if the client sends one.",
+      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. The values work as in tls-auth-clients.",
     danger: "If set to yes, even health probes and browsers need certificates.",
   },
   {
@@ -339,7 +338,7 @@ export const NETWORK_OPTIONS = [
     max: SECONDS_MAX,
     meaning: "Idle time after which a client connection is closed.",
     zero: "never",
-    danger: "Keep the timeout above the idle time of your connection pools.",
+    danger: "Keep it above your connection pools' idle time.",
   },
   {
     name: "notify-keyspace-events",
@@ -360,7 +359,7 @@ export const NETWORK_OPTIONS = [
     min: 0,
     max: NX_WAIT_MS_MAX,
     yes: NX_WAIT_RECOMMENDED_MS,
-    meaning: `Turns on fair queueing for SET with NX and a TTL, and for the acquire scripts of lock libraries. An attempt waits for at most this time, and a client keeps its queue position while it retries. Use yes for the recommended ${NX_WAIT_RECOMMENDED_MS} ms.`,
+    meaning: `Turns on fair queueing for Redis lock libraries, and sets the longest wait of one attempt. Use yes for the recommended ${NX_WAIT_RECOMMENDED_MS} ms.`,
     zero: "never wait",
     danger:
       "Try-lock calls wait too. Use the same value on all nodes. A longer wait can fill the clients' connection pools and exceed their timeouts.",
@@ -372,7 +371,7 @@ export const NETWORK_OPTIONS = [
     syntax: keyPatterns(NX_WAIT_PATTERN_BYTES_MAX),
     placeholder: "patterns",
     default: "",
-    meaning: "Limits nx-wait to the keys that match one of these patterns.",
+    meaning: "Limits nx-wait to keys that match these patterns.",
     zero: "empty: all keys",
     danger: "Exclude keys that use SET NX to detect duplicates, because those calls must not wait.",
   },
