@@ -426,7 +426,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
    */
   withdraw(reply: Reply): void {
     const progress = this.#progress ?? SENT;
-    this.#answer(reply);
+    // WAIT_LOST says that nothing was acquired, which is certain only once the cancellation is done.
+    if (this.#state.kind === "cancelling" && this.#state.error === errors.WAIT_LOST)
+      this.#finish(reply);
+    else this.#answer(reply);
     if (this.#pop !== null) {
       this.#state = { kind: "reclaiming", progress };
       this.#host.table.addWait(this, false);
