@@ -323,6 +323,14 @@ export class FaultInjector {
       const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
       if (voters.length !== living.length) return false;
       if (living.some(({ id }) => !voters.includes(id))) return false;
+      // A voter that has not learned of the third one still needs the victim for a majority of two.
+      const needsVictim = ({ id: self, core }: SimNode): boolean => {
+        const known = core?.replica.find(group)?.paxos.members.filter(({ voter }) => voter) ?? [];
+        return (
+          known.length === 2 && [self, victim.id].every((id) => known.some((one) => one.id === id))
+        );
+      };
+      if (this.#others(victim).some(needsVictim)) return false;
     }
     return true;
   }

@@ -124,6 +124,23 @@ suite(
       }
     });
 
+    // At feature level 1, a snapshot began the cancellation of a wait, and a late grant then ended the wait at once.
+    test("a waiter is not told that nothing was acquired before its cancellation is done", () => {
+      const tally = passed("early-4046", { short: true, early: true, reads: "quorum" });
+      assert.ok(tally.of("snapshots installed") > 0);
+    });
+
+    // The leader's disk was erased 5 ms after it had promoted a third voter, of which no other node knew yet.
+    test("the simulator erases no disk that a group of two voters still needs", () => {
+      const tally = passed("early-3127", {
+        short: true,
+        emptyDisks: true,
+        early: true,
+        reads: "quorum",
+      });
+      assert.ok(tally.of("snapshots installed") > 0);
+    });
+
     // Group 0 changed leader during a deadlock search, and the new leader chose a different victim.
     test("a deadlock that two leaders of group 0 see is broken once", () => {
       const cycles = { lockClients: 12, clients: 1, cycles: true } as const;
