@@ -85,7 +85,7 @@ export const MUTANTS: readonly Mutant[] = [
       "  const record = keyspace.locks.sequences.find({ db, key, owner, id: sequence.id });\n" +
       '  if (mode === "shared" && !reentrant && record?.token && record.number > sequence.number)\n' +
       "    return acquire(keyspace, { ...operation, sequence: undefined, token: undefined });\n",
-    known: "mutant-41",
+    known: "mutant-10",
     runs: 400,
     flags: CLIENTS,
   },
@@ -129,7 +129,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/session-keeper.ts",
     find: '    if (replies.includes(0)) this.#lose("not-holder");\n',
     replace: "",
-    known: "mutant-53",
+    known: "mutant-3",
     runs: 400,
     flags: CLIENTS,
   },
@@ -165,7 +165,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/attempts.ts",
     find: "      this.#connections.retire(connection);\n",
     replace: "",
-    known: "mutant-12",
+    known: "mutant-16",
     runs: 400,
     flags: CLIENTS,
   },
@@ -332,6 +332,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "incarnation: recorded?.id ?? start?.incarnation ?? null,",
     replace: "incarnation: start?.incarnation ?? null,",
     flags: MISHAPS,
+    known: "mutant-4",
   },
   {
     title: "a rollback is detected only by the boot counter",
@@ -347,6 +348,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (false) this.#asking",
     flags: MISHAPS,
     runs: 200,
+    known: "mutant-22",
   },
   {
     title: "a removed node is never stopped",
@@ -354,6 +356,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (known.isRetired === true) {",
     replace: "if (false) {",
     flags: MISHAPS,
+    known: "mutant-3",
   },
   {
     title: "the nodes of a restored cluster serve although they reach its successor",
@@ -361,6 +364,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (directories === null) return null;",
     replace: "return null;",
     flags: ["--recovery=restore", "--faults=none"],
+    known: "mutant-18",
   },
   {
     title: "a node that restarts with an unchanged log counts as rolled back",
@@ -375,7 +379,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (node.restartGate.blocks(message.group)) return;",
     replace: "",
     flags: ["--recovery=abandon", "--faults=none"],
-    known: "mutant-3",
+    known: "mutant-7",
   },
   {
     title: "a script that a limit rejects keeps its earlier writes",
@@ -390,6 +394,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "tenantWork.restore(meta.tenantDebts ?? []);",
     replace: "tenantWork.restore([]);",
     flags: ["--tenant", "--faults=crash"],
+    known: "mutant-4",
   },
   {
     title: "a transaction is done though a watched key has changed",
@@ -508,7 +513,7 @@ export const MUTANTS: readonly Mutant[] = [
       "this.#state.leadership.acknowledged(from, { ...message, sentMs: this.#nowMs }, this.#nowMs);",
     runs: 400,
     flags: ["--faults=network,pause,clock"],
-    known: "mutant-20",
+    known: "mutant-47",
   },
   {
     title: "an acceptor promises to others while it is bound to a lease",
@@ -533,7 +538,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (!this.#isLease && nodeOf(this.#ballot) === leader)",
     replace: "if (nodeOf(this.#ballot) === leader)",
     flags: ["--reads=mixed", "--faults=network", "--nodes=3", "--groups=4", "--clients=2"],
-    known: "mutant-18",
+    known: "mutant-16",
   },
   {
     title: "a read is answered before a majority has confirmed its round",
@@ -541,7 +546,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "round.number > confirmedRound",
     replace: "round.number > confirmedRound + 1e9",
     flags: ["--reads=quorum", "--faults=network,pause", "--nodes=3", "--groups=1"],
-    known: "mutant-27",
+    known: "mutant-29",
   },
   {
     title: "a read that joined an entry of an earlier term is confirmed in a later one",
@@ -668,7 +673,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '    this.#outbox.send(to, { kind: "handover", ballot: leadership.ballot }, 0);',
     runs: 400,
     flags: ["--faults=handover,network,pause"],
-    known: "d-15",
+    known: "d-13",
   },
   {
     title: "clocks that drift are not allowed for",
@@ -700,6 +705,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "...tickets, ...sequences, ...elementWaiters",
     replace: "...tickets, ...elementWaiters",
     flags: [...MOVES, "--numbered", "--lock-clients=6"],
+    known: "mutant-4",
   },
   {
     title: "SET NX passes those who wait",
@@ -707,7 +713,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (!this.hasWaiters(lock)) return false;",
     replace: "if (lock !== null) return false;",
     flags: ["--lock-clients=12"],
-    known: "mutant-3",
+    known: "mutant-5",
   },
   {
     title: "a waiter is granted after its deadline",
@@ -914,7 +920,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'else if (operation.kind === "lock-cancel")\n      endWaitUngranted(keyspace, waiter, null, "cancelled");\n',
     replace: "",
     flags: ["--lock-clients=12"],
-    known: "mutant-1",
+    known: "mutant-5",
   },
   {
     title: "a request that is withdrawn keeps its place",
@@ -959,7 +965,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "const isOver = nextItem >= items.length && nextLock >= locks.length;",
     replace: "const isOver = nextItem >= items.length || nextLock >= locks.length;",
     flags: ["--lock-clients=12"],
-    known: "mutant-2",
+    known: "mutant-3",
   },
   {
     title: "what an owner waits for is listed as held by it",
@@ -1090,7 +1096,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (last?.number === number && last.isTaken) return TAKEN;",
     runs: 1_000,
     flags: [...MOVES, "--faults=network,pause", "--element-clients=0"],
-    known: "mutant-286",
+    known: "mutant-188",
   },
   {
     title: "a packet is taken twice",
@@ -1199,6 +1205,7 @@ export const MUTANTS: readonly Mutant[] = [
     }
 `,
     flags: [...PLACED, "--faults=none"],
+    known: "mutant-15",
   },
   {
     title: "a replica is deleted as soon as the map no longer lists its node",
@@ -1359,7 +1366,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/abandon/steps.ts",
     find: "  keyspace.raiseCounters(load.floor);\n",
     replace: "",
-    known: "mutant-16",
+    known: "mutant-12",
     flags: ABANDON,
   },
   {
@@ -1367,7 +1374,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/abandon/steps.ts",
     find: "    holds: [{ slots: load.slots, untilMs: nowMs + load.holdMs }],\n",
     replace: "",
-    known: "mutant-3",
+    known: "mutant-4",
     flags: ABANDON,
   },
   {
@@ -1406,6 +1413,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "const offsetMs = agreedOffset(offsetsMs);",
     replace: "const offsetMs = 0;",
     flags: ABANDON,
+    known: "mutant-14",
   },
   {
     title: "a mistyped token sets the token floor of an abandoned group",
@@ -1427,7 +1435,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/restore/clock-floor.ts",
     find: "const TOKENS_PER_MS = 200;",
     replace: "const TOKENS_PER_MS = 0;",
-    known: "mutant-9",
+    known: "mutant-10",
     flags: RESTORE,
   },
   {
@@ -1461,7 +1469,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "backup/restore-steps.ts",
     find: "    yield* cancelOne(id, yield* readAllSlots());\n",
     replace: "",
-    known: "mutant-14",
+    known: "mutant-7",
     runs: 150,
     flags: RESTORE,
   },
@@ -1470,7 +1478,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "backup/restore-plan.ts",
     find: "holdMs < leaseMs && !order.forceFreeze",
     replace: "false",
-    known: "mutant-5",
+    known: "mutant-8",
     flags: RESTORE,
   },
   {
@@ -1478,7 +1486,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "backup/restore-plan.ts",
     find: "remainingMs > Math.ceil(first.fullHoldMs ?? 0)",
     replace: "false",
-    known: "mutant-23",
+    known: "mutant-21",
     runs: 150,
     flags: RESTORE,
   },
