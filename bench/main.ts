@@ -13,39 +13,32 @@ import { VERSION } from "../src/config/version.ts";
 import { missingPrograms, type Program } from "../test/support/programs.ts";
 import { measureBackup } from "./backup.ts";
 import { measureBuilds } from "./builds.ts";
-import { costTable, measureCost, type CostRow } from "./cost/cost.ts";
+import { costTable, measureCost } from "./cost/cost.ts";
 import { measureDeployments } from "./deployments/deployments.ts";
-import { deploymentsText, type DeploymentsReport } from "./deployments/results.ts";
-import { fairnessText, measureFairness, type FairnessRow } from "./fairness/fairness.ts";
-import { faultsTable, measureFaults, type FaultRow } from "./faults/faults.ts";
+import { deploymentsText } from "./deployments/results.ts";
+import { fairnessText, measureFairness } from "./fairness/fairness.ts";
+import { faultsTable, measureFaults } from "./faults/faults.ts";
 import { measureFigures } from "./figures.ts";
 import { measureEmbedded } from "./history/embedded.ts";
 import { measureHistoryQueries } from "./history/queries.ts";
 import { measureHistoryRecording } from "./history/recording.ts";
 import { buildPaxlock, paxlockSystem, redisSystem } from "./lock-server.ts";
-import { describeMachine, type Machine } from "./machine.ts";
+import { describeMachine } from "./machine.ts";
 import { measureLocks } from "./locks/locks.ts";
 import { measureMemory } from "./memory.ts";
-import { microNames, runMicro, type MicroResult } from "./microbenchmarks.ts";
+import { microNames, runMicro } from "./microbenchmarks.ts";
 import { measureMoves } from "./moves/moves.ts";
 import { parseOptions, USAGE, type BenchOptions, type Section } from "./options.ts";
 import { chartSvg, peersChart } from "./peers/chart.ts";
 import { measurePeers } from "./peers/peers.ts";
-import type { PeersReport } from "./peers/results.ts";
 import { etcdService } from "./peers/servers/etcd.ts";
 import { PROMISES, peersText } from "./peers/tables.ts";
 import { profile } from "./profile.ts";
 import { compare } from "./redis/comparison.ts";
-import {
-  comparisonTable,
-  figureTable,
-  loadTable,
-  type ComparisonRow,
-  type FigureRow,
-  type LoadRow,
-} from "./report.ts";
-import { measureScale, scaleTable, type ScaleRow } from "./scale.ts";
-import { measureSoak, soakTable, type SoakRow } from "./soak/soak.ts";
+import { comparisonTable, figureTable, loadTable } from "./report.ts";
+import type { Report } from "./results.ts";
+import { measureScale, scaleTable } from "./scale.ts";
+import { measureSoak, soakTable } from "./soak/soak.ts";
 import { measureTenants } from "./tenants/tenants.ts";
 
 const EXIT_FAILED = 1;
@@ -53,35 +46,6 @@ const EXIT_USAGE = 2;
 const SIGNALS = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 } as const;
 /** A faster fsync means that the directory is not on a real disk. */
 const DISK_SYNC_MS_MIN = 0.01;
-
-/** All results of one run, as `--json` writes them. */
-interface Report {
-  readonly date: string;
-  readonly command: string;
-  readonly short: boolean;
-  readonly rounds: number;
-  readonly machine: Machine;
-  readonly versions: { readonly node: string; readonly paxlock: string; redis: string | null };
-  redis: readonly ComparisonRow[] | null;
-  memory: readonly FigureRow[] | null;
-  locks: readonly LoadRow[] | null;
-  cost: readonly CostRow[] | null;
-  builds: readonly LoadRow[] | null;
-  figures: readonly LoadRow[] | null;
-  moves: readonly LoadRow[] | null;
-  backup: readonly LoadRow[] | null;
-  scale: readonly ScaleRow[] | null;
-  tenants: readonly LoadRow[] | null;
-  fairness: readonly FairnessRow[] | null;
-  peers: PeersReport | null;
-  deployments: DeploymentsReport | null;
-  faults: readonly FaultRow[] | null;
-  soak: readonly SoakRow[] | null;
-  queries: readonly LoadRow[] | null;
-  embedded: readonly LoadRow[] | null;
-  history: readonly LoadRow[] | null;
-  readonly micro: MicroResult[];
-}
 
 const temporary = fileURLToPath(new URL("../.tmp", import.meta.url));
 
@@ -101,6 +65,8 @@ switch (parsed.kind) {
       console.error(`bench: ${explain(thrown)}`);
       process.exitCode = EXIT_FAILED;
     }
+    // A client library may still retry a server that the benchmark has killed.
+    process.stdout.write("", () => process.exit());
     break;
 }
 

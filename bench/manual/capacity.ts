@@ -1,0 +1,53 @@
+/** The manual's tables of Paxlock alone. */
+import type { FigureRow, LoadRow } from "../report.ts";
+import { pivot, rounded, type Table, type Tables } from "./table.ts";
+
+type Row = FigureRow | LoadRow;
+
+const label = ({ name }: Row): string => name.replace(/^- /, "");
+
+function result({ value, unit }: Row): string {
+  return `${rounded(typeof value === "number" ? value : value.median)} ${unit}`;
+}
+
+function listed(rows: readonly Row[] | null, names: RegExp): Table {
+  const wanted = (rows ?? []).filter(({ name }) => names.test(name));
+  return { head: ["measurement", "result"], rows: wanted.map((row) => [label(row), result(row)]) };
+}
+
+/** A row named `CASE: MEASUREMENT` starts a case, and the rows that begin with a dash continue it. */
+function byCase(rows: readonly Row[] | null, names: RegExp): [string, string, string][] {
+  let current = "";
+  return (rows ?? []).flatMap((row) => {
+    let name = label(row);
+    if (name === row.name) [current = "", name = ""] = name.split(": ");
+    return names.test(name) ? [[current, name, result(row)]] : [];
+  });
+}
+
+export const CAPACITY: Tables = {
+  memory: ({ memory }) => listed(memory, /empty node|each held lock|first reply/),
+  growth: ({ peers }) => ({
+    head: ["change", "CPU time per pair"],
+    rows: (peers?.growth ?? []).map(({ name, factor }) => [
+      name,
+      `${rounded(factor.median)} times`,
+    ]),
+  }),
+  placement: ({ scale }) => ({
+    head: ["cluster", "estimated relative throughput"],
+    rows: (scale ?? []).map(({ name, speedup }) => [name, rounded(speedup.median)]),
+  }),
+  tenants: ({ tenants }) =>
+    pivot(
+      "other tenant's workload",
+      byCase(tenants, /p99/).map(([groups, name, value]) => [
+        name.replace(/: p99|p99 /, ""),
+        groups,
+        value,
+      ]),
+    ),
+  moves: ({ moves }) => pivot("load", byCase(moves, /fails|^p99.9 |^time/)),
+  backup: ({ backup }) => listed(backup, /^backup|added|longest wait during|fails|^restore/),
+  history: ({ history }) => listed(history, /PostgreSQL/),
+};

@@ -1,0 +1,48 @@
+/** Fills the blocks between `<!-- bench: NAME -->` and `<!-- /bench -->` with results of one version on one machine. */
+import type { Report } from "../results.ts";
+import { CAPACITY } from "./capacity.ts";
+import { COMPARISONS } from "./comparisons.ts";
+import type { Table } from "./table.ts";
+
+const BLOCK = /^<!-- bench: (\S+) -->\n[^]*?^<!-- \/bench -->$/gm;
+
+/** A block without new results stays as it is, unless the version or the machine has changed. */
+export function withResults(page: string, reports: readonly Report[]): string {
+  const [setting, other] = new Set(reports.map(settingOf));
+  if (setting === undefined) throw new Error("name the files that npm run bench -- --json wrote");
+  if (other !== undefined) throw new Error(`the files disagree:\n${setting}\n${other}`);
+  for (const { short, command, peers, deployments } of reports) {
+    if (short) throw new Error(`${command} was a short run`);
+    if ([...(peers?.failures ?? []), ...(deployments?.failures ?? [])].length > 0)
+      throw new Error(`${command} has failed measurements`);
+  }
+  return page.replace(BLOCK, (block, name: string) => {
+    const body = name === "setting" ? setting : resultsOf(name, reports);
+    if (body !== null) return `<!-- bench: ${name} -->\n\n${body}\n\n<!-- /bench -->`;
+    if (page.includes(setting)) return block;
+    throw new Error(`the table "${name}" is of another version or machine; measure it too`);
+  });
+}
+
+function settingOf({ versions, machine }: Report): string {
+  const hardware = `${machine.cores} cores (${machine.processor}) and ${Math.round(machine.memoryGigabytes)} GB of memory`;
+  return `These results are of Paxlock ${versions.paxlock} on Node.js ${versions.node.slice(1)}, on one Linux machine with ${hardware}.`;
+}
+
+/** Uses the last report that has the table. */
+function resultsOf(name: string, reports: readonly Report[]): string | null {
+  const tableOf = COMPARISONS[name] ?? CAPACITY[name];
+  if (tableOf === undefined) throw new Error(`there is no table "${name}"`);
+  for (const report of [...reports].reverse()) {
+    const table = tableOf(report);
+    if (table.rows.length === 0) continue;
+    const command = report.command.replace(/ --(json|svg|dir)[ =]\S+/g, "");
+    return `<!-- prettier-ignore -->\n${markdown(table)}\n\n\`${command}\`, ${report.date.slice(0, 10)}`;
+  }
+  return null;
+}
+
+function markdown({ head, rows }: Table): string {
+  const line = (cells: readonly string[]): string => `| ${cells.join(" | ")} |`;
+  return [line(head), `|---|${"--:|".repeat(head.length - 1)}`, ...rows.map(line)].join("\n");
+}

@@ -1,0 +1,33 @@
+/** Builds the compact tables of the manual. */
+import { thousands } from "../report.ts";
+import type { Report } from "../results.ts";
+
+export interface Table {
+  readonly head: readonly string[];
+  /** Empty if the report does not have these results. */
+  readonly rows: readonly (readonly string[])[];
+}
+
+export type Tables = Readonly<Record<string, (report: Report) => Table>>;
+
+/** Shows at least three significant digits of a value from 1 up. */
+export function rounded(value: number): string {
+  return value >= 100 || Number.isInteger(value)
+    ? thousands(value)
+    : value.toFixed(value < 10 ? 2 : 1);
+}
+
+/** Arranges values by row and column, in order of appearance. Values of the same cell are separated by semicolons. */
+export function pivot(
+  corner: string,
+  values: readonly (readonly [row: string, column: string, value: string])[],
+): Table {
+  const columns = [...new Set(values.map(([, column]) => column))];
+  const cell = (row: string, column: string): string =>
+    values.flatMap((one) => (one[0] === row && one[1] === column ? [one[2]] : [])).join("; ");
+  const rows = [...new Set(values.map(([row]) => row))];
+  return {
+    head: [corner, ...columns],
+    rows: rows.map((row) => [row, ...columns.map((column) => cell(row, column))]),
+  };
+}

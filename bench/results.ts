@@ -1,0 +1,39 @@
+/** The results of one run of `npm run bench`, as `--json` writes them. */
+import type { CostRow } from "./cost/cost.ts";
+import type { DeploymentsReport } from "./deployments/results.ts";
+import type { FairnessRow } from "./fairness/fairness.ts";
+import type { FaultRow } from "./faults/faults.ts";
+import type { Machine } from "./machine.ts";
+import type { MicroResult } from "./microbenchmarks.ts";
+import type { PeersReport } from "./peers/results.ts";
+import type { ComparisonRow, FigureRow, LoadRow } from "./report.ts";
+import type { ScaleRow } from "./scale.ts";
+import type { SoakRow } from "./soak/soak.ts";
+
+export interface Report {
+  readonly date: string;
+  readonly command: string;
+  readonly short: boolean;
+  readonly rounds: number;
+  readonly machine: Machine;
+  readonly versions: { readonly node: string; readonly paxlock: string; redis: string | null };
+  redis: readonly ComparisonRow[] | null;
+  memory: readonly FigureRow[] | null;
+  locks: readonly LoadRow[] | null;
+  cost: readonly CostRow[] | null;
+  builds: readonly LoadRow[] | null;
+  figures: readonly LoadRow[] | null;
+  moves: readonly LoadRow[] | null;
+  backup: readonly LoadRow[] | null;
+  scale: readonly ScaleRow[] | null;
+  tenants: readonly LoadRow[] | null;
+  fairness: readonly FairnessRow[] | null;
+  peers: PeersReport | null;
+  deployments: DeploymentsReport | null;
+  faults: readonly FaultRow[] | null;
+  soak: readonly SoakRow[] | null;
+  queries: readonly LoadRow[] | null;
+  embedded: readonly LoadRow[] | null;
+  history: readonly LoadRow[] | null;
+  readonly micro: MicroResult[];
+}

@@ -1,0 +1,43 @@
+/** The manual's benchmark tables come from reports of one version on one machine. */
+import * as assert from "uvu/assert";
+import { withResults } from "../../bench/manual/page.ts";
+import type { Report } from "../../bench/results.ts";
+import { suite } from "../support/suite.ts";
+
+const PAGE = ["setting", "memory", "tenants"]
+  .map((name) => `<!-- bench: ${name} -->\n<!-- /bench -->\n`)
+  .join("Text.\n");
+
+const report = (results: object): Report =>
+  ({
+    date: "2026-01-02T03:04:05Z",
+    command: "npm run bench -- memory --json /private/file.json",
+    machine: { processor: "CPU", cores: 2, memoryGigabytes: 8 },
+    versions: { node: "v20.1.0", paxlock: "0.9.0" },
+    ...results,
+  }) as Report;
+
+const memory = [{ name: "memory of an empty node", unit: "MB", value: 120.4 }];
+const tenants = ["1 group: p99 undisturbed", "- scans: p99", "8 groups: p99 undisturbed"].map(
+  (name, index) => ({ name, unit: "ms", value: { median: index + 0.5 } }),
+);
+const filled = (): string => withResults(PAGE, [report({ memory }), report({ tenants })]);
+
+suite("bench/manual", (test) => {
+  test("a table has its values, command and date, but no path", () => {
+    assert.match(filled(), "| 120 MB |\n\n`npm run bench -- memory`, 2026-01-02");
+    assert.match(filled(), "| undisturbed | 0.50 ms | 2.50 ms |\n| scans | 1.50 ms |  |");
+  });
+
+  test("a table without new results stays only if version and machine are the same", () => {
+    assert.is(withResults(filled(), [report({ memory })]), filled());
+    const newer = report({ memory, versions: { node: "v20.1.0", paxlock: "0.10.0" } });
+    assert.throws(() => withResults(filled(), [newer]), /"tenants" is of another version/);
+    assert.throws(() => withResults(PAGE, [newer, report({ tenants })]), /files disagree/);
+  });
+
+  test("short and failed runs are rejected", () => {
+    assert.throws(() => withResults(PAGE, [report({ short: true })]), /short run/);
+    assert.throws(() => withResults(PAGE, [report({ peers: { failures: ["x"] } })]), /failed/);
+  });
+});
