@@ -262,7 +262,7 @@ export const CLUSTER_OPTIONS = [
     meaning:
       "How long after each heartbeat the leader may answer reads without a round trip to a majority.",
     danger:
-      "A failover waits until the lease has expired, and reads depend on the nodes' clock rates. Stop all nodes to change it, except between 0 and 600ms.",
+      "A failover waits until the lease has expired, and reads depend on the nodes' clock rates. Nodes with different values reject each other, unless the values are 0 and 600ms.",
   },
   {
     name: "peer-queue-bytes",
