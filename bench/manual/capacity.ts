@@ -49,5 +49,4 @@ export const CAPACITY: Tables = {
     ),
   moves: ({ moves }) => pivot("load", byCase(moves, /fails|^p99.9 |^time/)),
   backup: ({ backup }) => listed(backup, /^backup|added|longest wait during|fails|^restore/),
-  history: ({ history }) => listed(history, /PostgreSQL/),
 };

@@ -353,17 +353,13 @@ suite("tidy/docs: references", (test) => {
 
   test("benchmark results come with command, date and machine", () => {
     const page = readText("docs/benchmarks.md");
-    const [, quoted] = /^<!-- bench:begin -->\n([^]*)^<!-- bench:end -->$/m.exec(page) ?? [
-      "",
-      null,
-    ];
+    const sources = page
+      .split("\n\n")
+      .flatMap((part, index, parts) => (/^\|/m.test(part) ? [parts[index + 1] ?? ""] : []));
 
-    assert.ok(quoted !== null && quoted.trim() !== "", "the block is there");
-    if (/^\|/m.test(quoted)) {
-      assert.match(quoted, /npm run bench/);
-      assert.match(quoted, /\b20\d\d-\d\d-\d\d/);
-      assert.match(quoted, /cores/);
-      assert.not.match(quoted, /short run/);
-    }
+    assert.ok(sources.length > 0);
+    assert.match(page, /<!-- bench: setting -->\n\n.* cores/);
+    for (const source of sources) assert.match(source, /^`npm run bench .*`, 20\d\d-\d\d-\d\d$/);
+    assert.not.match(page, "--short");
   });
 });

@@ -11,22 +11,23 @@ export interface QuotedFigure {
 const LIMITS = "src/base/limits.ts";
 const BENCHMARKS = "docs/benchmarks.md";
 
-const THROUGHPUT = "pairs per second | 13,974 | see below | see below | 2,458 | 2,754 |";
-const REDIS = "7,723, one Redis server 15,099 and Redlock on five servers 3,409";
-const FAILOVER = "153 ms | not measured | none needed | 2,385 ms | 2,612 ms |";
+const THROUGHPUT = "pairs per second | 17,357 | see below | see below | 2,881 | 3,104 |";
+const REDIS = "14,079, one Redis server 29,050 and Redlock on five servers 4,499";
+const FAILOVER = "65 ms | not measured | none needed | 1,752 ms | 1,305 ms |";
 
 export const QUOTED_FIGURES: readonly QuotedFigure[] = [
   ...[
-    "| Paxlock, `SET NX PX` | 271 | 1,279 | 7,723 |",
-    "| One Redis server | 1,005 | 7,193 | 15,099 |",
-    "| Redlock, five Redis servers | 491 | 1,616 | 3,409 |",
+    "| Paxlock, SET NX PX | 521 | 3,251 | 14,079 |",
+    "| SET NX PX, 1 Redis, fsync always | 1,538 | 8,810 | 29,050 |",
+    "| redlock, 5 Redis, fsync always | 680 | 2,328 | 4,499 |",
   ].map((source) => ({ quoted: REDIS, file: BENCHMARKS, source })),
   {
     quoted: THROUGHPUT,
     file: BENCHMARKS,
-    source: "100 workers | 13,974 (81 µs) | 2,458 (562 µs) | 2,754 (555 µs) |",
+    source:
+      "100 workers | 17,357 (67 µs, 472 MB) | 2,881 (455 µs, 294 MB) | 3,104 (452 µs, 1,003 MB) |",
   },
-  ...["| Paxlock | 153 |", "| etcd | 2,385 |", "| ZooKeeper | 2,612 |"].map((source) => ({
+  ...["| Paxlock | 65 |", "| etcd | 1,752 |", "| ZooKeeper | 1,305 |"].map((source) => ({
     quoted: FAILOVER,
     file: BENCHMARKS,
     source,
