@@ -62,7 +62,7 @@ export async function measureBackup(run: MovesRun): Promise<LoadRow[]> {
       "ms",
       rounds.map(({ during }) => quantile(during, 1)),
     ]),
-    row(run, ["- a request fails", "times", [failed], NONE_FAILS]),
+    row(run, ["- failed requests", "times", [failed], NONE_FAILS]),
     row(run, [`restore of ${locks}`, "s", restoreSeconds, DURATION]),
   ];
 }

@@ -6,8 +6,9 @@ type Row = FigureRow | LoadRow;
 
 const label = ({ name }: Row): string => name.replace(/^- /, "");
 
-function result({ value, unit }: Row): string {
-  return `${rounded(typeof value === "number" ? value : value.median)} ${unit}`;
+function result({ name, value, unit }: Row): string {
+  const amount = rounded(typeof value === "number" ? value : value.median);
+  return name.endsWith("failed requests") ? amount : `${amount} ${unit}`;
 }
 
 function listed(rows: readonly Row[] | null, names: RegExp): Table {
@@ -47,6 +48,7 @@ export const CAPACITY: Tables = {
         value,
       ]),
     ),
-  moves: ({ moves }) => pivot("load", byCase(moves, /fails|^p99.9 |^time/)),
-  backup: ({ backup }) => listed(backup, /^backup|added|longest wait during|fails|^restore/),
+  moves: ({ moves }) => pivot("load", byCase(moves, /failed requests|^p99.9 |^time/)),
+  backup: ({ backup }) =>
+    listed(backup, /^backup|added|longest wait during|failed requests|^restore/),
 };

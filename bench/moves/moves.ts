@@ -42,8 +42,8 @@ const counted = (value: number): string => value.toLocaleString("en-US");
 export async function measureMoves(run: MovesRun): Promise<LoadRow[]> {
   const { workers, held } = run.short ? SHORT : FULL;
   const loads = {
-    resting: { workers, connections: workers, restMsMax: run.short ? 20 : 2_000 },
-    "flat out": { workers, connections: 3, restMsMax: 0 },
+    intermittent: { workers, connections: workers, restMsMax: run.short ? 20 : 2_000 },
+    busy: { workers, connections: 3, restMsMax: 0 },
   };
   const scratch = join(run.directory, "moves");
   mkdirSync(scratch);
@@ -60,7 +60,7 @@ export async function measureMoves(run: MovesRun): Promise<LoadRow[]> {
       const rounds = count > 0 ? 1 : run.rounds;
       for (const [manner, load] of Object.entries(loads)) {
         await cluster.untilWell();
-        const name = `${counted(workers)} workers ${manner}, ${counted(count)} held`;
+        const name = `${counted(workers)} ${manner} workers, ${counted(count)} held`;
         const found = await measureLoad({ ...run, rounds }, { cluster, admin, name, load });
         run.progress(loadTable(found));
         rows.push(...found);
@@ -105,7 +105,7 @@ async function measureLoad(
     ["- time of a move", "s", ({ elapsedMs }) => median(elapsedMs) / 1000, MOVE_SECONDS],
   ];
   return [
-    row(run, [`${name}: a request fails`, "times", [workers.failed], NONE_FAILS]),
+    row(run, [`${name}: failed requests`, "times", [workers.failed], NONE_FAILS]),
     ...lines.map(([what, unit, value, target]) =>
       row(run, [what, unit, rounds.map(value), target]),
     ),

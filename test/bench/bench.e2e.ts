@@ -219,7 +219,7 @@ suite(
         const found = rows(await output(["moves", "--short", "--dir", directory])).slice(1);
 
         for (const [name, value = ""] of found) assert.match(value, /^-?\d/, name);
-        const failures = found.filter(([name]) => name?.endsWith("a request fails"));
+        const failures = found.filter(([name]) => name?.endsWith("failed requests"));
         assert.equal(
           failures.map(([, value = ""]) => Number(value.split(" ")[0])),
           [0, 0, 0, 0],
