@@ -204,6 +204,10 @@ export const FEATURES = {
   // Level 12.
   /** A leader may send its own vote to a follower, which then answers its clients. */
   earlyAnswers: 12,
+
+  // Level 13.
+  /** Scripts are limited by the fuel that the interpreter counts, see `script/README.md`. */
+  scriptFuel: 13,
 } as const;
 
 /** The highest feature level that this build supports. */

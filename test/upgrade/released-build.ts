@@ -33,6 +33,7 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "064a038b3dc500d9a47e3b7530a409122890ccae", version: "0.6.0", featureLevel: 9 },
   { commit: "fd6d500bdef7caf784de1439901059008ef253b1", version: "0.7.3", featureLevel: 10 },
   { commit: "375d7029cb765658f2d4acf4013009bfa0d9a3a6", version: "0.8.0", featureLevel: 11 },
+  { commit: "269f421131deaf53038bb8c138c62d1829a5e481", version: "0.9.0", featureLevel: 12 },
 ];
 
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */

@@ -22,4 +22,5 @@ export const RELEASES: readonly Release[] = [
   { version: "0.7.3", featureLevel: 10, directoryFormat: 5 },
   { version: "0.8.0", featureLevel: 11, directoryFormat: 5 },
   { version: "0.9.0", featureLevel: 12, directoryFormat: 5 },
+  { version: "0.10.0", featureLevel: 13, directoryFormat: 5 },
 ];
