@@ -12,19 +12,16 @@ import { inspect } from "node:util";
 import { VERSION } from "../src/config/version.ts";
 import { missingPrograms, type Program } from "../test/support/programs.ts";
 import { measureBackup } from "./backup.ts";
-import { measureBuilds } from "./builds.ts";
 import { costTable, measureCost } from "./cost/cost.ts";
 import { measureDeployments } from "./deployments/deployments.ts";
 import { deploymentsText } from "./deployments/results.ts";
 import { fairnessText, measureFairness } from "./fairness/fairness.ts";
 import { faultsTable, measureFaults } from "./faults/faults.ts";
-import { measureFigures } from "./figures.ts";
 import { measureEmbedded } from "./history/embedded.ts";
 import { measureHistoryQueries } from "./history/queries.ts";
 import { measureHistoryRecording } from "./history/recording.ts";
 import { buildPaxlock, paxlockSystem, redisSystem } from "./lock-server.ts";
 import { describeMachine } from "./machine.ts";
-import { measureLocks } from "./locks/locks.ts";
 import { measureMemory } from "./memory.ts";
 import { microNames, runMicro } from "./microbenchmarks.ts";
 import { measureMoves } from "./moves/moves.ts";
@@ -101,10 +98,7 @@ async function run(options: BenchOptions): Promise<void> {
     versions: { node: process.version, paxlock: VERSION, redis: null },
     redis: null,
     memory: null,
-    locks: null,
     cost: null,
-    builds: null,
-    figures: null,
     moves: null,
     backup: null,
     scale: null,
@@ -146,23 +140,9 @@ async function runSection(
       report.memory = await measureMemory({ system: paxlockSystem(), directory, short, progress });
       console.log(`## Memory and restart\n\n${figureTable(report.memory)}\n`);
       break;
-    case "locks": {
-      const system = paxlockSystem();
-      report.locks = await measureLocks({ system, directory, rounds, short, progress });
-      console.log(`## Lock queues\n\n${howCrowded(rounds)}\n\n${loadTable(report.locks)}\n`);
-      break;
-    }
     case "cost":
       report.cost = await measureCost({ ...options, directory, progress });
       console.log(`## Cost per lock/unlock pair\n\n${costTable(report.cost)}\n`);
-      break;
-    case "builds":
-      report.builds = await measureBuilds({ ...options, directory, progress });
-      console.log(`## Compared with other builds\n\n${loadTable(report.builds)}\n`);
-      break;
-    case "figures":
-      report.figures = await measureFigures({ directory, rounds, short, progress });
-      console.log(`## Cost of metrics\n\n${loadTable(report.figures)}\n`);
       break;
     case "moves":
       report.moves = await measureMoves({ directory, rounds, short, progress });
@@ -255,7 +235,6 @@ function programsFor(sections: readonly Section[]): Program[] {
     queries: ["initdb"],
     history: ["initdb"],
     profile: ["redis-benchmark"],
-    builds: ["redis-benchmark"],
     fairness: ["redis-server"],
     deployments: ["go", "cc"],
     faults: ["etcd", "cc", "prlimit"],
@@ -297,16 +276,6 @@ function howCompared(rounds: number): string {
     "comes first. Redis runs without snapshots (save). Keys are drawn at random from a million (10,000 in",
     "a short run), and a repeated key is not acquired or released again. Server CPU time includes work",
     "that the server defers until it is idle.",
-  ].join("\n");
-}
-
-function howCrowded(rounds: number): string {
-  return [
-    aboutRounds(rounds),
-    "A hand-off lasts from one client's LOCK.RELEASE until the next client has the lock. Server CPU time",
-    "is the total of three nodes. The sketch is a baseline from the same run: three Node.js processes that",
-    "only forward, append, fsync and reply. Queue operations are medians of batches of 250 commands on one",
-    "pipelined connection.",
   ].join("\n");
 }
 

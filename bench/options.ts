@@ -5,12 +5,10 @@ import { CASES, selectionError, type Selection } from "./fairness/cases.ts";
 import { SCENES } from "./faults/scenes.ts";
 import { DEFAULT_PARTS, PARTS, type Part } from "./peers/parts.ts";
 
-export const SECTIONS = ["redis", "memory", "locks", "micro"] as const;
+export const SECTIONS = ["redis", "memory", "micro"] as const;
 /** Sections that run only when they are named. */
 const NAMED_SECTIONS = [
   "cost",
-  "builds",
-  "figures",
   "moves",
   "backup",
   "scale",
@@ -44,8 +42,6 @@ export interface BenchOptions {
   readonly plan?: Plan;
   /** The scenes of the `faults` suite to run. Absent for all. */
   readonly faults?: readonly string[];
-  /** Built checkouts of other commits. */
-  readonly beside: readonly string[];
   /** The commit that the `cost` and `deployments` suites compare with, if one was named. */
   readonly commit?: string;
   /** The parent of the run's temporary directory, which selects the disk to measure. Null for `.tmp`. */
@@ -56,16 +52,13 @@ export interface BenchOptions {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|figures|moves|backup|scale|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
+export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|scale|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
 
   redis          Paxlock compared with redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
-  locks          clients that wait: hand-offs through three nodes, long queues, LOCK.LIST
   micro          parts alone: bench/micro/*.ts
   cost [commit]  function calls, allocations, system calls and CPU time per lock/unlock pair,
                  compared with a commit (default: the last release); about 5 minutes
-  builds         three nodes as a tenant's, and beside those of other commits
-  figures        what it costs that /metrics are read
   moves          what 2,000 workers notice while half of all hash slots move, and back
   backup         backup and restore of a million locks, and the latency that a backup adds
   scale          CPU time per lock/unlock pair at the busiest of three and of six nodes
@@ -84,10 +77,10 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|fig
   history        the CPU time of three nodes per lock/unlock pair, with and without history;
                  about 40 seconds per round
   profile        where the server's time goes, with 50 clients and with 50 × pipeline 16
-                 (the first four without one of these words)
+                 (the first three without one of these words)
 
   --short        a smoke run of a few seconds, without targets
-  --rounds <n>   rounds of comparisons and of the hand-offs, ${ROUNDS_MIN} to ${ROUNDS_MAX} (default ${ROUNDS_MIN}; with --short 1)
+  --rounds <n>   rounds of comparisons, ${ROUNDS_MIN} to ${ROUNDS_MAX} (default ${ROUNDS_MIN}; with --short 1)
   --json <file>  writes all figures there as well
   --svg <file>   draws the comparison with peers there
   --part <name>  runs only this part of peers; may be repeated (default: all but locks):
@@ -101,7 +94,6 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|cost|builds|fig
                  run only these cases of deployments; each may be repeated:
                  ${CHOICES.loop.join(", ")}; ${CHOICES.topology.join(", ")}; ${CHOICES.system.join(", ")}; ${CHOICES.rate.join(", ")}
   --seconds <n>  length of each measurement of deployments (default 3)
-  --beside <dir> a built checkout of another commit, for builds; may be repeated
   --dir <folder> where data is kept during the run, and profiles after it; choose the disk
                  (default .tmp)
   --help         this text
@@ -130,7 +122,6 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
         hold: { type: "string", multiple: true },
         mode: { type: "string", multiple: true },
         ...PLAN_OPTIONS,
-        beside: { type: "string", multiple: true },
         dir: { type: "string" },
         help: { type: "boolean", short: "h", default: false },
       },
@@ -164,9 +155,6 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
   }
   const unknown = named?.find((name) => !PARTS.some((part) => part === name));
   if (unknown !== undefined) return { kind: "wrong", message: `unknown part "${unknown}"` };
-  if (values.beside !== undefined && !sections.includes("builds")) {
-    return { kind: "wrong", message: "--beside names a checkout for the benchmark of builds" };
-  }
   const faults = values.fault;
   const scenes = SCENES.map(({ name }) => name);
   if (faults?.some((name) => !sections.includes("faults") || !scenes.includes(name))) {
@@ -192,7 +180,6 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
       ...(sections.includes("fairness") && { cases }),
       ...(sections.includes("deployments") && { plan: readPlan(values) }),
       ...(faults !== undefined && { faults }),
-      beside: values.beside ?? [],
       ...(commit !== undefined && { commit }),
       directory: values.dir ?? null,
     },

@@ -19,10 +19,7 @@ export interface Report {
   readonly versions: { readonly node: string; readonly paxlock: string; redis: string | null };
   redis: readonly ComparisonRow[] | null;
   memory: readonly FigureRow[] | null;
-  locks: readonly LoadRow[] | null;
   cost: readonly CostRow[] | null;
-  builds: readonly LoadRow[] | null;
-  figures: readonly LoadRow[] | null;
   moves: readonly LoadRow[] | null;
   backup: readonly LoadRow[] | null;
   scale: readonly ScaleRow[] | null;

@@ -4,7 +4,6 @@ export const PARTS = [
   "throughput",
   "contention",
   "connections",
-  "pipeline",
   "failover",
   "fresh",
   "locks",

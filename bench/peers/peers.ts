@@ -5,12 +5,10 @@
  * take turns at each workload, and each round starts with a different system. One client process runs all steps for one
  * system and kind of workload.
  */
-import { missingPrograms } from "../../test/support/programs.ts";
 import { findDevice } from "./device.ts";
 import { measureFailover, type FailoverContender } from "./failover.ts";
 import { measureFresh } from "./fresh.ts";
 import { measureGroupGrowth, measureLockGrowth } from "./growth.ts";
-import { measureLoads, type LoadComparison } from "./load.ts";
 import { measureMillion } from "./million.ts";
 import type { Step, StepResult } from "./order.ts";
 import type { Part } from "./parts.ts";
@@ -19,7 +17,6 @@ import { runSteps } from "./run-client.ts";
 import { FULL_SCALE, SHORT_SCALE, type PeersScale } from "./scale.ts";
 import type { Cluster, ServiceId } from "./servers/contract.ts";
 import { missingSentences, Services, serviceTitle, untilQuiet } from "./services.ts";
-import { startSketch } from "../sketch/sketch.ts";
 import { idOf, titleOf } from "./step-names.ts";
 import { serviceOf, SYSTEMS, type System } from "./systems.ts";
 import { targetRows } from "./targets.ts";
@@ -33,9 +30,6 @@ export interface PeersRun {
   readonly parts: readonly Part[];
   readonly progress: (line: string) => void;
 }
-
-/** The programs that are needed in addition to the services. Debian's redis-server package installs them. */
-const LOAD_PROGRAMS = ["redis-benchmark"] as const;
 
 /** Clusters whose leader is killed, each with the client that takes locks meanwhile. */
 const KILLED: readonly Omit<FailoverContender, "cluster">[] = [
@@ -69,7 +63,6 @@ function servicesFor(parts: readonly Part[], scale: PeersScale): ServiceId[] {
   const systems = batchesFor(parts, scale).flatMap(({ takesPart }) => SYSTEMS.filter(takesPart));
   const needed = new Set<string>([
     ...systems.map(({ service }) => service),
-    ...(parts.includes("pipeline") ? ["paxlock", "redis-fsync"] : []),
     ...(parts.includes("failover") ? KILLED.map(({ system }) => system) : []),
   ]);
   return [...new Set(SYSTEMS.map(({ service }) => service))].filter((id) => needed.has(id));
@@ -85,7 +78,7 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
   const scale = short ? SHORT_SCALE : FULL_SCALE;
   const offered = servicesFor(parts, scale).map(serviceOf);
   const installed = offered.filter((service) => service.missing().length === 0);
-  const missing = [...missingPrograms(LOAD_PROGRAMS), ...missingSentences(offered)];
+  const missing = missingSentences(offered);
   for (const sentence of missing) progress(sentence);
   const failures: Failure[] = [];
   const failed = (failure: Failure): void => {
@@ -119,9 +112,6 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
     await bench.warmUp();
     for (let round = 1; round <= rounds; round += 1) await bench.round(round);
     const workloads = bench.workloads();
-    const loads = await measure("pipeline", () =>
-      loadsOf(services, { run: { ...run, progress }, scale }),
-    );
     const failover = await measureFailover({
       contenders: parts.includes("failover") ? contendersOf(services) : [],
       ...scale.failover,
@@ -150,7 +140,6 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
       workloads,
       fresh: fresh ?? [],
       failover,
-      loads: loads ?? [],
       growth: [growth.locks, growth.groups].filter((each) => each !== null),
       million,
       targets: targetRows({
@@ -158,7 +147,6 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
         workloads,
         failover,
         growth,
-        loads: loads ?? [],
         judged: !short,
       }),
       failures,
@@ -166,30 +154,6 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
     };
   } finally {
     await services.stop();
-  }
-}
-
-async function loadsOf(
-  services: Services,
-  { run: { directory, rounds, progress }, scale }: { run: PeersRun; scale: PeersScale },
-): Promise<LoadComparison[]> {
-  const paxlock = services.get("paxlock");
-  if (paxlock === null) throw new Error("Paxlock does not run");
-  // The report already lists the missing programs.
-  if (missingPrograms(LOAD_PROGRAMS).length > 0) return [];
-  const redis = services.get("redis-fsync");
-  const sketch = await startSketch(directory);
-  try {
-    return await measureLoads({
-      paxlock: paxlock as Cluster,
-      redis,
-      sketch,
-      rounds,
-      load: scale.load,
-      progress,
-    });
-  } finally {
-    await sketch.stop();
   }
 }
 

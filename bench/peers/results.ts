@@ -2,7 +2,6 @@
 import { reached, type Target, type Unit } from "../report.ts";
 import { ratioOf, summarize, type Summary } from "../statistics.ts";
 import type { Growth } from "./growth.ts";
-import type { LoadComparison } from "./load.ts";
 import type { Million } from "./million.ts";
 import type { StepResult } from "./order.ts";
 import type { System } from "./systems.ts";
@@ -85,7 +84,6 @@ export interface PeersReport {
   /** Paxlock without a warm-up. */
   readonly fresh: readonly Workload[];
   readonly failover: readonly FailoverRow[];
-  readonly loads: readonly LoadComparison[];
   readonly growth: readonly Growth[];
   readonly million: Million | null;
   readonly targets: readonly TargetRow[];

@@ -25,11 +25,6 @@ export interface PeersScale {
     readonly locks: readonly [few: number, many: number];
     readonly groups: readonly [few: number, many: number];
   };
-  /**
-   * The parameters of `redis-benchmark`. All loads together request less than 1% of the keys, because rejecting a held
-   * lock is cheaper than a grant and would inflate the throughput.
-   */
-  readonly load: { readonly requests: number; readonly keyspace: number };
 }
 
 const CONTENDED: Duration = { warmUpMs: 700, measureMs: 1_500 };
@@ -72,7 +67,6 @@ export const FULL_SCALE: PeersScale = {
     locks: [1_000, 1_000_000],
     groups: [1, 64],
   },
-  load: { requests: 180_000, keyspace: 100_000_000 },
 };
 
 const MOMENT: Duration = { warmUpMs: 100, measureMs: 200 };
@@ -107,5 +101,4 @@ export const SHORT_SCALE: PeersScale = {
   clientsAtOnce: 4,
   failover: { trials: 1, workers: 6, warmUpMs: 0 },
   growth: { workers: 10, duration: MOMENT, locks: [100, 1_000], groups: [1, 4] },
-  load: { requests: 2_400, keyspace: 1_000_000 },
 };

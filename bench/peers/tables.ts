@@ -19,9 +19,6 @@ export function peersText(report: PeersReport): string {
       `### Time without a lock after kill -9 of the leader\n\n${failoverTable(report.failover)}`,
     );
   }
-  if (report.loads.length > 0) {
-    sections.push(`### redis-benchmark, SET NX PX\n\n${loadsTable(report)}`);
-  }
   if (report.growth.length > 0) {
     sections.push(`### Scaling costs, server CPU ms per 1,000 pairs\n\n${growthTable(report)}`);
   }
@@ -129,18 +126,6 @@ function failoverTable(rows: readonly FailoverRow[]): string {
       show(row.p50Ms, "ms"),
       show(row.p99Ms, "ms"),
       row.failedAttempts.toFixed(0),
-    ]),
-  );
-}
-
-function loadsTable({ loads }: PeersReport): string {
-  return table(
-    ["load", "three Paxlock", "one Redis, fsync always", "sketch"],
-    loads.map(({ name, paxlock, redis, sketch }) => [
-      name,
-      spread(paxlock, "per second"),
-      redis === null ? "" : spread(redis, "per second"),
-      spread(sketch, "per second"),
     ]),
   );
 }

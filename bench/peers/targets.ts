@@ -2,7 +2,6 @@
 import type { Target } from "../report.ts";
 import { ratioOf, summarize, type Summary } from "../statistics.ts";
 import type { Growth } from "./growth.ts";
-import { LOAD_NAMES, type LoadComparison } from "./load.ts";
 import type { Million } from "./million.ts";
 import { Findings, targetRow, type FailoverRow, type TargetRow, type Workload } from "./results.ts";
 
@@ -10,7 +9,6 @@ export interface TargetInput {
   readonly workloads: readonly Workload[];
   readonly failover: readonly FailoverRow[];
   readonly growth: { readonly locks: Growth | null; readonly groups: Growth | null };
-  readonly loads: readonly LoadComparison[];
   readonly million?: Million | null;
   /** False for a short run, whose results are not compared with the targets. */
   readonly judged: boolean;
@@ -38,7 +36,6 @@ export function targetRows(input: TargetInput): TargetRow[] {
     ...failoverTargets(input),
     ...connectionTargets(input),
     millionTarget(input),
-    ...loadTargets(input),
     ...growthTargets(input),
     ...RATE_WORKLOADS.flatMap(({ workload, redisBound }) =>
       [...RATES, { ours: "paxlock-set", theirs: "redis-fsync", bound: redisBound }].map(
@@ -98,18 +95,6 @@ function connectionTargets({ workloads, judged }: TargetInput): TargetRow[] {
         judged,
       }),
     ];
-  });
-}
-
-function loadTargets({ loads, judged }: TargetInput): TargetRow[] {
-  return LOAD_NAMES.map((name) => {
-    const load = loads.find((each) => each.name === name);
-    return targetRow(`${name}: paxlock / sketch`, {
-      unit: "times",
-      value: load === undefined ? null : ratioOf(load.paxlock, load.sketch),
-      target: { relation: "at least", bound: name === LOAD_NAMES[0] ? 0.6 : 0.45 },
-      judged,
-    });
   });
 }
 

@@ -1,7 +1,7 @@
 /** Runs the short form of `npm run bench` from the command line. Performance is not checked. */
 // runner: release
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { compile } from "../support/bundle.ts";
@@ -142,61 +142,6 @@ suite(
           assert.ok(names.includes(name), name);
         }
         assert.equal(readdirSync(directory), []);
-      });
-    });
-
-    test("the locks suite measures hand-offs, long queues and LOCK.LIST", async () => {
-      await withTemporaryDirectory(async (directory) => {
-        const found = rows(await output(["locks", "--short", "--dir", directory]));
-        const names = found.map(([name = ""]) => name);
-        for (const name of [
-          "hand-offs, 60 clients, 15 locks, kept 0 ms",
-          "hand-offs, 60 clients, 15 locks, kept 50 ms",
-          "a hand-off, 6 clients, 1 lock, same node, p50",
-          "a hand-off, 6 clients, 1 lock, another node, p99",
-          "LOCK.ACQUIRE … ASYNC, 1,000 waiters",
-          "LOCK.CANCEL, 1,000 waiters",
-          "LOCK.RELEASE and grant, 1,000 to 500",
-          "machine alone: cancel, 10,000 waiters",
-          "LOCK.LIST of 10,000, COUNT 1,000: longest PING of another",
-        ]) {
-          assert.ok(names.includes(name), name);
-        }
-        for (const [name, value = "", , verdict] of found.slice(1)) {
-          assert.match(value, /^-?[\d.,]+( µs| ms| s| bytes| times|\/s)$/, name);
-          assert.is(verdict, "", "a short run judges nothing");
-        }
-        assert.equal(readdirSync(directory), []);
-      });
-    });
-
-    test("the figures suite compares nodes with and without metrics scraping", async () => {
-      await withTemporaryDirectory(async (directory) => {
-        const found = rows(await output(["figures", "--short", "--dir", directory]));
-        assert.equal(
-          found.slice(1).map(([name]) => name),
-          [
-            "CPU time of a request for /metrics",
-            "pairs, without metrics",
-            "pairs, metrics scraped every second",
-            "CPU time of a pair, with metrics / without",
-          ],
-        );
-        for (const [name, value = ""] of found.slice(1)) assert.match(value, /^\d/, name);
-        assert.equal(readdirSync(directory), []);
-      });
-    });
-
-    test("the builds suite compares a cluster with a tenant's workload and with another checkout", async () => {
-      await withTemporaryDirectory(async (directory) => {
-        const checkout = dirname(dirname(program));
-        const text = await output(["builds", "--short", "--beside", checkout, "--dir", directory]);
-
-        const others = ["- as a tenant", `- compared with ${basename(checkout)}`];
-        const loads = ["pairs, SET NX PX, 100 workers", "SET NX PX, 50 clients × pipeline 16"];
-        const names = rows(text).map(([name]) => name);
-        assert.equal(names, ["measurement", ...loads.flatMap((load) => [load, ...others])]);
-        assert.equal(serversIn(directory), []);
       });
     });
 

@@ -10,17 +10,16 @@ function message(...args: string[]): string {
 }
 
 suite("benchmark options", (test) => {
-  test("by default, the redis, memory, locks and micro suites run for three rounds", () => {
+  test("by default, the redis, memory and micro suites run for three rounds", () => {
     assert.equal(parseOptions([]), {
       kind: "run",
       options: {
-        sections: ["redis", "memory", "locks", "micro"],
+        sections: ["redis", "memory", "micro"],
         short: false,
         rounds: 3,
         json: null,
         svg: null,
         parts: DEFAULT_PARTS,
-        beside: [],
         directory: null,
       },
     });
@@ -43,7 +42,6 @@ suite("benchmark options", (test) => {
         json: "out.json",
         svg: null,
         parts: DEFAULT_PARTS,
-        beside: [],
         directory: "/disk",
       },
     });
@@ -68,7 +66,6 @@ suite("benchmark options", (test) => {
     assert.is(message("--rounds", "2"), "--rounds must be 3 to 99");
     assert.is(message("--rounds", "3.5"), "--rounds must be 3 to 99");
     assert.match(message("--json"), /--json/);
-    assert.match(message("redis", "--beside", "old"), /--beside/);
     assert.match(message("redis", "--svg", "out.svg"), /--svg/);
     assert.is(message("peers", "--svg", "out.svg"), "run");
     assert.is(message("--help", "redis"), "help");

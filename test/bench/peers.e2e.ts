@@ -69,15 +69,13 @@ suite(
     test("without other systems, Paxlock is measured alone and their install command is shown", async () => {
       await withTemporaryDirectory(async (directory) => {
         const env = { ...process.env, PATH: `${dirname(process.execPath)}-no` };
-        const parts = ["throughput", "contention", "connections", "pipeline", "failover"] as const;
+        const parts = ["throughput", "contention", "connections", "failover"] as const;
         const { text, peers } = await measured(directory, parts, env);
         assert.equal(peers.growth, [], "only the selected parts run");
         for (const { rows } of peers.workloads) {
           assert.ok(rows.length > 0);
           for (const { system } of rows) assert.match(system, /^paxlock-/);
         }
-        assert.match(text, "redis-benchmark is not installed (apt-get install redis-tools)");
-        assert.match(text, "pipeline 16, at the leader: paxlock / sketch");
         assert.match(text, "redis-server is not installed (apt-get install redis-server)");
         assert.match(text, "etcd is not installed (apt-get install etcd-server)");
         assert.match(text, /zookeeper is not installed \(apt-get install .*default-jre-headless\)/);
@@ -139,7 +137,6 @@ suite(
           ["fresh-pairs-10", "fresh-contended-0"],
         );
         assert.match(text, "10 workers: the first 0.2 s of fresh nodes");
-        assert.is(peers.loads.length, 2);
         assert.is(peers.growth.length, 2);
         // 500 renewals and 100 lock/unlock pairs per second give 120 samples in 200 ms.
         for (const row of [peers.million?.one, peers.million?.three]) {
@@ -156,5 +153,5 @@ suite(
       });
     });
   },
-  { timeoutMs, needs: ["redis-server", "redis-benchmark"] },
+  { timeoutMs, needs: "redis-server" },
 );

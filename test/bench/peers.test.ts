@@ -6,7 +6,6 @@ import { chartSvg, peersChart, type Chart } from "../../bench/peers/chart.ts";
 import { predecessor } from "../../bench/peers/clients/zookeeper.ts";
 import { failoverRow } from "../../bench/peers/failover.ts";
 import { LatencyRecorder } from "../../bench/peers/latency.ts";
-import { LOAD_NAMES } from "../../bench/peers/load.ts";
 import type { StepResult } from "../../bench/peers/order.ts";
 import {
   Findings,
@@ -16,7 +15,6 @@ import {
   type PeersReport,
 } from "../../bench/peers/results.ts";
 import { runSteps } from "../../bench/peers/run-client.ts";
-import { FULL_SCALE, SHORT_SCALE } from "../../bench/peers/scale.ts";
 import type { Service } from "../../bench/peers/servers/contract.ts";
 import { zookeeperMode } from "../../bench/peers/servers/zookeeper.ts";
 import { missingSentences, serviceTitle, untilQuiet } from "../../bench/peers/services.ts";
@@ -67,7 +65,6 @@ function report(changes: Partial<PeersReport> = {}): PeersReport {
     workloads: [],
     fresh: [],
     failover: [],
-    loads: [],
     growth: [],
     million: null,
     targets: [],
@@ -175,7 +172,7 @@ suite("benchmark of peers", (test) => {
       peerRow(system("zookeeper"), [stepResult({ pairs: 100 })]),
     ];
     const workloads = [{ id: "pairs-100", title: "", kind: "pairs", rows }] as const;
-    const given = { workloads, failover: [], growth: NO_GROWTH, loads: [] };
+    const given = { workloads, failover: [], growth: NO_GROWTH };
     const judged = targetRows({ ...given, judged: true });
     const name = "pairs/s, 100 workers: paxlock-set / zookeeper";
     assert.is(judged.find((row) => row.name === name)?.reached, true);
@@ -186,7 +183,7 @@ suite("benchmark of peers", (test) => {
     assert.is(short.length, judged.length);
   });
 
-  test("the results for failover, many connections and pipelines are compared with those of other systems", () => {
+  test("the results for failover and many connections are compared with those of other systems", () => {
     const held = (id: string, p99Ms: number, missed: readonly number[]): PeerRow => {
       const acquire = { ...stepResult().acquire, p99Ms };
       return peerRow(
@@ -207,9 +204,6 @@ suite("benchmark of peers", (test) => {
       ],
       failover: [gap("paxlock", 80), gap("etcd", 400)],
       growth: NO_GROWTH,
-      loads: [
-        { name: LOAD_NAMES[0], redis: null, paxlock: summarize([1]), sketch: summarize([2]) },
-      ],
       judged: true,
     });
     assert.equal(
@@ -222,16 +216,8 @@ suite("benchmark of peers", (test) => {
         ["many connections, missed in the worst round: paxlock-set", 20, false],
         ["many connections, p99: paxlock-set / redis-fsync", 5, true],
         ["many connections, memory of three nodes: paxlock-set", 2, true],
-        [`${LOAD_NAMES[0]}: paxlock / sketch`, 0.5, false],
       ],
     );
-  });
-
-  test("locks that redis-benchmark asks for are nearly all free", () => {
-    for (const { requests, keyspace } of [FULL_SCALE.load, SHORT_SCALE.load]) {
-      // Each run has keys of its own.
-      assert.ok(requests / keyspace < 0.003);
-    }
   });
 
   test("a service that has ended, or cannot say its version, does not end the run", async () => {
@@ -261,7 +247,6 @@ suite("benchmark of peers", (test) => {
       workloads: [],
       failover: [],
       growth: NO_GROWTH,
-      loads: [],
       judged: true,
     }).flatMap(({ name }) => /^pairs\/s, \d+ workers: (\S+) \/ (\S+)$/.exec(name)?.slice(1) ?? []);
     assert.ok(names.length > 0);
