@@ -280,10 +280,10 @@ export interface Transport {
   /** The node's `--hold-feature-level` when it last connected, if it had one. */
   pinnedLevelOf?(node: NodeId): number | undefined;
   /**
-   * Replaces the list of peers, ignoring this node's own entry. Closes the links to removed peers, connects
-   * to new peers, and reconnects to peers whose address has changed.
+   * Sets the members of group 0, and those of the other hosted groups. Both may include this node. Closes the links to
+   * removed peers, connects to new peers, and reconnects to peers whose address has changed.
    */
-  setPeers(peers: readonly PeerAddress[]): void;
+  setPeers(members: readonly PeerAddress[], others?: readonly PeerAddress[]): void;
   /** Returns null while there is a link to `node`, or if it is not a peer. */
   problemOf?(node: NodeId): LinkProblem | null;
   /** Returns the address that a linked node lists for itself, if other nodes could dial it. Otherwise null. */

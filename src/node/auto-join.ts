@@ -106,7 +106,7 @@ export class AutoJoin {
         await this.#attempt("waiting to join the cluster", async (cluster) => {
           const status = await this.#status(cluster);
           if (isDone()) return;
-          if (!isConnected(core)) transport.setPeers(withMembers(transport, status));
+          if (!isConnected(core)) transport.addSeeds(membersOf(status));
           await this.#changeMembers(cluster, core.self, status);
         });
       }
@@ -216,10 +216,7 @@ function isConnected(core: NodeCore): boolean {
   return core.membership === "member" && hearsLeader(core.group(0));
 }
 
-/** Adds the current members to the node's peers. A node that was away for long may know none of them. */
-function withMembers(transport: PeerTransport, { nodes }: NodeStatus): PeerAddress[] {
-  return [
-    ...transport.links().filter(({ address }) => address !== ""),
-    ...nodes.map(({ node, address }) => ({ id: node, address })),
-  ];
+/** Returns the current members. A node that was away for long may know none of them. */
+function membersOf({ nodes }: NodeStatus): PeerAddress[] {
+  return nodes.map(({ node, address }) => ({ id: node, address }));
 }

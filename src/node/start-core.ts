@@ -171,7 +171,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
     });
     for (const group of recovered) core.addGroup(group);
     const changesUsers = recovered.some((group) => "changesUsers" in group && group.changesUsers);
-    transport?.setPeers(configuration.peers);
+    transport?.addSeeds(configuration.peers);
     const startGroups = (): Promise<void> => startGroupsOf(core, configuration.directory);
     if (transport === null) await startGroups();
     else await startPeers(bootstrap, { transport, core, startGroups });

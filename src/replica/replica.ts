@@ -11,7 +11,7 @@
  */
 import { assert, present, unreachable } from "../base/assert.ts";
 import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
-import type { DropMark, PeerAddress, StateWrite } from "../base/ports.ts";
+import type { DropMark, StateWrite } from "../base/ports.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -486,15 +486,12 @@ export class Replica implements GroupHost {
 
   /**
    * Connects to the members of all groups, because a node that was removed from group 0 still votes in the others for a
-   * moment. A new node keeps its configured peers until it has received group 0: another group may lack some of the
-   * nodes, and the transport would reject those as removed.
+   * moment.
    */
   #updatePeers(): void {
-    if ((this.find(0)?.members.length ?? 0) === 0) return;
-    const peers = new Map<NodeId, PeerAddress>();
-    for (const { members } of this.#groups) {
-      for (const { id, address } of members) if (!peers.has(id)) peers.set(id, { id, address });
-    }
-    this.options.transport?.setPeers([...peers.values()]);
+    const members = this.find(0)?.members ?? [];
+    if (members.length === 0) return;
+    const others = this.#groups.slice(1).flatMap((group) => group.members);
+    this.options.transport?.setPeers(members, others);
   }
 }

@@ -33,7 +33,9 @@ interface AdmissionHost {
   readonly acquaintances: Acquaintances;
   /** Returns undefined unless `node` is a peer. The address is null for a node that is not a member yet. */
   peer(node: NodeId): { readonly address: string | null; readonly link: Link | null } | undefined;
-  readonly removed: ReadonlySet<NodeId>;
+  isRemoved(node: NodeId): boolean;
+  /** See {@link Identity.isServing}. */
+  isServing(): boolean;
   self(): Identity;
   lineage(): Lineage | null;
   levelInUse(): number;
@@ -206,6 +208,11 @@ export class Admission {
     return this.#host.self().isEmpty === true || other.isEmpty === true;
   }
 
+  /** A node without a leader may have missed that `other` was added again, and `other` may be the leader [D6]. */
+  #isRemoved({ node, isServing = false }: Identity): boolean {
+    return this.#host.isRemoved(node) && (!isServing || this.#host.isServing());
+  }
+
   #acquaintance(other: Identity): Acquaintance {
     const { node } = other;
     const recorded = this.roster.directories.get(node);
@@ -215,7 +222,7 @@ export class Admission {
     const seenEnd = seen !== undefined && seen.session === start?.session ? seen.logEnd : 0;
     return {
       member: this.#host.peer(node) !== undefined,
-      removed: this.#host.removed.has(node),
+      removed: this.#isRemoved(other),
       isRetired: recorded?.isRemoved === true,
       split: splitRoleOf(this.#host.lineage(), node),
       incarnation: recorded?.id ?? start?.incarnation ?? null,

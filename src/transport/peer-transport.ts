@@ -44,6 +44,7 @@ import type { PeerListener } from "./listener.ts";
 import { sharedLookup } from "./lookup.ts";
 import type { PeerHost } from "./peer.ts";
 import { Peer } from "./peer.ts";
+import { PeerList } from "./peer-list.ts";
 import { probeResult } from "./probe.ts";
 import type { TransportLog } from "./problem-log.ts";
 import { ProblemLog } from "./problem-log.ts";
@@ -96,7 +97,7 @@ export class PeerTransport implements Transport {
   readonly #problems: ProblemLog;
   readonly #gate: TlsGate | null;
   readonly #peers = new Map<NodeId, Peer>();
-  readonly #removed = new Set<NodeId>();
+  readonly #list: PeerList;
   /** The peers that have rejected this node as removed, and have not accepted it since. */
   readonly #removedBy = new Set<NodeId>();
   readonly #seceded = new Set<NodeId>();
@@ -120,6 +121,7 @@ export class PeerTransport implements Transport {
   constructor(options: PeerTransportOptions) {
     this.#options = options;
     this.#self = { ...options.identity, session: randomBytes(8).toString("hex") };
+    this.#list = new PeerList(this.#self.node);
     this.#timing = { ...DEFAULT_TIMING, ...options.timing };
     this.#problems = new ProblemLog(options.log, this.#timing.repeatLogMs, () => performance.now());
     const { retryMsMax, handshakeMs } = this.#timing;
@@ -128,7 +130,8 @@ export class PeerTransport implements Transport {
       {
         acquaintances: options.acquaintances,
         peer: (node) => this.#peers.get(node),
-        removed: this.#removed,
+        isRemoved: (node) => this.#list.isRemoved(node),
+        isServing: () => options.isServing?.() === true,
         self: () => this.#self,
         lineage: () => this.#lineage,
         levelInUse: () => options.levelInUse(),
@@ -269,18 +272,33 @@ export class PeerTransport implements Transport {
     this.#seceded.clear();
   }
 
-  setPeers(peers: readonly PeerAddress[]): void {
+  setPeers(members: readonly PeerAddress[], others?: readonly PeerAddress[]): void {
+    this.#list.setMembers(members, others);
+    this.#followList();
+  }
+
+  /** See {@link PeerList.addSeeds}. */
+  addSeeds(seeds: readonly PeerAddress[]): void {
+    this.#list.addSeeds(seeds);
+    this.#followList();
+  }
+
+  #followList(): void {
     if (this.#closing !== null) return;
-    const wanted = new Map(peers.map(({ id, address }) => [id, address]));
+    const wanted = new Map(this.#list.addresses);
     this.#recordedAddress = wanted.get(this.#self.node) ?? "";
     wanted.delete(this.#self.node);
     for (const peer of [...this.#peers.values()]) {
       // Keep a joining node: it has never been in the list, so its absence does not mean removal.
       if (wanted.has(peer.id) || peer.address === null) continue;
-      this.#remove(peer);
+      if (peer.link === null || this.#list.isRemoved(peer.id)) this.#remove(peer);
+      else {
+        // The peer may be newer than the list, so it keeps its link as a joining node does.
+        peer.stopDialing();
+        peer.address = null;
+      }
     }
     for (const [id, address] of wanted) {
-      this.#removed.delete(id);
       const peer = this.#peers.get(id);
       if (peer?.address === address) continue;
       this.#rejections.expire(id);
@@ -357,8 +375,6 @@ export class PeerTransport implements Transport {
   }
 
   #remove(peer: Peer): void {
-    // Before the start, the peers come from `--peers`, which may be newer than the stored member list.
-    if (this.#handler !== null) this.#removed.add(peer.id);
     peer.stopDialing();
     this.#peers.delete(peer.id);
     const { link } = peer;

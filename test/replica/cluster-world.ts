@@ -700,7 +700,8 @@ export class ClusterWorld {
       },
       hasSeceded: (id) =>
         this.#mayMeet(from, this.node(id)) && refusal(this.node(id), from) === "split",
-      setPeers: (peers) => {
+      setPeers: (members, others = []) => {
+        const peers = [...members, ...others];
         from.peers = peers.map(({ id }) => id);
         this.scheduler.defer(() => {
           this.#relink();

@@ -222,10 +222,11 @@ export class FaultInjector {
   }
 
   /** Removes a node from the cluster, and stops it once that is done. */
-  shrink(node: SimNode): void {
+  shrink(node: SimNode, removed?: () => void): void {
     this.#leaving.add(node.id);
     this.runCommand(["PAXOS.REMOVENODE", String(node.id)], () => {
       this.#reviveLater(node);
+      if (removed !== undefined) this.#world.events.in(0, removed);
       if (node.retired) return;
       this.#world.tally.add("nodes drained");
       node.retired = true;
@@ -401,13 +402,17 @@ export class FaultInjector {
   }
 
   /** Starts a new node and adds it to the cluster. */
-  grow(): void {
+  grow(added?: (id: NodeId) => void): void {
     const id = this.#nextId;
     if (id > NODE_ID_MAX || this.#world.swarm.split) return;
     this.#nextId += 1;
     const node = this.#world.addNode(id);
+    const { swarm, nodes, events } = this.#world;
+    if (swarm.turnover) node.seeds = nodes.filter(({ retired }) => !retired).map((each) => each.id);
     this.#world.boot(node);
-    this.runCommand(["PAXOS.ADDNODE", String(id), addressOf(id)]);
+    this.runCommand(["PAXOS.ADDNODE", String(id), addressOf(id)], () => {
+      if (added !== undefined) events.in(0, () => added(id));
+    });
   }
 
   /** With placement, a lost node is replaced first, because a drain or PAXOS.REPLICAS may have to wait for that. */

@@ -132,6 +132,14 @@ suite(
       }
     });
 
+    test("[D6] every initial member is replaced under faults, while the newest member leads", () => {
+      for (const placement of ["off", "bootstrap"] as const) {
+        const given = { turnover: true, short: true, placement, nodes: 3, clients: 2 };
+        const replayed = { pageEntries: 4, keptEntries: 8_192, faults: FAULT_KINDS };
+        assert.is(passed("turnover", { ...given, ...replayed }).tally.of("complete turnovers"), 1);
+      }
+    });
+
     test("holders of hashes and sorted sets keep their tokens through crashes and slot moves", () => {
       const given = {
         collections: true,

@@ -7,6 +7,7 @@ import type { Lineage } from "../../src/base/lineage.ts";
 import { Admission } from "../../src/transport/admission.ts";
 import type { Identity, Refusal } from "../../src/transport/handshake.ts";
 import { splitRoleOf } from "../../src/transport/handshake.ts";
+import { PeerList } from "../../src/transport/peer-list.ts";
 import { DEFAULT_TIMING } from "../../src/transport/timing.ts";
 import type { PeerAnswer } from "../../src/transport/verdict.ts";
 import type { SimDisk } from "./host/disk.ts";
@@ -22,6 +23,7 @@ export interface HandshakeOptions {
   readonly levelInUse: () => number;
   /** True until the `BootstrapCheck` of a node on an empty disk has passed. */
   readonly isEmpty: () => boolean;
+  readonly isServing: () => boolean;
   readonly onAnswer: (peer: NodeId, answer: PeerAnswer) => void;
   /** See `WrongDisk.mayLink`. */
   readonly mayLink: (peer: NodeId) => boolean;
@@ -32,12 +34,12 @@ const MEMBER = { address: "member", link: null };
 export class SimHandshake {
   readonly options: HandshakeOptions;
   readonly admission: Admission;
+  readonly list: PeerList;
+  /** The other nodes in {@link list}. */
   peers: ReadonlySet<NodeId> = new Set();
   /** Null until the process has carried out a split. */
   lineage: Lineage | null = null;
   readonly #session: string;
-  readonly #checksMembers: boolean;
-  readonly #removed = new Set<NodeId>();
   /** The simulator's own record of each peer's log end, taken from the delivered messages. */
   readonly #witnessed: Map<NodeId, number>;
   readonly #start: Pick<Identity, "incarnation" | "boot" | "logEnd">;
@@ -47,7 +49,7 @@ export class SimHandshake {
     const { disk } = options;
     this.options = options;
     this.#session = `${options.clusterId}/${options.session}`;
-    this.#checksMembers = checksMembers;
+    this.list = new PeerList(options.id);
     this.#witnessed = new Map(disk.witnessed);
     this.#start = { incarnation: disk.incarnation, boot: disk.boot, logEnd: disk.logEnd };
     const isMember = (node: NodeId): boolean =>
@@ -62,7 +64,8 @@ export class SimHandshake {
           },
         },
         peer: (node) => (isMember(node) ? MEMBER : undefined),
-        removed: this.#removed,
+        isRemoved: (node) => checksMembers && this.list.isRemoved(node),
+        isServing: options.isServing,
         self: () => this.identity,
         lineage: () => this.lineage,
         levelInUse: options.levelInUse,
@@ -94,22 +97,20 @@ export class SimHandshake {
     };
   }
 
-  setPeers(peers: ReadonlySet<NodeId>): void {
-    if (this.#checksMembers) for (const id of this.peers) this.#removed.add(id);
-    for (const id of peers) this.#removed.delete(id);
-    this.peers = peers;
-  }
-
   directoryOf(node: NodeId): string | null {
     const { id, disk } = this.options;
     return (node === id ? disk : disk.peers.get(node))?.incarnation ?? null;
   }
 
   /** Returns why this node rejects `other`, or null. `dialled` is the node whose address was dialled. */
-  judge({ identity }: SimHandshake, dialled = identity.node): Refusal | null {
+  judge({ identity, options }: SimHandshake, dialled = identity.node): Refusal | null {
     let result: Refusal | null = null;
     const call = { expected: dialled, called: dialled };
-    this.admission.judge(identity, call, (refusal) => (result = refusal));
+    this.admission.judge(
+      { ...identity, isServing: options.isServing() },
+      call,
+      (refusal) => (result = refusal),
+    );
     return result;
   }
 
@@ -138,9 +139,9 @@ export class SimHandshake {
   }
 
   /** Records a node to which this one has a link. */
-  link({ identity }: SimHandshake): void {
+  link({ identity, options }: SimHandshake): void {
     const call = { expected: identity.node, called: identity.node };
-    this.admission.check(identity, call, () => undefined);
+    this.admission.check({ ...identity, isServing: options.isServing() }, call, () => undefined);
   }
 
   received(from: NodeId, logEnd: number): void {

@@ -351,6 +351,13 @@ export const MUTANTS: readonly Mutant[] = [
     known: "mutant-22",
   },
   {
+    title: "a new node rejects the peers that an old member list lacks",
+    file: "transport/peer-list.ts",
+    find: "if (members.some(({ id }) => id === this.#self)) {",
+    replace: "for (const id of this.#seeds.keys()) this.#listedWithSelf.add(id); {",
+    flags: ["--turnover", "--short"],
+  },
+  {
     title: "a removed node is never stopped",
     file: "transport/handshake.ts",
     find: "if (known.isRetired === true) {",

@@ -79,6 +79,7 @@ export const USAGE = `npm run sim -- [flags]
   --damage           running nodes find their files damaged, and rewrite them
   --verify           an operator makes the replicas compare their whole state
   --addresses        an operator changes the addresses of members
+  --turnover         an operator replaces every node; not with --split
   --polling          SET NX clients use --nx-wait; combine it with --lock-clients
   --sliced           replicas apply entries in the smallest possible slices; not with --split
   --early            followers answer early, however near their leader is
@@ -139,6 +140,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         damage: { type: "boolean" },
         verify: { type: "boolean" },
         addresses: { type: "boolean" },
+        turnover: { type: "boolean" },
         polling: { type: "boolean" },
         sliced: { type: "boolean" },
         early: { type: "boolean" },
@@ -202,6 +204,7 @@ class Reader {
       "sliced",
       "history",
       "addresses",
+      "turnover",
       "verify",
       "damage",
       "preference",

@@ -131,6 +131,8 @@ export class SimNode {
   isReady = false;
   /** True while a retired node runs again with its old disk. */
   isRevived = false;
+  /** The `--peers` of a node that joins. Without them, it waits to be dialled. */
+  seeds: readonly NodeId[] = [];
   /** True if the node has left permanently, because it was removed or its disk is lost or corrupt. */
   retired = false;
   /** True from the point of no return of a split that takes it to the new cluster. */
@@ -218,6 +220,8 @@ export class SimNode {
       session: `${this.id}/${this.life}`,
       isFounder: cluster.founders.includes(this.id),
       isEmpty: () => bootstrap.isEmpty,
+      isServing: () =>
+        this.#core?.membership === "member" && !this.#core.group(0).summary.leaderless,
       onAnswer: (peer, answer) => bootstrap.check.heard(peer, answer),
       mayLink: (peer) => wrongDisk?.mayLink?.(peer) ?? true,
       id: this.id,
@@ -292,8 +296,9 @@ export class SimNode {
           else this.#exitSoon(core);
         });
       };
+      transport.addSeeds(this.seeds.map((id) => ({ id, address: addressOf(id) })));
       if (wrongDisk?.kind === "emptied") {
-        transport.setPeers(wrongDisk.peers.map((id) => ({ id, address: addressOf(id) })));
+        transport.addSeeds(wrongDisk.peers.map((id) => ({ id, address: addressOf(id) })));
         bootstrap.check.start();
       }
       // As in `startPeers`: the only initial member needs no link to vote, so its replica waits.

@@ -94,6 +94,7 @@ import type { Count } from "./tally.ts";
 import { Tally } from "./tally.ts";
 import type { TraceLevel } from "./trace.ts";
 import { NONE, Trace } from "./trace.ts";
+import { Turnover } from "./turnover.ts";
 import { startFileDamage } from "./file-damage.ts";
 import { startStateScans } from "./state-scans.ts";
 
@@ -223,7 +224,7 @@ export class Simulation implements World, FaultyWorld {
         doubleOdds: swarm.doubleOdds,
         patienceUs: swarm.linkPatienceMs * 1000,
         redialUs: 30_000,
-        checksMembers: swarm.placement !== "off" && !swarm.split,
+        checksMembers: swarm.turnover || (swarm.placement !== "off" && !swarm.split),
       },
       tally,
       trace: this.trace,
@@ -374,7 +375,8 @@ export class Simulation implements World, FaultyWorld {
 
   /** True if this run has no faults or other disruptions. */
   get #isCalm(): boolean {
-    return this.swarm.faults.length === 0 && !this.swarm.redlock && this.swarm.placement === "off";
+    const { faults, redlock, turnover, placement } = this.swarm;
+    return faults.length === 0 && !redlock && !turnover && placement === "off";
   }
 
   /** Adds a machine with an empty disk. */
@@ -441,6 +443,8 @@ export class Simulation implements World, FaultyWorld {
     for (let added = 0; added < this.swarm.addedNodes; added += 1) this.#injector.grow();
     if (this.swarm.emptyDisks) this.#emptyDisks.start();
     this.#addresses?.start();
+    if (this.swarm.turnover)
+      new Turnover(this, this.#root.split("turnover"), this.#injector).start();
     if (this.swarm.damage) startFileDamage(this, this.#root.split("damage"), () => this.#healed);
     if (this.swarm.verify) startStateScans(this, this.#root.split("scans"), () => this.#healed);
     this.#lookAgain();

@@ -87,6 +87,8 @@ export interface Swarm {
   readonly history: boolean;
   /** An operator changes the addresses of members, see `address-changes.ts`. */
   readonly addresses: boolean;
+  /** An operator replaces every node, see `turnover.ts`. */
+  readonly turnover: boolean;
   /** An operator runs PAXOS.VERIFY, see `state-scans.ts`. */
   readonly verify: boolean;
   /** Running nodes find their files damaged, see `file-damage.ts`. */
@@ -214,7 +216,12 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
     (placing.chance(1, 8) && isFree && given.paced !== true) || given.isPlaced === true;
   const isPlaced = given.placement === undefined ? isDrawn : given.placement !== "off";
   const splitting = random.split("split");
-  const maySplit = isPlaced && isFree && given.placement === undefined && given.sliced !== true;
+  const maySplit =
+    isPlaced &&
+    isFree &&
+    given.placement === undefined &&
+    given.sliced !== true &&
+    given.turnover !== true;
   if (given.split ?? (maySplit && splitting.chance(1, SPLIT_ODDS))) {
     return drawOptions(random, withPlacement(placing, withSplit(splitting, given)));
   }
@@ -310,6 +317,9 @@ function shortenedWithPlacement(random: Prng): Partial<Swarm> {
   };
 }
 
+/** The operator is quick, so that most replacements happen under faults. */
+const WITH_TURNOVER: Partial<Swarm> = { ticks: 2_000, errandRetryMs: 100 };
+
 function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
   // Each kind of fault is enabled in two thirds of the runs.
   const faults = FAULT_KINDS.filter(() => random.chance(2, 3));
@@ -355,6 +365,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     early: false,
     history: false,
     addresses: false,
+    turnover: false,
     verify: false,
     damage: false,
     preference: false,
@@ -408,7 +419,8 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
   const isEmptying = emptying.chance(1, 4) && noisy.includes("members");
   const emptied = (given.emptyDisks ?? isEmptying) ? withEmptyDisks(emptying) : {};
   const paced = given.paced === true ? withPacing(random.split("paced")) : {};
-  return { ...drawn, ...late, ...short, ...emptied, ...paced, ...given };
+  const turnover = given.turnover === true ? WITH_TURNOVER : {};
+  return { ...drawn, ...late, ...short, ...emptied, ...paced, ...turnover, ...given };
 }
 
 /** Draws the parameters of a run in which commits are fast enough for pacing. The load is costly, so it is short. */

@@ -311,6 +311,39 @@ suite("transport/peer-transport", (test) => {
     });
   });
 
+  test("[D6] a new node keeps its link to a leader that the replayed member lists lack", async () => {
+    const identity = { initialMembers: "" };
+    await withNodes([{ id: 1 }, { id: 5, identity }, { id: 6, identity }], async (nodes) => {
+      const [one, leader, added] = nodes as [TestNode, TestNode, TestNode];
+      leader.start([leader.address, added.address]);
+      added.transport.addSeeds([leader.address, added.address]);
+      added.start([one.address]);
+      await until("linked", () => allLinked([leader, added]));
+
+      // The leader was once added and removed again, and its final addition follows that of the new node.
+      for (const members of [[one, leader], [one], [one, added], nodes]) {
+        added.transport.setPeers(members.map(({ address }) => address));
+        assert.ok(added.transport.isConnected(5));
+      }
+      added.transport.setPeers([one.address, added.address]);
+      await until("a real removal is reported", () => leader.transport.isRemoved);
+    });
+  });
+
+  test("[D6] a removed peer that has a leader is accepted only by a node that has none", async () => {
+    const readded = { id: 3, identity: { initialMembers: "" }, announces: true, isServing: true };
+    await withNodes([{ id: 1 }, { id: 2, isServing: true }, readded], async (nodes) => {
+      await linkAll(nodes);
+      const [lagging, serving, three] = nodes as [TestNode, TestNode, TestNode];
+
+      for (const { transport } of [lagging, serving])
+        transport.setPeers([lagging.address, serving.address]);
+
+      await until("linked again", () => lagging.transport.isConnected(3));
+      await until("rejected", () => three.answers.includes("2 removed"));
+    });
+  });
+
   test("nothing more of a link is delivered once its peer is removed", async () => {
     await withNodes([{ id: 1 }, { id: 2 }], async (nodes) => {
       await linkAll(nodes);

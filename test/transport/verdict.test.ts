@@ -142,7 +142,7 @@ suite("transport/verdict", (test) => {
           async (nodes) => {
             const [one] = nodes as [TestNode];
             two?.start(isListed ? [] : [one.address]);
-            one.transport.setPeers([one.address, address]);
+            one.transport.addSeeds([one.address, address]);
             one.start([one.address]);
             await hears(one, "2 older-state");
           },

@@ -194,8 +194,13 @@ export class Network {
       send: (to, body) => this.#send(endpoint, to, body),
       isConnected: (to) => endpoint.links.has(to),
       featureLevelOf: (node) => endpoint.featureLevels.get(node),
-      setPeers: (peers) => {
-        this.#setPeers(endpoint, peers);
+      setPeers: (members, others) => {
+        handshake.list.setMembers(members, others);
+        this.#followList(endpoint);
+      },
+      addSeeds: (seeds) => {
+        handshake.list.addSeeds(seeds);
+        this.#followList(endpoint);
       },
       setLineage: (lineage) => {
         handshake.lineage = lineage;
@@ -260,13 +265,20 @@ export class Network {
 
   // ── links ───────────────────────────────────────────────────────────────────────────────────
 
-  #setPeers(endpoint: Endpoint, peers: readonly PeerAddress[]): void {
-    const wanted = new Set(peers.map(({ id }) => id).filter((id) => id !== endpoint.id));
+  #followList(endpoint: Endpoint): void {
     const { handshake } = endpoint;
+    const wanted = new Set(handshake.list.addresses.keys());
+    wanted.delete(endpoint.id);
     const before = handshake.peers;
-    handshake.setPeers(wanted);
+    handshake.peers = wanted;
     for (const id of before) {
-      const link = wanted.has(id) ? undefined : endpoint.links.get(id);
+      if (!handshake.list.isRemoved(id)) continue;
+      if (this.#options.checksMembers && !this.dismissed.has(id))
+        throw new Violation(
+          "no member counts as removed [D6]",
+          `node ${endpoint.id} rejects node ${id}`,
+        );
+      const link = endpoint.links.get(id);
       if (link !== undefined) this.#break(link);
     }
     for (const id of wanted) {
@@ -493,6 +505,7 @@ export class Network {
 export interface AttachedTransport {
   /** Sets the handler for messages and link events. No link is established before this call. */
   listen(handler: TransportHandler): void;
+  addSeeds(seeds: readonly PeerAddress[]): void;
   /** Makes no links until every peer has been dialled once, as a restarted node does. */
   askForVerdict(): void;
 }
