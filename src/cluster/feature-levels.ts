@@ -1,9 +1,10 @@
-/** Raises the groups to a feature level on request. An idle group would otherwise wait for its next log entry. */
+/** Raises the feature level of idle groups. A level rises only with a log entry, so they get a no-op. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import * as errors from "../admin/errors.ts";
 import type { Group } from "../group/group.ts";
 import { NO_OP } from "../group/no-op.ts";
+import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { AdminRequest } from "./admin-request.ts";
 import { forwardToLeader, isMember, markStarted } from "./admin-request.ts";
@@ -17,6 +18,19 @@ export class FeatureLevels {
 
   constructor(context: NodeContext) {
     this.#context = context;
+  }
+
+  /** Raises the groups that this node leads to the level that all nodes allow. Call this periodically. */
+  run(): void {
+    const { self, members, groups, outbound, catalog } = this.#context;
+    const { supportedLevel } = catalog;
+    for (const group of groups) {
+      if (group.hosted?.leads !== true || group.summary.level >= supportedLevel) continue;
+      const peers = [...members, ...group.summary.members].filter(({ id }) => id !== self);
+      const level = Math.min(supportedLevel, ...peers.map(({ id }) => outbound.featureLevelOf(id)));
+      // The minimum level means that a peer has not announced its release yet.
+      if (level > LEAST_FEATURE_LEVEL) this.raise([group], level);
+    }
   }
 
   /** Writes a no-op to each group below `level`. Call this repeatedly, until it returns true because none is left. */

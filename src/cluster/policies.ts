@@ -46,6 +46,7 @@ export class Policies {
     this.leadership = new LeadershipPolicy(context);
     this.#all = [
       new TokenPolicy(context),
+      this.levels,
       this.abandon,
       new RosterPolicy(context, this.levels),
       this.placement,

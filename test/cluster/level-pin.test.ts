@@ -46,6 +46,23 @@ function status(world: ClusterWorld): string {
 }
 
 suite("cluster/level-pin", (test) => {
+  test("idle groups reach the level that all nodes allow without a write, and then log nothing", () => {
+    const featureLevels = { 3: OLD };
+    const world = ClusterWorld.ready({ groups: 4, featureLevels });
+    const indexes = () => world.node(1).core.groups.map(({ summary }) => summary.chosenIndex);
+    const restsAt = (level: number): void => {
+      world.pass(5_000);
+      assert.equal(levels(world), [level]);
+      const before = indexes();
+      world.pass(5_000);
+      assert.equal(indexes(), before);
+    };
+    restsAt(OLD);
+    featureLevels[3] = FEATURE_LEVEL;
+    restart(world.node(3));
+    restsAt(FEATURE_LEVEL);
+  });
+
   test("--hold-feature-level on one node pins the feature level of every group, whichever node leads", () => {
     const world = ClusterWorld.ready({ heldLevels: { 3: OLD } });
     for (const leader of [1, 2, 3]) {
