@@ -18,7 +18,6 @@ import { freePort } from "../support/ports.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { until } from "../support/until.ts";
 
 /**
  * Repeats `paxlock status` until its output matches. On a busy machine it may correctly report that a group
@@ -106,10 +105,7 @@ suite(
     test("of two --before-stop commands that wait together, one proceeds, with only PAXOS.STATUS permitted", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         const user = ["ACL", "SETUSER", "hook", "on", ">secret", "+paxos.status"];
-        await until(
-          "the user exists",
-          async () => (await (await cluster.node(1).client()).call(...user)) === "OK",
-        );
+        assert.is(await (await cluster.node(1).client()).call(...user), "OK");
         await cluster.node(2).kill();
         const hooks = [1, 3].map((id) => {
           const address = `redis://hook:secret@127.0.0.1:${cluster.clientPort(id)}`;
@@ -148,10 +144,7 @@ suite(
     test("leadership is transferred on request, and impossible admin commands return errors", async () => {
       await withPaxlockCluster({ args: ["--groups", "4"] }, async (cluster) => {
         const client = await cluster.node(1).client();
-        const { groups: before } = await cluster.until("every node answers", ({ nodes }) =>
-          nodes.every(({ state }) => state === "up") ? null : "not yet",
-        );
-        const target = [1, 2, 3].find((id) => id !== before[0]?.leader) ?? 0;
+        const target = ((await cluster.leader()) % 3) + 1;
 
         assert.is(await client.call("PAXOS.HANDOVER", 0, target), "OK");
 

@@ -8,7 +8,6 @@ import * as assert from "uvu/assert";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { suite } from "../support/suite.ts";
-import { until } from "../support/until.ts";
 
 const HOST = "127.0.0.1";
 
@@ -158,10 +157,7 @@ suite(
           await inCluster.set(`k${index}`, `v${index}`, "PX", 600_000, "NX");
           assert.equal(await readAll(`k${index}`), Array(4).fill(`v${index}`));
         }
-        const leader = await until("node 1 knows the leader", async () => {
-          const known = (await cluster.status(1))?.groups[0]?.leader ?? 0;
-          return known !== 0 && known;
-        });
+        const leader = await cluster.leader();
         await cluster.node(leader).kill();
         for (let index = 0; index < 12; index += 1) {
           assert.equal(await readAll(`k${index}`), Array(4).fill(`v${index}`), `k${index}`);

@@ -235,7 +235,6 @@ suite(
         const script =
           "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('del', KEYS[1]) " +
           "redis.call('publish', KEYS[2], ARGV[1]) return 1";
-        // Leadership returns to the preferred nodes one group at a time.
         const { groups } = await cluster.until("node 3 leads a group", (view) =>
           view.groups.some(({ leader }) => leader === 3) ? null : "not yet",
         );

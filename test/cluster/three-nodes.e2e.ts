@@ -1,9 +1,12 @@
 /** Three `paxlock serve` processes on loopback act as one lock service, which survives the loss of any one of them. */
 // runner: smoke
 import * as assert from "uvu/assert";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { measured } from "../support/bystander.ts";
-import { withUnstartedCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
+import {
+  withPaxlockCluster,
+  withUnstartedCluster,
+  type PaxlockCluster,
+} from "../support/paxlock-cluster.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { encodeCommand } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
@@ -106,18 +109,8 @@ suite(
     });
 
     test("SCRIPT EXISTS immediately reflects loads, evaluations and flushes on another node", async () => {
-      await withCluster(async (cluster) => {
+      await withPaxlockCluster({ args: ["--groups", String(GROUPS)] }, async (cluster) => {
         const [one, two] = [await cluster.node(1).client(), await cluster.node(2).client()];
-        // Below this level, a node answers from its own replicas. An idle group needs a write to raise its level.
-        await until("node 2 sends SCRIPT EXISTS to the leaders", async () => {
-          await insist(one, "SCRIPT", "FLUSH");
-          const status = await cluster.status(2);
-          return (
-            status?.groups.every(
-              ({ featureLevel }) => featureLevel >= FEATURES.leaderKnowsScripts,
-            ) === true
-          );
-        });
         for (let round = 0; round < 50; round += 1) {
           const body = `return ${round}`;
           const sha = String(await insist(one, "SCRIPT", "LOAD", body));

@@ -131,8 +131,6 @@ suite(
 
     test("a removed node stops by itself", async () => {
       await withPaxlockCluster({}, async (cluster) => {
-        // Raise the feature level, so that the removal waits until the nodes' data directories are recorded.
-        assert.is(await call(cluster, 1, "PAXOS.UPGRADE", "CONFIRM"), "OK");
         assert.is(await call(cluster, 1, "PAXOS.REMOVENODE", "3"), "OK");
         const node = cluster.node(3);
         await until("the removed node exits", () => node.exit !== null, LIMIT_MS);

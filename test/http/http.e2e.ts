@@ -6,7 +6,6 @@ import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
-import { until } from "../support/until.ts";
 
 interface Answer {
   readonly status: number;
@@ -31,11 +30,6 @@ suite(
     test("a node is ready while it hears a leader, and says why when it does not", async () => {
       await withPaxlockCluster({ doors: ["http"] }, async (cluster) => {
         const port = cluster.doorPort(1, "http");
-        // The other two nodes may have elected a leader before node 1 connected.
-        await until(
-          "node 1 hears the leader",
-          async () => ((await cluster.status(1))?.groups[0]?.leader ?? 0) !== 0,
-        );
         assert.equal(await get(port, "/livez"), { status: 200, text: "ok\n" });
         assert.equal(await get(port, "/readyz"), { status: 200, text: "ready\n" });
 

@@ -3,7 +3,6 @@ import { createServer, type IncomingHttpHeaders, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { taken } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -169,16 +168,7 @@ suite(
       await Collector.run(async (collector, endpoint) => {
         const args = ["--otlp-endpoint", endpoint];
         await withPaxlockCluster({ doors: ["http"], args }, async (cluster) => {
-          const view = await cluster.until(
-            "there is a leader",
-            ({ problems }) => problems[0] ?? null,
-          );
-          const leader = view.groups[0]?.leader ?? 0;
-          // Without a preference, a new cluster may transfer its leadership at any moment.
-          await taken(await cluster.node(leader).client(), "PAXOS.PREFER", "NODE", leader);
-          await cluster.until("the preferred node leads", ({ groups }) =>
-            groups[0]?.leader === leader ? null : "another node leads",
-          );
+          const leader = await cluster.leader();
           const follower = (leader % 3) + 1;
           const port = cluster.doorPort(follower, "http");
           await take(port, { owner: "one", flags: "00" });

@@ -35,10 +35,7 @@ async function survives(
   fault: (nodes: readonly Paxlock[], cluster: PaxlockCluster) => unknown,
 ): Promise<void> {
   await withPaxlockCluster({ args: ["--session-grace", "3s"] }, async (cluster) => {
-    const leader = await until(
-      "a node leads",
-      async () => (await cluster.view())?.groups[0]?.leader || null,
-    );
+    const leader = await cluster.leader();
     const ids = [leader, ...cluster.ids.filter((id) => id !== leader)];
     const nodes = ids.map((id) => cluster.node(id));
     const urls = nodes.map(({ port }) => urlOf(port));

@@ -163,9 +163,6 @@ suite(
       const random = new Prng(SEED);
       await withPaxlockCluster(OPTIONS, async (cluster) => {
         await fill(cluster);
-        await cluster.until("the preferred node leads", ({ groups }) =>
-          groups[0]?.leader === 1 ? null : "not yet",
-        );
         const before = await ballots(cluster);
         for (const load of random.shuffle(LOADS)) {
           const node = random.pick([1, 2]);

@@ -1,12 +1,10 @@
 /** Clients that poll under `--nx-wait` keep their places on real nodes. */
 import * as assert from "uvu/assert";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { clientScripts } from "../script/client-scripts.ts";
 import { untilQueued } from "../support/lock-queue.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
-import { until } from "../support/until.ts";
 
 /** A lock that went to an absent client would outlast the test. */
 const TTL_MS = 600_000;
@@ -110,13 +108,6 @@ suite(
         try {
           const live = await connect(1);
           await live.call("MSET", "gate", "closed", "job", "holder");
-          // The first write raises the feature level of a new cluster, and followers apply it later.
-          for (const id of cluster.ids) {
-            await until(`node ${id} keeps queue positions`, async () => {
-              const level = (await cluster.status(id))?.groups[0]?.featureLevel ?? 0;
-              return level >= FEATURES.nxPlaces;
-            });
-          }
           for (const [title, check] of Object.entries(RULES)) {
             await check(connect).catch((cause: unknown) => {
               throw new Error(`${title}: ${String(cause)}`, { cause });

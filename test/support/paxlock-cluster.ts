@@ -35,7 +35,7 @@ type Door = "redlock" | "sentinel" | "cluster" | "http" | "tls";
 /** A probe connects to every node, which takes over 10 ms of CPU time, so it runs less often than usual. */
 const until = untilWith({ everyMs: 50, slowestMs: 200 });
 
-/** Runs `body` with a cluster in which every group has a leader, then destroys the cluster. */
+/** Runs `body` with a settled cluster (see {@link PaxlockCluster.startAll}), then destroys the cluster. */
 export async function withPaxlockCluster<T>(
   options: ClusterOptions,
   body: (cluster: PaxlockCluster, scratch: string) => Promise<T>,
@@ -137,10 +137,19 @@ export class PaxlockCluster {
     await Promise.all(starts);
   }
 
-  /** Starts all nodes, and waits until every group has a leader and the Redlock ports are open. */
+  /**
+   * Starts all nodes, and waits until the cluster has settled: the Redlock ports are open, every node has applied the
+   * feature level in every group, and no leader is about to hand its group back. Earlier releases need a write to reach
+   * their level, so a cluster with a `root` is only well.
+   */
   async startAll(): Promise<void> {
     const ids = [...this.#ports.keys()];
     await this.start(ids);
+    if (this.#options.root === undefined) {
+      for (const id of ids) await this.#untilAtLevel(id);
+      // With placement, the preferred leaders follow the balancer.
+      if (!this.#options.args?.includes("--replicas")) await this.#settleLeaders();
+    }
     await this.untilWell();
     if (!this.#options.doors?.includes("redlock")) return;
     for (const id of ids) await this.#untilRedlockOpens(id);
@@ -216,6 +225,37 @@ export class PaxlockCluster {
   async destroy(): Promise<void> {
     for (const node of this.#nodes.values()) await node.destroy();
     await this.#options.network?.close();
+  }
+
+  async #untilAtLevel(id: number): Promise<void> {
+    await until(`node ${id} uses the feature level that all nodes allow`, async () => {
+      const status = await this.status(id);
+      if (status?.nodes.every(({ connected }) => connected) !== true) return false;
+      const level = Math.min(...status.nodes.map((one) => one.pinnedLevel ?? one.featureLevel));
+      return status.groups.every((group) => group.hosted === false || group.featureLevel >= level);
+    });
+  }
+
+  /** Transfers each group to its preferred leader. The nodes would do so after five seconds, in the middle of a test. */
+  async #settleLeaders(): Promise<void> {
+    const { ids } = this;
+    const preferred = (group: number): number => ids[group % ids.length] ?? 0;
+    for (const id of ids) {
+      await until(`node ${id} follows the preferred leaders`, async () => {
+        const status = await this.status(id);
+        if (status === null) return false;
+        const misplaced = status.groups.filter(({ group, leader }) => leader !== preferred(group));
+        await Promise.all(misplaced.map(({ group }) => this.#tryHandOver(group, preferred(group))));
+        return misplaced.length === 0;
+      });
+    }
+  }
+
+  async #tryHandOver(group: number, to: number): Promise<void> {
+    const client = await this.node(to).client();
+    // The caller checks the outcome, and tries again after an error or a timeout.
+    await client.call("PAXOS.HANDOVER", group, to).catch(() => null);
+    client.close();
   }
 
   /**
