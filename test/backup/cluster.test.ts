@@ -36,6 +36,9 @@ function readyWorld(options: ClusterOptions = {}): ClusterWorld {
   return world;
 }
 
+/** No policy runs, so an idle group logs nothing, as in releases before 0.10.0. */
+const WITHOUT_POLICIES = { timings: { policyMs: 3_600_000 } };
+
 /** Takes locks, each in the initial group of its key, and returns the keys. */
 function fill(world: ClusterWorld, count: number, { prefix = "k", node = 1 } = {}): string[] {
   const keys = Array.from({ length: count }, (_, index) => `${prefix}${index}`);
@@ -453,7 +456,7 @@ suite(
     });
 
     test("a copy of a surviving node is dated to the cluster's start if one group has no log entry", () => {
-      const world = readyWorld();
+      const world = readyWorld(WITHOUT_POLICIES);
       const startedMs = world.clock.wallMs();
       world.pass(5_000);
       fill(world, 1);
@@ -483,7 +486,7 @@ suite(
     });
 
     test("[R2] a failover of an idle group does not make a group without a timestamp look newer", () => {
-      const world = readyWorld({ groups: 2 });
+      const world = readyWorld({ ...WITHOUT_POLICIES, groups: 2 });
       const write = (): unknown => world.answered(world.leader(0).write(0, NO_OP));
       write();
       const writtenMs = world.clock.wallMs();

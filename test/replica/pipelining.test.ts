@@ -226,7 +226,8 @@ suite("replica/pipelining", (test) => {
   });
 
   test("when a pipelined entry is lost, the writes after it are resent immediately", () => {
-    const world = ClusterWorld.ready();
+    // The number of no-ops depends on the heartbeat schedule, which the writes of policies would shift.
+    const world = ClusterWorld.ready({ timings: { policyMs: 3_600_000 } });
     world.pass(1_000);
     const leader = world.leader(0);
     const other = world.follower(0);

@@ -413,7 +413,7 @@ suite("replica/checkpoints", (test) => {
   });
 
   test("an idle period triggers one checkpoint per group, even if writes then resume", () => {
-    const world = World.ready();
+    const world = World.ready({ groups: 1 });
     world.write(0, setNx("before", "v"));
     world.finishDisk();
     world.scheduler.pass(1_000);
@@ -433,7 +433,7 @@ suite("replica/checkpoints", (test) => {
   });
 
   test("shutdown does not wait until the keys of a FLUSHALL are removed from disk", () => {
-    const world = World.ready();
+    const world = World.ready({ groups: 1 });
     // A removed row counts as a quarter of a row towards the next checkpoint. These keys are enough for several.
     for (let key = 0; key < 12 * CHECKPOINT_ROWS; key += 1) world.write(0, setNx(`k${key}`, "v"));
     world.finishDisk();
@@ -554,7 +554,7 @@ suite("replica/checkpoints", (test) => {
   });
 
   test("a failed checkpoint refuses new writes and is tried again as it is", () => {
-    const world = World.ready();
+    const world = World.ready({ groups: 1 });
     world.write(0, setNx("a", "v"));
     world.finishDisk();
     world.scheduler.pass(1_000);
