@@ -7,18 +7,16 @@
  */
 // runner: timed (limits the outage after each fault)
 // runner: same-node (checks safety on the oldest Node)
-import { missingPrograms } from "../support/programs.ts";
+import * as assert from "uvu/assert";
+import { unmetNeeds } from "../support/needs.ts";
 import { suite } from "../support/suite.ts";
 import { inLab, LAB_PROGRAMS, runInLab } from "./lab.ts";
 
-const missing = missingPrograms(LAB_PROGRAMS);
+const needs = [...LAB_PROGRAMS, "namespaces"] as const;
+const unmet = unmetNeeds(needs);
 
-if (missing.length > 0) {
-  suite("chaos", (test) => {
-    test("the programs that the chaos tests need are installed", () => {
-      throw new Error(missing.join(", "));
-    });
-  });
+if (unmet.length > 0) {
+  suite("chaos", (test) => test("the lab can be built", () => assert.equal(unmet, [])), { needs });
 } else if (inLab()) {
   await import("./chaos-rules.ts");
 } else {

@@ -148,5 +148,5 @@ suite(
       });
     });
   },
-  { timeoutMs: 180_000 },
+  { timeoutMs: 180_000, needs: "script" },
 );

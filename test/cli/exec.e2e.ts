@@ -777,11 +777,6 @@ suite(
 suite(
   "cli/exec as the first process of a container",
   together((test) => {
-    if (process.getuid?.() !== 0 && !process.env["CI"]) {
-      console.log("not shown: exec as the first process of a container (needs root)");
-      return;
-    }
-
     const start = (cluster: FakeCluster, ...job: readonly string[]): ManagedProcess => {
       const rest = ["--kill-after", "20s", "a", "--", ...job];
       const { command, args, ...paxlock } = paxlockCommand(execArgs(cluster.addresses, ...rest));
@@ -828,7 +823,7 @@ suite(
       });
     }
   }),
-  { timeoutMs: 60_000, needs: "unshare" },
+  { timeoutMs: 60_000, needs: ["unshare", "root", "namespaces"] },
 );
 
 suite(

@@ -93,5 +93,5 @@ suite(
       });
     });
   },
-  { timeoutMs: 240_000 },
+  { timeoutMs: 240_000, needs: ["script", "openssl"] },
 );

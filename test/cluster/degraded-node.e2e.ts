@@ -1,5 +1,5 @@
 /** Every way in which clients and operators learn that a real node cannot serve. It needs strace and root. */
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
@@ -68,9 +68,6 @@ suite(
   },
   {
     timeoutMs: 90_000,
-    unavailable:
-      spawnSync("strace", ["-V"]).status === 0 && process.getuid?.() === 0
-        ? null
-        : "needs strace and root",
+    needs: ["strace", "root"],
   },
 );

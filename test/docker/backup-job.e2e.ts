@@ -57,5 +57,5 @@ suite(
       });
     });
   },
-  { needs: ["unshare", "mount"], timeoutMs: 90_000 },
+  { needs: ["unshare", "mount", "namespaces"], timeoutMs: 90_000 },
 );

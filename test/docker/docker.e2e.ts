@@ -174,6 +174,8 @@ suite(
       "prometheus",
       "redis-cli",
       "unshare",
+      "root",
+      "namespaces",
     ],
   },
 );

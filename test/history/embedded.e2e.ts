@@ -92,5 +92,5 @@ suite(
       assert.match(stderr, "works only with paxlock local");
     });
   },
-  { timeoutMs: 300_000 },
+  { timeoutMs: 300_000, needs: "prlimit" },
 );

@@ -167,7 +167,7 @@ suite(
       });
     });
   },
-  { needs: "initdb", timeoutMs: 120_000 },
+  { needs: ["initdb", "prlimit"], timeoutMs: 120_000 },
 );
 
 suite(

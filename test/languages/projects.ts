@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { ManagedProcess } from "../support/managed-process.ts";
 import type { SpawnOptions } from "../support/managed-process.ts";
 
-export const TOOLCHAINS = ["python3", "go", "java", "javac", "mvn"] as const;
+export const TOOLCHAINS = ["python3", "pip3", "go", "java", "javac", "mvn"] as const;
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const here = join(root, "test/languages");

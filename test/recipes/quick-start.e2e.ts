@@ -158,7 +158,6 @@ suite(
   },
   {
     timeoutMs: 300_000,
-    needs: ["unshare", "nsenter", "ip", "script", "redis-cli"],
-    unavailable: process.getuid?.() === 0 ? null : "a network namespace needs root",
+    needs: ["unshare", "nsenter", "ip", "script", "redis-cli", "root", "namespaces"],
   },
 );

@@ -2,7 +2,7 @@
  * Uses strace to inject system call errors into this process, simulating a failing disk or exhausted
  * thin-provisioned storage. Tracing requires root.
  */
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -51,11 +51,6 @@ async function failureOf(write: Promise<void>): Promise<string | null> {
 suite(
   "storage/failing-writes",
   (test) => {
-    if (spawnSync("strace", ["-V"]).status !== 0 || process.getuid?.() !== 0) {
-      console.log("not shown: writes that fail (needs strace, and root)");
-      return;
-    }
-
     test("after a failed fsync, a commit is written again before the next fsync", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
@@ -123,5 +118,5 @@ suite(
         );
       }));
   },
-  { timeoutMs: 60_000 },
+  { timeoutMs: 60_000, needs: ["strace", "root"] },
 );

@@ -276,7 +276,7 @@ suite(
           assert.is(commits.length, 20);
           for (const events of commits) assert.is(events.join(" "), "log flush");
         }));
-    }
+    } else console.log("summary: skipped the trace of a commit (apt-get install strace)");
   },
   { timeoutMs: 180_000 },
 );

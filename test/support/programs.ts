@@ -19,6 +19,7 @@ const packages = {
   mvn: "maven",
   pgbouncer: "pgbouncer",
   php: "php-cli php-redis php-symfony-lock",
+  pip3: "python3-pip",
   psql: "postgresql-client",
   python3: "python3-venv",
   "python3-psycopg": "python3-psycopg",
@@ -42,6 +43,7 @@ const packages = {
   prometheus: "prometheus",
   promtool: "prometheus",
   setpriv: "util-linux",
+  strace: "strace",
   umount: "mount",
   unshare: "util-linux",
 } as const;

@@ -8,8 +8,8 @@
 import { inspect } from "node:util";
 import { suite as uvuSuite } from "uvu";
 import { restoreFastStrings } from "./fast-strings.ts";
+import { unmetNeeds, type Need } from "./needs.ts";
 import { ownClockMs } from "./own-clock.ts";
-import { missingPrograms, type Program } from "./programs.ts";
 import { record } from "./results.ts";
 
 export type Body = () => void | Promise<void>;
@@ -20,8 +20,8 @@ export type Test = (title: string, body: Body) => void;
 export interface SuiteOptions {
   /** The timeout of each test in ms, excluding time spent waiting for a CPU. @default 5000 */
   readonly timeoutMs?: number;
-  /** Programs without which the tests are skipped, or fail when `CI` is set. */
-  readonly needs?: Program | readonly Program[];
+  /** Programs and privileges without which the tests are skipped, or fail when `CI` is set. */
+  readonly needs?: Need | readonly Need[];
   /** Why the tests cannot run in this checkout. They are reported as skipped with it, also when `CI` is set. */
   readonly unavailable?: string | null;
 }
@@ -48,7 +48,7 @@ export function suite(
   const inner = uvuSuite(name);
   const entry: LedgerEntry = { name, declared: 0, settled: 0, errors: [] };
   ledger.push(entry);
-  const missing = missingPrograms(typeof needs === "string" ? [needs] : needs);
+  const missing = unmetNeeds(typeof needs === "string" ? [needs] : needs);
   const skipAll = unavailable !== null || (missing.length > 0 && !process.env["CI"]);
   let skipped = 0;
   const skip: Test = (title, body) => {
