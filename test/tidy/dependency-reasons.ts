@@ -41,6 +41,7 @@ export const DEV_DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["etcd3", "etcd benchmark client"],
   ["fast-check", "property tests"],
   ["hdr-histogram-js", "latency percentiles"],
+  ["ignore", "reads `.gitignore` for the tidiness tests"],
   ["ioredis5", "Redis client for compatibility tests"],
   ["kubernetes-types", "checks the Kubernetes manifest"],
   ["mongodb", "lock history in MongoDB; users install it separately"],

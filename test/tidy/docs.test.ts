@@ -216,10 +216,18 @@ suite("tidy/docs: generated parts", (test) => {
     assert.equal([...COMMAND_GROUPS.keys()], [...new Set(ALL.map(({ group }) => group))]);
   });
 
-  test("exactly the packages in package.json have a documented purpose", () => {
-    assert.equal([...DEPENDENCY_REASONS.keys()], Object.keys(manifest.dependencies));
-    assert.equal([...DEV_DEPENDENCY_REASONS.keys()], Object.keys(manifest.devDependencies));
-  });
+  // A package that a developer is only trying needs no entry yet.
+  if (process.env["CI"]) {
+    test("exactly the packages in package.json have a documented purpose", () => {
+      const advice = "update test/tidy/dependency-reasons.ts";
+      assert.equal([...DEPENDENCY_REASONS.keys()], Object.keys(manifest.dependencies), advice);
+      assert.equal(
+        [...DEV_DEPENDENCY_REASONS.keys()],
+        Object.keys(manifest.devDependencies),
+        advice,
+      );
+    });
+  }
 
   test("every error code in the source is in the registry", () => {
     const registered = new Set(ERROR_CODES.map(({ code }) => code));

@@ -49,10 +49,14 @@ suite("tidy/lockfile", (test) => {
     );
   });
 
+  // npm adds URLs by default. They do no harm until they are committed.
+  if (!process.env["CI"]) return;
+
   test("no package in the lockfile has a download URL", () => {
     assert.equal(
       pathsWhere(({ resolved }) => resolved !== undefined),
       [],
+      "run npm install --omit-lockfile-registry-resolved",
     );
   });
 });

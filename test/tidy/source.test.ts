@@ -1,9 +1,11 @@
 /** Checks all project files against `source-rules.ts`, and that each rule detects its own examples. */
-import { readdirSync, readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { projectFiles } from "./project-files.ts";
 import {
   bannedWords,
   offences,
@@ -14,26 +16,30 @@ import {
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 
-const skipped = ["node_modules", "dist", ".git", ".tmp", "paxlock-data", "package-lock.json"];
+const paths = projectFiles(root).filter(
+  (path) => path !== "package-lock.json" && !path.startsWith("test/support/fixtures/"),
+);
 
-/** Lists all project files. It avoids git, which rejects a checkout owned by another user. */
-function files(folder = ""): SourceFile[] {
-  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
-    const path = folder === "" ? entry.name : `${folder}/${entry.name}`;
-    if (skipped.includes(path) || path === "test/support/fixtures") return [];
-    if (entry.isDirectory()) return files(path);
-    return entry.isFile() ? [{ path, text: readFileSync(join(root, path), "utf8") }] : [];
-  });
+function files(): SourceFile[] {
+  return paths.map((path) => ({ path, text: readFileSync(join(root, path), "utf8") }));
 }
 
 suite("tidy/source", (test) => {
   test("the file list includes src and test, but not node_modules", () => {
-    const paths = files().map(({ path }) => path);
-
     assert.ok(paths.includes("src/base/assert.ts"));
     assert.ok(paths.includes("test/tidy/source.test.ts"));
     assert.not(paths.some((path) => path.includes("node_modules/")));
   });
+
+  test("the file list omits what git ignores, at any depth", () =>
+    withTemporaryDirectory((directory) => {
+      mkdirSync(join(directory, "docs/trial"), { recursive: true });
+      writeFileSync(join(directory, ".gitignore"), "trial/\n/*.tgz\n");
+      for (const path of ["a.tgz", "docs/a.tgz", "docs/trial/log"])
+        writeFileSync(join(directory, path), "");
+
+      assert.equal(projectFiles(directory), [".gitignore", "docs/a.tgz"]);
+    }));
 
   test("no file names the folder of this checkout", () => {
     const named = files().filter(({ text }) => text.includes(root));
