@@ -1,5 +1,6 @@
 /** Runs the short form of `npm run bench` from the command line. Performance is not checked. */
 // runner: release
+// runner: online (installs the packages of an earlier release)
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";

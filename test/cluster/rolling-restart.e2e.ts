@@ -8,6 +8,7 @@
  * workers got a reply.
  */
 // runner: timed (limits the pause of each handover)
+// runner: online (installs the packages of an earlier release)
 import {
   cpSync,
   existsSync,

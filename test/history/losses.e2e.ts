@@ -1,44 +1,17 @@
-/** Real nodes lose no event silently: at the first start, with a wrong URL, on a full disk and through an upgrade. */
+/** Real nodes lose no event silently: at the first start, with a wrong URL and on a full disk. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { ownerDigest } from "../../src/history/owner-digest.ts";
-import { readAnswer } from "../../src/history/typed-query.ts";
 import type { PaxlockOptions, PaxlockResult } from "../support/paxlock-process.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { withPostgres } from "../support/postgres.ts";
-import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
-import { releasedBuild, unavailable } from "../upgrade/released-build.ts";
-
-/** Version 0.5.1. */
-const OLD_RELEASE = "b19e4db9e9e18ef66e4b336f331b5c3e8c8683f4";
-const DRAINED = /status=ok,pending=0,/;
-
-async function untilInfo(client: RespClient, pattern: RegExp): Promise<void> {
-  await until(String(pattern), async () =>
-    pattern.test(String(await client.call("INFO", "history"))),
-  );
-}
-
-async function use(client: RespClient, key: string, owner: string): Promise<void> {
-  await client.call("SET", key, owner, "NX", "PX", 600_000);
-  assert.is(await client.call("DEL", key), 1);
-}
-
-/** Returns the owners of the matching grants, followed by the warnings. */
-async function found(client: RespClient, ...query: readonly string[]): Promise<string[]> {
-  await untilInfo(client, DRAINED);
-  const { events, warnings } = readAnswer(String(await client.call("LOCK.HISTORY", ...query)));
-  return [
-    ...events.filter(({ kind }) => kind === "granted").map(({ owner }) => owner),
-    ...warnings.map(({ code }) => code),
-  ];
-}
+import { DRAINED, found, untilInfo, use } from "./node-history.ts";
 
 async function status(port: number): Promise<PaxlockResult> {
   return runPaxlock(["status", "--port", String(port)]);
@@ -168,46 +141,4 @@ suite(
     });
   },
   { needs: ["initdb", "prlimit"], timeoutMs: 120_000 },
-);
-
-suite(
-  "history/upgrade",
-  (test) => {
-    test("the history of version 0.5.1 is still found, and its buffered events are delivered", async () => {
-      const root = await releasedBuild(OLD_RELEASE);
-      const keys = ["job", "\\long".repeat(1_000)];
-      await withPostgres(async (postgres) => {
-        const options = {
-          directory: join(postgres.directory, "node"),
-          args: ["--history", postgres.url(), "--groups", "2"],
-        };
-        await withPaxlock({ ...options, root }, async (node) => {
-          const client = await node.client();
-          await untilInfo(client, /exported=[1-9]/);
-          for (const key of keys) await use(client, key, "stored");
-          await untilInfo(client, DRAINED);
-          await postgres.crash();
-          for (const key of keys) await use(client, key, "in a checkpoint");
-          await node.restart();
-          for (const key of keys) await use(await node.client(), key, "in the log");
-          await node.kill();
-        });
-        await postgres.start();
-        await withPaxlock(options, async (node) => {
-          const client = await node.client();
-          for (const key of keys) {
-            await use(client, key, "new");
-            assert.equal(await found(client, "KEY", key), [
-              "stored",
-              "in a checkpoint",
-              "in the log",
-              "new",
-            ]);
-          }
-          await untilInfo(client, /dropped=0,/);
-        });
-      });
-    });
-  },
-  { needs: "initdb", timeoutMs: 240_000, unavailable: unavailable(OLD_RELEASE) },
 );

@@ -2,12 +2,12 @@
  * The newest earlier release and this build run in one cluster while slots move under load. Every replica applies each
  * entry and builds each packet itself, so a change without a feature level must leave their states identical.
  */
+// runner: online (installs the packages of an earlier release)
 import { cpSync } from "node:fs";
 import { basename, join } from "node:path";
 import { tsImport } from "tsx/esm/api";
 import * as assert from "uvu/assert";
 import { fillLocks } from "../../bench/fill.ts";
-import { present } from "../../src/base/assert.ts";
 import { UNLOCK } from "../clients/support.ts";
 import { Crowd, LONG_MS } from "../cluster/moves/moves-crowd.ts";
 import { move, taken, textOf, untilSlots } from "../support/moves.ts";
@@ -18,11 +18,10 @@ import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
 import { handOver } from "./hand-over.ts";
-import { releasedBuild, unavailable, UPGRADED_RELEASES } from "./released-build.ts";
+import { LAST_RELEASE, releasedBuild, unavailable } from "./released-build.ts";
 import { replay } from "./replay.ts";
 
 const CHECKOUT = new URL("../../", import.meta.url);
-const RELEASE = present(UPGRADED_RELEASES.at(-1), "there is an earlier release");
 /** Node 1 runs this build. Nodes 2 and 3 run the earlier release. */
 const [NEW, OLD] = [1, 2];
 /** The leaders of groups 0 and 1. Slots move in both directions, so each release sends to each release. */
@@ -129,8 +128,8 @@ async function assertSameState(
 suite(
   "upgrade/mixed-moves",
   (test) => {
-    test(`replicas of ${RELEASE.version} and of this build stay identical while slots move under load, whichever leads`, async () => {
-      const root = await releasedBuild(RELEASE.commit);
+    test(`replicas of ${LAST_RELEASE.version} and of this build stay identical while slots move under load, whichever leads`, async () => {
+      const root = await releasedBuild(LAST_RELEASE.commit);
       // The runner starts this file as a bundle, without a loader for TypeScript.
       const old = (await tsImport("./test/upgrade/replay.ts", root.href)) as {
         replay: typeof replay;
@@ -139,7 +138,7 @@ suite(
         await cluster.node(NEW).restart(CHECKOUT);
         await cluster.untilWell();
         await cluster.until("the feature level rises", ({ featureLevel }) =>
-          featureLevel === RELEASE.featureLevel ? null : `it is ${featureLevel}`,
+          featureLevel === LAST_RELEASE.featureLevel ? null : `it is ${featureLevel}`,
         );
         const client = await cluster.node(OLD).client();
         await fillLocks({ port: cluster.clientPort(OLD), count: HELD, leaseMs: LONG_MS });
@@ -168,5 +167,5 @@ suite(
       });
     });
   },
-  { timeoutMs: 180_000, unavailable: unavailable(RELEASE.commit) },
+  { timeoutMs: 180_000, unavailable: unavailable(LAST_RELEASE.commit) },
 );

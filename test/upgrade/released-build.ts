@@ -1,14 +1,16 @@
-/** Real builds of earlier commits, made from the git history and cached in `.tmp/releases`. */
+/** Real builds of earlier commits, made from the git history and cached in `.tmp/earlier-builds`. */
 import { execFile } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
+import { present } from "../../src/base/assert.ts";
 import { commitId } from "../support/checkout.ts";
 
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
-const CACHE = join(ROOT, ".tmp/releases");
+const CACHE = join(ROOT, ".tmp/earlier-builds");
+const NPM_OPTIONS = ["--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"];
 
 export interface ReleasedCommit {
   readonly commit: string;
@@ -16,8 +18,8 @@ export interface ReleasedCommit {
   readonly featureLevel: number;
 }
 
-/** The baseline of the cost benchmark and of tests that need one earlier release. It need not be the newest. */
-export const LAST_RELEASE: ReleasedCommit = {
+/** The last release without numbered requests, and with the first format of history events. */
+export const RELEASE_0_5: ReleasedCommit = {
   commit: "b19e4db9e9e18ef66e4b336f331b5c3e8c8683f4",
   version: "0.5.1",
   featureLevel: 8,
@@ -29,12 +31,15 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "b6e5281f4d2d74e8a37bdee35a193302d92d891a", version: "0.2.0", featureLevel: 5 },
   { commit: "a3e3d457b8252c50110e80e26e220e0fb12e141f", version: "0.3.0", featureLevel: 6 },
   { commit: "5aff1c2d2afb2dccee300be3507a2f3d62a413b6", version: "0.4.0", featureLevel: 7 },
-  LAST_RELEASE,
+  RELEASE_0_5,
   { commit: "064a038b3dc500d9a47e3b7530a409122890ccae", version: "0.6.0", featureLevel: 9 },
   { commit: "fd6d500bdef7caf784de1439901059008ef253b1", version: "0.7.3", featureLevel: 10 },
   { commit: "375d7029cb765658f2d4acf4013009bfa0d9a3a6", version: "0.8.0", featureLevel: 11 },
   { commit: "269f421131deaf53038bb8c138c62d1829a5e481", version: "0.9.0", featureLevel: 12 },
 ];
+
+/** The only release that CI builds, and the baseline of the cost benchmark. */
+export const LAST_RELEASE = present(UPGRADED_RELEASES.at(-1), "there is an earlier release");
 
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */
 export function unavailable(commit: string): string | null {
@@ -43,8 +48,8 @@ export function unavailable(commit: string): string | null {
 }
 
 /**
- * The root of a build of `commit`, without the dashboard. It lies inside this checkout, so it uses the packages that
- * are installed here.
+ * The root of a build of `commit`, without the dashboard. It has the packages of its own lock file, such as its Lua
+ * interpreter, so a test file that calls this needs the tag `online`.
  */
 export async function releasedBuild(commit: string): Promise<URL> {
   const root = join(CACHE, commit);
@@ -52,13 +57,21 @@ export async function releasedBuild(commit: string): Promise<URL> {
     mkdirSync(CACHE, { recursive: true });
     const cwd = mkdtempSync(`${root}-`);
     try {
-      const files = ["package.json", "tsconfig.json", "src", "test/upgrade/replay.ts"];
+      const files = [
+        "package.json",
+        "package-lock.json",
+        "tsconfig.json",
+        "src",
+        "test/upgrade/replay.ts",
+      ];
       // Releases before 0.7.2 have no build scripts.
       const scripts = await run("git", ["ls-tree", commit, ".build"], { cwd: ROOT });
       if (scripts.stdout !== "") files.push(".build");
       await run("git", ["archive", "-o", join(cwd, "source.tar"), commit, ...files], { cwd: ROOT });
       await run("tar", ["-xf", "source.tar"], { cwd });
+      await run("npm", ["ci", "--include=dev", ...NPM_OPTIONS], { cwd });
       await run("npm", ["run", "build:programs"], { cwd });
+      await run("npm", ["prune", "--omit=dev", ...NPM_OPTIONS], { cwd });
       rmSync(join(cwd, "source.tar"));
       renameSync(cwd, root);
     } catch (thrown) {
