@@ -92,7 +92,6 @@ const layers = [
     packages: ["ioredis"],
     holds: "server for users' unit tests",
   },
-  { folder: "packaging", rank: 11, pure: false, only: [], holds: "builds the client-only package" },
 ];
 
 /** No directory may import these, regardless of rank. */

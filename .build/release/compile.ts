@@ -1,9 +1,9 @@
 /** Compiles the Go and Java programs that CI does not run, so that a rename cannot break them unnoticed. */
 import { cpSync, mkdtempSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { javaProgram, output } from "../languages/projects.ts";
-import { otherRecipes } from "../recipes/programs.ts";
-import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { javaProgram, output } from "../../test/languages/projects.ts";
+import { otherRecipes } from "../../test/recipes/programs.ts";
+import { withTemporaryDirectory } from "../../test/support/temporary-directory.ts";
 
 const GO_MODULES = ["test/clients/go", "bench/deployments/go"];
 const JAVA_PROGRAMS = [

@@ -2,12 +2,12 @@
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { output } from "../languages/projects.ts";
-import { printedFile } from "../recipes/programs.ts";
-import { ManagedProcess } from "../support/managed-process.ts";
-import { paxlockCommand } from "../support/paxlock-process.ts";
-import { freePortRange } from "../support/ports.ts";
-import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { output } from "../../test/languages/projects.ts";
+import { printedFile } from "../../test/recipes/programs.ts";
+import { ManagedProcess } from "../../test/support/managed-process.ts";
+import { paxlockCommand } from "../../test/support/paxlock-process.ts";
+import { freePortRange } from "../../test/support/ports.ts";
+import { withTemporaryDirectory } from "../../test/support/temporary-directory.ts";
 import { run } from "./stages.ts";
 
 /** Writes both tarballs and `SHA256SUMS` to `directory`, and returns the paths of the tarballs. */

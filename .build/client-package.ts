@@ -13,7 +13,7 @@ interface Manifest {
   readonly dependencies: { readonly ioredis: string };
 }
 
-const root = fileURLToPath(new URL("../../", import.meta.url));
+const root = fileURLToPath(new URL("../", import.meta.url));
 const target = join(root, "dist/client-package");
 const main = "client/index.cjs";
 const types = "types/client/index.d.ts";

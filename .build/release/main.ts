@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
-import { UPGRADED_RELEASES } from "../upgrade/released-build.ts";
+import { UPGRADED_RELEASES } from "../../test/upgrade/released-build.ts";
 import { releaseProblems } from "./checks.ts";
 import { run, runStages } from "./stages.ts";
 import { buildTarballs, tryTarballs } from "./tarballs.ts";

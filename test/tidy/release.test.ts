@@ -4,8 +4,8 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { releaseProblems } from "./checks.ts";
-import { runStages } from "./stages.ts";
+import { releaseProblems } from "../../.build/release/checks.ts";
+import { runStages } from "../../.build/release/stages.ts";
 
 const READY = {
   version: "0.10.0",
