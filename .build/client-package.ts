@@ -51,5 +51,6 @@ rmSync(target, { recursive: true, force: true });
 for (const file of [main, `${main}.map`, ...declarationsOf(types)]) {
   cpSync(join(root, "dist", file), join(target, file));
 }
+cpSync(join(root, ".build/client-readme.md"), join(target, "README.md"));
 cpSync(join(root, "LICENSE"), join(target, "LICENSE"));
 writeFileSync(join(target, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);

@@ -153,6 +153,14 @@ suite(
             console.log(String(token));`;
           writeFileSync(join(project, "user.mts"), program);
           assert.is(await runTypeScript(project, "user.mts"), "1\n");
+
+          const readme = readFileSync(
+            join(project, "node_modules/paxlock-client/README.md"),
+            "utf8",
+          );
+          const example = /```js\n([^]*?)```/.exec(readme)?.[1] ?? "";
+          writeFileSync(join(project, "readme.mts"), example.replace("6379", String(port)));
+          assert.is(await runTypeScript(project, "readme.mts"), "fencing token 2\n");
         });
       });
     });
