@@ -26,6 +26,10 @@ jobs:
       - run: npm run typecheck
 
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     # .ci/run installs Debian packages. The chaos and Docker tests create namespaces and mounts.
@@ -39,7 +43,7 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
         with: { init-shell: none }
-      - run: .ci/run
+      - run: .ci/run --shard=${{ matrix.shard }}/${{ strategy.job-total }}
 
   client:
     strategy:

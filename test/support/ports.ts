@@ -1,5 +1,6 @@
 /** TCP ports for servers under test. */
 import { createServer } from "node:net";
+import { CORE_PAIRS } from "./cores.ts";
 import { until } from "./until.ts";
 
 /** The ports already handed out in this process, which may not have a listener yet. */
@@ -9,13 +10,14 @@ const given = new Set<number>();
 const FIRST = 10_000;
 const COUNT = 22_000;
 
-/** Concurrent test processes use disjoint ports: each gets 20 of every 100. */
-const STRIPE = Number(process.env["PAXLOCK_TEST_LANE"] ?? 0) % 5;
+/** Concurrent test processes use disjoint ports: each gets 20 of every `PERIOD`. */
+const PERIOD = 100 * 2 ** Math.ceil(Math.log2(CORE_PAIRS));
+const OFFSET = (20 * Number(process.env["PAXLOCK_TEST_LANE"] ?? 0)) % PERIOD;
 
 /** The first of `count` ports in a row, below `end`. */
 function draw(count: number, end: number): number {
   const below = (bound: number): number => Math.floor(Math.random() * bound);
-  return FIRST + 100 * below((end - FIRST) / 100) + 20 * STRIPE + below(Math.max(1, 21 - count));
+  return FIRST + PERIOD * below((end - FIRST) / PERIOD) + OFFSET + below(Math.max(1, 21 - count));
 }
 
 /**

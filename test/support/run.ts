@@ -1,11 +1,13 @@
 /**
- * The test runner: `run.ts <mode> [file or part of a path]…`. `runner/plan.ts` defines the modes.
+ * The test runner: `run.ts <mode> [--shard=I/N] [file or part of a path]…`. `runner/plan.ts` defines the modes.
  *
  * A failed file's output is shown in full, and a passed file's only where it contains `summary: `. The last line is
  * always `N passed, N failed[, N skipped]`. The exit code is 0 only if something passed and nothing failed.
  */
 import { availableParallelism } from "node:os";
+import { parseArgs } from "node:util";
 import { bundleAll } from "./bundle.ts";
+import { CORE_PAIRS } from "./cores.ts";
 import { checksFor } from "./runner/checks.ts";
 import { runInOwnProcess, UNIT_WORKER, workerLane } from "./runner/execute.ts";
 import { MODES, planOf } from "./runner/plan.ts";
@@ -13,16 +15,21 @@ import { missingPrerequisite } from "./runner/prerequisites.ts";
 import { killAllGroups } from "./runner/process-group.ts";
 import { progress } from "./runner/progress.ts";
 import { schedule } from "./runner/schedule.ts";
+import { shardOf } from "./runner/shard.ts";
 import { bundles, removeWorkspace } from "./runner/workspace.ts";
 
 async function main(): Promise<void> {
-  const [given = "quick", ...patterns] = process.argv.slice(2);
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: { shard: { type: "string", default: "1/1" } },
+  });
+  const [given = "quick", ...patterns] = positionals;
   const mode = MODES.find((each) => each === given);
   if (mode === undefined) {
     progress.total.fail(`${given} is unknown: give one of ${MODES.join(", ")}`);
     return;
   }
-  const plan = planOf(mode, patterns);
+  const plan = shardOf(planOf(mode, patterns), values.shard);
   const missing = missingPrerequisite(plan);
   if (missing !== null) {
     progress.total.fail(missing);
@@ -35,7 +42,7 @@ async function main(): Promise<void> {
   await bundleAll([UNIT_WORKER, ...paths], bundles);
 
   const unitLane = workerLane(unit);
-  const lanes = Math.min(4, availableParallelism(), checks.length + unit.length);
+  const lanes = Math.min(8, availableParallelism(), checks.length + unit.length);
   await Promise.all(
     Array.from({ length: lanes }, async () => {
       for (let next = checks.shift(); next !== undefined; next = checks.shift()) await next();
@@ -47,7 +54,12 @@ async function main(): Promise<void> {
     console.log("end-to-end tests not run: the build failed");
     return;
   }
-  await schedule(endToEnd, runInOwnProcess, workerLane(background, { isBackground: true }));
+  await schedule(
+    endToEnd,
+    runInOwnProcess,
+    workerLane(background, { isBackground: true }),
+    CORE_PAIRS,
+  );
 }
 
 function finish(): void {

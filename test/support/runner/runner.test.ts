@@ -5,6 +5,7 @@ import { suite } from "../suite.ts";
 import { planOf, type Mode } from "./plan.ts";
 import { missingPrerequisite } from "./prerequisites.ts";
 import { schedule } from "./schedule.ts";
+import { shardOf } from "./shard.ts";
 import { findTests, parseTestFile, type Tag, type TestFile } from "./test-files.ts";
 
 const file = (name: string, ...tags: Tag[]): TestFile => ({ path: name, name, kind: "e2e", tags });
@@ -63,6 +64,42 @@ suite("support/runner", (test) => {
     };
     await schedule(files, run, async () => undefined);
     assert.equal(seen, ["t", "u", "l", "lm", "c", "ca", "cab"]);
+  });
+
+  test("more cores run more files at once, except timed ones", async () => {
+    for (const [tag, expected] of [
+      ["timed", 1],
+      ["timed-light", 6],
+      ["slow", 9],
+    ] as const) {
+      let [running, most] = [0, 0];
+      const run = async (): Promise<void> => {
+        running += 1;
+        most = Math.max(most, running);
+        await nextTurn();
+        running -= 1;
+      };
+      await schedule(
+        Array.from({ length: 20 }, () => file("a", tag)),
+        run,
+        async () => undefined,
+        3,
+      );
+      assert.is(most, expected, tag);
+    }
+  });
+
+  test("every file and check is in exactly one shard", () => {
+    const plan = planOf("all", []);
+    const shards = ["1/3", "2/3", "3/3"].map((shard) => shardOf(plan, shard));
+    const files = shards.flatMap((one) => [...one.unit, ...one.endToEnd, ...one.background]);
+    assert.equal(files.map(({ name }) => name).sort(), namesIn("all"));
+    assert.equal(
+      shards.flatMap(({ checks }) => checks),
+      plan.checks,
+    );
+    for (const shard of ["0/3", "4/3", "1", "a/b"])
+      assert.throws(() => shardOf(plan, shard), /--shard must be/);
   });
 
   test("without timed files, two background workers run at once", async () => {

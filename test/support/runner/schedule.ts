@@ -7,11 +7,14 @@ import type { Tag, TestFile } from "./test-files.ts";
  * 1. `timed` files run one at a time, with one background lane.
  * 2. `timed-light` files run two at a time. A second background lane starts.
  * 3. The other files run two at a time, and three once the background lanes have finished. `slow` files start first.
+ *
+ * These numbers are for each pair of cores. Only `timed` files always run one at a time, because they share the disk.
  */
 export async function schedule(
   files: readonly TestFile[],
   run: (file: TestFile) => Promise<void>,
   backgroundLane: () => Promise<void>,
+  corePairs = 1,
 ): Promise<void> {
   const order: readonly Tag[] = ["timed", "timed-light", "slow"];
   const tagged = (tag?: Tag): TestFile[] =>
@@ -20,11 +23,19 @@ export async function schedule(
     for (let next = queue.shift(); next !== undefined; next = queue.shift()) await run(next);
   };
 
-  const timed = lane(tagged("timed"));
-  const background = Promise.all([backgroundLane(), timed.then(backgroundLane)]);
+  const perPair = (count: number, start: () => Promise<void>): Promise<unknown> =>
+    Promise.all(Array.from({ length: count * corePairs }, start));
   const light = tagged("timed-light");
-  const allTimed = timed.then(async () => Promise.all([lane(light), lane(light)]));
   const untimed = [...tagged("slow"), ...tagged()];
-  const starts = [allTimed, allTimed, Promise.all([allTimed, background])];
-  await Promise.all(starts.map(async (start) => start.then(async () => lane(untimed))));
+
+  const timed = lane(tagged("timed"));
+  const background = Promise.all([
+    perPair(1, backgroundLane),
+    timed.then(() => perPair(1, backgroundLane)),
+  ]);
+  const allTimed = timed.then(() => perPair(2, () => lane(light)));
+  await Promise.all([
+    allTimed.then(() => perPair(2, () => lane(untimed))),
+    Promise.all([allTimed, background]).then(() => perPair(1, () => lane(untimed))),
+  ]);
 }
