@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
+import { RECORDED } from "../../test/support/runner/inputs.ts";
 import { UPGRADED_RELEASES } from "../../test/upgrade/released-build.ts";
 import { releaseProblems } from "./checks.ts";
 import { run, runStages } from "./stages.ts";
@@ -10,8 +11,6 @@ import { buildTarballs, tryTarballs } from "./tarballs.ts";
 
 const STAGES = { ci: ".ci/run", release: "npm run test:release", clients: "npm run test:clients" };
 
-/** The library tests rewrite these files, so a commit of only these files repeats no stage. */
-const RECORDED = ["test/clients/results.tsv", "docs/reference/libraries.md"];
 const SOURCES = [".", ...RECORDED.map((path) => `:!${path}`)];
 
 function git(...args: readonly string[]): string[] {
@@ -50,7 +49,7 @@ async function release(): Promise<void> {
   // They also use its Node for servers and simulations. The planted bugs would otherwise take twice as long.
   const newestNode = resolve(`.tmp/node-26/node_modules/node-linux-${process.arch}/bin/node`);
   Object.assign(process.env, { SERVER_NODE: newestNode, SIMULATOR_NODE: newestNode });
-  runStages(STAGES, ".tmp/release/passed", sourceId);
+  const repeated = runStages(STAGES, `.tmp/release/results-${version}`, sourceId);
   run("npm run --silent docs");
   const results = changed(["."]);
   if (results.length > 0)
@@ -61,6 +60,11 @@ async function release(): Promise<void> {
   const directory = `.tmp/release/${version}`;
   const tarballs = buildTarballs(version, directory);
   await tryTarballs(tarballs);
+  console.log(
+    repeated.length === 0
+      ? "No test file needed a second run."
+      : ["These needed a second run:", ...repeated].join("\n  "),
+  );
   console.log(
     [
       `Paxlock ${version} is ready in ${directory}. To publish it:`,

@@ -14,6 +14,7 @@ const SILENCE_MS = 30_000;
 
 class Progress {
   readonly total = new Tally();
+  onEnd: ((title: string, tally: Tally) => void) | null = null;
   readonly #startedMs = performance.now();
   readonly #running = new Map<string, Part>();
   readonly #silence: NodeJS.Timeout;
@@ -65,6 +66,7 @@ class Progress {
       console.log(output().trimEnd());
       for (const failure of tally.failures) console.log(`      ${failure}`);
     }
+    this.onEnd?.(title, tally);
     this.total.passed += tally.passed;
     this.total.failed += tally.failed;
     this.total.skipped += tally.skipped;
