@@ -237,7 +237,7 @@ function programsFor(sections: readonly Section[]): Program[] {
     profile: ["redis-benchmark"],
     fairness: ["redis-server"],
     deployments: ["go", "cc"],
-    faults: ["etcd", "cc", "prlimit"],
+    faults: ["go", "cc", "prlimit"],
   };
   return [...new Set(sections.flatMap((section) => needs[section] ?? []))];
 }

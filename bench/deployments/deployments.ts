@@ -3,11 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { NEAR_FOR_MS } from "../../src/paxos/shared-votes.ts";
 import { Testbed } from "../faults/testbed.ts";
 import { isSteady } from "../peers/warm-up.ts";
+import { buildGo } from "../go-programs.ts";
 import { delayLinks } from "./links.ts";
 import { runLoad, type Sample, type Settings } from "./load.ts";
 import { DELAYS, readPlan, type Load, type Plan } from "./plan.ts";
 import { loadName, summarizeSamples, type DeploymentsReport } from "./results.ts";
-import { buildGo, prepareCommit, prepareSubject, type Subject } from "./systems.ts";
+import { prepareCommit, prepareSubject, type Subject } from "./systems.ts";
 
 /** The length is fixed, because a JVM's throughput can stall while its compiler is still busy. */
 const WARM_UP = { workers: 100, seconds: 3.5, windows: 6 };

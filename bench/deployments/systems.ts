@@ -1,10 +1,8 @@
 /** Provides the programs of the deployments benchmark. */
-import { execFileSync } from "node:child_process";
-import { fileURLToPath } from "node:url";
 import { freePortRange } from "../../test/support/ports.ts";
 import { earlierBuild } from "../earlier-build.ts";
 import { ETCD, PAXLOCK, paxlockServer, type Servers } from "../faults/systems.ts";
-import { etcdVersion } from "../peers/servers/etcd.ts";
+import { etcdVersion } from "../go-programs.ts";
 import { paxlockService } from "../peers/servers/paxlock.ts";
 import {
   askMode,
@@ -21,29 +19,17 @@ export interface Subject extends Servers {
   readonly title: string;
 }
 
-/** Builds a package at the version in `go.mod`, unless the program is up to date. Returns the program's path. */
-export function buildGo(name: string, goPackage: string): string {
-  const program = fileURLToPath(new URL(`../../.tmp/deployments/${name}`, import.meta.url));
-  execFileSync("go", ["build", "-buildvcs=false", "-o", program, goPackage], {
-    cwd: new URL("go", import.meta.url),
-  });
-  return program;
-}
-
 export async function prepareSubject(name: SystemName): Promise<Subject> {
   switch (name) {
     case "paxlock":
       return { ...PAXLOCK, name, client: name, title: paxlockService().title() };
-    case "etcd": {
-      const command = buildGo("etcd", "go.etcd.io/etcd/server/v3");
+    case "etcd":
       return {
         ...ETCD,
         name,
         client: name,
-        title: `three etcd ${etcdVersion(command)}`,
-        command: (member, all) => ({ ...ETCD.command(member, all), command }),
+        title: `three etcd ${etcdVersion()}`,
       };
-    }
     case "zookeeper":
       return prepareZookeeper();
   }

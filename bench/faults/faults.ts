@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../../src/base/assert.ts";
 import { table } from "../report.ts";
+import { etcdProgram } from "../go-programs.ts";
 import { longestGapMs, p99Ms, sendPairs, type Pair } from "./load.ts";
 import { SCENES, type Scene, type Stage } from "./scenes.ts";
 import { ETCD, PAXLOCK, type Member, type System } from "./systems.ts";
@@ -36,6 +37,7 @@ interface Options {
 }
 
 export async function measureFaults(options: Options): Promise<FaultRow[]> {
+  etcdProgram();
   const rows: FaultRow[] = [];
   for (const scene of SCENES.filter(({ name }) => options.faults?.includes(name) ?? true)) {
     options.progress(`fault ${scene.name}`);

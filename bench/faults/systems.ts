@@ -4,6 +4,7 @@ import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
 import type { SpawnOptions } from "../../test/support/managed-process.ts";
 import { paxlockCommand } from "../../test/support/paxlock-process.ts";
 import { RespClient } from "../../test/support/resp-client.ts";
+import { etcdProgram } from "../go-programs.ts";
 import type { OpenClient } from "../peers/clients/contract.ts";
 import { openEtcdTransaction } from "../peers/clients/etcd.ts";
 import { openRedisScript } from "../peers/clients/redis.ts";
@@ -113,14 +114,12 @@ export const ETCD: System = {
   name: "etcd",
   openClient: openEtcdTransaction,
   command: ({ id, directory, clientPort, peerPort, proxyPort }, all) => ({
-    command: "etcd",
+    command: etcdProgram(),
     args: [
       ...["--name", `${id}`, "--data-dir", directory, "--logger", "zap", "--log-level", "error"],
       ...["--listen-client-urls", urlOf(clientPort), "--advertise-client-urls", urlOf(clientPort)],
       ...["--listen-peer-urls", urlOf(peerPort), "--initial-advertise-peer-urls", urlOf(proxyPort)],
       ...["--initial-cluster", all.map((peer) => `${peer.id}=${urlOf(peer.proxyPort)}`).join()],
-      // This is the default from etcd 3.5 on.
-      "--pre-vote",
     ],
   }),
   callerOf(firstBytes, all) {

@@ -5,6 +5,7 @@
  * take turns at each workload, and each round starts with a different system. One client process runs all steps for one
  * system and kind of workload.
  */
+import { etcdProgram } from "../go-programs.ts";
 import { findDevice } from "./device.ts";
 import { measureFailover, type FailoverContender } from "./failover.ts";
 import { measureFresh } from "./fresh.ts";
@@ -86,6 +87,7 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
     failures.push(failure);
   };
 
+  if (installed.some(({ id }) => id === "etcd")) etcdProgram();
   progress("starting the services");
   const services = await Services.start(installed, {
     directory,

@@ -1,5 +1,6 @@
 /** Runs the short forms of the fault and soak benchmarks, and checks that the faults take effect. */
 // runner: release
+// runner: online (Go downloads etcd)
 // runner: timed (the faults are noticed through timeouts)
 import * as assert from "uvu/assert";
 import { faultsTable, measureFaults } from "../../bench/faults/faults.ts";
@@ -34,5 +35,5 @@ suite(
         assert.is(light.heapBytes.filter((bytes) => bytes > 1e6).length, 3);
       }));
   },
-  { timeoutMs: 180_000, needs: ["etcd", "cc", "prlimit"] },
+  { timeoutMs: 600_000, needs: ["go", "cc", "prlimit"] },
 );

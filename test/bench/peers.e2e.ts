@@ -3,6 +3,7 @@
  * system. Exactly the systems that are not installed must be reported as missing. Performance is not checked.
  */
 // runner: release
+// runner: online (Go downloads etcd)
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -77,11 +78,11 @@ suite(
           for (const { system } of rows) assert.match(system, /^paxlock-/);
         }
         assert.match(text, "redis-server is not installed (apt-get install redis-server)");
-        assert.match(text, "etcd is not installed (apt-get install etcd-server)");
+        assert.match(text, "etcd is not installed (apt-get install golang)");
         assert.match(text, /zookeeper is not installed \(apt-get install .*default-jre-headless\)/);
         assert.match(
           text,
-          /to have them all: apt-get update && RUNLEVEL=1 apt-get install -y .*etcd-server/,
+          /to have them all: apt-get update && RUNLEVEL=1 apt-get install -y .*golang/,
         );
       });
     });

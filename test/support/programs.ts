@@ -32,7 +32,6 @@ const packages = {
   docker: "docker.io",
   "docker-compose": "docker-compose",
   dockerd: "docker.io",
-  etcd: "etcd-server",
   haproxy: "haproxy",
   ip: "iproute2",
   iptables: "iptables",

@@ -1,5 +1,4 @@
-/** Three etcd members with the settings of Debian's package. */
-import { execFileSync } from "node:child_process";
+/** Three etcd members with the default settings. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -7,6 +6,7 @@ import { Etcd3 } from "etcd3";
 import { ManagedProcess } from "../../../test/support/managed-process.ts";
 import { freePort } from "../../../test/support/ports.ts";
 import { findProgram } from "../../../test/support/programs.ts";
+import { etcdProgram, etcdVersion } from "../../go-programs.ts";
 import { START_LIMIT_MS, type Cluster, type ClusterService } from "./contract.ts";
 import { end } from "./redis.ts";
 
@@ -18,21 +18,10 @@ export function etcdService(): ClusterService {
   return {
     id: "etcd",
     name: "etcd",
-    missing: () => (findProgram("etcd") === null ? ["etcd-server"] : []),
-    title: () => `three etcd ${etcdVersion(program())}`,
+    missing: () => (findProgram("go") === null ? ["golang"] : []),
+    title: () => `three etcd ${etcdVersion()}`,
     start: (directory) => EtcdCluster.start(join(directory, "etcd")),
   };
-}
-
-function program(): string {
-  const found = findProgram("etcd");
-  if (found === null) throw new Error("etcd is not installed");
-  return found;
-}
-
-export function etcdVersion(path: string): string {
-  const text = execFileSync(path, ["--version"], { encoding: "utf8" });
-  return /etcd Version: (\S+)/.exec(text)?.[1] ?? "of unknown version";
 }
 
 interface Member {
@@ -112,7 +101,7 @@ class EtcdCluster implements Cluster {
     const clientUrl = `http://127.0.0.1:${clientPort}`;
     const members = this.#members.map((member) => `${member.name}=${member.peerUrl}`).join(",");
     return new ManagedProcess({
-      command: program(),
+      command: etcdProgram(),
       args: [
         ...["--name", name, "--data-dir", join(this.#directory, name)],
         ...["--listen-client-urls", clientUrl, "--advertise-client-urls", clientUrl],
