@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { compile } from "./bundle.ts";
 import { suite } from "./suite.ts";
+import { withTemporaryDirectory } from "./temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const fixture = (name: string): string =>
@@ -213,6 +214,17 @@ suite(
       assert.equal([code, lastLine], [0, "2 passed, 0 failed, 1 skipped"], output);
       assert.match(output, "skipped: the history lacks a commit");
     });
+
+    test("a release repeats only the file that failed, and still counts the other one", () =>
+      withTemporaryDirectory(async (directory) => {
+        const args = [runner, "unit", fixture("passes"), fixture("fails")];
+        const env = { RELEASE_JOURNAL: `${directory}/journal` };
+        const [first, second] = [await node(args, env), await node(args, env)];
+
+        assert.match(first.output, "passes.ts");
+        assert.not.match(second.output, "passes.ts");
+        assert.equal([second.code, second.lastLine], [1, first.lastLine], second.output);
+      }));
 
     test("an unknown mode is a failure", async () => {
       assert.is((await node([runner, "unitt"])).lastLine, "0 passed, 1 failed");
