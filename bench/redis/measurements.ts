@@ -101,16 +101,6 @@ export const ACQUIRE: readonly string[] = [
 
 let ownRuns = 0;
 
-/**
- * {@link ACQUIRE} with keys that no earlier run has used. `redis-benchmark` seeds its keys from the time and its pid,
- * so a run occasionally repeats the keys of another. It would then get no grants and appear twice as fast.
- */
-function acquireOwn(leaseMs = LEASE_MS): readonly string[] {
-  ownRuns += 1;
-  const key = `${String(ownRuns).padStart(4, "0")}:__rand_int__`;
-  return ["SET", key, OWNER, "NX", "PX", String(leaseMs)];
-}
-
 const FREE_SCRIPT =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
 /** Frees a random lock. */

@@ -172,7 +172,7 @@ export class NxWait {
   }
 }
 
-/** Returns the feature level of the keys' own group. An idle group keeps its old level until its next write. */
+/** Returns the feature level of the keys' own group. Groups reach a new level one by one. */
 export function levelOf(context: NodeContext, attempt: NxAttempt): number {
   return groupOfAttempt(context, attempt).summary.level;
 }

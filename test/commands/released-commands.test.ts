@@ -29,7 +29,7 @@ suite("commands/released-commands", (test) => {
       const pinned = pinnedCommands(level);
       assert.equal(currentCommands(level), pinned, "a change needs the unreleased feature level");
       const arities = new Map(
-        Object.entries(pinned).map(([name, text]) => [name, Number.parseInt(text, 10)]),
+        Object.entries(pinned).map(([name, text]) => [name, Number(text.split(" ")[0])]),
       );
 
       for (const { name, subcommands } of SPECS) {

@@ -25,7 +25,7 @@ export function isPinned(level: number): boolean {
 
 export function pinnedCommands(level: number): Commands {
   const rows = lines()
-    .filter((line) => Number.parseInt(line, 10) <= level)
+    .filter((line) => line !== "" && Number(line.split(" ")[0]) <= level)
     .map((line) => line.split(" "));
   return Object.fromEntries(rows.map(([, name = "", ...rest]) => [name, rest.join(" ")]));
 }
