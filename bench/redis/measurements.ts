@@ -99,8 +99,6 @@ export const ACQUIRE: readonly string[] = [
   String(LEASE_MS),
 ];
 
-let ownRuns = 0;
-
 const FREE_SCRIPT =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
 /** Frees a random lock. */
