@@ -38,6 +38,11 @@ export function divergenceProblems(findings: readonly Finding[]): string[] {
   return [...groupBy(findings, ({ group }) => group)].map(([group, own]) => describe(group, own));
 }
 
+/** The reason that clients and health checks get from a node with a quarantined replica. */
+export function quarantineReason(group: number): string {
+  return `this node's replica of group ${group} has diverged and is quarantined`;
+}
+
 /** Describes the findings of one replica, which cannot tell whether the other members agree among themselves. */
 export function localProblem({ isEnforced, isQuarantined, mismatches }: DivergenceStatus): string {
   const others = nodeList(sorted(mismatches.map(({ node }) => node)));

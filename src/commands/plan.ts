@@ -69,16 +69,10 @@ export type Plan =
       readonly question: readonly string[];
       readonly merge: (answers: readonly Reply[]) => Reply;
     }
-  /**
-   * Builds the reply from the list of reachable nodes, which is sorted by node id. `reportMaster` returns the Sentinel
-   * master, and records that a client has received its address.
-   */
+  /** Builds the reply from the list of reachable nodes, which is sorted by node id, and from the Sentinel master. */
   | {
       readonly kind: "nodes";
-      readonly merge: (
-        nodes: readonly ClientNode[],
-        reportMaster: () => ClientNode | null,
-      ) => Reply;
+      readonly merge: (nodes: readonly ClientNode[], master: ClientNode | null) => Reply;
     }
   /** Passes a PAXOS.* command to the cluster layer, which may contact other nodes. `args[0]` is the command name. */
   | {
@@ -220,9 +214,7 @@ export interface ClientNode {
   readonly node: NodeId;
   readonly host: string;
   readonly ports: ReadonlyMap<string, number>;
-  /** True for the leader of the first group. */
-  readonly leads: boolean;
-  /** Set if the node is too degraded to serve clients. */
+  /** Set if the node is not ready. */
   readonly isUnready?: true;
 }
 

@@ -47,6 +47,10 @@ export interface ServerPort {
   votingProblem(): string | null;
   /** Returns the reason why this node is too degraded to serve clients, or null. */
   unreadiness(): string | null;
+  /** True if this node has known a leader of every required group since it started. */
+  hasFoundLeaders(): boolean;
+  /** True once a node that stops or is being removed has delivered its last replies. */
+  isEvacuated(): boolean;
   readonly startedAtMs: number;
   monotonicMs(): number;
   wallMicroseconds(): bigint;

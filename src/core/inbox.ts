@@ -3,6 +3,8 @@ import { unreachable } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Transport } from "../base/ports.ts";
 import type { Admin } from "../cluster/admin.ts";
+import type { ClientService } from "../cluster/clients/client-service.ts";
+import type { SentinelMaster } from "../cluster/clients/sentinel-master.ts";
 import type { LostNodes } from "../cluster/members/lost-nodes.ts";
 import type { PeerContext } from "../group/context.ts";
 import { findGroup } from "../group/group.ts";
@@ -31,6 +33,8 @@ export interface Recipients extends PeerContext {
   readonly restartGate: RestartGate;
   readonly options: { readonly transport: Transport | null };
   readonly health: { hasHeard: boolean };
+  readonly clients: ClientService;
+  readonly master: SentinelMaster;
   readonly locks: LockService;
   readonly lostNodes: LostNodes;
   readonly admin: Admin;
@@ -49,6 +53,7 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
   const { transport } = node.options;
   if (first?.kind === "log-end" && transport?.sawLogEnd?.(from, first.logEnd) === false) return;
   node.health.hasHeard = true;
+  node.master.heard(from);
   // Status reports do not count as a sign of life: a peer sends one on connecting, before its delayed group
   // messages.
   if (messages.some(({ kind }) => kind !== "admin" && kind !== "log-end")) {
@@ -93,6 +98,8 @@ function dispatch(node: Recipients, from: NodeId, message: PeerMessage): void {
       if (node.reports.received(from, message, node.clock.monotonicMs())) {
         node.replica.checkDisks();
         node.checks.received(from, node.reports.of(from)?.fingerprints ?? "");
+        node.clients.reported(from);
+        node.master.reported(from);
       } else if (!node.isStopping) node.admin.received(from, message);
       return;
     case "client-admin":

@@ -26,6 +26,8 @@ import type { AskNode } from "../cluster/admin-request.ts";
 import { Policies } from "../cluster/policies.ts";
 import { ActivityMeter } from "../cluster/status/activity.ts";
 import { Admin } from "../cluster/admin.ts";
+import { ClientService } from "../cluster/clients/client-service.ts";
+import { SentinelMaster } from "../cluster/clients/sentinel-master.ts";
 import { Deadlocks } from "../cluster/deadlocks/deadlocks.ts";
 import { NodeHealth, POLICY_RUNS_PER_REPORT } from "../cluster/health/node-health.ts";
 import { Exporter } from "../cluster/history/exporter.ts";
@@ -38,6 +40,7 @@ import { RedlockWatch } from "../cluster/redlock-watch.ts";
 import { nodeStatus } from "../cluster/status/status.ts";
 import type { NodeStatus } from "../admin/status.ts";
 import type { Catalog } from "../group/catalog.ts";
+import type { ClientReport } from "../group/client-report.ts";
 import type { MembershipState } from "../group/context.ts";
 import { SPLIT_INTERRUPTED } from "../group/error-replies.ts";
 import { findGroup } from "../group/group.ts";
@@ -137,6 +140,10 @@ export class NodeCore implements NodeContext {
   readonly remote: RemoteAccess;
   readonly checks: ReplicaChecks;
   readonly health: NodeHealth;
+  readonly clients: ClientService = new ClientService(this, () => this.reportDemand());
+  readonly master: SentinelMaster = new SentinelMaster(this, this.clients, () =>
+    this.reportDemand(),
+  );
   readonly hosting: Hosting;
   readonly separation: Separation;
   readonly restartGate: RestartGate;
@@ -447,11 +454,12 @@ export class NodeCore implements NodeContext {
     this.replica.disconnected(peer);
     this.admin.disconnected(peer);
     this.subscriptions.disconnected(peer);
+    this.master.update();
     for (const { forwards } of this.#groups) if (forwards.leader === peer) forwards.resendAll();
     this.wake();
   }
 
-  /** Reports to the peers immediately, because the request rates of tenants have changed. */
+  /** Reports to the peers immediately, for example because the request rates of tenants have changed. */
   reportDemand(): void {
     this.#report();
     this.wake();
@@ -487,9 +495,20 @@ export class NodeCore implements NodeContext {
       const own = { activity: hasCharts ? activity : "", fingerprints: this.checks.reportFor(id) };
       this.outbound.add(
         id,
-        reportMessage({ ...report, ...own, health: this.health.reportFor(id) }),
+        reportMessage({
+          ...report,
+          ...own,
+          health: this.health.reportFor(id),
+          clients: this.#clientReport(id),
+        }),
       );
     }
+  }
+
+  #clientReport(peer: NodeId): ClientReport | null {
+    const [{ state }, { appointment }] = [this.clients, this.master];
+    if (state === "starting" && appointment.master === 0) return null;
+    return { ...appointment, state, requestsEvacuation: this.clients.requestsEvacuation(peer) };
   }
 
   #dropped(to: NodeId, messages: readonly PeerMessage[]): void {
@@ -513,6 +532,8 @@ export class NodeCore implements NodeContext {
       this.#abandoned.tick();
       this.policies.tick();
     }
+    this.clients.tick();
+    this.master.update();
     this.admin.tick();
     this.activity.tick();
     this.subscriptions.expire();
@@ -572,6 +593,7 @@ export class NodeCore implements NodeContext {
       leaderElected: (id, leader) => {
         this.locks.leaderChanged(id, leader);
         this.locks.askAgain();
+        if (id === 0) this.master.update();
       },
       writeApplied: (operation, origin, reply) => {
         if (redlock.sees(operation, origin, reply)) this.onEvent({ kind: "redlock" });

@@ -9,6 +9,8 @@ import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { Member } from "../paxos/members.ts";
 import { Membership } from "../paxos/membership.ts";
 import type { AdminMessage } from "../wire/peer-messages.ts";
+import type { ClientReport } from "./client-report.ts";
+import { encodeClientReport, parseClientReport } from "./client-report.ts";
 import type { HealthReport } from "./health-report.ts";
 import { encodeHealth, parseHealth } from "./health-report.ts";
 
@@ -22,6 +24,8 @@ export interface NodeReport {
   readonly diskFailure: string;
   /** Null from releases before 0.8.0, and while the node is disconnected. */
   readonly health: HealthReport | null;
+  /** Null from releases before 0.10.0, and while the node is disconnected or has nothing to report. */
+  readonly clients?: ClientReport | null;
   /** The node's memory limit for keys and values. */
   readonly stateBytesMax: number;
   /** The request rates of tenants, encoded by `server/tenants/tenant-rates.ts`. */
@@ -70,6 +74,7 @@ export class PeerReports {
     this.#reports.set(from, {
       diskFailure: fields.get("disk-failure") ?? "",
       health: parseHealth(fields.get("health")),
+      clients: parseClientReport(fields.get("clients")),
       stateBytesMax: stateBytesMax > 0 ? stateBytesMax : Infinity,
       tenantDemand: fields.get("tenant-demand") ?? "",
       activity: fields.get("activity") ?? "",
@@ -97,6 +102,7 @@ export class PeerReports {
         ...report,
         diskFailure: "",
         health: null,
+        clients: null,
         tenantDemand: "",
         activity: "",
         reachableGroups: [],
@@ -200,6 +206,7 @@ export function reportMessage(report: NodeReport): AdminMessage {
     report;
   const args = [REPORT, "disk-failure", diskFailure, "state-bytes-max", String(stateBytesMax)];
   if (report.health !== null) args.push("health", encodeHealth(report.health));
+  if (report.clients) args.push("clients", encodeClientReport(report.clients));
   if (tenantDemand !== "") args.push("tenant-demand", tenantDemand);
   if (report.activity !== "") args.push("activity", report.activity);
   if (report.fingerprints) args.push("fingerprints", report.fingerprints);

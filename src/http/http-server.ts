@@ -79,7 +79,6 @@ export class HttpServer {
   readonly #listeners: FastifyInstance[] = [];
   readonly #connections = new HttpConnections();
   #phase: Phase = "starting";
-  #wasReady = false;
   #metrics: Metrics | null = null;
   #serving: (ServingNode & { readonly trends: Trends }) | null = null;
   #trendTimer: NodeJS.Timeout | undefined;
@@ -228,8 +227,7 @@ export class HttpServer {
       },
       async (request, reply) => {
         const server = this.#serving?.server ?? null;
-        const serving = readiness(this.#phase, server, this.#wasReady);
-        this.#wasReady ||= serving.isReady;
+        const serving = readiness(this.#phase, server);
         const { isReady, text } = request.query.voting === true ? voting(serving, server) : serving;
         return reply
           .code(isReady ? 200 : 503)

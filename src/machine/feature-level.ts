@@ -208,6 +208,8 @@ export const FEATURES = {
   // Level 13.
   /** Scripts are limited by the fuel that the interpreter counts, see `script/README.md`. */
   scriptFuel: 13,
+  /** Reports name the Sentinel master. Nothing is stored, so this depends on the releases and not on the level in use. */
+  stableMaster: 13,
 } as const;
 
 /** The highest feature level that this build supports. */

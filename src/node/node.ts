@@ -30,7 +30,7 @@ import { startCore } from "./start-core.ts";
 import type { Traces } from "./traces.ts";
 import { clientsWithinFileLimit } from "./open-files.ts";
 
-/** How long a stopping node waits for clients to read their last replies. */
+/** How long a stopping node waits for commands that are unanswered after its groups have stopped. */
 const STOP_GRACE_MS = 2_000;
 
 export interface RunningNode {
@@ -136,11 +136,13 @@ export async function startNode(
   });
   const stopGracefully = async (): Promise<void> => {
     bootstrap.check.stop();
+    // Health checks fail and the ports close only after the clients have their replies.
+    const evacuated = new Promise<void>((resolve) => core.clients.stop(resolve));
+    const sessionsEnded = new Promise<void>((resolve) => core.locks.stop(resolve));
+    await evacuated;
     http?.stopping();
     await server.stopAccepting();
-    await new Promise<void>((resolve) => {
-      core.locks.stop(resolve);
-    });
+    await sessionsEnded;
     await new Promise<void>((resolve) => {
       core.history.flush(resolve);
     });

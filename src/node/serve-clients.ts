@@ -9,6 +9,7 @@ import { ClientNodes } from "../server/client-nodes.ts";
 import { ClientRoutes } from "../server/client-routes.ts";
 import { Dispatcher } from "../server/dispatcher.ts";
 import { EventMessages } from "../server/event-messages.ts";
+import { registerFrontEnd } from "../server/front-end.ts";
 import { LocalClient } from "../server/local-client.ts";
 import { LockChannels } from "../server/lock-channels.ts";
 import type { LockLog } from "../server/locks/lock-log.ts";
@@ -147,6 +148,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     configuration.history.length > 0 && historyStarted(core),
   ]);
   server.serve(core.self, dispatch, () => core.alone, users);
+  registerFrontEnd(core, { server, port: serverPort }, configuration.electionTicksMin);
   core.activity.clientCounts = () => ({
     commands: server.counters.commandsProcessed,
     errors: server.counters.errorReplies,

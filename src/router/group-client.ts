@@ -122,7 +122,11 @@ export class GroupClient implements Group {
     if (isStopping) return errors.STOPPING;
     if (this.#closedError !== null) return this.#closedError;
     if (load.full || this.forwards.full) return errors.TOO_MANY_IN_FLIGHT;
-    return this.hosted?.isLeader === true ? this.hosted.diskRefusal : null;
+    return this.hosted?.isLeader === true ? this.hosted.diskRefusal : this.#quarantineError;
+  }
+
+  get #quarantineError(): ErrorReply | null {
+    return this.hosted?.agreement.isQuarantined === true ? errors.quarantined(this.id) : null;
   }
 
   write(operation: Operation, sink: ReplySink): void {
@@ -222,8 +226,9 @@ export class GroupClient implements Group {
 
   /** The leader runs a forwarded read after all writes that this node has forwarded before it. */
   #forwardRead(operation: Operation, sink: ReplySink): void {
+    const error = this.#closedError ?? this.#quarantineError;
     if (this.#context.isStopping) sink.resolve(errors.STOPPING);
-    else if (this.#closedError !== null) sink.resolve(this.#closedError);
+    else if (error !== null) sink.resolve(error);
     else if (this.forwards.full) sink.resolve(errors.TOO_MANY_IN_FLIGHT);
     else {
       this.forwards.add(operation, true, sink);

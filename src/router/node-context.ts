@@ -1,5 +1,5 @@
 /** The view of a node that `router/` and `cluster/` have. `NodeCore` implements it. */
-import type { GroupId } from "../base/ids.ts";
+import type { GroupId, NodeId } from "../base/ids.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import type { Degradation } from "../admin/health.ts";
 import type { ClientPorts, NodeStatus } from "../admin/status.ts";
@@ -63,6 +63,8 @@ export interface NodeContext extends PeerContext {
   readonly routes: Routes;
   /** See `NodeHealth`. */
   readonly health: { readonly degradation: Degradation | null; readonly repeatedOutages: number };
+  /** See `ClientService`. */
+  readonly clients: { prepareRemoval(node: NodeId): boolean };
   /** Sends an operation to the group that owns its keys, even if they are being moved: see `Router`. */
   readonly router: {
     send(group: GroupId, operation: Operation, method: SendMethod, sink: RoutedSink): void;

@@ -12,7 +12,6 @@ import type { NodeStatus } from "../admin/status.ts";
 import { readStatus } from "../admin/status.ts";
 import type { ClientNode } from "../commands/plan.ts";
 import type { NodeCore } from "../core/node-core.ts";
-import { hasLeader } from "../group/group.ts";
 
 /** How long to wait for other nodes. A healthy node replies much sooner. */
 const STATUS_TIMEOUT_MS: Millis = 500;
@@ -21,8 +20,11 @@ const CACHE_MS: Millis = 250;
 /** How often the node list is refreshed in the background, to detect nodes that no longer reply. */
 const WATCH_MS: Millis = 1_000;
 
-/** How often a node checks whether its links or the leader have changed. The check is local. */
+/** How often a node checks whether its links or their readiness have changed. The check is local. */
 const CHECK_MS: Millis = 50;
+
+/** How long a Sentinel lookup waits for a new master. Clients give up on a Sentinel port after about twice this time. */
+const LOOKUP_WAIT_MS: Millis = 200;
 
 type NodesListener = (nodes: readonly ClientNode[]) => void;
 
@@ -44,10 +46,12 @@ export class ClientNodes {
   #onRefresh: NodesListener | null = null;
   #onSwitch: ((addresses: string) => void) | null = null;
   #isWatching = false;
-  /** The leader at the last check that found one. */
-  #leader: ClientNode | null = null;
-  /** The addresses that clients may be using as the master: `#leader`, and any node reported since that check. */
-  readonly #masters = new Set<string>();
+  /** The latest status of each node. The master keeps its address while it is slow to reply. */
+  readonly #known = new Map<NodeId, NodeStatus>();
+  /** The address of the master, as subscribers know it. */
+  #announced = "";
+  /** The Sentinel lookups that wait for a new master. */
+  #lookups: { readonly untilMs: Millis; readonly reply: () => void }[] = [];
 
   constructor(node: NodeCore) {
     this.#node = node;
@@ -71,44 +75,26 @@ export class ClientNodes {
   }
 
   /**
-   * Like {@link ask}, but uses the list that {@link watchMaster} maintains, once a leader is known. Sentinel clients
-   * ask when a node has failed, and waiting for that node's status would use up their timeout.
+   * Like {@link ask}, but uses the list that {@link watchMaster} maintains. Sentinel clients ask when a node has failed,
+   * and waiting for that node's status would use up their timeout. The lookup does wait briefly for a new master,
+   * because clients back off after they have tried the old one.
    */
   lookUp(own: string, done: NodesListener): void {
-    if (this.#leader === null) this.ask(own, done);
-    else done(this.#linkedNodes(own));
+    const reply = (): void => done(this.#linkedNodes(own));
+    if (this.#isMasterSettled) reply();
+    else this.#lookups.push({ untilMs: this.#node.clock.monotonicMs() + LOOKUP_WAIT_MS, reply });
   }
 
-  /**
-   * Returns the node to report as the master: the current leader, or the previous one during an election. Falls back to
-   * the first reachable node if there was no previous leader, or if this node reaches a majority but not that leader.
-   * A former leader that knows no successor may be cut off, so it returns null and its clients ask another node.
-   *
-   * Call it only for a reply that contains the result. Reporting any node but the leader causes an announcement, and
-   * some clients then reconnect and lose their bound locks.
-   */
-  reportMaster(nodes: readonly ClientNode[]): ClientNode | null {
-    const { members, outbound, self } = this.#node;
-    const last = this.#leader;
-    const reached = members
-      .map(({ id }) => id)
-      .filter((id) => id === self || outbound.isConnected(id));
-    const isGone =
-      last === null || (!reached.includes(last.node) && 2 * reached.length > members.length);
-    const previous = last?.node === self ? null : last;
-    const master =
-      nodes.find(({ leads }) => leads) ?? (isGone ? preferReady(nodes)[0] : previous) ?? null;
-    if (master !== null) this.#masters.add(addressOf(master));
-    return master;
+  /** Returns the node to report as the master, or null if clients must ask another node. */
+  master(own: string): ClientNode | null {
+    const status = this.#known.get(this.#node.master.node);
+    return status === undefined ? null : this.#describe(status, own);
   }
 
-  /**
-   * Calls `switched` with `old-host old-port new-host new-port` whenever clients may be using a master other than
-   * the leader. That includes a node that was reported during an election or only between two checks, because its
-   * clients would not be notified if it failed.
-   */
+  /** Calls `switched` with `old-host old-port new-host new-port` whenever the master changes. */
   watchMaster(switched: (addresses: string) => void): void {
     this.#onSwitch = switched;
+    this.#node.master.onSwitch = () => this.#node.scheduler.defer(() => this.#followMaster());
     this.#watch();
   }
 
@@ -125,28 +111,37 @@ export class ClientNodes {
     let askedLinks = "";
     const check = (): void => {
       const { members, outbound } = this.#node;
-      const links = members.map(({ id }) => (outbound.isConnected(id) ? id : 0)).join();
+      const links = members
+        .map(({ id }) => outbound.isConnected(id) && [id, this.#isUnready(id)])
+        .join();
       const ageMs = this.#node.clock.monotonicMs() - (this.#cached?.atMs ?? -Infinity);
       if (this.#waiting === null && (links !== askedLinks || ageMs >= WATCH_MS)) {
         askedLinks = links;
         this.#waiting = [];
         run(this.#refresh());
       }
-      if (this.#onSwitch !== null) this.#announceLeader(this.#onSwitch);
+      this.#followMaster();
       this.#node.scheduler.after(CHECK_MS, check);
     };
     check();
   }
 
-  #announceLeader(switched: (addresses: string) => void): void {
-    const leader = this.#linkedNodes("").find(({ leads }) => leads);
-    if (leader === undefined || leader.host === "") return;
-    const address = addressOf(leader);
-    const before = [...this.#masters].find((other) => other !== address);
-    this.#leader = leader;
-    this.#masters.clear();
-    this.#masters.add(address);
-    if (before !== undefined) switched(`${before} ${address}`);
+  get #isMasterSettled(): boolean {
+    const { node, isChanging } = this.#node.master;
+    return !isChanging && (node === 0 || this.#known.has(node));
+  }
+
+  /** Announces a new master, and answers the lookups that need not wait any longer. */
+  #followMaster(): void {
+    if (this.#onSwitch === null) return;
+    const [master, before] = [this.master(""), this.#announced];
+    if (master !== null && master.host !== "") this.#announced = addressOf(master);
+    if (before !== "" && before !== this.#announced) this.#onSwitch(`${before} ${this.#announced}`);
+    const lookups = this.#lookups;
+    if (lookups.length === 0) return;
+    const dueMs = this.#isMasterSettled ? Infinity : this.#node.clock.monotonicMs();
+    this.#lookups = lookups.filter(({ untilMs }) => untilMs > dueMs);
+    for (const { untilMs, reply } of lookups) if (untilMs <= dueMs) reply();
   }
 
   /** The nodes of the last refresh that are still connected. */
@@ -166,32 +161,39 @@ export class ClientNodes {
     const waiting = this.#waiting ?? [];
     this.#waiting = null;
     this.#cached = { atMs: clock.monotonicMs(), statuses };
+    for (const status of statuses) this.#known.set(status.node, status);
+    this.#followMaster();
     this.#onRefresh?.(this.#nodes(statuses, ""));
     for (const notify of waiting) notify();
   }
 
   #nodes(statuses: readonly NodeStatus[], own: string): ClientNode[] {
-    const [self] = statuses;
-    const group = this.#node.group(0);
-    const leader = hasLeader(group) ? group.summary.leader : 0;
-    return statuses
-      .map(({ node, clients, degraded }): ClientNode => {
-        const host = clients.host === "" ? this.#hostOf(node, self) : clients.host;
-        return {
-          node,
-          // A socket that listens on both address families reports an IPv4 address as a mapped one.
-          host: host === "" ? own.replace(/^::ffff:(?=[0-9]+\.)/, "") : host,
-          ports: clients.ports,
-          leads: node === leader,
-          ...(degraded?.isReady === false ? { isUnready: true } : {}),
-        };
-      })
-      .sort((a, b) => a.node - b.node);
+    return statuses.map((status) => this.#describe(status, own)).sort((a, b) => a.node - b.node);
   }
 
-  /** Returns the host of a node's peer address. */
-  #hostOf(node: NodeId, self: NodeStatus | undefined): string {
-    const address = self?.nodes.find((member) => member.node === node)?.address ?? "";
+  #describe(status: NodeStatus, own: string): ClientNode {
+    const { node, clients, degraded } = status;
+    const host = clients.host === "" ? this.#hostOf(status) : clients.host;
+    // Older releases report only their degradation.
+    const isUnready = this.#isUnready(node) || degraded?.isReady === false;
+    return {
+      node,
+      // A socket that listens on both address families reports an IPv4 address as a mapped one.
+      host: host === "" ? own.replace(/^::ffff:(?=[0-9]+\.)/, "") : host,
+      ports: clients.ports,
+      ...(isUnready ? { isUnready } : {}),
+    };
+  }
+
+  #isUnready(node: NodeId): boolean {
+    const state = this.#node.clients.stateOf(node);
+    return state === "unready" || state === "evacuated";
+  }
+
+  /** Returns the host of a node's peer address. A node that has just been removed is listed only in its own status. */
+  #hostOf({ node, nodes }: NodeStatus): string {
+    const member = this.#node.members.find(({ id }) => id === node);
+    const address = (member ?? nodes.find((each) => each.node === node))?.address ?? "";
     const parsed = parseEndpoint(address);
     return parsed.ok ? parsed.endpoint.host : "";
   }

@@ -226,6 +226,12 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.runPostponedIfDue();
   }
 
+  /** Forgets a command that has not started. The connection must be closing. */
+  dropPostponed(): void {
+    this.pausedBy &= ~PAUSE.postponed;
+    this.#postponed = null;
+  }
+
   /** Call this after replies have left the queue. */
   runPostponedIfDue(): void {
     const command = this.#postponed;
@@ -276,8 +282,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#countQueued(0);
     this.window.close();
     this.#host.intake.leave(this);
-    this.pausedBy &= ~PAUSE.postponed;
-    this.#postponed = null;
+    this.dropPostponed();
     const blocker = this.blocker;
     this.unblock();
     blocker?.gone();
@@ -323,7 +328,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   #received(chunk: Buffer): void {
     this.#owner.session.inputBytes += chunk.length;
     this.#host.counters.inputBytes += chunk.length;
-    if (this.#lifecycle.isEnding) return;
+    if (this.#lifecycle.isEnding) return this.#lifecycle.inputDiscarded();
     this.chunkAtMs = this.#host.nowMs();
     // A client that is still sending a long request is not idle.
     this.#owner.session.lastCommandAtMs = this.chunkAtMs;

@@ -10,8 +10,14 @@ import type { ConnectionOutput } from "./connection-output.ts";
 /** How long a closing connection waits for the client to close its side. */
 const LINGER_MS = 1_000;
 
+/** The same for a dismissed connection, counted from the last input. */
+const DISMISSED_LINGER_MS = 2_000;
+
 /** How long a closing connection waits for a client that has stopped reading its last replies. */
 const LINGER_UNSENT_MS = 5_000;
+
+/** How long a dismissed connection waits for a client that is still sending or reading. */
+const DISMISSAL_MS = 10_000;
 
 interface LifecycleOwner {
   flush(): void;
@@ -40,6 +46,8 @@ export class ConnectionLifecycle {
   endedAtMs: number | null = null;
   /** The monotonic time at which the closing connection began to wait for the client to close. */
   #lingersSinceMs: number | null = null;
+  /** The monotonic time at which a dismissed connection is closed at the latest. Null for other connections. */
+  #deadlineMs: number | null = null;
   readonly #owner: LifecycleOwner;
   readonly #host: LifecycleParts["host"];
   readonly #socket: Socket;
@@ -73,6 +81,20 @@ export class ConnectionLifecycle {
     this.#output.wantFlush();
   }
 
+  /**
+   * Like {@link end}, for a client that may be in the middle of a pipeline. Its input is read and discarded while it keeps
+   * sending, because input for a closed socket causes a TCP reset, which destroys the replies in transit.
+   */
+  dismiss(): void {
+    if (this.isClosed) return;
+    this.#deadlineMs ??= this.#host.nowMs() + DISMISSAL_MS;
+    this.end();
+  }
+
+  inputDiscarded(): void {
+    if (this.#deadlineMs !== null) this.#lingersSinceMs = null;
+  }
+
   /** Call this after each flush of an ending connection. Sends FIN once all replies are written. */
   continueEnding(): void {
     if (this.#output.queue.length === 0 && this.#output.writer.length === 0) {
@@ -80,19 +102,22 @@ export class ConnectionLifecycle {
       this.#gone();
     }
     // Keep reading and discarding input, to detect when the client closes. While replies are unsent, stop reading, so
-    // that input does not reset the timeout of a client that reads nothing.
-    if (this.#socket.writableLength === 0) this.#socket.resume();
+    // that input does not reset the timeout of a client that reads nothing. A dismissed client has a deadline instead.
+    if (this.#socket.writableLength === 0 || this.#deadlineMs !== null) this.#socket.resume();
     else this.#socket.pause();
   }
 
-  /** Destroys a closing connection whose client has not closed in time, and then returns true. Called once per second. */
+  /** Destroys a closing connection whose client has not closed in time, and then returns true. Call it periodically. */
   closeIfOverdue(): boolean {
-    // Pending commands are not the client's fault, and the socket timeout covers unsent replies.
-    if (!this.isEnding || this.#output.queue.length > 0 || this.#output.unsentBytes() > 0)
-      return false;
+    if (!this.isEnding) return false;
     const now = this.#host.nowMs();
-    this.#lingersSinceMs ??= now;
-    if (now - this.#lingersSinceMs < LINGER_MS) return false;
+    if (now < (this.#deadlineMs ?? Infinity) || this.#isExecuting) {
+      // Pending commands are not the client's fault, and the socket timeout covers unsent replies.
+      if (this.#output.queue.length > 0 || this.#output.unsentBytes() > 0) return false;
+      this.#lingersSinceMs ??= now;
+      const lingerMs = this.#deadlineMs === null ? LINGER_MS : DISMISSED_LINGER_MS;
+      if (now - this.#lingersSinceMs < lingerMs) return false;
+    }
     this.destroy();
     return true;
   }
@@ -118,6 +143,10 @@ export class ConnectionLifecycle {
     this.endedAtMs ??= this.#host.nowMs();
     this.#owner.discard();
     this.#gone();
+  }
+
+  get #isExecuting(): boolean {
+    return this.#output.queue.length > 0 && this.#output.unsentBytes() === 0;
   }
 
   /** Starts a timeout that disconnects the client if it stops reading its replies. */

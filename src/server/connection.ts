@@ -368,6 +368,17 @@ export class Connection implements ReplyOwner, Subscriber {
     this.lifecycle.end();
   }
 
+  /** Like {@link end}, for a client that does not expect it. A command that has not started never runs. */
+  dismiss(): void {
+    this.input.dropPostponed();
+    this.lifecycle.dismiss();
+  }
+
+  /** True until every reply has been passed to the operating system. */
+  get owesReplies(): boolean {
+    return this.#output.queue.length > 0 || this.#output.unsentBytes() > 0;
+  }
+
   /** For CLIENT KILL and timeouts: closes immediately, after writing the finished replies that fit in the socket buffer. */
   kill(): void {
     this.lifecycle.kill();

@@ -91,7 +91,7 @@ export class Dispatcher {
   readonly #nxWaits: NxWaits;
   readonly #counters: Counters;
   readonly #shutdown: (caller: Connection) => void;
-  readonly #nodes: Pick<ClientNodes, "ask" | "lookUp" | "reportMaster">;
+  readonly #nodes: Pick<ClientNodes, "ask" | "lookUp" | "master">;
   readonly #warn: (text: string, address: string) => void;
   readonly #lockLog: LockLog | null;
   readonly #catchUp: CatchUp;
@@ -109,7 +109,7 @@ export class Dispatcher {
     readonly locks: LockPlans;
     readonly nxWaits: NxWaits;
     readonly counters: Counters;
-    readonly nodes: Pick<ClientNodes, "ask" | "lookUp" | "reportMaster">;
+    readonly nodes: Pick<ClientNodes, "ask" | "lookUp" | "master">;
     readonly shutdown: (caller: Connection) => void;
     /** Logs a warning about the client at `address`. */
     readonly warn: (text: string, address: string) => void;
@@ -314,8 +314,9 @@ export class Dispatcher {
       case "nodes": {
         const pending = connection.defer(args, undefined, true);
         const { listener, localAddress } = connection.session;
-        this.#nodes[listener === "sentinel" ? "lookUp" : "ask"](hostOf(localAddress), (nodes) => {
-          pending.resolve(plan.merge(nodes, () => this.#nodes.reportMaster(nodes)));
+        const own = hostOf(localAddress);
+        this.#nodes[listener === "sentinel" ? "lookUp" : "ask"](own, (nodes) => {
+          pending.resolve(plan.merge(nodes, this.#nodes.master(own)));
         });
         return;
       }

@@ -8,12 +8,14 @@ import { incompleteRestore, restoreStatus } from "../cluster/status/restore-stat
 import { clusterIdOf } from "../cluster/status/status.ts";
 import { Voting } from "../cluster/members/voting.ts";
 import { AclLog } from "../commands/access/acl-log.ts";
+import { requiredGroups } from "../commands/readiness.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import type { GroupStatistics, TenantUsage } from "../commands/statistics.ts";
 import type { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeCore } from "../core/node-core.ts";
+import type { GroupSummary } from "../group/summary.ts";
 import { KeyCounters } from "./key-counters.ts";
 import type { LockPlans } from "./locks/lock-plans.ts";
 import { lockPort } from "./locks/lock-plans.ts";
@@ -57,6 +59,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     connection: (id) => server.connection(id),
     plans: options.locks,
   });
+  let hasFoundLeaders = false;
   return {
     version: VERSION,
     runId: randomBytes(20).toString("hex"),
@@ -79,6 +82,11 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       ...node.catalog.roster.directories.keys(),
     ],
     unreadiness: () => node.health.unreadiness,
+    hasFoundLeaders() {
+      hasFoundLeaders ||= requiredGroups(this).every(({ leader }) => leader !== 0);
+      return hasFoundLeaders;
+    },
+    isEvacuated: () => node.clients.state === "evacuated",
     votingProblem: () => voting.problem(),
     startedAtMs: clock.monotonicMs(),
     monotonicMs: () => clock.monotonicMs(),
@@ -153,11 +161,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     groupStatistics: () => {
       const failed = node.outages.failedGroups();
       return node.groups.map(({ id, summary, hosted }): GroupStatistics => {
-        const keyspace = new Map<number, readonly [number, number, number]>();
-        for (let db = 0; db < DATABASES; db += 1) {
-          const { keys, withDeadline, averageTtlMs } = summary.counts(db);
-          if (keys > 0) keyspace.set(db, [keys, withDeadline, averageTtlMs]);
-        }
+        let keyspace: GroupStatistics["keyspace"] | undefined;
         return {
           group: id,
           appliedIndex: summary.appliedIndex,
@@ -171,7 +175,10 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
           isDownEverywhere: failed.has(id),
           isHosted: hosted !== null,
           logBytes: hosted?.logBytes ?? 0,
-          keyspace,
+          // Readiness checks are frequent, and do not need the counts.
+          get keyspace() {
+            return (keyspace ??= keyspaceOf(summary));
+          },
         };
       });
     },
@@ -226,6 +233,15 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     lastBackupSeconds: () => Math.floor(node.catalog.lastBackupMs / 1000),
     lastCheckpointSeconds: () => Math.floor(node.lastCheckpointWallMs / 1000),
   };
+}
+
+function keyspaceOf(summary: GroupSummary): GroupStatistics["keyspace"] {
+  const keyspace = new Map<number, readonly [number, number, number]>();
+  for (let db = 0; db < DATABASES; db += 1) {
+    const { keys, withDeadline, averageTtlMs } = summary.counts(db);
+    if (keys > 0) keyspace.set(db, [keys, withDeadline, averageTtlMs]);
+  }
+  return keyspace;
 }
 
 /** Adds up a database's keys, waiters and bytes over all groups. */

@@ -32,6 +32,7 @@ import type { OutputLimits } from "./connection-output.ts";
 import type { ConnectionHost } from "./connection.ts";
 import { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
+import { Evacuation } from "./evacuation.ts";
 import { Intake } from "./intake.ts";
 import { listenOn } from "./listen.ts";
 import { MasterNames } from "./master-names.ts";
@@ -105,6 +106,7 @@ export class Server {
   #nextId = 1;
   #flushScheduled = false;
   #stopping = false;
+  #evacuation: Evacuation | null = null;
   #caller: Connection | null = null;
   #subscriberLimits: OutputLimits = NO_LIMITS;
   /** The total input that is buffered for clients that are not reading their replies. */
@@ -161,8 +163,10 @@ export class Server {
       dispatch: (args, connection) => {
         this.applyUserChanges();
         this.#pace(connection, 1);
-        if (this.#dispatch !== null && !connection.lifecycle.isEnding)
+        if (this.#dispatch === null || connection.lifecycle.isEnding) return;
+        if (this.#evacuation?.delays(args, connection, this.#host) !== true)
           this.#dispatch(args, connection);
+        else if (this.#stopping) connection.dismiss();
       },
       inputHeld: (bytes) => {
         this.#heldBytes += bytes;
@@ -184,6 +188,7 @@ export class Server {
         this.#staleInput.look();
       },
       inputEnded: (connection) => {
+        this.#evacuation?.clientLeft(connection);
         this.pause.clientLeft(connection);
         this.#staleInput.ended(connection.input);
       },
@@ -191,6 +196,7 @@ export class Server {
         this.#wantsFlush(connection);
       },
       closed: (connection) => {
+        this.#evacuation?.clientLeft(connection);
         this.pause.clientLeft(connection);
         this.#staleInput.ended(connection.input);
         this.pubsub.leaveAll(connection);
@@ -335,6 +341,24 @@ export class Server {
     else dirty.splice(0, count);
   }
 
+  /** Begins an {@link Evacuation}, or extends it to all connections when the node stops during its removal. */
+  evacuate(isStopping: boolean): void {
+    this.#evacuation ??= new Evacuation(this.#clock, this.#settings.configuration.requestTimeoutMs);
+    for (const connection of this.#connections.values()) {
+      if (connection !== this.#caller) this.#evacuation.close(connection, isStopping);
+    }
+  }
+
+  finishEvacuation(): boolean {
+    return this.#evacuation?.finish() ?? true;
+  }
+
+  cancelEvacuation(): void {
+    const evacuation = this.#evacuation;
+    this.#evacuation = null;
+    evacuation?.cancel();
+  }
+
   /** Stops accepting connections and reading commands. Requests in flight are still answered. */
   async stopAccepting(): Promise<void> {
     this.#stopping = true;
@@ -342,7 +366,7 @@ export class Server {
     this.pause.cancel();
     await this.#closeListeners();
     for (const connection of this.#connections.values()) {
-      if (connection !== this.#caller) connection.end();
+      if (connection !== this.#caller) connection.dismiss();
     }
   }
 
@@ -354,11 +378,18 @@ export class Server {
     caller.input.hold();
   }
 
-  /** Resolves when all clients have read their last replies and disconnected, or after `graceMs`. */
+  /**
+   * Resolves when all clients have disconnected or are overdue. Call it after the groups have stopped. A command that
+   * is still unanswered after `graceMs` is given up.
+   */
   async drained(graceMs: number): Promise<void> {
     const endsAtMs = this.#clock.monotonicMs() + graceMs;
-    const last = this.#caller === null ? 0 : 1;
-    while (this.#connections.size > last && this.#clock.monotonicMs() < endsAtMs) {
+    const isAwaited = (connection: Connection): boolean => {
+      const { lifecycle, isIdle } = connection;
+      if (connection === this.#caller || lifecycle.closeIfOverdue()) return false;
+      return (lifecycle.isEnding && isIdle) || this.#clock.monotonicMs() < endsAtMs;
+    };
+    while ([...this.#connections.values()].filter(isAwaited).length > 0) {
       await new Promise<void>((resolve) => {
         this.#scheduler.after(10, resolve);
       });
@@ -402,7 +433,12 @@ export class Server {
 
   #accept(socket: Socket, kind: ListenerKind): void {
     this.counters.connectionsReceived += 1;
-    if (this.#stopping || !this.#makeRoom()) {
+    // A TLS handshake can finish after the listeners have closed.
+    if (this.#stopping) {
+      socket.destroy();
+      return;
+    }
+    if (!this.#makeRoom()) {
       this.counters.connectionsRejected += 1;
       refuse(socket, errors.TOO_MANY_CLIENTS);
       return;

@@ -82,6 +82,8 @@ export function fakeServer(
     nodes: () => 3,
     metNodes: () => [2, 3],
     unreadiness: () => null,
+    hasFoundLeaders: () => true,
+    isEvacuated: () => false,
     votingProblem: () => null,
     history: () => ({ isOn: false, problem: "", bytes: 0, sinks: [] }),
     status: () => {

@@ -26,7 +26,7 @@ import { fakeServer, fakeSession } from "./fakes.ts";
 const INHERITED = Object.getOwnPropertyNames(Object.prototype);
 const LISTENERS: readonly ListenerKind[] = ["plain", "redlock", "sentinel", "cluster"];
 const SPECS = ALL.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
-const NODE: ClientNode = { node: 1, host: "a", ports: new Map([["cluster", 1]]), leads: true };
+const NODE: ClientNode = { node: 1, host: "a", ports: new Map([["cluster", 1]]) };
 
 /** The parts of the status that PAXOS.NEWID reads. */
 const STATUS = { nodes: [], groups: [{ featureLevel: FEATURE_LEVEL }] } as unknown as NodeStatus;
@@ -45,7 +45,7 @@ function carryOut(plan: Plan, rig: Rig): Reply {
     isWrite(operation) ? rig.apply(operation) : rig.read(operation);
   if (plan.kind === "reply") return plan.reply;
   if (plan.kind === "alone") return carryOut(plan.plan(), rig);
-  if (plan.kind === "nodes") return plan.merge([NODE], () => NODE);
+  if (plan.kind === "nodes") return plan.merge([NODE], NODE);
   if (plan.kind === "steps") return carryOut(plan.next(carryOut(plan.first, rig)), rig);
   if (plan.kind === "script") return execute(evalOperation({ ...plan, db: 0 }));
   if (plan.kind === "every-group") return plan.merge([execute(plan.operation)]);

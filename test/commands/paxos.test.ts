@@ -92,7 +92,7 @@ suite("commands/paxos", (test) => {
       return String(textOf(replyOf("PAXOS.HEALTH", session, server)));
     };
     assert.is(health({}), "OK");
-    assert.match(health({ leader: 0 }), /^CLUSTERDOWN /);
+    assert.match(health({ leader: 0, leaderless: true }), /^CLUSTERDOWN /);
     assert.match(health({ leader: 0, refusesWrites: true }), /^MISCONF /);
   });
 

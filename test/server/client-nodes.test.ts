@@ -1,121 +1,207 @@
-/** The announcements that keep Sentinel clients at a live node. Clients such as Jedis never ask again by themselves. */
+/** The master that Sentinel ports report. Clients drop their connections when it changes, and resend their requests. */
 import * as assert from "uvu/assert";
-import type { NodeId } from "../../src/base/ids.ts";
-import { ClientNodes } from "../../src/server/client-nodes.ts";
-import { ClusterWorld } from "../replica/cluster-world.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { OK } from "../../src/base/reply.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
+import { SentinelScene } from "./sentinel-scene.ts";
 
-/** Watches the master from one node. `lookUp` returns the master that a client receives at once, or 0. */
-function watch(world: ClusterWorld, id: NodeId): { switches: string[]; lookUp: () => NodeId } {
-  const nodes = new ClientNodes(world.node(id).core);
-  const switches: string[] = [];
-  nodes.watchMaster((addresses) => switches.push(addresses));
-  world.pass(100);
-  const lookUp = (): NodeId => {
-    let master = -1;
-    nodes.lookUp("", (all) => (master = nodes.reportMaster(all)?.node ?? 0));
-    assert.is.not(master, -1, "the lookup waits for no other node");
-    return master;
-  };
-  return { switches, lookUp };
-}
-
-function ledBy(id: NodeId): ClusterWorld {
-  const world = ClusterWorld.ready({ groups: 1 });
-  handOver(world, id);
-  return world;
-}
-
-function handOver(world: ClusterWorld, to: NodeId): void {
-  world.answered(world.leader(0).admin("PAXOS.HANDOVER", "0", String(to)));
-  world.until(`node ${to} leads`, () => world.node(to).leads(0));
-  world.pass(20);
-}
+const ALL = [1, 2, 3];
+const OTHERS = [1, 3];
 
 suite("server/client-nodes", (test) => {
-  test("Sentinel announces no master switch while the leader is unchanged", () => {
-    const world = ledBy(1);
-    const { switches, lookUp } = watch(world, 3);
-
-    assert.is(lookUp(), 1);
-    world.pass(3_000);
-
-    assert.equal(switches, []);
+  test("handovers do not change the master, even while the feature level is held", () => {
+    const held = FEATURES.stableMaster - 1;
+    for (const heldLevels of [{}, { 1: held, 2: held, 3: held }]) {
+      const scene = new SentinelScene(1, { heldLevels });
+      for (const id of [3, 2, 1]) scene.handOver(id);
+      scene.expectMasters(ALL);
+    }
   });
 
-  test("a leader that is slow to report its status remains the master", () => {
-    const world = ledBy(2);
-    const { switches, lookUp } = watch(world, 3);
-    world.pass(1_500);
+  test("the master stays when another node fails as the leader, restarts and leads again", () => {
+    const scene = new SentinelScene(1);
+    scene.world.node(1).kill();
+    scene.world.pass(1_000);
+    scene.restart(1);
+
+    assert.is(scene.lookUp(1), 2);
+    scene.expectMasters(ALL);
+    assert.is(scene.world.leader(0).id, 1);
+  });
+
+  test("a leader that was frozen or cut off does not take the clients when it returns", () => {
+    for (const isFrozen of [true, false]) {
+      const scene = new SentinelScene(1);
+      const { world } = scene;
+      if (isFrozen) world.node(1).freeze();
+      else world.cut(1);
+      world.pass(4_000);
+      world.node(1).thaw();
+      world.heal();
+      scene.expectMasters(ALL);
+    }
+  });
+
+  test("the master stays through the loss of the majority", () => {
+    const scene = new SentinelScene(1);
+    for (const id of OTHERS) scene.world.node(id).kill();
+    scene.world.pass(5_000);
+    for (const id of OTHERS) scene.restart(id);
+    scene.expectMasters(ALL);
+  });
+
+  test("a master that is not ready is replaced by a leader that is", () => {
+    const scene = new SentinelScene(1);
+    scene.at(1).isReady = false;
+    scene.at(2).isReady = false;
+    scene.expectMasters(ALL);
+    scene.at(1).isReady = true;
+    scene.expectMasters(ALL, 1);
+  });
+
+  test("the master follows the leader while a node of an older release is connected", () => {
+    const scene = new SentinelScene(1, { featureLevels: { 3: FEATURES.stableMaster - 1 } });
+    scene.expectMasters([1, 2], 1);
+    scene.world.node(3).kill();
+    scene.handOver(2);
+    scene.expectMasters([1, 2], 1);
+  });
+
+  for (const leader of [2, 3]) {
+    const master = leader === 2 ? "a master that leads" : "a master that follows";
+
+    test(`${master} stays through a short pause`, () => {
+      const scene = new SentinelScene(leader);
+      scene.world.node(2).freeze();
+      scene.world.pass(400);
+
+      assert.is(scene.lookUp(1), 2);
+      scene.world.node(2).thaw();
+      scene.expectMasters(ALL);
+    });
+
+    test(`${master} is still reported by a node that has lost its links`, () => {
+      for (const other of [2, undefined]) {
+        const scene = new SentinelScene(leader);
+        scene.world.cut(1, other);
+        scene.world.pass(1_000);
+
+        assert.is(scene.lookUp(1), 2);
+        scene.world.heal();
+        scene.expectMasters(ALL);
+      }
+    });
+
+    test(`${master} is replaced once when it is killed, and the first lookup gets its successor`, () => {
+      const scene = new SentinelScene(leader);
+      scene.world.node(2).kill();
+      const successor = scene.lookUp(1);
+      scene.restart(2);
+
+      scene.expectMasters(OTHERS, successor);
+      assert.is(scene.lookUp(2), successor);
+    });
+
+    test(`${master} is replaced within an election when it freezes`, () => {
+      const scene = new SentinelScene(leader);
+      const { world } = scene;
+      world.pass(1_000);
+      world.node(2).freeze();
+      world.pass(600);
+      world.until("another node leads", () => world.ledByAnother(0, world.node(2)));
+      world.pass(50);
+      const successor = scene.masterAt(1);
+      world.node(2).thaw();
+
+      scene.expectMasters(ALL, successor);
+    });
+
+    test(`${master} does not report itself once it has lost the majority`, () => {
+      const scene = new SentinelScene(leader);
+      for (const id of OTHERS) scene.world.node(id).freeze();
+      scene.world.until("node 2 reports no master", () => scene.masterAt(2) === 0, 1_300);
+    });
+
+    test(`${master} and stops is replaced only after it has delivered its replies`, () => {
+      const scene = new SentinelScene(leader);
+      scene.at(2).owesReplies = true;
+      scene.stop(2);
+      scene.expectMasters(OTHERS);
+      assert.not(scene.at(2).runsRequests);
+
+      scene.at(2).owesReplies = false;
+      scene.expectMasters(OTHERS, scene.lookUp(1));
+    });
+
+    for (const replicas of [0, 3]) {
+      test(`${master} is removed only after it has delivered its replies, with --replicas ${replicas}`, () => {
+        const options = {
+          nodes: 4,
+          replicas: Object.fromEntries([1, 2, 3, 4].map((id) => [id, replicas])),
+        };
+        const scene = new SentinelScene(leader, options);
+        const { world } = scene;
+        world.pass(10_000);
+        scene.at(2).owesReplies = true;
+        const removal = world.node(1).admin("PAXOS.REMOVENODE", "2");
+        world.until("node 2 runs no requests", () => !scene.at(2).runsRequests);
+        world.pass(3_000);
+        assert.equal([world.node(1).core.members.length, scene.masterAt(1)], [4, 2]);
+
+        scene.at(2).owesReplies = false;
+        assert.equal(world.answered(removal), OK);
+        scene.expectMasters(OTHERS, scene.lookUp(1));
+      });
+    }
+  }
+
+  test("a node serves again if the leader fails before it has removed the node", () => {
+    const scene = new SentinelScene(1);
+    scene.at(2).owesReplies = true;
+    scene.world.node(1).admin("PAXOS.REMOVENODE", "2");
+    scene.world.until("node 2 runs no requests", () => !scene.at(2).runsRequests);
+    scene.world.node(1).kill();
+
+    scene.expectMasters([2, 3]);
+    assert.ok(scene.at(2).runsRequests);
+  });
+
+  test("a frozen node can be removed", () => {
+    const { world } = new SentinelScene(1);
     world.node(2).freeze();
-    world.pass(400);
-
-    assert.is(lookUp(), 2);
-    world.node(2).thaw();
-    world.pass(3_000);
-
-    assert.equal(switches, []);
+    assert.equal(world.answered(world.node(3).admin("PAXOS.REMOVENODE", "2")), OK);
   });
 
-  test("a node that has lost all its links still reports the previous leader", () => {
-    const world = ledBy(2);
-    const { switches, lookUp } = watch(world, 3);
-    world.pass(1_500);
-    world.cut(3);
-
-    assert.is(lookUp(), 2);
-    world.heal();
-    world.pass(3_000);
-
-    assert.equal(switches, []);
-  });
-
-  test("a node that was reported in place of a missing leader is announced as replaced", () => {
-    const world = ledBy(2);
-    const { switches, lookUp } = watch(world, 3);
-    world.pass(1_500);
-    world.cut(3, 2);
-    world.until("node 3 has no leader", () => world.node(3).core.status().groups[0]?.leader === 0);
-    world.pass(300);
-
-    assert.is(lookUp(), 1);
-    world.heal();
-    world.pass(3_000);
-
-    assert.equal(switches, ["host 7001 host 7002"]);
-  });
-
-  test("the successor of a frozen leader is reported and announced as soon as it is known", () => {
-    const world = ledBy(2);
-    const { switches, lookUp } = watch(world, 3);
-    const leader = (): NodeId => world.node(3).core.group(0).summary.leader;
-    world.node(2).freeze();
-    world.until("there is a successor", () => leader() === 1 || leader() === 3);
-
-    assert.is(lookUp(), leader());
-    world.pass(50);
-    assert.equal(switches, [`host 7002 host 700${leader()}`]);
-  });
-
-  test("a leader that has lost its majority does not report itself", () => {
-    const world = ledBy(2);
-    const { lookUp } = watch(world, 2);
-    for (const id of [1, 3]) world.node(id).freeze();
-    world.until("node 2 steps down", () => !world.node(2).leads(0));
-
-    assert.is(lookUp(), 0);
-  });
-
-  test("a leader that was reported only briefly is announced as replaced", () => {
-    const world = ledBy(1);
-    const { switches, lookUp } = watch(world, 3);
-    world.pass(300);
-    handOver(world, 2);
-
-    assert.is(lookUp(), 2);
-    handOver(world, 1);
-    world.pass(3_000);
-
-    assert.is(switches.at(-1), "host 7002 host 7001");
+  test("under random handovers, stops and kills, no port directs clients away from a master that runs requests", () => {
+    for (let seed = 0; seed < 6; seed += 1) {
+      const random = new Prng(`master ${seed}`);
+      const scene = new SentinelScene(1, {
+        nodes: random.pick([3, 5]),
+        groups: random.pick([1, 3]),
+      });
+      const { world } = scene;
+      world.linkMs = random.pick([1, 20]);
+      let master = 2;
+      for (let step = 0; step < 8; step += 1) {
+        const node = random.pick(world.nodes);
+        const action = random.pick(["handover", "stop", "kill"] as const);
+        if (action === "handover") node.admin("PAXOS.HANDOVER", "0", String(node.id));
+        else if (action === "stop") scene.stop(node.id);
+        else node.kill();
+        const reported = new Set([0, master]);
+        const restartMs = random.between(0, 1_500);
+        for (let ms = 0; ms < 4_000; ms += 5) {
+          world.pass(5);
+          if (!node.isUp && ms >= restartMs) scene.restart(node.id);
+          for (const { id } of world.up) reported.add(scene.masterAt(id));
+        }
+        const mayMove = node.id === master && action !== "handover";
+        const where = `seed ${seed}, step ${step}: ${action} ${node.id}`;
+        assert.ok(reported.size <= (mayMove ? 3 : 2), where);
+        master = [...reported].at(-1) ?? 0;
+        for (const { id } of world.nodes) assert.is(scene.masterAt(id), master, where);
+      }
+    }
   });
 });

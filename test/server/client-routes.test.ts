@@ -37,7 +37,7 @@ function shown(groups: readonly GroupRoute[], nodes: readonly NodeId[]): string 
 function routesAt(world: ClusterWorld, id: NodeId, redirects = true): ClientRoutes {
   const routes = new ClientRoutes(world.node(id).core, { redirects });
   const ports = new Map([["cluster", 7000]]);
-  routes.setNodes(SIX.map((node) => ({ node, host: `host${node}`, ports, leads: false })));
+  routes.setNodes(SIX.map((node) => ({ node, host: `host${node}`, ports })));
   return routes;
 }
 
@@ -139,7 +139,7 @@ suite("server/client-routes", (test) => {
   });
 
   test("MOVED is sent only on the Cluster port, for one slot, and outside transactions", () => {
-    const target = { node: 4, host: "host4", ports: new Map([["cluster", 7000]]), leads: false };
+    const target = { node: 4, host: "host4", ports: new Map([["cluster", 7000]]) };
     const base = fakeServer();
     const server = { ...base, routes: { ...base.routes, redirectTarget: () => target } };
     const errorOf = (line: string, state: Partial<Session> = {}): string => {

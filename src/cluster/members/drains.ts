@@ -59,7 +59,8 @@ export class Drains {
     if (hosted?.leads !== true || this.#guard.isBusy(0) || !hosted.membersAreSettled) return;
     if (hosted.agreement.isSuspended) return;
     const node = members.find(({ id }) => isDraining(routes.map, id) && this.#isDrained(id))?.id;
-    if (node === undefined || hosted.changeMembers({ kind: "remove", id: node }) !== null) return;
+    if (node === undefined || !this.#context.clients.prepareRemoval(node)) return;
+    if (hosted.changeMembers({ kind: "remove", id: node }) !== null) return;
     this.#removing = node;
     this.#context.wake(0);
   }

@@ -177,6 +177,10 @@ export class MemberCommands {
         this.#leadership.giveUp(hosted);
         continue;
       }
+      if (!context.clients.prepareRemoval(node)) {
+        request.sinceTick = context.tick;
+        continue;
+      }
       const obstacle = hosted.changeMembers({ kind: "remove", id: node });
       if (obstacle === null) break;
       if (hasWaitedEnough(context, request)) return reject(obstacle);

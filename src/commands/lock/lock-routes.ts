@@ -4,7 +4,7 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import * as errors from "../error-replies.ts";
 import { answer } from "../plans.ts";
 import type { ServerPort } from "../server-port.ts";
-import { isCutOff } from "../redis/server-state.ts";
+import { isCutOff } from "../readiness.ts";
 import type { CommandSpec } from "../spec.ts";
 
 /**

@@ -7,7 +7,7 @@ import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { answer } from "../plans.ts";
 import { healthyReply } from "./restore-status.ts";
-import { requiredGroups } from "../redis/server-state.ts";
+import { readinessProblem, requiredGroups } from "../readiness.ts";
 import { oneOf, token } from "../spec.ts";
 import { BEFORE_STOP } from "./stop-check.ts";
 import type { AdminSpec } from "./definition.ts";
@@ -46,7 +46,7 @@ export const statusSpecs: readonly AdminSpec[] = [
     arity: 1,
     flags: ["noscript", "loading", "stale", "fast", "no_auth"],
     summary:
-      "Returns OK if this node knows a leader of every group, accepts writes and is not too degraded to serve. Fails with CLUSTERDOWN or MISCONF. With placement, ignores a group that has failed for all nodes. During a restore or its hold, words that describe it follow the OK. Needs no login",
+      "Returns OK if this node is ready, as for /readyz, and the cluster accepts writes. Fails with CLUSTERDOWN or MISCONF. With placement, ignores a group that has failed for all nodes. During a restore or its hold, words that describe it follow the OK. Needs no login",
     complexity: "O(N) in the number of groups",
     since: "0.2.0",
     level: FEATURES.healthCommand,
@@ -55,11 +55,11 @@ export const statusSpecs: readonly AdminSpec[] = [
       const groups = requiredGroups(server);
       // Checked first, because failing disks also prevent an election.
       if (groups.some(({ refusesWrites }) => refusesWrites)) return answer(errors.TOO_FEW_DISKS);
-      if (groups.some(({ leader }) => leader === 0)) return answer(errors.NO_LEADER_HEARD);
-      const unreadiness = server.unreadiness();
-      if (unreadiness !== null) return answer(errors.nodeUnready(unreadiness));
-      const isConfirmed = server.usersState(session.user) === "confirmed";
-      return answer(isConfirmed ? healthyReply(server.recovery()) : errors.USERS_UNCONFIRMED);
+      const problem = readinessProblem(server, session.user);
+      if (problem === null) return answer(healthyReply(server.recovery()));
+      if (problem.cause === "no-leader") return answer(errors.NO_LEADER_HEARD);
+      if (problem.cause === "users") return answer(errors.USERS_UNCONFIRMED);
+      return answer(errors.nodeUnready(problem.text));
     },
   },
 ];

@@ -14,7 +14,7 @@ import * as errors from "../error-replies.ts";
 import type { ClientNode, Plan } from "../plan.ts";
 import { answer, help } from "../plans.ts";
 import type { NodeRange, ServerPort } from "../server-port.ts";
-import { isCutOff } from "./server-state.ts";
+import { isCutOff } from "../readiness.ts";
 import type { Session } from "../session.ts";
 import type { CommandSpec } from "../spec.ts";
 

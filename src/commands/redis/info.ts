@@ -8,7 +8,7 @@ import { answer } from "../plans.ts";
 import { REDIS_VERSION } from "./redis-version.ts";
 import { isOpenDiscovery } from "./sentinel.ts";
 import type { ServerPort } from "../server-port.ts";
-import { isCutOff } from "./server-state.ts";
+import { isReady } from "../readiness.ts";
 import type { Session } from "../session.ts";
 import type { CommandSpec } from "../spec.ts";
 import { totalKeys } from "../statistics.ts";
@@ -179,10 +179,10 @@ function statisticsFields(server: ServerPort): readonly Field[] {
   ];
 }
 
-/** A node without a leader reports itself as a disconnected replica, so that health checks for `role:master` fail. */
+/** A node that is not ready reports itself as a disconnected replica, so that health checks for `role:master` fail. */
 function replicationFields(server: ServerPort): readonly Field[] {
   return [
-    ...(isCutOff(server)
+    ...(!isReady(server)
       ? ([
           ["role", "slave"],
           ["master_host", ""],

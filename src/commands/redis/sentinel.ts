@@ -1,7 +1,7 @@
 /**
  * The SENTINEL command, for clients that discover their server through Redis Sentinel.
  *
- * For every master name, it reports the leader of group 0, which saves clients a forwarding hop.
+ * For every master name, it reports the same node. `cluster/clients/README.md` explains how that node is chosen.
  */
 import type { Reply } from "../../base/reply.ts";
 import { isError, NIL_ARRAY } from "../../base/reply.ts";
@@ -13,7 +13,7 @@ import { answer, help } from "../plans.ts";
 import type { ServerPort } from "../server-port.ts";
 import type { Session } from "../session.ts";
 import type { CommandSpec } from "../spec.ts";
-import { isCutOff } from "./server-state.ts";
+import { isCutOff } from "../readiness.ts";
 
 function described(
   { host, ports, node }: ClientNode,
@@ -43,13 +43,12 @@ function described(
 
 type Tell = (lookup: {
   readonly nodes: readonly ClientNode[];
-  readonly reportMaster: () => ClientNode | null;
+  readonly found: ClientNode | null;
   readonly name: string;
   readonly self: number;
 }) => Reply;
 
-const master: Tell = ({ nodes, reportMaster, name }) => {
-  const found = reportMaster();
+const master: Tell = ({ nodes, found, name }) => {
   if (found === null) return errors.NO_SUCH_MASTER;
   return described(found, { name, port: "plain", flags: "master" }, nodes.length - 1);
 };
@@ -57,10 +56,8 @@ const master: Tell = ({ nodes, reportMaster, name }) => {
 const TOLD: Readonly<Record<string, { readonly needsName: boolean; readonly tell: Tell }>> = {
   "get-master-addr-by-name": {
     needsName: true,
-    tell: ({ reportMaster }) => {
-      const found = reportMaster();
-      return found === null ? NIL_ARRAY : [found.host, String(found.ports.get("plain") ?? 0)];
-    },
+    tell: ({ found }) =>
+      found === null ? NIL_ARRAY : [found.host, String(found.ports.get("plain") ?? 0)],
   },
   master: { needsName: true, tell: master },
   // An error inside the list would make redis-py fail instead of asking another node.
@@ -89,11 +86,11 @@ const HELP = [
   "CKQUORUM <master-name>",
   "    Return the number of reachable nodes.",
   "GET-MASTER-ADDR-BY-NAME <master-name>",
-  "    Return the host and port of the leader.",
+  "    Return the host and port of the master.",
   "MASTER <master-name>",
-  "    Return the address and state of the leader.",
+  "    Return the address and state of the master.",
   "MASTERS",
-  "    Return a list with one master, the leader.",
+  "    Return a list with the only master.",
   "REPLICAS <master-name>",
   "    Return an empty list, because every node serves reads and writes.",
   "SENTINELS <master-name>",
@@ -118,10 +115,8 @@ function planSentinel(
   return {
     kind: "nodes",
     // A node that cannot reach a leader returns an error instead of its own address, so that clients ask another node.
-    merge: (nodes, reportMaster) => {
-      const known = isCutOff(server)
-        ? { nodes: [], reportMaster: () => null }
-        : { nodes, reportMaster };
+    merge: (nodes, found) => {
+      const known = isCutOff(server) ? { nodes: [], found: null } : { nodes, found };
       return told.tell({ ...known, name: name ?? server.sentinelMaster, self: server.nodeId });
     },
   };
@@ -132,7 +127,7 @@ export const sentinelSpec = {
   arity: -2,
   flags: ["admin", "noscript"],
   group: "sentinel",
-  summary: "Reports the leader as the master to Sentinel clients",
+  summary: "Reports one ready node as the master to Sentinel clients",
   since: "2.8.4",
   level: FEATURES.serverCommands,
   complexity: "O(N) in the number of nodes",

@@ -4,10 +4,10 @@ import { isWord, parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import type { Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
+import { isReady } from "../readiness.ts";
 import type { ServerPort } from "../server-port.ts";
 import type { CommandSpec } from "../spec.ts";
 import { oneOf, token } from "../spec.ts";
-import type { GroupStatistics } from "../statistics.ts";
 
 function planTime(server: ServerPort): Plan {
   const microseconds = server.wallMicroseconds();
@@ -60,21 +60,9 @@ function planShutdown(args: readonly string[]): Plan {
   return abort ? answer(errors.NO_SHUTDOWN) : { kind: "shutdown" };
 }
 
-/** Returns the groups that this node must be able to serve in order to be ready for clients. */
-export function requiredGroups(
-  server: Pick<ServerPort, "groupStatistics">,
-): readonly GroupStatistics[] {
-  return server.groupStatistics().filter(({ isDownEverywhere }) => !isDownEverywhere);
-}
-
-/** True if this node has not reached the leader of a required group for longer than a failover takes. */
-export function isCutOff(server: ServerPort): boolean {
-  return requiredGroups(server).some(({ leaderless }) => leaderless);
-}
-
-/** Plans ROLE. Any node can serve any request, so a node reports itself as a master unless it is cut off. */
+/** Plans ROLE. Any node can serve any request, so a node reports itself as a master while it is ready. */
 function planRole(server: ServerPort): Plan {
-  return answer(isCutOff(server) ? ["slave", "", 0, "connect", -1] : ["master", 0, []]);
+  return answer(isReady(server) ? ["master", 0, []] : ["slave", "", 0, "connect", -1]);
 }
 
 const shape = { group: "server", complexity: "O(1)" } as const;
@@ -116,7 +104,7 @@ export const serverStateSpecs: readonly CommandSpec[] = [
     arity: 1,
     flags: ["noscript", "loading", "stale", "fast"],
     categories: ["admin", "dangerous"],
-    summary: "Reports a master while this node can serve, and a replica while it knows no leader",
+    summary: "Reports a master while this node is ready, and a replica otherwise",
     since: "2.8.12",
     plan: (_args, _session, server) => planRole(server),
   },
