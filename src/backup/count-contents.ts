@@ -2,6 +2,7 @@
 import type { Millis } from "../base/ids.ts";
 import { namespaceOf } from "../base/key-slots.ts";
 import { FEATURES } from "../machine/feature-level.ts";
+import { decodeLease } from "../machine/keyspace/field-leases.ts";
 import type { ItemRow } from "../machine/keyspace/item.ts";
 import { isItemRow, NO_TOKEN_EPOCH } from "../machine/keyspace/item.ts";
 import type { PacketRow } from "../machine/moves/packet.ts";
@@ -49,12 +50,19 @@ export function countContents(
 
 function isLock(row: ItemRow, level: number): boolean {
   if (row.kind === "string") return row.tokenEpoch !== NO_TOKEN_EPOCH;
+  if (row.kind === "leased-hash")
+    return row.holds.length > 0 || row.leases.some((text) => text !== "");
   // Lower feature levels do not mark the collections that are locks.
   return row.kind === "collection-lock" || (level < FEATURES.lockView && row.deadlineMs !== 0);
 }
 
 function leaseOf(row: PacketRow, nowMs: Millis): Millis {
-  if (isItemRow(row)) return row.deadlineMs === 0 ? 0 : row.deadlineMs - row.writtenMs;
+  if (isItemRow(row)) {
+    return (row.kind === "leased-hash" ? row.leases : []).reduce(
+      (longestMs, text) => Math.max(longestMs, decodeLease(text, row.writtenMs)?.lengthMs ?? 0),
+      row.deadlineMs === 0 ? 0 : row.deadlineMs - row.writtenMs,
+    );
+  }
   // The time of a shared holder's last renewal is not stored, so only the rest of its lease is known.
   if (row.kind === "holder" && row.deadlineMs !== 0) return row.deadlineMs - nowMs;
   if (row.kind === "holder") return row.bind ? BOUND_LEASE_MS : 0;

@@ -3,11 +3,12 @@
  *
  * - waiters, tickets, sessions and BIND holders, which belong to connections of the lost cluster;
  * - Redlock votes and locks, whose majorities refer to the nodes of the lost cluster;
- * - keys and holders that expire within the freeze, because no client could ever see them.
+ * - keys, hash fields and holders that expire within the freeze, because no client could ever see them.
  */
 import type { ClientIdentity } from "../base/client-identity.ts";
 import type { Millis } from "../base/ids.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../base/limits.ts";
+import { decodeLease } from "../machine/keyspace/field-leases.ts";
 import type { ItemRow } from "../machine/keyspace/item.ts";
 import { isItemRow, NO_TOKEN_EPOCH } from "../machine/keyspace/item.ts";
 import type { HolderRow } from "../machine/locks/lock-rows.ts";
@@ -76,6 +77,14 @@ function recordOf(
   }
   const ttlMs = ttlOf(row.deadlineMs);
   if (ttlMs === null) return null;
+  if (row.kind === "leased-hash") {
+    const fields = row.leases.flatMap((text, index) => {
+      const [field = "", value = ""] = row.texts.slice(2 * index, 2 * index + 2);
+      const leftMs = ttlOf(decodeLease(text, row.writtenMs)?.deadlineMs ?? 0);
+      return leftMs === null ? [] : [{ field, value, ttlMs: leftMs }];
+    });
+    return fields.length === 0 ? null : { type: "leased-hash", db, key, ttlMs, fields };
+  }
   if (row.kind !== "string") {
     return { type: "collection", db, key, content: row.type, texts: row.texts, ttlMs };
   }

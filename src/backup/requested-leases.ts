@@ -1,6 +1,7 @@
 /** Finds the leases in log entries that a replica has not applied. Another replica may have granted them [R1]. */
 import type { Millis } from "../base/ids.ts";
 import { OPERATION_STEPS_MAX } from "../base/limits.ts";
+import { requestedFieldTtl } from "../commands/data/hash-expiry-arguments.ts";
 import type { Entry } from "../machine/entry.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { EvalOperation, Operation } from "../machine/operation.ts";
@@ -71,6 +72,7 @@ export class RequestedLeases {
 }
 
 function leaseOf(operation: Operation, entry: Entry): Millis {
+  if (operation.kind === "command") return requestedFieldTtl(operation.args, entry.wallMs);
   if ("ttlMs" in operation)
     return operation.ttlMs + ("delayMs" in operation ? operation.delayMs : 0);
   if (!("expireMode" in operation)) return 0;

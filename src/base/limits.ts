@@ -555,6 +555,18 @@ export const COMBINED_ELEMENTS_MAX = 100_000;
 /** Memory overhead that is counted for each hash field and each list or set element. */
 export const ELEMENT_OVERHEAD_BYTES = 100;
 
+/** Memory that is counted for the TTL of a hash field. */
+export const FIELD_LEASE_BYTES = 150;
+
+/** Memory that is counted for a hash once one of its fields has had a TTL. */
+export const LEASED_HASH_BYTES = 800;
+
+/**
+ * Memory by which the TTLs of hash fields may exceed a memory or tenant limit. It covers two thousand clients that have
+ * each sent HSETNX, but not yet HEXPIRE.
+ */
+export const FIELD_LEASE_RESERVE_BYTES = 2 * 1024 * 1024;
+
 /** Size of a value, collection or script. Replicating larger values would delay lock requests. */
 export const VALUE_BYTES_MAX = 1024 * 1024;
 
@@ -585,6 +597,9 @@ export const OPERATION_BYTES_MAX = 8 * 1024 * 1024;
  * This is about 142,000 years.
  */
 export const EXPIRE_MS_MAX = 2 ** 52;
+
+/** Latest expiry of a hash field, as a Unix time. Redis has the same limit. */
+export const FIELD_EXPIRY_MS_MAX = 2 ** 46 - 1;
 
 // --- the lock state ------------------------------------------------------------------------------
 

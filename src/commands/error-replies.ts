@@ -416,6 +416,40 @@ export const INCREMENT_NOT_FINITE = errorReply("ERR increment would produce NaN 
 export const VALUE_NOT_FINITE = errorReply("ERR value is NaN or Infinity");
 export const HASH_NOT_AN_INTEGER = errorReply("ERR hash value is not an integer");
 export const HASH_NOT_A_FLOAT = errorReply("ERR hash value is not a float");
+export const FIELDS_MISPLACED = errorReply(
+  "ERR Mandatory argument FIELDS is missing or not at the right position",
+);
+export const FIELDS_MISSING = errorReply("ERR missing FIELDS argument");
+export const FIELDS_REPEATED = errorReply("ERR FIELDS keyword specified multiple times");
+export const FIELDS_EMPTY = errorReply(
+  "ERR FIELDS requires at least numfields and one field argument",
+);
+export const FIELD_COUNT_NOT_POSITIVE = errorReply(
+  "ERR Number of fields must be a positive integer",
+);
+export const FIELD_COUNT_NOT_ABOVE_ZERO = errorReply(
+  "ERR Parameter `numFields` should be greater than 0",
+);
+export const FIELD_COUNT_INVALID = errorReply("ERR invalid number of fields");
+export const FIELD_COUNT_DIFFERS = errorReply(
+  "ERR The `numfields` parameter must match the number of arguments",
+);
+export const TOO_FEW_FIELDS = errorReply("ERR wrong number of arguments");
+export const SEVERAL_CONDITIONS = errorReply("ERR Multiple condition flags specified");
+export const EXPIRE_TIME_MISSING = errorReply("ERR missing expire time");
+export const EXPIRE_TIME_NEGATIVE = errorReply("ERR invalid expire time, must be >= 0");
+export const FIELD_TTL_ON_REDLOCK_PORT = limitReply(
+  "ERR hash fields cannot have a TTL on a Redlock port; use the main port",
+);
+
+export function unknownArgument(argument: string): ErrorReply {
+  return quoting("ERR unknown argument: ", argument);
+}
+
+export function onlyOneOf(options: string): ErrorReply {
+  return errorReply(`ERR Only one of ${options} arguments can be specified`);
+}
+
 export const INDEX_OUT_OF_RANGE = errorReply("ERR index out of range");
 export const RANK_OF_ZERO = errorReply(
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",

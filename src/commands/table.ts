@@ -30,6 +30,7 @@ import { getSpecs } from "./data/get.ts";
 import { getexSpec } from "./data/getex.ts";
 import { getrangeSpecs } from "./data/getrange.ts";
 import { hashSpecs } from "./data/hash.ts";
+import { hashExpirySpecs } from "./data/hash-expiry.ts";
 import { listSpecs } from "./data/list.ts";
 import type { Plan } from "./plan.ts";
 import type { ServerPort } from "./server-port.ts";
@@ -116,6 +117,7 @@ export const ALL: readonly CommandSpec[] = [
   ...ttlSpecs,
   objectSpec,
   ...hashSpecs,
+  ...hashExpirySpecs,
   ...listSpecs,
   ...blockingPopSpecs,
   ...multiPopSpecs,

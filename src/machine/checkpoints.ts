@@ -100,6 +100,7 @@ export class Checkpoints {
       case "string":
       case "content":
       case "collection-lock":
+      case "leased-hash":
         return keyspace.checkpoint.restoreRow(row);
       case "script":
       case "tenant-script":

@@ -210,6 +210,8 @@ export const FEATURES = {
   scriptFuel: 13,
   /** Reports name the Sentinel master. Nothing is stored, so this depends on the releases and not on the level in use. */
   stableMaster: 13,
+  /** Hash fields can have a TTL, which makes them holders. HEXPIRE, HSETEX and the related commands exist. */
+  fieldExpiry: 13,
 } as const;
 
 /** The highest feature level that this build supports. */

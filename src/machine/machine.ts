@@ -8,9 +8,10 @@
  * and does not advance group time: its timestamp comes from a former leader and could shorten a newer leader's leases.
  *
  * Any other entry is applied in two steps:
- * 1. Up to `EXPIRED_PER_ENTRY_MAX` keys expire, earliest deadline first.
+ * 1. Up to `EXPIRED_PER_ENTRY_MAX` keys and hash fields expire, earliest deadline first.
  * 2. The operations run in order, and waiters are served after each one. An operation first expires any overdue key
- *    that it touches, so only `DBSIZE` and `RANDOMKEY` can observe a backlog of expiries.
+ *    that it touches, so only `DBSIZE` and `RANDOMKEY` can observe a backlog of expiries. Listings also show a
+ *    hash whose fields are overdue.
  *
  * With a {@link Budget}, step 2 may stop before an operation and continue later. The part that one call runs is a
  * **slice**. Replicas stop at different operations, so stopping must have no effect on the result.

@@ -1,5 +1,6 @@
 /** Divides a node's memory limit among its groups. */
 import {
+  FIELD_LEASE_RESERVE_BYTES,
   HEAP_BASE_BYTES,
   ITEM_OVERHEAD_BYTES,
   KEY_BYTES_MAX,
@@ -74,6 +75,10 @@ export function movedGroupBytesMax(
   own: number,
   node: { readonly bytes: number; readonly bytesMax: number; readonly groups: number },
 ): number {
+  // A limit that follows the usage would otherwise grant the reserve for field TTLs again and again.
+  if (node.bytes > node.bytesMax + FIELD_LEASE_RESERVE_BYTES) {
+    return Math.max(own - FIELD_LEASE_RESERVE_BYTES, LARGEST_BYTES);
+  }
   const free = Math.max(0, node.bytesMax - node.bytes);
   return Math.max(own + Math.floor(free / node.groups), LARGEST_BYTES);
 }

@@ -9,7 +9,7 @@ import type { Millis } from "../base/ids.ts";
 import { DOCUMENT_ROW } from "./documents.ts";
 import type { ProposalName } from "./entry.ts";
 import { HISTORY_ROW } from "./history/chunks.ts";
-import { COLLECTION_LOCK_ROW, CONTENT_ROW, STRING_ROW } from "./keyspace/item.ts";
+import { COLLECTION_LOCK_ROW, CONTENT_ROW, LEASED_HASH_ROW, STRING_ROW } from "./keyspace/item.ts";
 import type { DeadlockRecord } from "./locks/lock-records.ts";
 import {
   ELEMENT_ANSWER_ROW,
@@ -53,6 +53,7 @@ export const ROW_FORMATS = {
   history: HISTORY_ROW,
   sequence: SEQUENCE_ROW,
   "polling-waiter": POLLING_WAITER_ROW,
+  "leased-hash": LEASED_HASH_ROW,
 } as const;
 
 export type StateRow = ReturnType<(typeof ROW_FORMATS)[keyof typeof ROW_FORMATS]>;

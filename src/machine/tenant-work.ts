@@ -96,7 +96,8 @@ export class TenantWork {
     const owed = owedAt(nowMs, debts.get(db), bounds);
     const isPaid = reading && this.#paidReads.has(sent);
     const isInDebt = owed > TENANT_BURST_STEPS && !isPaid;
-    if (isInDebt && (reading || operation.kind !== "eval")) return debtError(owed, bounds);
+    if (isInDebt && (reading || !mayRunInDebt(operation, keyspace.level)))
+      return debtError(owed, bounds);
     const bytesBefore = keyspace.database(db).bytes;
     const eventsBefore = keyspace.history.selected;
     keyspace.scanned = 0;
@@ -142,6 +143,20 @@ export function payerOf(operation: Operation): number | null {
   }
   const { db = null } = operation as { readonly db?: number | null };
   return db !== null && isTenantDatabase(db) && isCostly(operation) ? db : null;
+}
+
+/** The commands that renew or release a hash field, at a cost that depends only on their arguments. */
+const FIELD_LOCK_COMMAND = /^h(?:p?expire(?:at)?|setex|del)$/i;
+
+/** The length of `HSETEX key FXX PX ms FIELDS 1 field value`. */
+const FIELD_LOCK_ARGUMENTS_MAX = 9;
+
+function mayRunInDebt(operation: Operation, level: number): boolean {
+  if (operation.kind !== "command") return operation.kind === "eval";
+  const { args } = operation;
+  if (level < FEATURES.fieldExpiry || args.length > FIELD_LOCK_ARGUMENTS_MAX) return false;
+  const bytes = args.reduce((sum, { length }) => sum + length, 0);
+  return stepsOfBytes(bytes) <= TENANT_FREE_STEPS && FIELD_LOCK_COMMAND.test(args[0] ?? "");
 }
 
 /** True if a command of a script is known to be cheap before it runs: it names keys, and their values are small. */

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { RequestedLeases } from "../../src/backup/requested-leases.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { encodeEntry } from "../../src/wire/entry-codec.ts";
+import { commandOf } from "../machine/locks/command-rig.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 import { newEngine, ScriptNode, shaOf } from "../script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
@@ -28,6 +29,10 @@ const CASES: Record<string, Operation[]> = {
   ],
   "a script in a transaction": [
     { kind: "transaction", watched: [], operations: [script(ACQUIRE, "free")] },
+  ],
+  "a hash field": [commandOf("HPEXPIREAT h 30001 NX FIELDS 1 f")],
+  "a script that sets a hash field": [
+    script("return redis.call('hsetex', KEYS[1], 'ex', ARGV[1], 'fields', 1, 'f', 'v')", "free"),
   ],
   "a script after a runaway script": [script("while true do end", "free"), script(ACQUIRE, "free")],
 };

@@ -175,6 +175,24 @@ function restored(): Group {
 }
 
 suite("backup/restore", (test) => {
+  test("hash fields keep their TTLs and count for the freeze, unless they expire within it", () => {
+    const [old, target] = [single(), single()];
+    old.apply(operationOf("HSETEX h PX 60000 FIELDS 1 long a"));
+    old.pass(10_000).apply(operationOf("HSET h data 1"));
+    for (const key of ["h", "gone"])
+      old.apply(operationOf(`HSETEX ${key} PX 100 FIELDS 1 short b`));
+    const copy = copyOf(old);
+
+    restore(copy, [target]);
+    target.after(HOLD_MS + 1_000);
+
+    assert.equal([longestKnownLease(copy), old.machine.inspect.longestLease()], [60_000, 60_000]);
+    assert.equal(target.read(operationOf("HPTTL h FIELDS 3 long data short")), [44_000, -1, -2]);
+    assert.is(target.read(operationOf("EXISTS gone")), 0);
+    assert.ok(target.token("h") > old.token("h"));
+    assert.equal(target.after(44_001).read(operationOf("HKEYS h")), ["data"]);
+  });
+
   test("[R1] every way to obtain, confirm or extend a lock is rejected until the write freeze has ended", () => {
     const fresh = restored();
     const script = evaluation({ steps: [lock("undeclared", "y", 100)], end: "done" });

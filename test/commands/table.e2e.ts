@@ -4,6 +4,7 @@
  */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
+import { hashExpirySpecs } from "../../src/commands/data/hash-expiry.ts";
 import { ALL } from "../../src/commands/table.ts";
 import { withRedisServer } from "../support/redis-server.ts";
 import type { RespValue } from "../support/resp3-reader.ts";
@@ -15,6 +16,7 @@ import { replyOf } from "./fakes.ts";
 /** Commands and subcommands of ours that Redis 7.0 does not have. */
 const ONLY_OURS = new Map([
   ["delex", "Redis 8.4"],
+  ...hashExpirySpecs.map(({ name, since }): [string, string] => [name, `Redis ${since}`]),
   ["delifeq", "Valkey 9"],
   ...ALL.filter(({ group }) => OWN_GROUPS.has(group))
     .flatMap((spec) => [spec, ...(spec.subcommands ?? [])])

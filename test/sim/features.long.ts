@@ -154,6 +154,15 @@ suite(
       assert.ok(tally.of("rows moved") > 0);
     });
 
+    test("hash fields keep their TTLs and tokens through crashes and slot moves", () => {
+      const given = { fields: true, moves: true, groups: 2, nodes: 3 };
+      const load = { clients: 1, lockClients: 0, ticks: 4_000 };
+      const { tally } = passed("fields", { ...given, ...load, faults: ["crash", "handover"] });
+      assert.ok(tally.of("field reads") > 10);
+      assert.ok(tally.of("expired fields taken") > 0);
+      assert.ok(tally.of("rows moved") > 0);
+    });
+
     test("late numbered requests are rejected through crashes and slot moves", () => {
       const given = { numbered: true, moves: true, groups: 2, nodes: 3, cycles: false };
       const load = { clients: 1, lockClients: 6, ticks: 1_500 };

@@ -212,6 +212,20 @@ export const MUTANTS: readonly Mutant[] = [
     flags: [...MOVES, "--collections", "--clients=1", "--faults=none"],
   },
   {
+    title: "a hash field expires early",
+    file: "commands/data/hash-expiry.ts",
+    find: "deadlineMs: nowMs + ttl,",
+    replace: "deadlineMs: nowMs + ttl - 50,",
+    flags: ["--fields", "--clients=1", "--faults=none"],
+  },
+  {
+    title: "a slot move drops the TTLs of hash fields",
+    file: "machine/moves/put-in.ts",
+    find: "own.row = ids.get(row.row);",
+    replace: 'own.row = ids.get(row.row); row.leases?.fill("");',
+    flags: [...MOVES, "--fields", "--clients=1", "--faults=none"],
+  },
+  {
     title: "Redlock votes do not count after a membership change",
     file: "machine/machine.ts",
     find: "if (now.length !== before.length) fenceVotes(this.#keyspace, before.length, now.length);",

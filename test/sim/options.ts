@@ -73,6 +73,7 @@ export const USAGE = `npm run sim -- [flags]
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
   --collections      clients keep locks in hashes and sorted sets
+  --fields           clients keep locks in hash fields with their own TTLs
   --numbered         lock clients number their requests, and some arrive late
   --preference       an operator changes the leader preference, and handovers last
   --history          nodes export their history to two sinks that fail
@@ -134,6 +135,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         scripts: { type: "boolean" },
         tenant: { type: "boolean" },
         collections: { type: "boolean" },
+        fields: { type: "boolean" },
         numbered: { type: "boolean" },
         preference: { type: "boolean" },
         history: { type: "boolean" },
@@ -209,6 +211,7 @@ class Reader {
       "damage",
       "preference",
       "collections",
+      "fields",
       "numbered",
       "short",
     ] as const) {

@@ -75,7 +75,7 @@ import { Network } from "./host/network.ts";
 import { Operator } from "./operator.ts";
 import { PlacementRun } from "./placement/placement-run.ts";
 import { holdQuietly } from "./placement/quiet-clients.ts";
-import { COLLECTION_KEYS, CollectionClients } from "./clients/collection-clients.ts";
+import { CollectionClients, collectionLocksOf } from "./clients/collection-clients.ts";
 import { CROWD_TAG, CrowdClients } from "./clients/crowd-clients.ts";
 import { Places } from "./checkers/places.ts";
 import { PlaceClients } from "./clients/place-clients.ts";
@@ -329,7 +329,7 @@ export class Simulation implements World, FaultyWorld {
     this.#tenantClient = new TenantClient(this, this.#root.split("tenant client"));
     this.#redlock = new RedlockClients(this, this.#root.split("redlock"), this.#injector);
     const inUse = [
-      ...(swarm.collections ? Array.from({ length: 8 }, () => COLLECTION_KEYS).flat() : []),
+      ...Array.from({ length: 8 }, () => collectionLocksOf(swarm).map(({ key }) => key)).flat(),
       ...(swarm.paced ? Array.from({ length: 40 }, () => CROWD_TAG) : []),
       ...(swarm.redlock ? Array.from({ length: 8 }, () => REDLOCK_KEYS).flat() : []),
       ...[...Object.values({ ...this.clients.keys }).flat(2), ...SOLE_KEYS],
@@ -458,7 +458,7 @@ export class Simulation implements World, FaultyWorld {
     this.elementClients.start();
     if (this.swarm.tenant) this.#tenantClient.start();
     const collections = new CollectionClients(this, this.#root.split("collection clients"));
-    if (this.swarm.collections) collections.start();
+    collections.start();
     const crowd = new CrowdClients(this, this.#root.split("crowd"));
     if (this.swarm.paced) crowd.start();
     if (this.swarm.polling) {

@@ -97,6 +97,8 @@ export interface Swarm {
   readonly preference: boolean;
   /** Clients keep locks in hashes and sorted sets, see `collection-clients.ts`. */
   readonly collections: boolean;
+  /** Clients keep locks in hash fields with their own TTLs, see `collection-clients.ts`. */
+  readonly fields: boolean;
   /** Lock clients also send numbered requests, some of them late. */
   readonly numbered: boolean;
   /** The client with a database of its own also sends scripts that use keys which they do not declare. */
@@ -370,6 +372,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     damage: false,
     preference: false,
     collections: false,
+    fields: false,
     numbered: false,
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),

@@ -25,6 +25,7 @@ const packages = {
   "python3-psycopg": "python3-psycopg",
   "python3-redis": "python3-redis",
   "redis-server": "redis-server",
+  "redis-server-8": "redis-server=8.8, and link its redis-server under this name",
   "redis-cli": "redis-tools",
   "redis-benchmark": "redis-tools",
   openssl: "openssl",
@@ -84,8 +85,9 @@ export function missingPrograms(needed: readonly Program[]): string[] {
   return needed
     .filter((program) => findProgram(program) === null)
     .map((program) => {
-      // Debian has no MongoDB package.
-      const install = program === "mongod" ? "micromamba create -c conda-forge" : "apt-get install";
+      // Debian has neither MongoDB nor Redis 8.8.
+      const isFromConda = program === "mongod" || program === "redis-server-8";
+      const install = isFromConda ? "micromamba create -c conda-forge" : "apt-get install";
       return `${program} is not installed (${install} ${packages[program]})`;
     });
 }

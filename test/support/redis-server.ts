@@ -1,7 +1,7 @@
 /** Runs a real Redis as the reference for tests. Suites that use it declare `needs: "redis-server"`. */
 import { ManagedProcess } from "./managed-process.ts";
 import { freePort } from "./ports.ts";
-import { findProgram } from "./programs.ts";
+import { findProgram, type Program } from "./programs.ts";
 import { RespClient } from "./resp-client.ts";
 import { withTemporaryDirectory } from "./temporary-directory.ts";
 
@@ -14,17 +14,19 @@ export interface RedisServer {
 }
 
 export interface RedisOptions {
+  /** `redis-server-8` has the commands that Debian's Redis 7.0 lacks. */
+  readonly program?: "redis-server" | "redis-server-8";
   /** More of redis-server's own flags, such as `["--appendonly", "yes"]`. */
   readonly args?: readonly string[];
 }
 
 /** Runs `body` with a Redis that keeps nothing on disk unless `args` says so, then stops it. */
 export async function withRedisServer<T>(
-  { args = [] }: RedisOptions,
+  { program = "redis-server", args = [] }: RedisOptions,
   body: (redis: RedisServer) => T | Promise<T>,
 ): Promise<T> {
   return withTemporaryDirectory(async (directory) => {
-    const { server, port } = await start(directory, args);
+    const { server, port } = await start(program, directory, args);
     const clients: RespClient[] = [];
     try {
       return await body({
@@ -45,11 +47,12 @@ export async function withRedisServer<T>(
 }
 
 async function start(
+  program: Program,
   directory: string,
   args: readonly string[],
 ): Promise<{ server: ManagedProcess; port: number }> {
-  const command = findProgram("redis-server");
-  if (command === null) throw new Error("redis-server is not installed; declare it in `needs`");
+  const command = findProgram(program);
+  if (command === null) throw new Error(`${program} is not installed; declare it in "needs"`);
   for (let attempt = 1; ; attempt += 1) {
     const port = await freePort();
     const address = ["--port", String(port), "--bind", "127.0.0.1", "--dir", directory];

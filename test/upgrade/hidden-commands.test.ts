@@ -222,7 +222,7 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
     const rows: Record<PacketRow["kind"], 1> = {
       ...{ string: 1, content: 1, lock: 1, holder: 1, waiter: 1, session: 1, ticket: 1 },
       ...{ "moved-waiter": 1, "element-waiter": 1, "collection-lock": 1, sequence: 1 },
-      "polling-waiter": 1,
+      ...{ "polling-waiter": 1, "leased-hash": 1 },
     };
     const changes: Record<MapChange["kind"], 1> = {
       groups: 1,
@@ -246,7 +246,8 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
     // The JSON encoding ended before collections had holders, requests had numbers and queues had places.
     const rowKinds = Object.keys(rows).filter(
       (kind) =>
-        encoding === "binary" || !["collection-lock", "sequence", "polling-waiter"].includes(kind),
+        encoding === "binary" ||
+        !["collection-lock", "sequence", "polling-waiter", "leased-hash"].includes(kind),
     );
     assert.equal(distinct(packed), rowKinds.sort(), ADVICE);
     assert.equal(distinct(changed), Object.keys(changes).sort(), ADVICE);

@@ -93,6 +93,19 @@ function collectionLocks(log: Recorder): void {
   move(log, KeySlots.ALL);
 }
 
+function leasedHashes(log: Recorder): void {
+  const step = (one: RestoreStep): void =>
+    void log.run({ kind: "recovery-step", id: "old@1f", step: one });
+  const fields = [
+    { field: "lock", value: "1", ttlMs: 9_000 },
+    { field: "data", value: "x", ttlMs: 0 },
+  ];
+  step({ name: "begin", floor: { tokenCounter: 2 ** 47, nextRow: 2 ** 40, lockVersion: 2 ** 47 } });
+  step({ name: "load", records: [{ type: "leased-hash", db: 0, key: "h", ttlMs: 0, fields }] });
+  step({ name: "complete", holdMs: 5_000, records: [], replaces: [] });
+  move(log, KeySlots.ALL);
+}
+
 function numberedRequests(log: Recorder): void {
   const numbered = (id: string, number: number, request: number) => ({
     request,
@@ -608,4 +621,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "numbered-requests", level: 9, run: numberedRequests },
   { name: "places", level: 10, run: places },
   { name: "replica-checks", level: 11, run: replicaChecks },
+  { name: "leased-hashes", level: 13, run: leasedHashes },
 ];

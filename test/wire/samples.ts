@@ -477,6 +477,7 @@ const rowFields: {
   },
   content: contentFields,
   "collection-lock": { ...contentFields, holds: texts },
+  "leased-hash": { ...contentFields, holds: texts, leases: texts },
   history: { row, first: row, last: row, isClosed: fc.boolean(), cluster: text, events: text },
   script: { row, sha: text, body: text, loaded: fc.boolean() },
   "tenant-script": { row, sha: text, body: text, loaded: fc.boolean(), owner: db },

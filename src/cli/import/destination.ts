@@ -24,21 +24,25 @@ const RETRY_DELAY_MS = 100;
  * Creates a key and its receipt atomically. Returns 1 if the key has been copied, and 0 if it exists already.
  *
  * KEYS are the key and its receipt. ARGV are the receipt that the caller read earlier, the new receipt, the TTL or an
- * empty string, the command and its arguments. A receipt that has changed was written by an earlier attempt of this
- * call or by a concurrent import, so the script is idempotent.
+ * empty string, the command, the number of its arguments, those arguments, and pairs of a hash field and its TTL. A
+ * receipt that has changed was written by an earlier attempt of this call or by a concurrent import, so the script is
+ * idempotent.
  */
 const COPY_SCRIPT = `
-local key, receipt, ttl, command = KEYS[1], KEYS[2], ARGV[3], ARGV[4]
+local key, receipt, ttl, command, last = KEYS[1], KEYS[2], ARGV[3], ARGV[4], 5 + ARGV[5]
 local current = redis.call('smembers', receipt)[1]
 if current and current ~= ARGV[1] then return 1 end
 if redis.call('exists', key) == 1 then return 0 end
 local ok, result = pcall(function()
   if command == 'set' then
     local expiry = ttl == '' and {} or {'px', ttl}
-    if not redis.call('set', key, ARGV[5], 'nx', unpack(expiry)) then return 0 end
+    if not redis.call('set', key, ARGV[6], 'nx', unpack(expiry)) then return 0 end
   else
-    for first = 5, #ARGV, 1000 do
-      redis.call(command, key, unpack(ARGV, first, math.min(first + 999, #ARGV)))
+    for first = 6, last, 1000 do
+      redis.call(command, key, unpack(ARGV, first, math.min(first + 999, last)))
+    end
+    for at = last + 1, #ARGV, 2 do
+      redis.call('hpexpire', key, ARGV[at + 1], 'fields', '1', ARGV[at])
     end
     if ttl ~= '' then redis.call('pexpire', key, ttl) end
   end
@@ -56,11 +60,16 @@ export type Command = readonly string[];
 
 /** Builds the command that copies a key. `receipt` is the key's current receipt, or an empty string. */
 export function copyCommand(key: string, source: SourceKey, receipt: string): Command {
-  const { args, lease } = source;
+  const { args, lease, fieldExpiries, readAtMs } = source;
   const command = isCounter(source) ? "incrby" : source.command;
   const keys = ["2", key, receiptKey(key)];
   const ttl = String(lease?.ttlMs ?? "");
-  return ["EVAL", COPY_SCRIPT, ...keys, receipt, receiptOf(source), ttl, command, ...args];
+  const fieldTtls = [...(fieldExpiries ?? [])].flatMap(([field, atMs]) => [
+    field,
+    String(Math.max(1, atMs - readAtMs)),
+  ]);
+  const value = [command, String(args.length), ...args, ...fieldTtls];
+  return ["EVAL", COPY_SCRIPT, ...keys, receipt, receiptOf(source), ttl, ...value];
 }
 
 function isUnknownCommand(reply: ClientReply | undefined): boolean {

@@ -6,7 +6,7 @@ import type { ImportOptions } from "./options.ts";
 import { covers, receiptKey } from "./receipts.ts";
 import { itemsOf, textOf, type Redis } from "./redis.ts";
 import { Selection, type KeyName } from "./selection.ts";
-import { readKeys, scanKeys } from "./source-keys.ts";
+import { neverExpires, readKeys, scanKeys } from "./source-keys.ts";
 import { throwIfInterrupted } from "./stopped.ts";
 
 const CONFLICT = "the key also exists in Paxlock, so two clients may hold this lock";
@@ -102,7 +102,7 @@ async function runBatch(
     if (reply !== success) fail(key, isErrorReply(reply) ? `Paxlock: ${reply.text}` : CONFLICT);
     else {
       tally.copied.push({ db, key });
-      if (source.lease === null) tally.withoutTtl += 1;
+      if (neverExpires(source)) tally.withoutTtl += 1;
     }
   }
 }

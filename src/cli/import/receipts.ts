@@ -17,6 +17,9 @@ export const PROBE_SCRIPT = "return redis.call('del', KEYS[1])";
 
 const NO_TTL = "never";
 
+/** More fields share one digest, because a set member is limited to 64 KB. */
+const FIELD_DIGESTS_MAX = 1_900;
+
 /** A hash tag for each hash slot, built on first use. */
 const tags = new Map<number, string>();
 
@@ -30,15 +33,38 @@ export function receiptKey(key: string): string {
   return `${RECEIPT_PREFIX}{${tags.get(hashSlot(key)) ?? ""}}${digest([key])}`;
 }
 
-export function receiptOf({ command, args, lease }: SourceKey): string {
-  return `${digest([command, ...args])} ${lease?.latestMs ?? NO_TTL}`;
+export function receiptOf(source: SourceKey): string {
+  const { value, fields } = digestsOf(source);
+  return [value, source.lease?.latestMs ?? NO_TTL, ...fields].join(" ");
 }
 
 /** True if the receipt was written for this value, with a lease that lasts at least as long. */
-export function covers(receipt: string, { command, args, lease }: SourceKey): boolean {
-  const [value, endMs] = receipt.split(" ");
-  if (value !== digest([command, ...args])) return false;
+export function covers(receipt: string, source: SourceKey): boolean {
+  const [copiedValue, endMs, ...rest] = receipt.split(" ");
+  const copiedFields = new Set(rest);
+  const { value, fields } = digestsOf(source);
+  if (value !== copiedValue || !fields.every((field) => copiedFields.has(field))) return false;
+  const { lease } = source;
   return endMs === NO_TTL || (lease !== null && lease.earliestMs <= Number(endMs));
+}
+
+/** Each hash field with a TTL has its own digest, so that a receipt stays valid while fields expire in Redis. */
+function digestsOf({ command, args, fieldExpiries }: SourceKey): {
+  value: string;
+  fields: string[];
+} {
+  const lasting = [command];
+  const fields: string[] = [];
+  for (let index = 0; index < args.length; index += 2) {
+    const pair = args.slice(index, index + 2);
+    const atMs = fieldExpiries?.get(pair[0] ?? "");
+    if (atMs === undefined) lasting.push(...pair);
+    else fields.push(digest([...pair, String(atMs)]));
+  }
+  return {
+    value: digest(lasting),
+    fields: fields.length > FIELD_DIGESTS_MAX ? [digest(fields)] : fields,
+  };
 }
 
 function digest(parts: readonly string[]): string {

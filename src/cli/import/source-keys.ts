@@ -1,4 +1,5 @@
 /** Reads keys from Redis, with their values and remaining TTLs. */
+import { classify } from "../../admin/errors.ts";
 import { ELEMENT_OVERHEAD_BYTES, LIST_SCANNED_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { itemsOf, textOf, type Redis } from "./redis.ts";
@@ -26,9 +27,13 @@ const TYPES = new Map([
 interface Value {
   readonly command: string;
   readonly args: readonly string[];
+  /** For a hash, the expiry of each field that has a TTL, as a Unix time by the Redis clock. */
+  readonly fieldExpiries?: ReadonlyMap<string, number>;
 }
 
 export interface SourceKey extends Value {
+  /** The Redis clock when the TTLs were read. */
+  readonly readAtMs: number;
   /** Null if the key has no TTL. */
   readonly lease: {
     readonly ttlMs: number;
@@ -48,6 +53,11 @@ export type ReadResult = SourceKey | string | null;
 export function isCounter({ command, args: [value = ""], lease }: SourceKey): boolean {
   if (command !== "set" || lease !== null || !/^-?\d{1,19}$/.test(value)) return false;
   return String(BigInt.asIntN(64, BigInt(value))) === value;
+}
+
+/** True unless the key or each of its fields has a TTL. */
+export function neverExpires({ args, lease, fieldExpiries }: SourceKey): boolean {
+  return lease === null && 2 * (fieldExpiries?.size ?? 0) < args.length;
 }
 
 /** Lists the selected keys of the current database in batches, without duplicates. `skipped` has the other keys. */
@@ -90,9 +100,10 @@ export async function readKeys(redis: Redis, keys: readonly string[]): Promise<R
     if (value === null || ttlMs === -2) return null;
     if (typeof value === "string") return value;
     if (typeof ttlMs !== "number") return `Redis: ${textOf(ttlMs)}`;
-    if (ttlMs < 0) return { ...value, lease: null };
-    const [earliestMs, latestMs] = [timeMs(before) + ttlMs, timeMs(after) + ttlMs + 1];
-    return { ...value, lease: { ttlMs: Math.max(ttlMs, 1), earliestMs, latestMs } };
+    const readAtMs = timeMs(before);
+    if (ttlMs < 0) return { ...value, readAtMs, lease: null };
+    const [earliestMs, latestMs] = [readAtMs + ttlMs, timeMs(after) + ttlMs + 1];
+    return { ...value, readAtMs, lease: { ttlMs: Math.max(ttlMs, 1), earliestMs, latestMs } };
   });
 }
 
@@ -122,7 +133,30 @@ async function readValue(redis: Redis, key: string): Promise<Value | string | nu
   for (const element of elements) {
     for (const { length } of name === "zset" ? element.slice(1) : element) bytes += length;
   }
-  return bytes > VALUE_BYTES_MAX ? TOO_LARGE : { command: type.write, args: elements.flat() };
+  if (bytes > VALUE_BYTES_MAX) return TOO_LARGE;
+  return name === "hash"
+    ? withFieldExpiries(redis, key, elements)
+    : { command: type.write, args: elements.flat() };
+}
+
+/** Completes the value of a hash. Fields that have expired since they were read are left out. */
+async function withFieldExpiries(
+  redis: Redis,
+  key: string,
+  pairs: readonly (readonly string[])[],
+): Promise<Value | string | null> {
+  const names = pairs.map(([field = ""]) => field);
+  const reply = await redis.call("HPEXPIRETIME", key, "FIELDS", String(names.length), ...names);
+  if (isErrorReply(reply)) {
+    // Fields cannot expire before Redis 7.4.
+    const isOlder = classify(reply).kind === "unknown-command";
+    return isOlder ? { command: "hset", args: pairs.flat() } : `Redis: ${reply.text}`;
+  }
+  const times = itemsOf(reply).map((time) => Number(textOf(time)));
+  const args = pairs.filter((_, index) => times[index] !== -2).flat();
+  const expiries = names.map((field, index) => [field, times[index] ?? -1] as const);
+  const fieldExpiries = new Map(expiries.filter(([, atMs]) => atMs >= 0));
+  return args.length === 0 ? null : { command: "hset", args, fieldExpiries };
 }
 
 /** Groups a reply into the arguments for each element. Unordered types are sorted, because a restart reorders them. */

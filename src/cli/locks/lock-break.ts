@@ -28,7 +28,7 @@ export async function breakLock(argv: readonly string[]): Promise<void> {
       );
     }
     const lock = asks ? await fetchLock(client, key) : null;
-    const target = asks ? targetOf(lock) : await presentTarget(client, key);
+    const [target = null, ...others] = asks ? targetsOf(lock) : await presentTargets(client, key);
     const coverage = await searchKey(namespaces, key);
     process.stderr.write(notesText(coverage));
     const name = quote(key) + coverage.where;
@@ -37,25 +37,27 @@ export async function breakLock(argv: readonly string[]): Promise<void> {
       return;
     }
     const reason = split.own.get("reason") ?? "";
-    const count = target === null ? 0 : await client.break(key, { ...target, reason });
+    let count = target === null ? 0 : await client.break(key, { ...target, reason });
+    // Hash fields with TTLs are independent locks, so a token breaks only one of them.
+    for (const other of count === 1 ? others : [])
+      count += await client.break(key, { ...other, reason });
     if (count > 0) process.stdout.write(`${name} was taken from ${holders(count)}.\n`);
     else if (target?.token === undefined) complain(`nobody holds ${name}`, EXIT.failed);
     else complain(`${name} was not broken, because its holder has changed`, EXIT.failed);
   });
 }
 
-/** Names the oldest holder, so that the break cannot hit a later one. Returns null for a free lock. */
-function targetOf(lock: LockInfo | null): InterveneOptions | null {
-  const token = lock?.holders[0]?.token;
-  return token === undefined ? null : { token };
+/** Names the holders, oldest first, so that the break cannot hit a later one. */
+function targetsOf(lock: LockInfo | null): InterveneOptions[] {
+  return lock?.holders.map(({ token }) => ({ token })) ?? [];
 }
 
-async function presentTarget(client: Client, key: string): Promise<InterveneOptions | null> {
+async function presentTargets(client: Client, key: string): Promise<InterveneOptions[]> {
   try {
-    return targetOf(await client.info(key));
+    return targetsOf(await client.info(key));
   } catch (thrown) {
     // A user may have permission to break a lock, but not to inspect it.
-    if (thrown instanceof RefusedError && thrown.serverCode === "NOPERM") return {};
+    if (thrown instanceof RefusedError && thrown.serverCode === "NOPERM") return [{}];
     throw thrown;
   }
 }

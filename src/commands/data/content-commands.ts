@@ -50,12 +50,12 @@ export function placeOf<T extends Content>(
 /** Builds the handler of a command that reads one key. `read` receives the arguments after the key. */
 export function reading<T extends Content>(
   type: new () => T,
-  read: (value: T, args: readonly string[]) => Reply,
+  read: (value: T, args: readonly string[], keyspace: Keyspace) => Reply,
 ): Run {
   return (keyspace, [, key = "", ...args], db) => {
     const item = keyspace.lookupForRead(db, key);
     const value = item === null ? new type() : item.content;
-    return value instanceof type ? read(value, args) : errors.WRONG_TYPE;
+    return value instanceof type ? read(value, args, keyspace) : errors.WRONG_TYPE;
   };
 }
 

@@ -2,6 +2,7 @@
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
+import type { FieldLease } from "../../machine/keyspace/field-leases.ts";
 import { Hash } from "../../machine/keyspace/hash.ts";
 import { add } from "../../machine/keyspace/integers.ts";
 import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
@@ -29,7 +30,12 @@ import type { CommandSpec } from "../spec.ts";
 import { KEY, keyAt, token } from "../spec.ts";
 
 /** Writes all fields or none. `pairs` alternates names and values. Returns the number of new fields. */
-function put(place: Place<Hash>, pairs: readonly string[], event = "hset"): number | ErrorReply {
+export function put(
+  place: Place<Hash>,
+  pairs: readonly string[],
+  event = "hset",
+  lease: FieldLease | null | "keep" = null,
+): number | ErrorReply {
   const { value: hash } = place;
   const wanted = new Map<string, string>();
   for (let index = 0; index < pairs.length; index += 2) {
@@ -44,7 +50,13 @@ function put(place: Place<Hash>, pairs: readonly string[], event = "hset"): numb
     bytes += hash.growthOf(field, value);
   }
   const error = apply(place, event, { size: added, bytes }, function* () {
-    for (const [field, value] of wanted) yield hash.put(field, value);
+    for (const [field, value] of wanted) {
+      if (lease !== "keep" && (lease !== null || hash.deadlineOf(field) !== 0))
+        yield hash.setLease(field, lease);
+      // As with a string, another value means another owner. An increment is a re-entry.
+      const isTakenOver = event === "hset" && hash.fields.get(field) !== value;
+      yield hash.put(field, value, isTakenOver ? "broken" : undefined);
+    }
   });
   return error ?? added;
 }
@@ -61,12 +73,12 @@ function setForOk(keyspace: Keyspace, args: readonly string[], db: number): Repl
   return isError(reply) ? reply : OK;
 }
 
-function remove(place: Place<Hash>, names: readonly string[]): Reply {
+export function remove(place: Place<Hash>, names: readonly string[]): Reply {
   const { value: hash } = place;
   const found = [...new Set(names)].filter((name) => hash.fields.has(name));
   if (found.length === 0) return 0;
   apply(place, "hdel", NO_GROWTH, function* () {
-    for (const name of found) yield hash.put(name, null);
+    for (const name of found) yield hash.put(name, null, "released");
   });
   return found.length;
 }
@@ -81,7 +93,7 @@ function increment(keyspace: Keyspace, args: readonly string[], db: number): Rep
   if (present === null) return errors.HASH_NOT_AN_INTEGER;
   const sum = add(present, BigInt(step));
   if (sum === null) return errors.INCREMENT_OVERFLOW;
-  const done = put(place, [field, String(sum)], "hincrby");
+  const done = put(place, [field, String(sum)], "hincrby", "keep");
   return typeof done === "number" ? sum : done;
 }
 
@@ -101,7 +113,7 @@ function incrementByFloat(keyspace: Keyspace, args: readonly string[], db: numbe
   const sum = addLongDoubles(present, step);
   if (sum === "infinite") return errors.INCREMENT_NOT_FINITE;
   const value = formatLongDouble(sum);
-  const done = put(place, [field, value], "hincrbyfloat");
+  const done = put(place, [field, value], "hincrbyfloat", "keep");
   return typeof done === "number" ? value : done;
 }
 
@@ -114,8 +126,13 @@ const shape = {
 
 const FIELD = { name: "field", type: "string" } as const;
 const VALUE = { name: "value", type: "string" } as const;
-const FIELDS = { ...FIELD, multiple: true } as const;
-const PAIRS = { name: "data", type: "block", multiple: true, arguments: [FIELD, VALUE] } as const;
+export const FIELDS = { ...FIELD, multiple: true } as const;
+export const PAIRS = {
+  name: "data",
+  type: "block",
+  multiple: true,
+  arguments: [FIELD, VALUE],
+} as const;
 
 export const hashSpecs: readonly CommandSpec[] = [
   {

@@ -15,7 +15,6 @@ const COMMANDS = words(`
   bitcount bitfield bitfield_ro bitop bitpos getbit setbit
   fcall fcall_ro
   geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
-  hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl
   pfadd pfcount pfdebug pfmerge pfselftest
   vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrem vsetattr vsim
   xack xackdel xadd xautoclaim xclaim xdel xdelex xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim

@@ -14,6 +14,9 @@ export function longestLease(keyspace: Keyspace, boundMs: Millis): Millis {
   for (let db = 0; db < STATE_DATABASES; db += 1) {
     keyspace.databaseIfInUse(db)?.rows.visitAfter(0, (item) => {
       const { content, tokenEpoch, deadlineMs, writtenMs } = item;
+      for (const { lengthMs } of content?.leases?.all.values() ?? []) {
+        longestMs = Math.max(longestMs, lengthMs);
+      }
       const isLock = content === null ? tokenEpoch !== NO_TOKEN_EPOCH : Boolean(content.holds);
       if (!isLock) return true;
       const lock = lockOf(item);

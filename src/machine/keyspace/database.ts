@@ -12,6 +12,7 @@ import type { Item } from "./item.ts";
 import { CLEAN, expiresBefore, sizeOf } from "./item.ts";
 import { KeyMap } from "./key-map.ts";
 import { KeyedRows } from "./keyed-rows.ts";
+import { LeasedHashes } from "./leased-hashes.ts";
 import type { KeyCounts } from "./slot-counts.ts";
 import { SlotCounts } from "./slot-counts.ts";
 import { sampleOf } from "./value-sample.ts";
@@ -30,6 +31,7 @@ export class Database {
   readonly #items = new KeyMap<Item>();
   readonly #deadlines = new DeadlineQueue<Item>(expiresBefore, (item) => item.deadlineMs);
   readonly rows = new KeyedRows<Item>();
+  readonly leasedHashes = new LeasedHashes();
   readonly clients = new ClientTable(this);
   /** The rows that have changed since the last checkpoint, in no particular order. */
   #dirty: Dirty[] = [];
@@ -62,9 +64,9 @@ export class Database {
     return this.#deadlineSumMs;
   }
 
-  /** The 32-bit sum of all keys' deadlines and value samples, for the group's fingerprint. */
+  /** The 32-bit sum of all deadlines and value samples, for the group's fingerprint. */
   get checksum(): number {
-    return this.#checksum;
+    return (this.#checksum + this.leasedHashes.checksum) | 0;
   }
 
   /** The memory that is counted for this database, see {@link bytesOf}. */
@@ -131,7 +133,10 @@ export class Database {
     this.#checksum = (this.#checksum - sampleOf(item.row, item.value) - (item.deadlineMs | 0)) | 0;
     this.rows.remove(item);
     this.#slotCounts?.add(item.key, -1, 0);
-    if (item.content !== null) this.#longLists.delete(item);
+    if (item.content !== null) {
+      this.#longLists.delete(item);
+      this.addBytes(this.leasedHashes.update(item, null));
+    }
     if (item.deadlineMs !== 0) this.#unlinkDeadline(item);
     this.addBytes(-itemBytes(item));
     this.clients.release(item.client);
@@ -165,9 +170,9 @@ export class Database {
     else this.#linkDeadline(item);
   }
 
-  /** Updates the memory accounting after an item's content has changed. */
+  /** Updates the memory accounting and the indexes after an item's content has changed. */
   resized(item: Item, growth: number): void {
-    this.addBytes(growth);
+    this.addBytes(growth + this.leasedHashes.update(item, item.content?.leases ?? null));
     if ((item.content?.size ?? 0) > LIST_SCANNED_MAX) this.#longLists.add(item);
     else this.#longLists.delete(item);
   }

@@ -71,7 +71,11 @@ export function expire(keyspace: Keyspace, operation: ExpireOperation): Reply {
 }
 
 /** Checks the condition of an EXPIRE. As in Redis, a missing deadline (0) counts as infinitely late. */
-function allows(condition: ExpireOperation["condition"], present: Millis, wanted: Millis): boolean {
+export function allows(
+  condition: ExpireOperation["condition"],
+  present: Millis,
+  wanted: Millis,
+): boolean {
   switch (condition) {
     case "always":
       return true;

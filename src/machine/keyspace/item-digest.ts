@@ -10,6 +10,7 @@ export function digestItem(digest: Digest, item: Item): void {
   if (item.content !== null) digest.addString(item.content.type);
   for (const text of item.content?.texts() ?? [item.value]) digest.addString(text);
   if (item.content?.holds) for (const text of item.holds) digest.addString(text);
+  if (item.content?.leases) for (const text of item.leases) digest.addString(text);
   digest.addNumber(item.deadlineMs);
   digest.addNumber(item.tokenEpoch);
   digest.addNumber(item.tokenCounter);

@@ -7,6 +7,7 @@ import type { Millis } from "../../base/ids.ts";
 import { encodeHolds } from "../locks/libraries/collection-hold.ts";
 import { COPY, rowFormat } from "../row-fields.ts";
 import { NOT_STORED } from "../row-ledger.ts";
+import { Hash } from "./hash.ts";
 import type { Content } from "./value-type.ts";
 import type { ContentType } from "./value-decoder.ts";
 import { CONTENTS } from "./value-decoder.ts";
@@ -84,9 +85,14 @@ export class Item implements HeapItem {
     return present(this.content, "the value is no string").texts();
   }
 
-  /** The encoded holders of a hash or sorted set, which must be a lock. */
+  /** The encoded holders of a hash or sorted set. Empty unless it is a lock. */
   get holds(): readonly string[] {
-    return encodeHolds(present(this.content?.holds ?? null, "the value is a lock"), this.writtenMs);
+    return this.content?.holds ? encodeHolds(this.content.holds, this.writtenMs) : [];
+  }
+
+  /** The encoded TTLs of a hash's fields. */
+  get leases(): readonly string[] {
+    return this.content instanceof Hash ? this.content.encodeLeases(this.writtenMs) : [];
   }
 }
 
@@ -129,16 +135,29 @@ export const COLLECTION_LOCK_ROW = rowFormat((fields, from: Item) => ({
   holds: fields.texts(from.holds),
 }));
 
+/** A hash in which a field has or had a TTL. It may have no holders. */
+export const LEASED_HASH_ROW = rowFormat((fields, from: Item) => ({
+  ...COLLECTION_LOCK_ROW(fields, from),
+  kind: "leased-hash" as const,
+  leases: fields.texts(from.leases),
+}));
+
 export type ItemRow = ReturnType<
-  typeof STRING_ROW | typeof CONTENT_ROW | typeof COLLECTION_LOCK_ROW
+  typeof STRING_ROW | typeof CONTENT_ROW | typeof COLLECTION_LOCK_ROW | typeof LEASED_HASH_ROW
 >;
 
 export function isItemRow(row: { readonly kind: string }): row is ItemRow {
-  return row.kind === "string" || row.kind === "content" || row.kind === "collection-lock";
+  return (
+    row.kind === "string" ||
+    row.kind === "content" ||
+    row.kind === "collection-lock" ||
+    row.kind === "leased-hash"
+  );
 }
 
 export function toItemRow(item: Item): ItemRow {
   if (item.content === null) return STRING_ROW(COPY, item);
+  if (item.content.leases) return LEASED_HASH_ROW(COPY, item);
   return item.content.holds ? COLLECTION_LOCK_ROW(COPY, item) : CONTENT_ROW(COPY, item);
 }
 
@@ -171,7 +190,9 @@ export function isDue(item: Item, nowMs: Millis): boolean {
   return item.deadlineMs !== 0 && nowMs > item.deadlineMs;
 }
 
+type Expiring = Pick<Item, "deadlineMs" | "row">;
+
 /** The order in which keys expire. Total, since no two items share a row id. */
-export function expiresBefore(a: Item, b: Item): boolean {
+export function expiresBefore(a: Expiring, b: Expiring): boolean {
   return a.deadlineMs < b.deadlineMs || (a.deadlineMs === b.deadlineMs && a.row < b.row);
 }

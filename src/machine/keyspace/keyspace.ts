@@ -2,14 +2,16 @@
  * Stores the keys of one group, with their deadlines and fencing tokens. Every write to an item goes through this
  * class, which records it for the next checkpoint, for rollback and for event subscribers.
  *
- * A key is *due* when its deadline has passed but it has not been deleted yet.
+ * A key is *due* when its deadline has passed but it has not been deleted yet. [K1], [K2] and [K4] also apply to
+ * the fields of a hash.
  *
  * [K1] A key that is due at a log entry's timestamp is absent for every operation of that entry.
  * [K2] A read sees only the effects of applied entries. It never expires a key.
  * [K3] A fencing token is larger than every token that this group issued before it.
  * [K4] No write leaves a key that is already due.
  * [K5] No write makes the total size exceed the memory limit, and the limit never rejects a write that does not
- *      increase the size. Operations ensure this with the checks in `write-limits.ts`.
+ *      increase the size. Operations ensure this with the checks in `write-limits.ts`. Only the TTLs of hash fields
+ *      may use a reserve above the limit.
  */
 import { assert } from "../../base/assert.ts";
 import type { ClientIdentity } from "../../base/client-identity.ts";
@@ -50,6 +52,7 @@ import type { Content, ContentChange } from "./value-type.ts";
 import type { ItemRow } from "./item.ts";
 import { expiresBefore, isDue, Item, NO_STRING, NO_TOKEN_EPOCH, sizeOf } from "./item.ts";
 import type { KeyStorage } from "./key-storage.ts";
+import type { LeasedHash } from "./leased-hashes.ts";
 import { Leftovers } from "./leftovers.ts";
 import { List } from "./list.ts";
 import { loadItem } from "./load-item.ts";
@@ -58,7 +61,7 @@ import type { UndoRecord } from "./undo-journal.ts";
 import { changeOf } from "./undo-journal.ts";
 import { UndoTracker } from "./undo-tracker.ts";
 import { VoteTally } from "./vote-tally.ts";
-import { WorkCounter } from "./work-counter.ts";
+import { CHANGED_STEPS, WorkCounter } from "./work-counter.ts";
 import { WriteLimits } from "./write-limits.ts";
 import { digestItem } from "./item-digest.ts";
 
@@ -220,17 +223,22 @@ export class Keyspace implements KeyspacePort {
     return this.#writeRandom.below(bound);
   }
 
-  /** Returns a key's item, or null. During a write, a key whose TTL has run out is deleted first [K1] [K2]. */
+  /** Returns a key's item, or null. During a write, a key or field whose TTL has run out is deleted first [K1] [K2]. */
   lookup(db: number, key: string): Item | null {
     const item = this.database(db).get(key);
     if (item === undefined) return null;
+    const hasDueField =
+      item.content !== null && this.nowMs > (item.content.leases?.nextDeadlineMs ?? Infinity);
     if (this.#reading) {
-      if (isDue(item, this.nowMs)) this.sawDue = true;
+      if (hasDueField || isDue(item, this.nowMs)) this.sawDue = true;
       return item;
     }
     if (isDue(item, this.nowMs)) {
       const withSession = this.locks.endsWithSession(item);
       if (withSession ? this.locks.endItem(item, "lost") : this.expire(item)) return null;
+    } else if (hasDueField) {
+      this.expireFields(item, Infinity);
+      if (item.content?.size === 0) return null;
     }
     const lock = lockOf(item);
     if (lock === null) return item;
@@ -373,8 +381,9 @@ export class Keyspace implements KeyspacePort {
   }
 
   /** Records a change that the caller has already made to an item's content. `isPurge` means that it removes an ended lease. */
-  changeContent(item: Item, { growth, undo, element }: ContentChange, isPurge = false): void {
-    if (element !== undefined) this.collections.changed(item, element, isPurge);
+  changeContent(item: Item, change: ContentChange, isPurge = false): void {
+    const { growth, undo } = change;
+    this.collections.changed(item, change, isPurge);
     this.#assertMayWrite(item.deadlineMs);
     const database = this.database(item.db);
     database.resized(item, growth);
@@ -546,6 +555,33 @@ export class Keyspace implements KeyspacePort {
     return isGone;
   }
 
+  /** Deletes up to `limit` due fields of a hash, and returns their number. A field must be due, but not the key. */
+  expireFields(item: Item, limit: number): number {
+    const { content: hash } = item;
+    assert(hash instanceof Hash && hash.leases !== null, "only hash fields expire");
+    let count = 0;
+    for (; count < limit; count += 1) {
+      const field = hash.leases.firstDue(this.nowMs);
+      if (field === null) break;
+      this.changeContent(item, hash.put(field, null, "expired"));
+    }
+    this.work.addToTotal(CHANGED_STEPS * count);
+    this.collections.settleKey(item.db, item.key);
+    this.notifyKeyEvent("h", "hexpired", item);
+    if (hash.size === 0) this.remove(item);
+    return count;
+  }
+
+  /** The hash with the field that expires next, or null. */
+  firstLeasedHash(): LeasedHash | null {
+    let first: LeasedHash | null = null;
+    for (const database of this.#databases.inUse) {
+      const hash = database.leasedHashes.firstToExpire();
+      if (hash !== null && (first === null || expiresBefore(hash, first))) first = hash;
+    }
+    return first;
+  }
+
   /** The key that expires next, or null. */
   firstToExpire(): Item | null {
     let first: Item | null = null;
@@ -558,10 +594,12 @@ export class Keyspace implements KeyspacePort {
 
   /** The earliest deadline, or null. The key is due once group time is *later* than this. */
   nextDeadlineMs(): Millis | null {
-    const item = this.firstToExpire();
-    const record = this.locks.ledger.heap.peek();
-    if (item === null) return record === null ? null : record.deadlineMs;
-    return record === null ? item.deadlineMs : Math.min(item.deadlineMs, record.deadlineMs);
+    const deadlineMs = Math.min(
+      this.firstToExpire()?.deadlineMs ?? Infinity,
+      this.firstLeasedHash()?.deadlineMs ?? Infinity,
+      this.locks.ledger.heap.peek()?.deadlineMs ?? Infinity,
+    );
+    return deadlineMs === Infinity ? null : deadlineMs;
   }
 
   // --- moves ---

@@ -2,6 +2,7 @@
 import { FEATURES } from "../feature-level.ts";
 import { decodeHolds } from "../locks/libraries/collection-hold.ts";
 import type { Database } from "./database.ts";
+import { Hash } from "./hash.ts";
 import type { ItemRow } from "./item.ts";
 import { Item, NO_STRING } from "./item.ts";
 import { CONTENTS } from "./value-decoder.ts";
@@ -12,7 +13,10 @@ export function loadItem(database: Database, row: ItemRow, level: number): Item 
   if (database.get(row.key) !== undefined) return null;
   const content: Content | null = row.kind === "string" ? null : CONTENTS[row.type](row.texts);
   if (row.kind !== "string" && content === null) return null;
-  if (row.kind === "collection-lock") {
+  if (row.kind === "leased-hash") {
+    if (!(content instanceof Hash) || !content.decodeLeases(row.leases, row.writtenMs)) return null;
+  }
+  if (row.kind === "collection-lock" || (row.kind === "leased-hash" && row.holds.length > 0)) {
     if (content?.holds === undefined) return null;
     content.holds = decodeHolds(row.holds, row.writtenMs);
     if (content.holds === null) return null;

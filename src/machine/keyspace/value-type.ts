@@ -5,7 +5,9 @@
  * modify it through `content-commands.ts`.
  */
 import type { NotificationClass } from "../events.ts";
+import type { Ending } from "../locks/keyspace-port.ts";
 import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
+import type { FieldLeases } from "./field-leases.ts";
 
 export interface Content {
   /** The type's name, as listed in `value-decoder.ts` and returned by TYPE. */
@@ -19,6 +21,8 @@ export interface Content {
   readonly encoding: string;
   /** The holders if the value is a lock, and otherwise null. Absent for the types that are never locks. */
   holds?: CollectionHolds | null;
+  /** The TTLs of a hash's fields. Null until a field gets one, and absent for the other types. */
+  readonly leases?: FieldLeases | null;
   /** Returns the whole value as strings, for checkpoints and digests. */
   texts(): readonly string[];
   /** Returns an independent copy, without holders. */
@@ -32,4 +36,8 @@ export interface ContentChange {
   readonly undo: () => void;
   /** The field or member that changed, for the types that can be locks. */
   readonly element?: string;
+  /** Set if the change ends the hold of a field in a hash with {@link Content.leases}. */
+  readonly ending?: Ending | undefined;
+  /** True if the change has created {@link Content.leases}, so that other rules now determine the holders. */
+  readonly isFirstLease?: boolean;
 }

@@ -7,6 +7,7 @@
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import {
+  FIELD_LEASE_RESERVE_BYTES,
   KEY_BYTES_MAX,
   NODE_STATE_BYTES_MAX,
   SCRIPT_REPLACED_BYTES_MAX,
@@ -154,10 +155,11 @@ export class WriteLimits {
     return errors.STATE_TOO_LARGE;
   }
 
-  /** Checks additional keys and bytes against the tenant's quota. */
+  /** Checks additional keys and bytes against the tenant's quota, which may be exceeded by `reserveBytes`. */
   checkTenant(
     db: number,
     more: { readonly keys: number; readonly bytes: number },
+    reserveBytes = 0,
   ): ErrorReply | null {
     if (!isTenantDatabase(db) || (more.keys <= 0 && more.bytes <= 0)) return null;
     const bounds = this.ofTenant(db);
@@ -167,7 +169,8 @@ export class WriteLimits {
     if (more.keys > 0 && size + more.keys > Math.max(bounds.locks, tenantKeys)) {
       return errors.tenantHasLocks(bounds);
     }
-    const isOver = more.bytes > 0 && bytes + more.bytes > Math.max(bounds.bytes, tenantBytes);
+    const isOver =
+      more.bytes > 0 && bytes + more.bytes > Math.max(bounds.bytes, tenantBytes) + reserveBytes;
     return isOver ? errors.tenantHasBytes(bounds) : null;
   }
 
@@ -181,6 +184,12 @@ export class WriteLimits {
     const bytes = growth + reserved;
     const error = this.checkGrowth(bytes) ?? this.checkTenant(db, { keys: 0, bytes });
     return error === null ? client : "";
+  }
+
+  /** Checks the memory for new field TTLs. Without the reserve, HSETNX could take a lock whose HEXPIRE then fails. */
+  checkFieldLeases(db: number, bytes: number): ErrorReply | null {
+    const reserve = FIELD_LEASE_RESERVE_BYTES;
+    return this.checkGrowth(bytes, -reserve) ?? this.checkTenant(db, { keys: 0, bytes }, reserve);
   }
 
   /** Checks `more` additional waiters against the tenant's quota. */

@@ -1,4 +1,4 @@
-/** [L13] Expires everything that has a deadline: keys, leases, waits, delays, sessions, tickets and stored replies. */
+/** [L13] Expires everything that has a deadline: keys, fields, leases, waits, delays, sessions, tickets and replies. */
 import { isDue } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { LockRecord } from "./lock-records.ts";
@@ -10,7 +10,7 @@ import { endSession } from "./sessions.ts";
 import { endUnclaimed } from "./tickets/tickets.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 
-/** Expires up to `limit` overdue keys and records, ordered by deadline and then by row id. */
+/** Expires up to `limit` overdue keys, hash fields and records, ordered by deadline and then by row id. */
 export function expireDue(keyspace: Keyspace, limit: number): void {
   const { locks, nowMs } = keyspace;
   for (let count = 0; count < limit; count += 1) {
@@ -18,7 +18,15 @@ export function expireDue(keyspace: Keyspace, limit: number): void {
     const record = locks.ledger.heap.peek();
     const isRecord = record !== null && nowMs > record.deadlineMs;
     const isItem = item !== null && isDue(item, nowMs);
-    if (isItem && !(isRecord && isBefore(record, item))) keyspace.expire(item);
+    const hash = keyspace.firstLeasedHash();
+    if (
+      hash !== null &&
+      hash.deadlineMs < Math.min(nowMs, item?.deadlineMs ?? nowMs, record?.deadlineMs ?? nowMs)
+    ) {
+      // The due fields of a hash expire together, so that they share one notification.
+      if (isDue(hash.item, nowMs)) keyspace.expire(hash.item);
+      else count += keyspace.expireFields(hash.item, limit - count) - 1;
+    } else if (isItem && !(isRecord && isBefore(record, item))) keyspace.expire(item);
     else if (isRecord) end(keyspace, record);
     else return;
   }

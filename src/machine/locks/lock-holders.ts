@@ -38,9 +38,12 @@ export function lookupLock(keyspace: Keyspace, db: number, key: string): Item | 
   return item;
 }
 
-/** True for a hash, list, set or sorted set that is not a lock. Lock commands on it return WRONGTYPE. */
+/**
+ * True for a hash, list, set or sorted set that is not a lock. Lock commands on it return WRONGTYPE. A hash that has had
+ * field TTLs is a free lock while it has no holders.
+ */
 export function isDataCollection(item: Item | null): boolean {
-  return item !== null && item.content !== null && !isLock(item);
+  return item !== null && item.content !== null && !isLock(item) && !item.content.leases;
 }
 
 /** Returns the holders in the order in which they were granted; none if the key is missing or not a lock. */

@@ -3,10 +3,12 @@ import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import { ENDLESS_RENEWAL, leaseTooLong, WRONG_TYPE } from "../error-replies.ts";
+import type { Hash } from "../keyspace/hash.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { confirmIfProvisional } from "../legacy/confirm.ts";
 import type { Operation, OperationOf } from "../operation.ts";
+import type { CollectionHold } from "./libraries/collection-hold.ts";
 import { holdsInOrder } from "./libraries/collection-hold.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 import { grantOfRequest } from "./find-request.ts";
@@ -135,6 +137,28 @@ function isTarget(item: Item, { token }: LockBreakOperation): boolean {
   return holdersOf(item).some((one) => formatToken(one.tokenEpoch, one.tokenCounter) === token);
 }
 
+/** Returns the holds of a collection. Hash fields with TTLs are independent locks, so a token selects one of them. */
+function affectedHolds({ content }: Item, operation: LockBreakOperation): CollectionHold[] {
+  const holds = content?.holds ? holdsInOrder(content.holds) : [];
+  const { token } = operation;
+  if (!content?.leases || token === undefined) return holds;
+  return holds.filter((hold) => formatToken(hold.tokenEpoch, hold.tokenCounter) === token);
+}
+
+/** Deletes only the holders' fields, because the rest of the hash may be an application's data. */
+function breakFields(
+  keyspace: Keyspace,
+  item: Item,
+  holds: readonly CollectionHold[],
+  reason: string,
+): void {
+  const hash = item.content as Hash;
+  for (const { owner } of holds) keyspace.changeContent(item, hash.put(owner, null, "broken"));
+  keyspace.collections.settleKey(item.db, item.key, reason);
+  keyspace.notifyKeyEvent("h", "hdel", item);
+  if (hash.size === 0) keyspace.remove(item, "broken", reason);
+}
+
 /** LOCK.REVOKE and LOCK.BREAK: returns the number of affected holders. */
 export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Reply {
   const { locks } = keyspace;
@@ -143,9 +167,9 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   const item = keyspace.lookup(db, key);
   keyspace.collections.settleKey(db, key);
   if (isDataCollection(item)) return WRONG_TYPE;
-  const count = holderCount(item);
-  if (item === null || count === 0 || !isTarget(item, operation)) return 0;
-  const holds = item.content?.holds ? holdsInOrder(item.content.holds) : [];
+  if (item === null || holderCount(item) === 0 || !isTarget(item, operation)) return 0;
+  const holds = affectedHolds(item, operation);
+  const count = item.content === null ? holderCount(item) : holds.length;
   const isBreak = operation.kind === "lock-break";
   const growth = LOCK_RECORD_OVERHEAD_BYTES + key.length + reason.length + address.length;
   const error = keyspace.limits.checkGrowth(growth);
@@ -157,6 +181,11 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   if (isBreak) {
     // A break succeeds even when memory is full. Only the record of the break is then omitted.
     if (error === null) lock.lastBreak = notice;
+    if (item.content?.leases) {
+      breakFields(keyspace, item, holds, reason);
+      lock.revoke = null;
+      return count;
+    }
     keyspace.collections.endAll(item, "broken", reason);
     keyspace.remove(item, "broken", reason);
     if (holds[0] !== undefined) wakeRedissonWaiters(keyspace, item, holds[0]);

@@ -31,7 +31,12 @@ export const RESTORE_STEP = defineOperation({
     }),
   },
 }).implement({
-  level: ({ step }) => (GUARDED_STEPS.includes(step.name) ? FEATURES.guardedRestore : level),
+  level({ step }) {
+    const hasFieldTtls =
+      "records" in step && step.records.some(({ type }) => type === "leased-hash");
+    if (hasFieldTtls) return FEATURES.fieldExpiry;
+    return GUARDED_STEPS.includes(step.name) ? FEATURES.guardedRestore : level;
+  },
   isWrite: true,
   isValid: ({ step }) =>
     step.name === "begin"

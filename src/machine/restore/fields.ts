@@ -70,6 +70,8 @@ export const loadedRecord = unionOf("type", {
   user: { name: key, fields: texts },
   tenant: { name: key, fields: texts },
   script: { owner: db, body: script },
+  /** A hash with field TTLs. It needs the feature `fieldExpiry`. */
+  "leased-hash": { db, key, ttlMs, fields: listOf(recordOf({ field: value, value, ttlMs })) },
 });
 
 export type LoadedRecord = ReturnType<typeof loadedRecord.read>;

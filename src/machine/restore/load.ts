@@ -75,6 +75,14 @@ function isLoadable(keyspace: Keyspace, record: LoadedRecord): boolean {
   if (record.type === "options") return true;
   if (record.type !== "holders") {
     if (record.ttlMs > TTL_MS_MAX || (record.ttlMs !== 0 && isRedlockDatabase(db))) return false;
+    if (record.type === "leased-hash") {
+      const { fields } = record;
+      return (
+        fields.length > 0 &&
+        !isRedlockDatabase(db) &&
+        fields.every(({ ttlMs }) => ttlMs <= TTL_MS_MAX)
+      );
+    }
     if (record.type !== "collection") return true;
     return record.texts.length > 0 && CONTENTS[record.content](record.texts) !== null;
   }
@@ -97,6 +105,16 @@ function loadKey(keyspace: Keyspace, record: Exclude<LoadedKey, { type: "options
     keyspace.create(db, key, record.value, deadlineMs, record.client);
   } else if (record.type === "data") {
     keyspace.writeData({ db, key, item: null }, record.value, deadlineMs);
+  } else if (record.type === "leased-hash") {
+    const hash = new Hash();
+    for (const { field, value, ttlMs } of record.fields) {
+      hash.put(field, value);
+      hash.setLease(
+        field,
+        ttlMs === 0 ? null : { deadlineMs: keyspace.nowMs + ttlMs, lengthMs: ttlMs },
+      );
+    }
+    keyspace.createContent(db, key, hash, deadlineMs);
   } else {
     const content = CONTENTS[record.content](record.texts);
     if (content !== null) keyspace.createContent(db, key, content, deadlineMs);

@@ -16,6 +16,8 @@ export interface Claim {
   readonly permits: number;
   /** How long before the key's deadline the owner's lease ends. Null if the owner has no lease of its own. */
   readonly earlierMs: Millis | null;
+  /** The deadline of a field, or 0 if it has none. Set only for a hash with field TTLs, where it replaces `earlierMs`. */
+  readonly deadlineMs?: Millis;
 }
 
 export interface Layout {
@@ -30,8 +32,40 @@ export interface Layout {
 
 /** Returns the rules for reading holders from this value, or null for the types that are never locks. */
 export function layoutOf(content: Content): Layout | null {
-  if (content instanceof Hash) return new HashLayout(content.fields);
+  if (content instanceof Hash) {
+    return content.leases === null ? new HashLayout(content.fields) : new LeasedHashLayout(content);
+  }
   return content instanceof SortedSet ? new SortedSetLayout(content) : null;
+}
+
+/**
+ * A hash in which a field has had a TTL, such as Huey's. A field becomes a holder when it gets a TTL, and remains one
+ * after HPERSIST. The other fields are data. Holders are shared, because they do not exclude other fields.
+ */
+class LeasedHashLayout implements Layout {
+  readonly #hash: Hash;
+
+  constructor(hash: Hash) {
+    this.#hash = hash;
+  }
+
+  elements(): Iterable<string> {
+    return this.#hash.leases?.all.keys() ?? [];
+  }
+
+  accepts(): boolean {
+    return true;
+  }
+
+  ownerOf(field: string): string {
+    return field;
+  }
+
+  claimOf(field: string, before?: CollectionHold): Claim | null {
+    const deadlineMs = this.#hash.deadlineOf(field);
+    const isHolder = before === undefined ? deadlineMs !== 0 : this.#hash.fields.has(field);
+    return isHolder ? { mode: "shared", holds: 1, permits: 1, earlierMs: null, deadlineMs } : null;
+  }
 }
 
 const INTEGER = /^-?\d{1,15}$/;

@@ -9,6 +9,9 @@
  * A collection becomes a lock when it has a TTL, and remains one after PERSIST. A collection that has neither a TTL nor
  * holders is not tracked at all, and neither is one on a Redlock port, where it is only a vote.
  *
+ * In a hash with field TTLs, a field may name a resource instead of an owner. Its hold therefore ends whenever the field
+ * is deleted or gets another value, even if the same operation writes it again.
+ *
  * Holds count against the memory and tenant limits [K5]. The write has already succeeded when they are granted, so an
  * owner whose hold does not fit has no token until a later write.
  */
@@ -21,7 +24,7 @@ import {
 import { FEATURES } from "../../feature-level.ts";
 import type { Item } from "../../keyspace/item.ts";
 import { isDue } from "../../keyspace/item.ts";
-import type { Content } from "../../keyspace/value-type.ts";
+import type { Content, ContentChange } from "../../keyspace/value-type.ts";
 import type { WriteLimits } from "../../keyspace/write-limits.ts";
 import { isRedlockDatabase } from "../../namespace.ts";
 import type { CollectionHold } from "./collection-hold.ts";
@@ -51,6 +54,8 @@ class Changes {
   readonly elements = new Set<string>();
   /** The owners that were removed because their lease had ended. */
   readonly lapsed = new Set<string>();
+  /** The fields whose holds end whatever the net effect is, see `ContentChange.ending`. */
+  readonly ended = new Map<string, Ending>();
   isRenewed = false;
   /** True if the key was deleted or created, so that any element may have changed. */
   isReplaced = false;
@@ -85,10 +90,13 @@ export class CollectionLocks {
   }
 
   /** Call this after an element has changed. `isPurge` means that the client removes ended leases. */
-  changed(item: Item, element: string, isPurge: boolean): void {
+  changed(item: Item, { element, ending, isFirstLease }: ContentChange, isPurge: boolean): void {
+    if (element === undefined) return;
     const changes = this.#changesOf(item);
     if (changes === null) return;
     changes.elements.add(element);
+    if (isFirstLease === true) changes.isReplaced = true;
+    if (ending !== undefined && !changes.ended.has(element)) changes.ended.set(element, ending);
     if (isPurge) changes.lapsed.add(layoutOf(item.content as Content)?.ownerOf(element) ?? element);
   }
 
@@ -100,7 +108,7 @@ export class CollectionLocks {
 
   /** Call this before a collection is deleted. Its holders keep their tokens if the operation adds them again. */
   removing(item: Item, ending: Ending): void {
-    if (ending === "expired") {
+    if (ending === "expired" || item.content?.leases) {
       this.endAll(item, ending, "");
       return;
     }
@@ -152,13 +160,13 @@ export class CollectionLocks {
     this.#pending.clear();
   }
 
-  /** Like {@link settle}, for one key in the middle of an operation. */
-  settleKey(db: number, key: string): void {
+  /** Like {@link settle}, for one key in the middle of an operation. `reason` is reported for ended fields. */
+  settleKey(db: number, key: string, reason = ""): void {
     if (this.#pending.size === 0) return;
     const changes = this.#pending.get(`${db} ${key}`);
     if (changes === undefined) return;
     this.#pending.delete(`${db} ${key}`);
-    this.#settle(changes);
+    this.#settle(changes, reason);
   }
 
   /** Drops the changes of an operation that was rolled back. */
@@ -176,19 +184,20 @@ export class CollectionLocks {
     // A lock that moved here from a group at a higher feature level is still tracked.
     const mayBecomeLock =
       item.deadlineMs !== 0 && this.#host.level >= FEATURES.lockView && !isRedlockDatabase(item.db);
-    if (holds === null && !mayBecomeLock) return null;
+    if (holds === null && !mayBecomeLock && !item.content?.leases) return null;
     const name = `${item.db} ${item.key}`;
     let changes = this.#pending.get(name);
     if (changes === undefined) this.#pending.set(name, (changes = new Changes(item)));
     return changes;
   }
 
-  #settle(changes: Changes): void {
+  #settle(changes: Changes, reason = ""): void {
     const item = this.#host.database(changes.db).get(changes.key);
     const holds = changes.holds ?? new CollectionHolds();
     const isLarge = Math.min(holds.size, item?.content?.size ?? 0) > FEW_HOLDERS;
     const renewsAll = changes.elements.size === 0 && holds.size <= COLLECTION_RENEWALS_MAX;
-    const isPartial = isLarge && !changes.isReplaced && !renewsAll;
+    const areIndependent = Boolean(item?.content?.leases);
+    const isPartial = !changes.isReplaced && (areIndependent || (isLarge && !renewsAll));
     if (holds.size > 0) this.#notifier.changed(changes.db, changes.key);
     const layout = item === undefined ? null : lockLayoutOf(item, changes);
     const growth = item?.content?.holds === holds ? 0 : holds.bytes;
@@ -198,6 +207,12 @@ export class CollectionLocks {
       return;
     }
     this.#attach(item, holds);
+    for (const [owner, ending] of changes.ended) {
+      const hold = holds.get(owner);
+      if (hold === undefined) continue;
+      this.#notifier.notifyOfCollectionHold(ending, changes, hold, reason);
+      this.#put(item.db, holds, owner, null);
+    }
     const changed = new Set([...changes.elements].map((element) => layout.ownerOf(element)));
     const owners = new Set(changed);
     if (!isPartial || changed.has(null)) {
@@ -247,7 +262,9 @@ export class CollectionLocks {
     const { mode, earlierMs } = claim;
     const before = holds.get(owner);
     const isKept = before !== undefined && (before.mode === mode || mode === "shared");
-    if (isKept && before.mode === mode && !isRenewed) return;
+    const hasNewDeadline =
+      claim.deadlineMs !== undefined && claim.deadlineMs !== before?.deadlineMs;
+    if (isKept && before.mode === mode && !isRenewed && !hasNewDeadline) return;
     const client = before?.client ?? host.client;
     if (before === undefined && !this.#fits(item.db, holdBytes({ owner, client }))) return;
     const hasLease = earlierMs !== null && item.deadlineMs !== 0;
@@ -257,7 +274,7 @@ export class CollectionLocks {
       tokenEpoch: isKept ? before.tokenEpoch : host.tokenEpoch,
       tokenCounter: isKept ? before.tokenCounter : host.nextTokenCounter(),
       sinceMs: isKept ? before.sinceMs : host.nowMs,
-      deadlineMs: hasLease ? Math.max(1, item.deadlineMs - earlierMs) : 0,
+      deadlineMs: hasLease ? Math.max(1, item.deadlineMs - earlierMs) : (claim.deadlineMs ?? 0),
       client,
     };
     // An upgrade replaces the shared hold, so that every token has a beginning and an end.
@@ -296,6 +313,7 @@ export class CollectionLocks {
 function lockLayoutOf({ key, content, deadlineMs }: Item, changes: Changes): Layout | null {
   const wasLock = (content?.holds ?? null) !== null;
   if (content === null) return null;
+  if (content.leases) return layoutOf(content);
   const isData =
     deadlineMs === 0 || content.size > COLLECTION_LOCK_ELEMENTS_MAX || isHelperCollection(key);
   if (isData && !wasLock) return null;
