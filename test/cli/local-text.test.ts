@@ -83,7 +83,7 @@ suite("cli/local-text", (test) => {
       `
 Paxlock 1.2.3: 3 nodes on this machine.
 
-  node  address         state  pid  leads groups
+  node  address         state  pid  leads group
   1     127.0.0.1:6379  up     101  0
   2     127.0.0.1:6380  up     102  1-2
   3     127.0.0.1:6381  up     103  -

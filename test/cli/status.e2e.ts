@@ -169,7 +169,7 @@ suite(
         const { code, stdout } = await statusUntil(WELL, ["--port", String(paxlock.port)]);
 
         assert.is(code, 0, stdout);
-        assert.match(stdout, /^ {2}1 +- +up, asked +yes +0-1 /m);
+        assert.match(stdout, /^ {2}1 +- +up, asked +yes +groups 0-1 /m);
         assert.match(stdout, "All is well.");
       });
     });

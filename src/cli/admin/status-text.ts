@@ -139,7 +139,7 @@ function nodeRow(
     address === "" ? "-" : address,
     node === asked ? `${state}, asked` : rejected === true ? "rejected" : state,
     voter ? "yes" : voters?.includes(node) === false ? "no" : "not yet",
-    leads.length === 0 ? "-" : ranges(leads),
+    leads.length === 0 ? "none" : `${leads.length === 1 ? "group" : "groups"} ${ranges(leads)}`,
     version ?? "-",
     String(featureLevel ?? "-"),
     ...(zone === undefined ? [] : [zone || "-"]),

@@ -59,7 +59,7 @@ export function localScreen(shown: Shown): string {
     "",
     `Paxlock ${version}: ${nodes.length} nodes on this machine.`,
     "",
-    ...table(["node", "address", "state", "pid", "leads groups"], rows),
+    ...table(["node", "address", "state", "pid", "leads group"], rows),
     "",
     `  ${groupsText(nodes, found)}`,
     `  data and logs  ${directory}/node-1, node-1.log, …`,
