@@ -2,7 +2,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
-import { commandHelp, COMMANDS, generalHelp, PAGES, serveHelp } from "../../src/cli/help.ts";
+import { COMMANDS } from "../../src/cli/command-table.ts";
+import { commandHelp, generalHelp, serveHelp } from "../../src/cli/help.ts";
 import type { Option } from "../../src/config/options.ts";
 import { environmentName, OPTIONS } from "../../src/config/options.ts";
 import { describeBounds, describeDefault, describeUnit } from "../../src/config/values.ts";
@@ -11,15 +12,15 @@ import { suite } from "../support/suite.ts";
 const options: readonly Option[] = OPTIONS;
 
 function allHelp(): string {
-  const own = [...COMMANDS.keys()].filter((name) => name !== "help").map(commandHelp);
+  const own = COMMANDS.map(({ name }) => commandHelp(name));
   return [generalHelp(), ...own].join("\n");
 }
 
 suite("cli/help", (test) => {
   test("general help names every command", () => {
-    for (const [name, meaning] of COMMANDS) {
+    for (const { name, summary } of COMMANDS) {
       assert.ok(generalHelp().includes(`  ${name}`), name);
-      assert.ok(generalHelp().includes(meaning), name);
+      assert.ok(generalHelp().includes(summary), name);
     }
   });
 
@@ -41,8 +42,10 @@ suite("cli/help", (test) => {
   });
 
   test("the help of every other command includes every field of its option definitions", () => {
-    for (const { name, options: own } of PAGES.map(({ command }) => command)) {
-      const text = commandHelp(name.split(" ")[0] ?? "")?.replaceAll(/\s+/g, " ") ?? "";
+    for (const { name: topic, page } of COMMANDS) {
+      if (page === "server options") continue;
+      const { name, options: own } = page.command;
+      const text = commandHelp(topic)?.replaceAll(/\s+/g, " ") ?? "";
       assert.match(text, `paxlock ${name}: `);
       for (const { name: option, placeholder, meaning, default: value } of own) {
         const head = `--${option}${placeholder === undefined ? "" : ` <${placeholder}>`} ${meaning}`;

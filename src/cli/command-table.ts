@@ -1,0 +1,348 @@
+/** The commands of `paxlock`. The dispatcher and the help both read this table. */
+import {
+  ABANDON_COMMAND,
+  BACKUP_COMMAND,
+  BREAK_COMMAND,
+  EXEC_COMMAND,
+  HISTORY_COMMAND,
+  IMPORT_COMMAND,
+  INFO_COMMAND,
+  LOCAL_COMMAND,
+  LOCKS_COMMAND,
+  LOG_DUMP_COMMAND,
+  MEMBER_COMMAND,
+  MOVE_COMMAND,
+  RESTORE_COMMAND,
+  SPLIT_COMMAND,
+  STATUS_COMMAND,
+  TENANTS_COMMAND,
+  VERIFY_COMMAND,
+  type OwnCommand,
+} from "./own-commands.ts";
+
+export interface Page {
+  readonly command: OwnCommand;
+  readonly does: string;
+  readonly usage: string;
+  readonly paragraphs: readonly string[];
+}
+
+interface Command {
+  readonly name: string;
+  /** The line in `paxlock --help`. */
+  readonly summary: string;
+  /** Commands are loaded on demand, so that help and version do not pay for the logger and the storage engine. */
+  readonly load: () => Promise<(argv: readonly string[]) => Promise<void>>;
+  readonly needsPosix?: true;
+  /** The text of `paxlock help NAME`. That of `serve` is generated from the server's options. */
+  readonly page: Page | "server options";
+}
+
+const WHERE =
+  "To locate the node, use --address, or the same options that you pass to paxlock serve. Several addresses are tried in order.";
+
+export const COMMANDS: readonly Command[] = [
+  {
+    name: "serve",
+    summary: "Starts a node.",
+    load: async () => (await import("./serve.ts")).serve,
+    needsPosix: true,
+    page: "server options",
+  },
+  {
+    name: "local",
+    summary: "Starts a three-node trial cluster on this machine, as npm start does.",
+    load: async () => (await import("./local/local.ts")).local,
+    needsPosix: true,
+    page: {
+      command: LOCAL_COMMAND,
+      does: "starts a cluster on this machine, with one process per node.",
+      usage: "paxlock local [--nodes number] [--serve-option value]...",
+      paragraphs: [
+        "Node 1 listens for clients on --port (6379), node 2 on the next port, and so on. Each node's peer port is 10000 higher. The data is stored under --dir (./paxlock-data) in node-1, node-2 and so on, next to each node's log file. The number of nodes and the first port cannot change once the directory exists. Options of paxlock serve are passed to every node, except those that must differ between nodes. With --history embedded, this process also runs a database for the lock history, in the subdirectory embedded-history.",
+        "On a terminal, a live screen shows the nodes, their addresses and process ids, and the group leaders. Otherwise, each change is printed as a line. A node that exits is shown as down while the others keep running. To restart it, press Enter, or restart the whole cluster.",
+        "SIGTERM, SIGINT (Ctrl-C) and closing the terminal stop all nodes gracefully. A second signal stops them immediately, without losing acknowledged writes. Under nohup, they keep running without the terminal. The nodes also stop if this process is killed.",
+        "Exit codes: 0 graceful stop; 1 a node could not start, or all nodes exited; 2 invalid option.",
+      ],
+    },
+  },
+  {
+    name: "status",
+    summary: "Shows the nodes, leaders and lag of a cluster. Exits with 1 if it is unhealthy.",
+    load: async () => (await import("./admin/status.ts")).status,
+    page: {
+      command: STATUS_COMMAND,
+      does: "shows the status of a cluster.",
+      usage: "paxlock status [--address host:port] [--json | --watch | --quick]",
+      paragraphs: [
+        "Lists each node with its addresses and whether it is up. For each group, it shows the leader, the ballot, the chosen and applied log indexes, the remaining leader lease, and the lag of each follower. It also shows how many more node failures the cluster tolerates, and the progress of membership changes and of new nodes that are catching up.",
+        "If the user may run PAXOS.GROUPS and PAXOS.MOVES and group 0 has a leader, the output also includes each group's state and number of hash slots, and the progress of active moves. The command connects to one node, which queries the others.",
+        WHERE,
+        "Exit codes: 0 healthy; 1 a group has no leader, or a node is down or does not reply (the reason is printed); 2 invalid option.",
+      ],
+    },
+  },
+  {
+    name: "member",
+    summary: "Lists, adds, removes, replaces or moves the nodes of a cluster.",
+    load: async () => (await import("./admin/member.ts")).member,
+    page: {
+      command: MEMBER_COMMAND,
+      does: "lists or changes the nodes of a cluster.",
+      usage:
+        "paxlock member list [--json]\n" +
+        "       paxlock member add ID HOST:PORT\n" +
+        "       paxlock member remove ID... [--dry-run] [--yes]\n" +
+        "       paxlock member replace OLD-ID NEW-ID HOST:PORT\n" +
+        "       paxlock member update ID HOST:PORT",
+      paragraphs: [
+        "HOST:PORT is a node's peer address. list shows each member as up, down or rejected, with the reason. add waits until the new node has caught up; start it with --join yes and an unused ID, before or after the command. remove waits until the nodes have left every group, which includes moving their replicas if placement is on. Name all leaving nodes in one command, so that no replica moves to one of them. It also accepts a peer address or host instead of an ID. replace runs add and then remove. update records a new address for a node that keeps its data, and waits until the node is up.",
+        "remove and replace first print their plan on standard error, and on a terminal ask for confirmation. A change shows its progress, and waits for elections and earlier changes. You can interrupt the command and run it again, and repeating a completed change succeeds. A removal that would leave no working majority is refused, and an even number of voters causes a warning.",
+        WHERE,
+        "Exit codes: 0 success; 1 the change was refused or not confirmed, or the new node is rejected; 2 invalid option; 69 no member replied, or there was no leader for 30 seconds; 124 --timeout has passed; 130 interrupted. After 69, 124 and 130, a step that has started continues.",
+      ],
+    },
+  },
+  {
+    name: "log",
+    summary: "Prints the log of a stopped node: paxlock log dump --dir ./paxlock-data.",
+    load: async () => (await import("./log-dump.ts")).log,
+    page: {
+      command: LOG_DUMP_COMMAND,
+      does: "prints the log of a stopped node.",
+      usage: "paxlock log dump --dir directory [--group number] [--from index] [--json]",
+      paragraphs: [
+        "For each group, prints the promised ballot, the log index of the latest checkpoint, and every later log record with its index, ballot, timestamps and operations. An index can appear again with a higher ballot, in which case the last record is the valid one. The command changes nothing. It cannot read a directory that a node has open, so stop the node first.",
+        "Exit codes: 0 success; 1 the directory is in use, damaged or not a Paxlock data directory; 2 invalid option.",
+      ],
+    },
+  },
+  {
+    name: "exec",
+    summary: "Runs a command while holding a lock: paxlock exec nightly -- make report.",
+    load: async () => (await import("./exec/exec.ts")).exec,
+    needsPosix: true,
+    page: {
+      command: EXEC_COMMAND,
+      does: "runs a command while holding a lock.",
+      usage: "paxlock exec [--option value]... KEY [--] command [argument]...",
+      paragraphs: [
+        "Waits in the lock's queue, runs the command once the lock is granted, renews the lease while the command runs, and releases the lock when it exits. Put -- before a command that has options of its own. The command receives the key in PAXLOCK_KEY, the fencing token in PAXLOCK_TOKEN and the owner in PAXLOCK_OWNER.",
+        'Deadlocks are detected between owners, and each paxlock exec has its own owner. If the command acquires another lock, pass the owner on so that a cycle can be detected: paxlock exec --owner "$PAXLOCK_OWNER" OTHER-KEY. Only one command at a time may use that owner. Do not use it for the same lock again, because an owner is immediately granted a lock that it already holds.',
+        "If the lock cannot be renewed or is broken, the command and its child processes receive SIGTERM, then SIGKILL after --kill-after, and paxlock waits until they have all exited. This covers every process in the command's session. On systems without /proc it covers the process group, and on a terminal only the command itself.",
+        "Signals are forwarded to the command, except SIGINT and SIGQUIT on a terminal, which already sends them to both processes. After SIGTERM or a forwarded SIGINT, the command is stopped as if the lock were lost, and only then is the lock released. Raise --kill-after for a command that stops slowly. If the command exits by itself, its background processes keep running without the lock.",
+        "If paxlock itself is killed, the command is stopped in the same way, and the lock expires with its lease. Ctrl-Z suspends both processes, and the lock is lost if they stay suspended for longer than the lease. Never send SIGSTOP to paxlock alone, because the command would keep running while nothing renews the lock.",
+        "If the lock is revoked with LOCK.REVOKE, paxlock prints a message to standard error, and the command keeps running.",
+        WHERE,
+        "Exit codes: the command's exit code, or 128 plus the number of the signal that killed it; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority; 73 the lock was not acquired within --wait; 75 the lock was lost; 126 the command is not executable; 127 the command was not found. If paxlock itself exits with 1, 2, 69 or 73, the command never started, and the reason is printed to standard error.",
+      ],
+    },
+  },
+  {
+    name: "locks",
+    summary: "Lists locks with their holders and waiters, once or as a live table.",
+    load: async () => (await import("./locks/locks.ts")).locks,
+    page: {
+      command: LOCKS_COMMAND,
+      does: "lists locks with their holders and waiters.",
+      usage:
+        "paxlock locks [--watch] [--match pattern] [--owner name] [--held | --queued]\n" +
+        "                     [--limit number] [--json]",
+      paragraphs: [
+        "Prints one row for each holder, with its fencing token, hold time and remaining lease, and one row for each of the first five waiters. With --watch, the command runs until you press Ctrl-C.",
+        WHERE,
+        "Exit codes: 0 success; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
+      ],
+    },
+  },
+  {
+    name: "info",
+    summary: "Shows the details of one lock: paxlock info nightly.",
+    load: async () => (await import("./locks/lock-info.ts")).info,
+    page: {
+      command: INFO_COMMAND,
+      does: "shows the details of one lock.",
+      usage: "paxlock info [--json] KEY",
+      paragraphs: [
+        "Prints the lock's holders with their token, lease, address, session and data. It also prints the first twenty waiters, any recent revoke or break, and the lock's options.",
+        WHERE,
+        "Exit codes: 0 success, even if the lock is free; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
+      ],
+    },
+  },
+  {
+    name: "break",
+    summary: "Releases a lock by force, after confirmation: paxlock break nightly.",
+    load: async () => (await import("./locks/lock-break.ts")).breakLock,
+    page: {
+      command: BREAK_COMMAND,
+      does: "releases a lock by force.",
+      usage: "paxlock break [--reason text] [--yes] KEY",
+      paragraphs: [
+        "The lock passes to the next waiter. The former holder may not notice until its next renewal, and can keep working until then. Only a resource that rejects old fencing tokens is protected from such a holder. To ask the holder to release the lock instead, use LOCK.REVOKE.",
+        WHERE,
+        "Exit codes: 0 the lock was broken; 1 the lock was free, you declined, or the server returned an error; 2 invalid option, or no terminal for the confirmation; 69 no node replied or had a majority.",
+      ],
+    },
+  },
+  {
+    name: "history",
+    summary: "Shows who held a lock, and when: paxlock history nightly --at 03:12.",
+    load: async () => (await import("./locks/history.ts")).history,
+    page: {
+      command: HISTORY_COMMAND,
+      does: "shows the recorded history of locks.",
+      usage:
+        "paxlock history [KEY] [--owner owner] [--from time] [--to time] [--json | --csv]\n" +
+        "       paxlock history KEY --at time [--json | --csv]\n" +
+        "       paxlock history check URL [--read-only]",
+      paragraphs: [
+        "Prints the events of a lock or an owner, oldest first. Without either, it prints expiries, breaks, revocations, lost sessions, deadlocks and administrative actions. The node must store its history in PostgreSQL (--history), and shows only what your user may read. Lines that start with ! say why an answer may be incomplete.",
+        'A time is written as "2026-03-03 03:12", 2026-03-03T03:12:00+01:00, 03:12 (the latest one), "yesterday 03:12", "last tuesday 03:12", "2h ago", now, or a Unix time.',
+        WHERE,
+        "Exit codes: 0 success, even if nothing was found; 1 history is off, or the server returned an error; 2 invalid option; 69 no node replied, or the database is unavailable.",
+        "paxlock history check connects to a PostgreSQL URL as a node would, tests the user's privileges and says what is wrong. It changes nothing and needs no node. With --read-only, it tests a URL for --history-read-url. The password can come from PGPASSWORD or ~/.pgpass. It exits with 1 if it finds an error.",
+      ],
+    },
+  },
+  {
+    name: "tenants",
+    summary: "Shows the usage and limits of each tenant.",
+    load: async () => (await import("./admin/tenants.ts")).tenants,
+    page: {
+      command: TENANTS_COMMAND,
+      does: "shows the tenants of a cluster.",
+      usage: "paxlock tenants [--address host:port] [--json]",
+      paragraphs: [
+        "Prints one row per tenant with its usage and limits: requests per second across all nodes, locks, waiters, bytes of keys and values, and the longest lease. Use TENANT SET to create or change a tenant.",
+        WHERE,
+        "Exit codes: 0 success; 1 no reply, or the server returned an error; 2 invalid option.",
+      ],
+    },
+  },
+  {
+    name: "move",
+    summary: "Moves a key, hash slots or a tenant to another group while clients use them.",
+    load: async () => (await import("./admin/move.ts")).move,
+    page: {
+      command: MOVE_COMMAND,
+      does: "moves a key, hash slots or a tenant to another group.",
+      usage:
+        "paxlock move [--key key] [--slots first-last] [--tenant name] [--to group] [--json]\n" +
+        "       paxlock move --follow move | --cancel move",
+      paragraphs: [
+        "Locks, queues, leases and sessions move with their keys, and fencing tokens keep increasing. Requests for a slot wait while it is in transit. PAXOS.GROUPS creates groups, and paxlock status lists them with their slots.",
+        "The cluster performs the move, and this command shows its progress: in one updating line on a terminal, and otherwise in a new line every second. It keeps retrying for 30 seconds while the node is unreachable or a leader is being elected. Ctrl-C stops only the command. To stop the move, use --cancel.",
+        WHERE,
+        "Exit codes: 0 all slots moved, or --cancel succeeded; 1 the server returned an error, some slots could not move, or the move was cancelled; 2 invalid option; 69 no reply; 130 interrupted. After 69 and 130, a move that has started continues.",
+      ],
+    },
+  },
+  {
+    name: "backup",
+    summary: "Backs up a running cluster to a file, or verifies a backup.",
+    load: async () => (await import("./backup/backup.ts")).backup,
+    page: {
+      command: BACKUP_COMMAND,
+      does: "backs up a running cluster to a file, or verifies a backup.",
+      usage:
+        "paxlock backup [--address host:port] [--partial] FILE\n       paxlock backup --verify FILE",
+      paragraphs: [
+        "The backup has all keys, locks, users, tenants and cached scripts, and every write that was acknowledged before the command started. The cluster keeps serving. The user needs permission for PAXOS.BACKUP, which is in @admin, and must not belong to a tenant.",
+        "FILE must not exist. It appears only when it is complete, and only its owner can read it, because it contains password hashes. With - as FILE, the backup goes to standard output; check the exit code, because a failure leaves the output incomplete. Messages go to standard error. After a leader failure, a backup to a file starts again.",
+        "With --partial, a group that stays without a leader for five seconds is left out, except for group 0. A backup that lacks something says so, and is not recorded as the last backup.",
+        "--verify contacts no node. It also accepts - for standard input, a file compressed with gzip, and the data directory of a stopped node.",
+        WHERE,
+        "Exit codes: 0 the backup is written, or valid; 1 the file cannot be written or is invalid, or the server returned an error; 2 invalid option; 69 a node or a group is unavailable; 130 interrupted.",
+      ],
+    },
+  },
+  {
+    name: "import",
+    summary: "Moves live locks from Redis: paxlock import redis://old-host:6379.",
+    load: async () => (await import("./import/import.ts")).importLocks,
+    page: {
+      command: IMPORT_COMMAND,
+      does: "moves live locks from a Redis server to Paxlock.",
+      usage: "paxlock import URL [--address host:port] [--match pattern] [--dry-run]",
+      paragraphs: [
+        "URL is the Redis master: redis://[user:password@]host[:port][/database], or rediss:// for TLS. Without a database, all databases are copied. The --source-* options apply to Redis, and the other connection options to Paxlock.",
+        "The command checks the keys, makes Redis and its replicas reject all writes by setting min-replicas-to-write, and copies each key with its remaining TTL. It prints how to undo the block. Let clients use Paxlock only after the command has exited with 0.",
+        "You can repeat the command, for example after an interruption. It never overwrites a key in Paxlock, and never brings back a lock that was released there. To import into a tenant, log in to Paxlock as one of its users.",
+        WHERE,
+        "Exit codes: 0 the import is complete, or the dry run found no problem; 1 writes cannot be blocked, a pattern selects no key, some keys cannot be copied, or you declined; 2 invalid option; 69 Redis or Paxlock is unreachable; 130 interrupted. If the copy fails or is interrupted, Redis keeps rejecting writes.",
+      ],
+    },
+  },
+  {
+    name: "split",
+    summary: "Splits a cluster in two: some nodes leave with some tenants.",
+    load: async () => (await import("./admin/split.ts")).split,
+    page: {
+      command: SPLIT_COMMAND,
+      does: "turns some nodes and tenants into a separate cluster.",
+      usage:
+        "paxlock split --nodes id,... --tenants name,... [--dry-run] [--yes] [--force]\n" +
+        "                     [--json]\n" +
+        "       paxlock split --cancel",
+      paragraphs: [
+        "Both sides keep serving. The tenants keep their locks, queues, tickets, fencing tokens and users. The default databases and all other tenants stay. Placement must be on, and each side needs at least as many nodes as a group has replicas.",
+        "The command prints its plan on standard error, and on a terminal asks for confirmation. The cluster first moves groups and hash slots to their sides. The command then lists the connections to nodes that will not serve their keys, and waits until there are none. After that it passes the point of no return: a split cannot be undone.",
+        "You can interrupt the command and run it again, at a node of either side. The cluster never passes the point of no return by itself.",
+        WHERE,
+        "Exit codes: 0 the split is complete, or --dry-run or --cancel succeeded; 1 the server returned an error, or the split was cancelled or not confirmed; 2 invalid option; 69 no reply for 30 seconds; 130 interrupted.",
+      ],
+    },
+  },
+  {
+    name: "restore",
+    summary: "Loads a backup, or a survivor's data directory, into a new cluster.",
+    load: async () => (await import("./restore/restore.ts")).restore,
+    page: {
+      command: RESTORE_COMMAND,
+      does: "loads a backup, or the data of surviving nodes, into a new cluster.",
+      usage:
+        "paxlock restore FILE [--hold time] [--dry-run] [--option value]...\n" +
+        "       paxlock restore DIRECTORY... [--hold time] [--dry-run] [--option value]...\n" +
+        "       paxlock restore --cancel",
+      paragraphs: [
+        "Stop all nodes of the old cluster. Then start a new cluster of any size with empty data directories, --bootstrap restore and a different --cluster-id, and run this command against it as an administrator. Use - as FILE to read standard input. The copy is verified before anything is changed, and a cluster that has served writes is rejected. The plan is printed to standard error first, and on a terminal you must confirm it.",
+        "New fencing tokens are higher than any that the old cluster can have issued. All keys are unavailable during the hold, so that old leases end before a lock is granted again. Writes after the copy are lost, and counters kept with INCR go back.",
+        "If the command is interrupted, the cluster serves no keys until you run it again or cancel it. Once it has completed, the restored users and passwords apply. To lengthen the hold, run it again with a longer --hold.",
+        WHERE,
+        "Exit codes: 0 the copy is restored; 1 the copy or the cluster was rejected; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
+      ],
+    },
+  },
+  {
+    name: "abandon",
+    summary: "Gives up a group that has lost its majority, and recovers its hash slots.",
+    load: async () => (await import("./admin/abandon.ts")).abandon,
+    page: {
+      command: ABANDON_COMMAND,
+      does: "gives up a group that has lost its majority, and recovers its hash slots.",
+      usage: "paxlock abandon GROUP [--hold time] [--empty] [--dry-run] [--yes]",
+      paragraphs: [
+        "Use it if the hosts of a group other than 0 are lost for good, and have stopped. The group's hash slots are loaded into another group from the newest surviving replica. Recent writes may be lost, and all lock sessions end. The slots stay closed during the hold, and their fencing tokens jump ahead.",
+        "The command shows its plan and asks for confirmation. It then waits until the slots are loaded. You can interrupt it and run it again, also with a longer --hold.",
+        WHERE,
+        "Exit codes: 0 the slots are loaded, or --dry-run succeeded; 1 the command was rejected or not confirmed; 2 invalid option; 69 no reply for 30 seconds; 124 the recovery has made no progress for 30 seconds; 130 interrupted.",
+      ],
+    },
+  },
+  {
+    name: "verify",
+    summary: "Compares the whole state of all replicas while the cluster keeps serving.",
+    load: async () => (await import("./admin/verify.ts")).verify,
+    page: {
+      command: VERIFY_COMMAND,
+      does: "compares the whole state of all replicas.",
+      usage: "paxlock verify [--address host:port]",
+      paragraphs: [
+        "The replicas hash their state in short steps, while the cluster keeps serving. A replica that differs from the majority is quarantined, as after any other mismatch.",
+        WHERE,
+        "Exit codes: 0 all replicas are equal; 1 a replica differs or could not be compared, or the server returned an error; 2 invalid option; 69 no reply; 130 interrupted.",
+      ],
+    },
+  },
+];
