@@ -15,7 +15,7 @@ import type { Content, ContentChange } from "../../machine/keyspace/value-type.t
 import type { Item } from "../../machine/keyspace/item.ts";
 import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
 import { matchesGlob } from "../../machine/keyspace/glob.ts";
-import { CHANGED_STEPS } from "../../machine/keyspace/work-counter.ts";
+import { CHANGED_STEPS, LEASE_CHANGED_STEPS } from "../../machine/keyspace/work-counter.ts";
 import { parseInteger } from "../arguments.ts";
 import { parseCursor } from "../cursor.ts";
 import * as errors from "../error-replies.ts";
@@ -125,7 +125,7 @@ export function apply<T extends Content>(
   const isPurge = event === "zremrangebyscore";
   for (const change of changes()) {
     keyspace.changeContent(target, change, isPurge);
-    keyspace.work.addToTotal(CHANGED_STEPS);
+    keyspace.work.addToTotal(value.leases ? LEASE_CHANGED_STEPS : CHANGED_STEPS);
   }
   if (event !== null) notifyKeyEvent(place, event);
   if (value.size === 0) keyspace.remove(target);

@@ -61,7 +61,7 @@ import type { UndoRecord } from "./undo-journal.ts";
 import { changeOf } from "./undo-journal.ts";
 import { UndoTracker } from "./undo-tracker.ts";
 import { VoteTally } from "./vote-tally.ts";
-import { CHANGED_STEPS, WorkCounter } from "./work-counter.ts";
+import { LEASE_CHANGED_STEPS, WorkCounter } from "./work-counter.ts";
 import { WriteLimits } from "./write-limits.ts";
 import { digestItem } from "./item-digest.ts";
 
@@ -565,7 +565,7 @@ export class Keyspace implements KeyspacePort {
       if (field === null) break;
       this.changeContent(item, hash.put(field, null, "expired"));
     }
-    this.work.addToTotal(CHANGED_STEPS * count);
+    this.work.addToTotal(LEASE_CHANGED_STEPS * count);
     this.collections.settleKey(item.db, item.key);
     this.notifyKeyEvent("h", "hexpired", item);
     if (hash.size === 0) this.remove(item);

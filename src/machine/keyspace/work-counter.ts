@@ -23,6 +23,9 @@ const COMPARISON_STEPS = 0.5;
 /** The steps of the total for each element that a command adds to a value or removes from it. */
 export const CHANGED_STEPS = 64;
 
+/** Replaces {@link CHANGED_STEPS} for a hash with field TTLs, whose changes also update two heaps. */
+export const LEASE_CHANGED_STEPS = 256;
+
 export function stepsOfBytes(bytes: number): number {
   return Math.floor(bytes / STEP_BYTES);
 }

@@ -73,6 +73,9 @@ class Changes {
 /** With at most this many holders, one owner's change can alter another's mode, so all are compared. */
 const FEW_HOLDERS = 2;
 
+/** Granting and later ending the hold of a field takes as long as scanning this many elements. */
+const SCANS_PER_FIELD_HOLDER = 6;
+
 export class CollectionLocks {
   readonly #host: Host;
   readonly #notifier: LockNotifier;
@@ -219,7 +222,7 @@ export class CollectionLocks {
       for (const owner of holds.keys()) owners.add(owner);
       for (const element of layout.elements()) owners.add(layout.ownerOf(element));
     }
-    this.#host.scanned += owners.size;
+    this.#host.scanned += owners.size * (areIndependent ? SCANS_PER_FIELD_HOLDER : 1);
     // Sorted, because the order of a hash's fields and of the holds can differ between replicas.
     const claims = [...owners]
       .filter((owner) => owner !== null)
