@@ -8,6 +8,7 @@ import * as assert from "uvu/assert";
 import { isError, type Reply } from "../../src/base/reply.ts";
 import { EXPIRE_MS_MAX } from "../../src/base/limits.ts";
 import { isWord } from "../../src/commands/arguments.ts";
+import { hashExpirySpecs } from "../../src/commands/data/hash-expiry.ts";
 import { ALL, lookup, planCommand } from "../../src/commands/table.ts";
 import { withRedisServer } from "../support/redis-server.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
@@ -25,6 +26,8 @@ const LEFT_OUT =
   /^(quit|monitor|acl\|(setuser|deluser|getuser|dryrun|load|save)|shutdown|wait|multi|b[lrz]\w+|cluster|sentinel|client\|(reply|tracking|no-touch|setinfo)|config\|set|script\|debug|delex|delifeq|z(rev)?rank|[ps]?(un)?subscribe|waitaof)$/;
 
 const names = ALL.filter(({ group }) => !OWN_GROUPS.has(group))
+  // `differential/hash-expiry.e2e.ts` compares these with Redis 8.
+  .filter((spec) => !hashExpirySpecs.includes(spec))
   .flatMap((spec) => spec.subcommands ?? [spec])
   .map(({ name }) => name)
   .filter((name) => !LEFT_OUT.test(name));
