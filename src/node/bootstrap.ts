@@ -22,7 +22,7 @@ import type { Logger } from "./log.ts";
 import { StartError } from "./start-error.ts";
 import { checkNoVerdict, replacement, storeVerdict } from "./verdict-file.ts";
 
-/** Throws a {@link StartError} if the node must not open its directory. Changes nothing. */
+/** Throws a {@link StartError} if the node must not open its directory. Changes no data. */
 export function checkDirectory(configuration: Configuration): void {
   const { directory, bootstrap } = configuration;
   const joins = configuration.join || configuration.autoJoin !== "";
@@ -74,7 +74,9 @@ export function prepareBootstrap(
       onPassed();
     },
     onVerdict: (received) => {
-      onVerdict(storeVerdict({ ...configuration, nodeId: meta.nodeId }, received, log));
+      onVerdict(
+        storeVerdict({ ...configuration, nodeId: meta.nodeId }, received, meta.incarnation, log),
+      );
     },
     onBlocked: (peer, reason) => {
       log.error(

@@ -5,26 +5,57 @@
 import { existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Configuration } from "../config/configuration.ts";
+import { readFolderIdentity } from "../storage/read-only.ts";
 import { syncFolder } from "../storage/rewrite.ts";
 import type { Verdict } from "../transport/verdict.ts";
 import type { Logger } from "./log.ts";
 import { StartError } from "./start-error.ts";
 
-/** The node refuses to start while this file exists, even if a full disk has left it empty. Its text is only for people. */
+/** The node refuses to start while this file exists, even if a full disk has left it empty. */
 const VERDICT_FILE = "verdict.txt";
 
 /** All files that prevent a start. Releases before 0.6.0 wrote `emptied.txt` and `duplicate.txt`. */
 const VERDICT_FILES = [VERDICT_FILE, "emptied.txt", "duplicate.txt"];
 
-/** Throws a {@link StartError} if an earlier run has marked the data directory as unsafe to serve from. */
+/**
+ * The last line of an "emptied" verdict. Other verdicts have none: a rollback and a copy share the ID of the current data,
+ * and a removal or a replacement applies to any data of the node.
+ */
+const SUBJECT = /\nThis verdict is for directory ID ([0-9a-f]+) of node (\d+)\.$/;
+
+/**
+ * Throws a {@link StartError} if an earlier run has marked the data directory as unsafe to serve from. Deletes a verdict
+ * for an empty directory that has since been overwritten with the node's data.
+ */
 export function checkNoVerdict(configuration: Configuration): void {
-  const path = VERDICT_FILES.map((name) => join(configuration.directory, name)).find(existsSync);
-  if (path === undefined) return;
-  const text = readText(path) || `To continue, ${replacement(configuration)}`;
+  const { directory } = configuration;
+  const paths = VERDICT_FILES.map((name) => join(directory, name)).filter(existsSync);
+  const path = paths.find((each) => !isForOtherData(readText(each), directory));
+  if (path === undefined) {
+    for (const obsolete of paths.toReversed()) rmSync(obsolete);
+    return;
+  }
+  const text = readText(path).replace(SUBJECT, "") || `To continue, ${replacement(configuration)}`;
   throw new StartError(
     "verdict",
     `an earlier start wrote ${path}, so this node cannot start. ${text}`,
   );
+}
+
+/**
+ * True if the directory has intact data of the same node, under another ID than the verdict names. Data that has met a
+ * peer cannot bootstrap a cluster, and the peers judge it as at any restart [D4].
+ */
+function isForOtherData(text: string, directory: string): boolean {
+  const [, id, node] = SUBJECT.exec(text) ?? [];
+  if (id === undefined) return false;
+  try {
+    const { meta, peers } = readFolderIdentity(directory);
+    return meta.incarnation !== id && meta.nodeId === Number(node) && peers.size > 0;
+  } catch {
+    // Missing or damaged files prove nothing.
+    return false;
+  }
 }
 
 /**
@@ -34,13 +65,21 @@ export function checkNoVerdict(configuration: Configuration): void {
 export function storeVerdict(
   configuration: Configuration,
   verdict: Verdict,
+  directoryId: string,
   log: Logger,
 ): StartError {
-  const { directory } = configuration;
+  const { directory, nodeId } = configuration;
   const message = explain(configuration, verdict);
+  const subject =
+    verdict.kind === "emptied"
+      ? `This verdict is for directory ID ${directoryId} of node ${nodeId}.\n`
+      : "";
   try {
     try {
-      writeFileSync(join(directory, VERDICT_FILE), `${message}\n`, { mode: 0o600, flush: true });
+      writeFileSync(join(directory, VERDICT_FILE), `${message}\n${subject}`, {
+        mode: 0o600,
+        flush: true,
+      });
     } finally {
       // A full disk may have left an empty file, which must be durable too.
       syncFolder(directory);
@@ -73,7 +112,7 @@ function explain(configuration: Configuration, { kind, peer, reason }: Verdict):
       const reuse = joins
         ? " If this is a new node, delete the directory and choose an unused --node-id, because the id of a removed node cannot be reused."
         : "";
-      return `node ${nodeId} has lost its data: node ${peer} belongs to an existing cluster that knew node ${nodeId} before the data directory ${directory} was created.${reuse} Serving could grant a lock twice. If this is the original directory of this node, keep it: the other node belongs to a second or an earlier cluster, so stop that node and delete ${VERDICT_FILE}. If the original directory is elsewhere, mount it or correct --dir. If it is lost, ${replace}`;
+      return `node ${nodeId} has lost its data: node ${peer} belongs to an existing cluster that knew node ${nodeId} before the data directory ${directory} was created.${reuse} Serving could grant a lock twice. If this is the original directory of this node, keep it: the other node belongs to a second or an earlier cluster, so stop that node and delete ${VERDICT_FILE}. If the original directory is elsewhere, mount it, correct --dir, or copy all of its files here. If it is lost, ${replace}`;
     }
     case "rolled-back": {
       // Keep only the evidence. The rest of the peer's message is advice that ignores this node's options.

@@ -51,6 +51,16 @@ export async function readStoppedFolder<T>(
   }
 }
 
+/** Checks the state file and the log, and returns the directory's identity and peers. Throws if they cannot be read. */
+export function readFolderIdentity(directory: string): Pick<StoppedFolder, "meta" | "peers"> {
+  const state = StateFile.openReadOnly(join(directory, DATA_FILE));
+  try {
+    return stoppedFolder(directory, state);
+  } finally {
+    state.close();
+  }
+}
+
 function stoppedFolder(directory: string, state: StateFile): StoppedFolder {
   const values = state.values();
   const meta = checkIdentity(values.get(META_ROW), { directory });

@@ -1,5 +1,5 @@
 /** A node that restarts with an empty data directory and unchanged options must not serve. */
-import { existsSync, rmSync } from "node:fs";
+import { cpSync, existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
@@ -60,6 +60,32 @@ suite(
         const third = await runPaxlock(args);
         assert.is(third.code, 78);
         assert.match(third.stderr, /an earlier start wrote .* node 1 has lost its data/);
+      });
+    });
+
+    test("after a start on an empty disk, a node serves with its current data copied in, but not with older data", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        const [node, directory] = [cluster.node(3), cluster.directory(3)];
+        const args = cluster.serveArgs(3, [1, 2, 3]);
+        await node.stop();
+        cpSync(directory, `${directory}-old`, { recursive: true });
+        await node.restart();
+        assert.is(await (await node.client()).call("SET", "order", "alice", "NX"), "OK");
+        await node.stop();
+        renameSync(directory, `${directory}-current`);
+        const startEmptyAndCopy = async (name: string): Promise<void> => {
+          rmSync(directory, { recursive: true, force: true });
+          assert.match((await runPaxlock(args)).stderr, "node 3 has lost its data");
+          cpSync(`${directory}-${name}`, directory, { recursive: true });
+        };
+
+        await startEmptyAndCopy("old");
+        assert.match((await runPaxlock(args)).stderr, "is an old copy or snapshot");
+
+        await startEmptyAndCopy("current");
+        await node.restart();
+        await cluster.untilWell();
+        assert.is(await (await node.client()).call("GET", "order"), "alice");
       });
     });
 
