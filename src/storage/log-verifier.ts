@@ -1,6 +1,7 @@
 /** Reads a log segment slowly while the log is being written, to find the damage that would prevent the next start. */
 import { open, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
+import { AlignedBuffer, DIRECT_FLAGS, isDirectUnsupported } from "./direct-reads.ts";
 import {
   endOfBytes,
   hasSegmentHead,
@@ -28,7 +29,9 @@ export interface ExpectedSegment {
 export class LogVerifier {
   readonly #directory: string;
   readonly #pause: () => Promise<void>;
+  readonly #aligned = new AlignedBuffer();
   readonly #buffer = new Uint8Array(ZERO_STEP_BYTES);
+  #isDirect = true;
 
   /** `pause` is awaited before each read. It may reject to cancel the verification. */
   constructor(directory: string, pause: () => Promise<void>) {
@@ -40,7 +43,10 @@ export class LogVerifier {
   async verify(expected: ExpectedSegment): Promise<string | null> {
     let file: FileHandle | undefined;
     try {
-      file = await open(join(this.#directory, segmentName(expected.segment)), "r");
+      file = await open(
+        join(this.#directory, segmentName(expected.segment)),
+        this.#isDirect ? DIRECT_FLAGS : "r",
+      );
       const head = await this.#read(file, 0, SEGMENT_HEAD_BYTES);
       if (!hasSegmentHead(head, expected.segment)) return "its header is damaged";
       await this.#verifyZeros(file, await this.#verifyFrames(file, expected), expected);
@@ -48,7 +54,9 @@ export class LogVerifier {
     } catch (thrown) {
       if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return "it is missing";
       if (isDamage(thrown)) return thrown.message;
-      throw thrown;
+      if (!this.#isDirect || !isDirectUnsupported(thrown)) throw thrown;
+      this.#isDirect = false;
+      return await this.verify(expected);
     } finally {
       await file?.close();
     }
@@ -90,8 +98,16 @@ export class LogVerifier {
   /** The result is valid until the next read, and is shorter at the end of the file. */
   async #read(file: FileHandle, position: number, length: number): Promise<Uint8Array> {
     await this.#pause();
-    const buffer = length > this.#buffer.length ? new Uint8Array(length) : this.#buffer;
-    const { bytesRead } = await file.read(buffer, 0, length, position);
-    return buffer.subarray(0, bytesRead);
+    const isLarge = length > this.#buffer.length;
+    const { start, target } = (isLarge ? new AlignedBuffer() : this.#aligned).covering(
+      position,
+      length,
+    );
+    const { bytesRead } = await file.read(target, 0, target.length, start);
+    const found = target.subarray(position - start, Math.min(bytesRead, position - start + length));
+    // The decoders also serve requests, and would be compiled again for views of a resizable buffer.
+    const buffer = isLarge ? new Uint8Array(length) : this.#buffer;
+    buffer.set(found);
+    return buffer.subarray(0, found.length);
   }
 }

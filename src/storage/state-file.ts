@@ -29,6 +29,7 @@ import { dirname } from "node:path";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import { STATE_RUNS_MAX } from "../base/limits.ts";
+import { DirectFile, isDirectUnsupported } from "./direct-reads.ts";
 import { FOLDER_TABLE } from "./format.ts";
 import { endOfBytes, isUnfinished } from "./log-segment.ts";
 import { isFull, writeAll, writeThrough, writeZeros } from "./rewrite.ts";
@@ -39,6 +40,7 @@ import {
   RowReader,
   StateDamage,
   type Block,
+  type Source,
 } from "./state-rows.ts";
 import {
   BEGIN_MARK,
@@ -204,12 +206,12 @@ export class StateFile {
    * Reads everything that a start would read, and yields the size of each part. Transactions may be appended between two
    * parts. Returns null if the file is intact.
    */
-  *verify(): Generator<number, Finding | null, void> {
+  *verify(direct: DirectFile | null = null): Generator<number, Finding | null, void> {
     let reason = "";
     const tables = new Set<number>();
     for (const table of [null, ...this.#tables.keys()]) {
       try {
-        yield* table === null ? this.#verifyFrames() : this.#verifyRows(table);
+        yield* table === null ? this.#verifyFrames(direct) : this.#verifyRows(table, direct);
       } catch (thrown) {
         if (!isDamage(thrown)) throw thrown;
         reason ||= thrown.message;
@@ -219,14 +221,38 @@ export class StateFile {
     return reason === "" ? null : { reason, tables, before: this.#end };
   }
 
-  *#verifyFrames(): Generator<number, void, void> {
-    const { ino, size } = fstatSync(this.#file);
-    if (statSync(this.#path, { throwIfNoEntry: false })?.ino !== ino) {
-      throw new StateDamage("it was deleted or replaced");
+  /** Like {@link verify}, but bypasses the page cache if possible. A caller that stops early must call `return`. */
+  *verifyDisk(): Generator<number, Finding | null, void> {
+    if (this.#isUnlinked) return yield* this.verify();
+    let direct: DirectFile | null = null;
+    try {
+      direct = new DirectFile(this.#path);
+      const parts = this.verify(direct);
+      for (;;) {
+        const before = direct.bytesRead;
+        const part = parts.next();
+        if (part.done === true) return part.value;
+        yield direct.bytesRead - before;
+      }
+    } catch (thrown) {
+      if (!isDirectUnsupported(thrown)) throw thrown;
+      return yield* this.verify();
+    } finally {
+      direct?.close();
     }
-    this.#readSeed(size);
+  }
+
+  get #isUnlinked(): boolean {
+    return statSync(this.#path, { throwIfNoEntry: false })?.ino !== fstatSync(this.#file).ino;
+  }
+
+  *#verifyFrames(direct: DirectFile | null): Generator<number, void, void> {
+    if (this.#isUnlinked) throw new StateDamage("it was deleted or replaced");
+    const file = direct ?? this.#file;
+    const { size } = fstatSync(this.#file);
+    this.#readSeed(size, file);
     for (let start = FILE_HEAD_BYTES, end = this.#end; start < end;) {
-      const frame = readFrame(this.#placeAt(start), size);
+      const frame = readFrame({ ...this.#placeAt(start), file }, size);
       if (frame === null) throw new StateDamage(`the transaction at byte ${start} is damaged`);
       start = frame.end;
       yield 2 * SECTOR_BYTES;
@@ -234,18 +260,20 @@ export class StateFile {
     for (let start = 0; ; start += STEP_BYTES) {
       start = Math.max(start, this.#end, this.#unfinishedThrough);
       if (start >= size) return;
-      const bytes = readWhole(this.#file, start, Math.min(STEP_BYTES, size - start));
+      direct?.discardReadAhead();
+      const bytes = readWhole(file, start, Math.min(STEP_BYTES, size - start));
       if (endOfBytes(bytes) > 0)
         throw new StateDamage(`the free space after byte ${start} is damaged`);
       yield bytes.length;
     }
   }
 
-  *#verifyRows(table: number): Generator<number, void, void> {
+  *#verifyRows(table: number, direct: DirectFile | null): Generator<number, void, void> {
+    direct?.discardReadAhead();
     let buffer = new Uint8Array(0);
     for (const block of this.#runsOf(table).flat()) {
       if (buffer.length < block.bytes) buffer = new Uint8Array(block.bytes);
-      yield readBlock(this.#file, block, buffer).length;
+      yield readBlock(direct ?? this.#file, block, buffer).length;
     }
   }
 
@@ -484,8 +512,8 @@ export class StateFile {
   }
 
   /** Verifies the file's header, and returns its seed. */
-  #readSeed(size: number): number {
-    const head = readWhole(this.#file, 0, Math.min(size, FILE_HEAD_BYTES));
+  #readSeed(size: number, file: Source = this.#file): number {
+    const head = readWhole(file, 0, Math.min(size, FILE_HEAD_BYTES));
     const reader = new ByteReader(head.subarray(MAGIC.length));
     const version = reader.u32();
     const seed = reader.u32();

@@ -7,6 +7,7 @@
 import { readSync } from "node:fs";
 import { crc32c } from "../base/crc32c.ts";
 import { BLOCK_BYTES } from "../wire/row-blocks.ts";
+import type { DirectFile } from "./direct-reads.ts";
 
 /** A file's contents are corrupt or truncated. */
 export class StateDamage extends Error {}
@@ -31,15 +32,25 @@ export interface Block {
 /** Blocks in ID order, whose ID ranges do not overlap. */
 export type Run = readonly Block[];
 
+/** A file descriptor, or a file that is read without the page cache. */
+export type Source = number | DirectFile;
+
+/** Reads up to `bytes.length` bytes, and returns the count. */
+export function readSome(file: Source, bytes: Uint8Array, position: number): number {
+  return typeof file === "number"
+    ? readSync(file, bytes, 0, bytes.length, position)
+    : file.read(bytes, position);
+}
+
 /** Reads exactly `length` bytes. Throws {@link StateDamage} if the file is too short. */
-export function readWhole(file: number, position: number, length: number): Uint8Array {
+export function readWhole(file: Source, position: number, length: number): Uint8Array {
   return readInto(new Uint8Array(length), file, position);
 }
 
-function readInto(bytes: Uint8Array, file: number, position: number): Uint8Array {
+function readInto(bytes: Uint8Array, file: Source, position: number): Uint8Array {
   const { length } = bytes;
   for (let read = 0; read < length;) {
-    const count = readSync(file, bytes, read, length - read, position + read);
+    const count = readSome(file, bytes.subarray(read), position + read);
     if (count === 0) throw new StateDamage(`it ends before byte ${position + length}`);
     read += count;
   }
@@ -47,7 +58,7 @@ function readInto(bytes: Uint8Array, file: number, position: number): Uint8Array
 }
 
 /** Reads a block into the start of `buffer`, and verifies its checksum. */
-export function readBlock(file: number, block: Block, buffer: Uint8Array): Uint8Array {
+export function readBlock(file: Source, block: Block, buffer: Uint8Array): Uint8Array {
   const { position, check } = block;
   const bytes = readInto(buffer.subarray(0, block.bytes), file, position);
   if (crc32c(bytes) === check) return bytes;

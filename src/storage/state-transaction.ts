@@ -11,14 +11,13 @@
  * The catalogue lists the blocks in order. A catalogue entry with zero rows deletes all older rows of its
  * table. The header's checksum is seeded with the file's seed.
  */
-import { readSync } from "node:fs";
 import type { ByteWriter } from "../base/bytes.ts";
 import { ByteReader } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import { BLOCK_BYTES, type RowBlock } from "../wire/row-blocks.ts";
 import { FOLDER_TABLE } from "./format.ts";
 import { writeAll } from "./rewrite.ts";
-import { readWhole, type Block, type RowPlace } from "./state-rows.ts";
+import { readSome, readWhole, type Block, type RowPlace, type Source } from "./state-rows.ts";
 
 export const BEGIN_MARK = 0xd7;
 export const FRAME_HEAD_BYTES = 21;
@@ -37,8 +36,8 @@ export interface Frame {
 }
 
 /** The location of a frame. */
-export interface FramePlace {
-  readonly file: number;
+export interface FramePlace<File extends Source = number> {
+  readonly file: File;
   readonly seed: number;
   readonly start: number;
 }
@@ -150,9 +149,13 @@ export class Transaction {
 }
 
 /** Reads a frame's sequence number and end offset from its header. Returns null if there is no valid header. */
-export function readFrameHead({ file, seed, start }: FramePlace): Omit<Frame, "blocks"> | null {
+export function readFrameHead({
+  file,
+  seed,
+  start,
+}: FramePlace<Source>): Omit<Frame, "blocks"> | null {
   const head = new Uint8Array(FRAME_HEAD_BYTES);
-  readSync(file, head, 0, FRAME_HEAD_BYTES, start);
+  readSome(file, head, start);
   const reader = new ByteReader(head);
   const mark = reader.u8();
   const end = start + FRAME_HEAD_BYTES + reader.ordered();
@@ -164,7 +167,7 @@ export function readFrameHead({ file, seed, start }: FramePlace): Omit<Frame, "b
 }
 
 /** Reads a frame's header and catalogue. Returns null if either is incomplete or damaged. */
-export function readFrame(place: FramePlace, size: number): Frame | null {
+export function readFrame(place: FramePlace<Source>, size: number): Frame | null {
   const head = readFrameHead(place);
   const body = place.start + FRAME_HEAD_BYTES;
   if (head === null || head.end > size || head.end < body + FRAME_END_BYTES) return null;

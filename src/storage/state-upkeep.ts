@@ -107,6 +107,7 @@ export class StateUpkeep {
   closed(): void {
     this.#merge?.return?.();
     this.#merge = null;
+    this.#verification?.return?.(null);
     this.#verification = null;
     this.#repair = null;
   }
@@ -123,7 +124,7 @@ export class StateUpkeep {
     if (performance.now() < this.#verifyAtMs) return false;
     try {
       const state = this.#host.open();
-      this.#verification ??= state.verify();
+      this.#verification ??= this.#verify(state);
       let step = this.#verification.next();
       for (let left = STEP_BYTES * (this.#isSuspect ? SUSPECT_FACTOR : 1); step.done !== true;) {
         left -= step.value;
@@ -141,6 +142,12 @@ export class StateUpkeep {
     this.#verification = null;
     this.#verifyAtMs = performance.now() + this.#host.verifyPauseMs;
     return this.#repair !== null;
+  }
+
+  /** A read that has failed used the page cache, whose copy may be damaged although the disk is intact. */
+  *#verify(state: StateFile): Generator<number, Finding | null, void> {
+    const finding = this.#isSuspect ? yield* state.verify() : null;
+    return finding ?? (yield* state.verifyDisk());
   }
 
   #beginRepair(state: StateFile, finding: Finding): void {
