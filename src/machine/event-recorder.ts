@@ -50,6 +50,11 @@ export class EventRecorder {
     this.sender = sender ?? NO_SENDER;
   }
 
+  /** True during an operation or a read that is part of an entry. */
+  get isInOperation(): boolean {
+    return this.#operation !== NO_OPERATION;
+  }
+
   endOperation(): void {
     this.beginOperation(NO_OPERATION, null);
     this.senderAddress = "";

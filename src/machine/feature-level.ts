@@ -206,6 +206,8 @@ export const FEATURES = {
   earlyAnswers: 12,
 
   // Level 13.
+  /** LOCK.WATCH in a script returns the version before its own entry. */
+  scriptWatchVersion: 13,
   /** Scripts are limited by the fuel that the interpreter counts, see `script/README.md`. */
   scriptFuel: 13,
   /** Reports name the Sentinel master. Nothing is stored, so this depends on the releases and not on the level in use. */

@@ -16,6 +16,7 @@ import { valueOf } from "./keyspace/string-operations.ts";
 import { FEATURES } from "./feature-level.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { COPIED_STEP_BYTES, SCANNED_STEPS } from "./keyspace/work-counter.ts";
+import { withPreviousVersion } from "./locks/lock-view.ts";
 import { nameIn } from "./namespace.ts";
 import type { EvalOperation, Operation } from "./operation.ts";
 import type { OperationHost } from "./operations/definition.ts";
@@ -110,10 +111,19 @@ export class RunningScript implements ScriptHost, DirectCommands {
         if (this.#readOnly && (command.write || isWrite(command.operation))) {
           return WRITE_IN_READ_ONLY_SCRIPT;
         }
-        return command.finish === undefined
-          ? this.#run(command.operation)
-          : command.finish(this.#run(command.operation));
+        if (command.finish === undefined) return this.#run(command.operation);
+        return this.#correctVersion(
+          command.operation,
+          command.finish(this.#run(command.operation)),
+        );
     }
+  }
+
+  /** Call this after LOCK.WATCH has compared the versions, because earlier writes of the entry count as a change. */
+  #correctVersion({ kind }: Operation, reply: Reply): Reply {
+    const { events, level } = this.#keyspace;
+    const isMidEntry = kind === "lock-state" && events.isInOperation;
+    return isMidEntry && level >= FEATURES.scriptWatchVersion ? withPreviousVersion(reply) : reply;
   }
 
   #publish(channel: string, message: string, sharded = false): Reply {

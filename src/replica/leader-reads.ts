@@ -18,6 +18,7 @@ import type { ReplySink } from "../group/request.ts";
 import { isOriginSink } from "../group/request.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import { upgrade } from "../machine/legacy/json-commands.ts";
+import { withPreviousVersion } from "../machine/locks/lock-view.ts";
 import type { PlacedRead } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
 import { isHeavy } from "../machine/operations/heavy.ts";
@@ -29,15 +30,10 @@ import type { PendingRead } from "./read-index.ts";
 import { ReadIndexQueue } from "./read-index.ts";
 import type { SliceBudget } from "./slice-budget.ts";
 
-/**
- * A lock's version names a whole entry. If writes of that entry follow the read, LOCK.WATCH gets the previous version,
- * or its next call would miss them. `READ_VERSION` asks for an upper limit, and stays as it is.
- */
+/** The reply to a read that writes of its entry follow. `READ_VERSION` asks for an upper limit, and stays as it is. */
 function midEntryReply({ operation, reply }: PlacedRead): Reply {
-  if (operation.kind !== "lock-state" || operation.db === USERS_DATABASE || !Array.isArray(reply))
-    return reply;
-  const [version, state] = reply as [number, Reply];
-  return [version - 1, state];
+  const isWatch = operation.kind === "lock-state" && operation.db !== USERS_DATABASE;
+  return isWatch ? withPreviousVersion(reply) : reply;
 }
 
 type ReadMethod = "read" | "trialRead";

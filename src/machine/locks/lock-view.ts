@@ -61,6 +61,16 @@ export function lockState(keyspace: Keyspace, { db, key }: LockStateOperation): 
   return [keyspace.lockVersion, lockInfo(keyspace, { kind: "lock-info", db, key })];
 }
 
+/**
+ * Corrects a reply of {@link lockState} that writes of the same entry may follow. A version names a whole entry, so the
+ * client gets the previous one, or its next LOCK.WATCH would miss those writes.
+ */
+export function withPreviousVersion(reply: Reply): Reply {
+  if (!Array.isArray(reply)) return reply;
+  const [version, state] = reply as [number, Reply];
+  return [version - 1, state];
+}
+
 /** Returns the fields of LOCK.INFO. Later releases may add fields. */
 export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null): [Reply, Reply][] {
   const { nowMs } = keyspace;
