@@ -263,7 +263,11 @@ export class LockRequestTracker implements RequestHost {
         // Below the feature level `leaderAnswers`, ignore the result, because it may be ahead of this node's own
         // log.
         if (isError(reply) || this.#readsOwnLog(group)) {
-          for (const request of requests) request.lookupFailed();
+          for (const request of requests) {
+            request.lookupFailed();
+            // A client that is cut off from the leader must still learn of a lost lock.
+            request.runAfterGrant(askedMs);
+          }
           return;
         }
         // `noteDelay` has scheduled another status check.

@@ -124,13 +124,16 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   readonly deadlineTick: number = 0;
   /** The boot time at which a request that waits was made. Its lease cannot have started earlier. */
   readonly #askedMs: Millis = 0;
-  readonly #keyCount: number = 1;
+  /** Null if the request can only name one key. */
+  readonly #keys: readonly string[] | null = null;
   /** True for BIND: the grant ends with the session. */
   readonly #isBound: boolean = false;
   /** The blocking pop command, such as BLPOP, or null for a lock request. */
   readonly #pop: ElementRequest | null = null;
   readonly #host: RequestHost;
   #state: State = SENT;
+  /** The tasks of {@link afterGrantOf}, and the boot time of the latest. */
+  #afterGrant: { readonly tasks: (() => void)[]; sinceMs: Millis } | null = null;
 
   /** `subject` is the operation, or the id of the ticket to claim. */
   constructor(
@@ -153,7 +156,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     }
     this.db = subject.db;
     this.key = subject.kind === "lock-acquire" ? subject.key : (subject.keys[0] ?? "");
-    this.#keyCount = subject.kind === "lock-acquire" ? 1 : subject.keys.length;
+    if (subject.kind !== "lock-acquire") this.#keys = subject.keys;
     this.waits = isWait(subject);
     if (this.waits) this.#askedMs = host.context.clock.boottimeMs();
     this.deadlineTick = tick + Math.ceil(subject.waitMs / timings.tickMs) + requestTicks;
@@ -173,6 +176,31 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   /** True if a wait that ends with `reply` has received a lock, which may have a lease. */
   isGrant(reply: Reply): boolean {
     return this.#pop === null && !isNegative(reply);
+  }
+
+  /** A wait may not have been granted at all, as in an upgrade. A status check then ends the delay. */
+  afterGrantOf(key: string, task: () => void): void {
+    const isAboutKey = this.ticket !== 0 || (this.#keys?.includes(key) ?? key === this.key);
+    if (!isAboutKey || this.#pop !== null || this.isFinished) {
+      task();
+      return;
+    }
+    const { clock, scheduler } = this.#host.context;
+    this.#afterGrant ??= { tasks: [], sinceMs: 0 };
+    this.#afterGrant.sinceMs = clock.boottimeMs();
+    this.#afterGrant.tasks.push(task);
+    if (!this.waits) return;
+    scheduler.defer(() => {
+      if (this.#afterGrant?.tasks.at(-1) === task) this.#host.lookUp([this]);
+    });
+  }
+
+  /** Runs the tasks of {@link afterGrantOf}, unless one is newer than the status check that was sent at `askedMs`. */
+  runAfterGrant(askedMs: Millis): void {
+    const waiting = this.#afterGrant;
+    if (waiting === null || askedMs < waiting.sinceMs) return;
+    this.#afterGrant = null;
+    for (const task of waiting.tasks) task();
   }
 
   // ── the command's sink ──────────────────────────────────────────────────────────────────────────
@@ -319,7 +347,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
       return;
     }
     this.#markArrived();
-    if (found === "waiting") return;
+    if (found === "waiting") {
+      this.runAfterGrant(askedMs);
+      return;
+    }
     if (!this.isGrant(found.reply)) {
       this.ended(found);
       return;
@@ -327,7 +358,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     const reply = this.#current(found.reply, askedMs);
     // The status check omits locks that the owner already held through other requests, so the reply would be
     // incomplete.
-    if (found.keys < this.#keyCount) this.withdraw(errors.WAIT_UNKNOWN);
+    if (found.keys < (this.#keys?.length ?? 1)) this.withdraw(errors.WAIT_UNKNOWN);
     else if (reply === null) this.#host.lookUp([this]);
     else this.ended({ ...found, reply });
   }
@@ -536,6 +567,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.session.requests.delete(this);
     this.#host.table.removeWait(this);
     this.replyToClient(reply);
+    if (this.#afterGrant !== null) this.runAfterGrant(Infinity);
   }
 
   get #isNx(): boolean {

@@ -199,6 +199,19 @@ export class Connection implements ReplyOwner, Subscriber {
     if (this.#output.writer.length >= OUTPUT_PAUSE_BYTES) this.flush();
   }
 
+  /** Sends a RESP3 push message after the pending replies, except that of a blocked command. */
+  pushAfterReplies(message: Message): void {
+    if (this.lifecycle.isClosed || this.lifecycle.isEnding) return;
+    const { queue } = this.#output;
+    const pending = this.#pendingPush();
+    pending.reply = message.reply;
+    pending.done = true;
+    if (queue.insertBefore(this.input.blocked, pending)) {
+      queue.holds(pending, replyBytes(message.reply, REPLY_BYTES_MAX));
+      if (queue.replyBytes > CONNECTION_REPLY_BYTES_MAX) this.cutOff();
+    } else this.push(message);
+  }
+
   get isSubscribed(): boolean {
     return this.session.isMonitor || isSubscriber(this.session);
   }
@@ -417,7 +430,11 @@ export class Connection implements ReplyOwner, Subscriber {
   }
 
   #queuePush(reply: Reply): void {
-    const pending = new PendingReply(this, {
+    this.#output.queue.pushDone(this.#pendingPush(), reply, replyBytes(reply, REPLY_BYTES_MAX));
+  }
+
+  #pendingPush(): PendingReply {
+    return new PendingReply(this, {
       args: NO_ARGUMENTS,
       requestBytes: 0,
       startedAtMs: this.input.chunkAtMs,
@@ -428,7 +445,6 @@ export class Connection implements ReplyOwner, Subscriber {
       client: "",
       finish: undefined,
     });
-    this.#output.queue.pushDone(pending, reply, replyBytes(reply, REPLY_BYTES_MAX));
   }
 
   #takeSilence(): boolean {

@@ -4,6 +4,7 @@
  * The commands of a pipeline can finish in any order, but RESP has no request ids, so a reply is written only after all
  * earlier ones. The queue is a linked list. While it is empty, the connection writes replies directly.
  */
+import { present } from "../base/assert.ts";
 import type { ClientIdentity } from "../base/client-identity.ts";
 import type { Reply } from "../base/reply.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
@@ -104,6 +105,8 @@ export class PendingReply implements RoutedSink, ClientContext {
 export class ReplyQueue {
   #head: PendingReply | null = null;
   #tail: PendingReply | null = null;
+  /** The entry that was inserted last, which saves a search when several are inserted at one place. */
+  #inserted: PendingReply | null = null;
   #length = 0;
   #requestBytes = 0;
   #replyBytes = 0;
@@ -149,6 +152,22 @@ export class ReplyQueue {
     this.push(pending);
     this.#pushes += 1;
     this.holds(pending, bytes);
+  }
+
+  /** Inserts a push message before `next`, or at the end if that is null. Returns false instead if it would be first. */
+  insertBefore(next: PendingReply | null, pending: PendingReply): boolean {
+    if (this.#head === next) return false;
+    if (next === null) {
+      this.push(pending);
+      return true;
+    }
+    let before = this.#inserted?.next === next ? this.#inserted : this.#head;
+    while (before !== null && before.next !== next) before = before.next;
+    present(before, "a blocked command is in the queue").next = pending;
+    pending.next = next;
+    this.#inserted = pending;
+    this.#length += 1;
+    return true;
   }
 
   /** Records the size of a queued reply. It is counted until the reply leaves the queue. */

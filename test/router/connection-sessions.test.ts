@@ -63,7 +63,7 @@ function sessionCommands({ core }: TestNode): (id: string | null) => Answer {
     defer: () => answer,
     block: () => answer,
     blockedBy: () => undefined,
-    push: () => undefined,
+    pushAfterReplies: () => undefined,
   };
   return (resume) => {
     answer = new Answer();

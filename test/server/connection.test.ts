@@ -346,6 +346,27 @@ suite(
       items: ["subscribe", name, 1],
     });
 
+    test("a push about a lock follows the pending replies, but not that of a blocked command", async () => {
+      await withConnection(async ({ client, connection }) => {
+        let text = "";
+        client.on("data", (chunk) => (text += chunk.toString("latin1")));
+        connection.session.protocol = 3;
+        const push = (name: string): void => connection.pushAfterReplies(new Frame([name]));
+        push("a");
+        const pending = connection.defer([], undefined, true);
+        push("c");
+        const blocked = connection.block(undefined);
+        push("d");
+        push("e");
+        pending.resolve("b");
+        push("f");
+        await until("the pushes", () => text.includes("f"));
+        blocked.resolve("g");
+        await until("the last reply", () => text.includes("g"));
+        assert.equal([text.replaceAll(/[^a-z]/g, ""), connection.pendingReplies], ["abcdefg", 0]);
+      });
+    });
+
     for (const protocol of [2, 3] as const) {
       const type = protocol === 2 ? "\\*" : ">";
       const sent = (text: string): string =>

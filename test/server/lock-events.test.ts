@@ -32,7 +32,7 @@ function client(protocol: 2 | 3 = 3): Client {
         return made.protocol;
       },
     },
-    push: ({ reply }: Frame) => {
+    pushAfterReplies: ({ reply }: Frame) => {
       told.push(reply.items);
     },
   };

@@ -31,6 +31,6 @@ export interface LockConnection {
   block(finish: ((reply: Reply) => Reply) | undefined): RoutedSink;
   /** Registers the request that {@link block} waits for. Does nothing if the request has already replied. */
   blockedBy(blocker: Blocker): void;
-  /** Sends a push message. */
-  push(frame: Frame): void;
+  /** Sends a push message after the pending replies, except that of a blocked command. */
+  pushAfterReplies(frame: Frame): void;
 }

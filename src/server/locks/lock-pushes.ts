@@ -4,6 +4,8 @@
  *
  *     name, key, owner, token, event, reason, database
  *
+ * A node can learn of a loss before it has delivered the grant. The push then waits for the grant's reply.
+ *
  * A client that deletes another client's lock looks like a holder that releases its own, so no `lock-lost` is sent.
  */
 import { maySeeLock } from "../../commands/access/visibility.ts";
@@ -35,12 +37,18 @@ export class LockPushes {
     if (known?.session === id) return;
     known?.stop();
     const stop = this.#source.subscribe({ kinds: KINDS, about: { session: id } }, (events) => {
-      if (connection.session.protocol !== 3) return;
+      // Only the last request of a connection can block it.
+      const blocked = connection.session.blocked ? [...session.requests].at(-1) : undefined;
       for (const { key, owner, token, kind, reason, db } of events) {
         // The session may have been taken over from another user.
         if (!maySeeLock(connection.session, db, key)) continue;
         const name = kind === "revoked" ? "lock-revoked" : "lock-lost";
-        connection.push(new Frame([name, key, owner, token, kind, reason, shownDatabase(db)]));
+        const frame = new Frame([name, key, owner, token, kind, reason, shownDatabase(db)]);
+        const send = (): void => {
+          if (connection.session.protocol === 3) connection.pushAfterReplies(frame);
+        };
+        if (blocked === undefined) send();
+        else blocked.afterGrantOf(key, send);
       }
     });
     this.#subscriptions.set(connection, { session: id, stop });

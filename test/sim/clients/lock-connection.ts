@@ -140,7 +140,7 @@ export class SimConnection implements LockConnection {
     if (this.#blocked) this.#blocker = blocker;
   }
 
-  push(): void {
+  pushAfterReplies(): void {
     // These clients ignore push messages.
   }
 
