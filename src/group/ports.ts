@@ -67,6 +67,8 @@ export interface ForwardPort {
   sentMsOf(sequence: number): Millis | null;
   /** Replies to a write, unless it has had its reply. Returns false, with no effect, while an earlier request has none. */
   answerInOrder(sequence: number, reply: Reply): boolean;
+  /** True while the leader's own reply to a request of {@link answerInOrder} is awaited. */
+  readonly hasUnconfirmedAnswers: boolean;
   /** Sends the requests that are ready. Called whenever the replica loop processes the group. */
   flush(): void;
   /** Handles timeouts and retries. Called once per tick. */

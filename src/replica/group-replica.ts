@@ -355,7 +355,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     const { tick, requestTicks } = this.#context;
     if (this.#hasWorkingLeader()) this.#ledTick = tick;
     if (this.isApplying) this.backlog.countBusyTick();
-    if (this.idle && !this.forwards.held) return;
+    if (this.idle && !this.forwards.held && !this.forwards.hasUnconfirmedAnswers) return;
     const { graceTicks } = this.backlog;
     const lateTick = tick - requestTicks - graceTicks;
     this.proposals.expire(lateTick, {

@@ -35,6 +35,7 @@ import type { InFlightLimit } from "../group/in-flight-limit.ts";
 import type { KeyWitness } from "../group/key-witness.ts";
 import { NO_OP } from "../group/no-op.ts";
 import type { ForwardPort, ForwardRequest, ForwardVisitor, SentRequest } from "../group/ports.ts";
+import { UnconfirmedAnswers } from "./unconfirmed-answers.ts";
 
 /** Each resend repeats the whole queue. With the default timing, a silent leader receives one every 8 s. */
 const RESEND_FACTOR_MAX = 4;
@@ -145,6 +146,7 @@ export class ForwardQueue implements ForwardPort {
    * number.
    */
   readonly #witnesses = new Map<number, KeyWitness>();
+  readonly #unconfirmed = new UnconfirmedAnswers();
   #nextSequence = 1;
   /**
    * The highest sequence number of a completed write, and the highest of a write that may have run before the
@@ -173,6 +175,10 @@ export class ForwardQueue implements ForwardPort {
 
   get size(): number {
     return this.#sent.size + this.#unsent.length;
+  }
+
+  get hasUnconfirmedAnswers(): boolean {
+    return this.#unconfirmed.size > 0;
   }
 
   get full(): boolean {
@@ -263,7 +269,10 @@ export class ForwardQueue implements ForwardPort {
   received(from: NodeId, message: ForwardedMessage): void {
     if (message.boot !== this.#context.boot) return;
     const item = this.#sent.get(message.sequence);
-    if (item === undefined) return;
+    if (item === undefined) {
+      this.#unconfirmed.releaseThrough("sequence", message.sequence);
+      return;
+    }
     this.#progressTick = this.#context.tick;
     this.#silences = 0;
     if (message.outcome === "reply") this.#answered(item, message.reply, message.attempt);
@@ -280,6 +289,7 @@ export class ForwardQueue implements ForwardPort {
     if (sequence !== this.#floor) return false;
     this.#progressTick = this.#context.tick;
     this.#silences = 0;
+    this.#unconfirmed.add(item.context, { sequence, tick: this.#context.tick });
     this.#answered(item, reply, item.attempts);
     return true;
   }
@@ -365,6 +375,8 @@ export class ForwardQueue implements ForwardPort {
       const undecided = !item.read && item.exposures > 0;
       this.settle(item, undecided ? this.#undecidedError : this.#noLeaderError);
     }
+    // A lost reply is not requested again.
+    this.#unconfirmed.releaseThrough("tick", tick - timings.forwardRetryMs / timings.tickMs);
     const { afterTicks, reply } = this.#unsentTimeout();
     let late = 0;
     for (; late < this.#unsent.length; late += 1) {
@@ -396,6 +408,7 @@ export class ForwardQueue implements ForwardPort {
       this.#load.remove(1, item.bytes);
       item.reply(error);
     }
+    this.#unconfirmed.releaseThrough("sequence", Infinity);
   }
 
   /** Sends no-ops for abandoned writes, which the leader may not have proposed yet. */

@@ -71,6 +71,10 @@ export class Lane {
    */
   progressTick = 0;
   isAdvancing = false;
+  /** The number of groups with an early answer that the leader has not repeated yet: see `UnconfirmedAnswers`. */
+  unconfirmedGroups = 0;
+  /** Called once, when {@link unconfirmedGroups} returns to 0. */
+  onConfirmed: (() => void) | null = null;
   /** The number of sends and of replies, and the highest `sendIndex` that has a reply. */
   #sent = 0;
   #replied = 0;

@@ -272,6 +272,17 @@ export class Connection implements ReplyOwner, Subscriber {
     else this.input.postpone(command);
   }
 
+  /** Like {@link inTurn}, but the leader must also have applied the writes that this node has answered early. */
+  onceConfirmed(command: () => void): void {
+    this.inTurn(() => {
+      if (this.lane.unconfirmedGroups === 0) command();
+      else {
+        this.holdBack(command);
+        this.lane.onConfirmed = () => this.release();
+      }
+    });
+  }
+
   /** Like {@link inTurn}, but the command also waits until {@link release} is called. */
   holdBack(command: () => void): void {
     this.input.holdBack(command);

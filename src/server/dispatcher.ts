@@ -301,7 +301,7 @@ export class Dispatcher {
       }
       case "publish": {
         const { db } = connection.session;
-        connection.inTurn(() => {
+        connection.onceConfirmed(() => {
           connection.reply(publish(plan, db, this.#port), args);
         });
         return;

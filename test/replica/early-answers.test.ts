@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { NEAR_FOR_MS } from "../../src/paxos/shared-votes.ts";
+import { Lane } from "../../src/router/lane.ts";
 import { pttl } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import type { ClusterOptions } from "./cluster-world.ts";
@@ -195,6 +196,23 @@ suite("replica/early-answers", (test) => {
     const write = two.write(0, setNx("k", "owner"));
     world.until("a reply", () => read.replies.length + write.replies.length > 0);
     assert.equal([read.replies, write.replies], [[null], [OK]]);
+  });
+
+  test("an early answer is unconfirmed until the leader has replied, or its reply is overdue", () => {
+    for (const isLost of [false, true]) {
+      const { world, two } = start();
+      const lane = new Lane();
+      two.core.router.send(0, setNx("k", "owner"), "write", {
+        context: { lane },
+        resolve: () => undefined,
+      });
+      world.until("the early answer", () => lane.unconfirmedGroups === 1);
+      if (isLost) world.cut(2);
+      world.pass(ROUND_TRIP_MS + 5);
+      assert.is(lane.unconfirmedGroups, Number(isLost));
+      world.pass(2_000);
+      assert.is(lane.unconfirmedGroups, 0);
+    }
   });
 
   test("a waiter's early grant has no more than the remaining lease", () => {

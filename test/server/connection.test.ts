@@ -7,6 +7,7 @@ import type { PushReply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
 import { systemClock, systemScheduler } from "../../src/node/clock.ts";
 import { RequestDecoder } from "../../src/resp/decoder.ts";
+import { UnconfirmedAnswers } from "../../src/router/unconfirmed-answers.ts";
 import type { OutputLimits } from "../../src/server/connection-output.ts";
 import type { ConnectionHost } from "../../src/server/connection.ts";
 import { Connection } from "../../src/server/connection.ts";
@@ -65,7 +66,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
     needsPassword: () => stage.needsPassword,
     dispatch: (args, connection) => {
       if (args[0] === "PUBLISH") {
-        connection.inTurn(() => {
+        connection.onceConfirmed(() => {
           stage.published.push(args[1] ?? "");
           connection.reply(stage.published.length, args);
         });
@@ -344,6 +345,25 @@ suite(
     const confirmation = (name: string): PushReply => ({
       kind: "push",
       items: ["subscribe", name, 1],
+    });
+
+    test("PUBLISH waits until the early answers of all groups are confirmed", async () => {
+      await withConnection(async ({ client, waiting, published }) => {
+        client.write("WRITE\r\nWRITE\r\nPUBLISH a\r\nPUBLISH b\r\n");
+        await until("the writes", () => waiting.length === 2);
+        const groups = waiting.map((pending) => {
+          const answers = new UnconfirmedAnswers();
+          answers.add(pending, { sequence: 7, tick: 0 });
+          pending.resolve(OK);
+          return answers;
+        });
+        for (const answers of groups) {
+          answers.releaseThrough("sequence", 6);
+          assert.equal(published, []);
+          answers.releaseThrough("sequence", 7);
+        }
+        await until("the messages", () => published.join() === "a,b");
+      });
     });
 
     test("a push about a lock follows the pending replies, but not that of a blocked command", async () => {
