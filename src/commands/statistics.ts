@@ -35,6 +35,8 @@ export interface GroupStatistics {
   readonly leaderless: boolean;
   /** True if the group rejects writes because too few of its members have a working disk. */
   readonly refusesWrites: boolean;
+  /** The number of early answers from the local replica. */
+  readonly earlyAnswers: number;
   /** The number of members whose state differs from that of the local replica. */
   readonly mismatches: number;
   readonly isQuarantined: boolean;

@@ -44,6 +44,8 @@ export interface HostedGroup {
   readonly ageMs: Millis | null;
   /** While a follower applies an entry from which it may answer early, an upper limit for its age. Otherwise null. */
   readonly earlyAgeMs: Millis | null;
+  /** Counts the replies and grants that this node has delivered before the leader's arrived. */
+  readonly early: { count: number };
   /** Followers may have answered writes from this time on that this leader has not applied. Null if there are none. */
   readonly behindSinceMs: WallMillis | null;
   /** The size of the group's log on disk. */

@@ -176,6 +176,11 @@ const ROWS: readonly Row[] = [
     read: groups(({ isHosted, appliedIndex }) => (isHosted ? appliedIndex : null)),
   },
   {
+    name: "paxlock_group_early_answers_total",
+    help: "Replies to writes and grants to waiters that this follower delivered without waiting for the leader's reply, per hosted group",
+    read: groups(({ isHosted, earlyAnswers }) => (isHosted ? earlyAnswers : null)),
+  },
+  {
     name: "paxlock_group_log_bytes",
     help: "Size of the group's log on this node's disk",
     read: groups(({ logBytes }) => logBytes),

@@ -12,6 +12,7 @@ import type { Entry } from "../machine/entry.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Operation } from "../machine/operation.ts";
 import { slotsOf } from "../machine/operations/table.ts";
+import { isQueued } from "../machine/results.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { GroupState } from "./group-state.ts";
 
@@ -73,6 +74,8 @@ export class EarlyAnswers {
   readonly held: { readonly sequence: number; readonly reply: Reply }[] = [];
   /** The entry that is being applied, if it was committed with a shared vote. */
   entry: Entry | null = null;
+  /** See `HostedGroup.early`. */
+  count = 0;
   readonly #group: GroupState;
   readonly #context: PeerContext;
   readonly #forwards: ForwardPort;
@@ -130,7 +133,9 @@ export class EarlyAnswers {
     if (!this.#isTrusted) this.held.length = 0;
     let done = 0;
     for (const { sequence, reply } of this.held) {
+      const isUnanswered = this.#forwards.sentMsOf(sequence) !== null;
       if (!this.#forwards.answerInOrder(sequence, reply)) break;
+      if (isUnanswered && !isQueued(reply)) this.count += 1;
       done += 1;
     }
     this.held.splice(0, done);

@@ -142,7 +142,10 @@ export class LockRequestTracker implements RequestHost {
     if (ageMs === null || ageMs > promptMs(this.context)) return;
     const request = this.#find(group, end);
     const reply = grantAfter(end.reply, ageMs);
-    if (request?.isQueued === true && request.isGrant(reply)) request.ended({ ...end, reply });
+    if (request?.isQueued !== true || !request.isGrant(reply)) return;
+    const { hosted } = this.context.group(group);
+    if (hosted !== null) hosted.early.count += 1;
+    request.ended({ ...end, reply });
   }
 
   /**

@@ -170,6 +170,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
           leader: summary.leaderless ? 0 : summary.leader,
           leaderless: summary.leaderless,
           refusesWrites: summary.refusesWrites,
+          earlyAnswers: hosted?.early.count ?? 0,
           mismatches: hosted?.agreement.mismatches.length ?? 0,
           isQuarantined: hosted?.agreement.isQuarantined ?? false,
           isDownEverywhere: failed.has(id),

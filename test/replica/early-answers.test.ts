@@ -37,6 +37,7 @@ suite("replica/early-answers", (test) => {
       assert.is(trips(answer), 1);
       world.pass(200);
       assert.equal(answer.replies, [OK]);
+      assert.is(node.group(0).early.count, node.leads(0) ? 0 : 1);
     }
   });
 
@@ -45,6 +46,7 @@ suite("replica/early-answers", (test) => {
     for (const options of [{ nodes: 5 }, { leases: [1] }, ...older]) {
       const { trips, two } = start(options);
       assert.is(trips(two.write(0, setNx("k", "owner"))), 2, JSON.stringify(options));
+      assert.is(two.group(0).early.count, 0);
     }
   });
 
@@ -224,6 +226,7 @@ suite("replica/early-answers", (test) => {
     const releasedMs = world.clock.monotonicMs();
     holder.release("0", "holder");
     assert.is(trips(waiter), 0);
+    assert.is(two.group(0).early.count, 1);
     const [, toldMs] = world.answered(waiter) as [string, number];
     const leftMs = releasedMs + 1_000 - world.clock.monotonicMs();
     assert.ok(toldMs <= leftMs && toldMs > leftMs - ROUND_TRIP_MS, `${toldMs} of ${leftMs} ms`);
