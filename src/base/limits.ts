@@ -460,6 +460,36 @@ export const TENANT_BURST_STEPS = 500_000;
  */
 export const TENANT_DEBTOR_STEPS = 5_000;
 
+/** Steps per lock script while a tenant is throttled. Such a script may renew many locks, or search a long queue. */
+export const TENANT_LOCK_SCRIPT_STEPS = 100_000;
+
+/** CPU time that a tenant earns on each node for each request that its RATE allows. */
+export const TENANT_REQUEST_CPU_MS = 0.1;
+
+/**
+ * CPU time per second that a tenant may cause on each node. Further work delays its commands. A `RATE` above 500 raises
+ * the limit in proportion.
+ */
+export const TENANT_CPU_MS_LEAST = 50;
+
+/** CPU time of an ordinary request. RATE already limits such requests, so only the excess is charged. */
+export const TENANT_FREE_CPU_MS = 0.25;
+
+/** Longest delay for CPU time that a tenant has already used. Measurements can be wrong, so their effect must end soon. */
+export const TENANT_CPU_DEBT_MS_MAX = 2_000;
+
+/**
+ * Delay of a tenant's pipeline on a connection that uses locks. The delayed commands then fail with `QUOTA`, because a
+ * renewal may be queued after them.
+ */
+export const TENANT_LOCK_DELAY_MS_MAX = 500;
+
+/** Time for which a node serves one tenant's subscribers before it returns to the event loop. It is about one fsync. */
+export const TENANT_SLICE_MS = 1;
+
+/** Scripts and transactions that a tenant may start on a node before the cost of the first ones is known. */
+export const TENANT_WINDOW_START = 2;
+
 /**
  * A request with more steps than {@link TENANT_BURST_STEPS} throttles its tenant as if RATE were at most this value.
  * Such requests then take less than one percent of the time, and stay out of the other tenants' p99.
@@ -531,6 +561,12 @@ export const PATTERN_FREE_COMPARISONS = 4;
  * For a message, the node disconnects the subscribers of the patterns that it could not finish.
  */
 export const PATTERN_COMPARISONS_MAX = 20_000_000;
+
+/**
+ * Comparisons of a tenant's message with one pattern. Other tenants wait during a match, so the subscribers of a slower
+ * pattern are disconnected.
+ */
+export const TENANT_PATTERN_COMPARISONS_MAX = 1_000_000;
 
 /** Length of a client or library name. `CLIENT LIST` returns these names for every connection. */
 export const CLIENT_NAME_BYTES_MAX = 1024;
@@ -908,7 +944,10 @@ export const LOCK_REQUESTS_CONNECTION_MAX = 10_000;
  */
 export const LOCK_CLEANUPS_MAX = 400_000;
 
-/** Waiting `LOCK.WATCH` and `LOCK.TICKET` commands. To limit memory use, further commands receive `TRYAGAIN`. */
+/**
+ * Waiting `LOCK.WATCH` and `LOCK.TICKET` commands. To limit memory use, further commands receive `TRYAGAIN`. A tenant
+ * may use half of what others leave free.
+ */
 export const LOCK_WATCHERS_MAX = 100_000;
 
 /**
@@ -972,9 +1011,18 @@ export const SUBSCRIPTIONS_BYTES_MAX = 128 * 1024 * 1024;
  * Distinct subscription patterns on a node. Every published message is matched against every pattern. A tenant may use
  * half of what others leave free.
  *
- * A short pattern takes about 120 ns, and matching blocks the node.
+ * A short pattern takes up to 120 ns.
  */
 export const PATTERNS_MAX = 4_096;
+
+/**
+ * Memory for messages that wait for delivery on a node. Each tenant, and all other clients together, may use half of what
+ * the rest leave free. At the limit, the subscribers that may miss a message are disconnected.
+ */
+export const DELIVERY_BYTES_MAX = 64 * 1024 * 1024;
+
+/** Time for which a message waits for delivery on a node. The subscribers that may miss it are then disconnected. */
+export const DELIVERY_WAIT_MS_MAX = 30_000;
 
 /**
  * Sentinel master names that a node remembers. A failover publishes `+switch-master` once for each master name that
@@ -1009,7 +1057,7 @@ export const SUBSCRIPTION_QUERIES_MAX = 65_536;
 export const SUBSCRIPTION_QUERIES_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
- * Messages published by a script. Other requests wait while the messages are matched against subscription patterns.
+ * Messages published by a script. Every node keeps them in memory until they are delivered.
  *
  * A script that releases a lock publishes one.
  */
@@ -1028,7 +1076,7 @@ export const SCRIPT_MESSAGE_OVERHEAD_BYTES = 256;
 export const ENTRY_MESSAGES_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Keyspace notifications from one log entry. Notifications beyond the limit are dropped, so that they cannot block the
+ * Keyspace notifications from one log entry, per tenant. Notifications beyond the limit are dropped, so that they cannot block the
  * node.
  *
  * Most events produce two messages, and one command can delete a million keys.
@@ -1038,11 +1086,18 @@ export const ENTRY_KEY_EVENTS_MAX = 65_536;
 // --- client side caching --------------------------------------------------------------------------
 
 /**
- * Keys that a node tracks for client-side caching. At the limit, the oldest keys are invalidated.
+ * Keys that a node tracks for client-side caching. At the limit, the tenant with the most keys has its oldest ones
+ * invalidated.
  *
  * A key counts once per client and takes about 400 bytes. Redis does the same at `tracking-table-max-keys`.
  */
 export const TRACKED_KEYS_MAX = 262_144;
+
+/**
+ * Invalidations from one log entry, per tenant. Sending more would block the node, so its tracking clients are told to
+ * drop their whole caches instead.
+ */
+export const ENTRY_INVALIDATIONS_MAX = 32_768;
 
 /** Total size of the names of the keys that a node tracks. */
 export const TRACKED_NAMES_BYTES_MAX = 64 * 1024 * 1024;

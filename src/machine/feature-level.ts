@@ -214,6 +214,8 @@ export const FEATURES = {
   stableMaster: 13,
   /** Hash fields can have a TTL, which makes them holders. HEXPIRE, HSETEX and the related commands exist. */
   fieldExpiry: 13,
+  /** A throttled tenant pays for rejected scripts and may run longer lock scripts. Tenants share an entry's messages. */
+  tenantShares: 13,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -60,7 +60,7 @@ export class MachineState {
     // A group created after bootstrap starts at the feature level for slot moves, which all nodes supported when
     // it was created. It can then accept slots even while a node is down.
     if (group >= groups) this.keyspace.level = FEATURES.moves;
-    this.tenantWork = new TenantWork(this.keyspace);
+    this.tenantWork = new TenantWork(this.keyspace, this.scripts);
     this.replyWindows = new ReplyWindows(this.rows, limits.replyWindow);
   }
 

@@ -17,7 +17,7 @@ import { FEATURES } from "./feature-level.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { COPIED_STEP_BYTES, SCANNED_STEPS } from "./keyspace/work-counter.ts";
 import { withPreviousVersion } from "./locks/lock-view.ts";
-import { nameIn } from "./namespace.ts";
+import { nameIn, tenantOf } from "./namespace.ts";
 import type { EvalOperation, Operation } from "./operation.ts";
 import type { OperationHost } from "./operations/definition.ts";
 import { applyOperation, isWrite, operationKeys, reportRead } from "./operations/table.ts";
@@ -127,7 +127,8 @@ export class RunningScript implements ScriptHost, DirectCommands {
   }
 
   #publish(channel: string, message: string, sharded = false): Reply {
-    const error = this.#messages.charge(channel.length + message.length);
+    const tenant = this.#keyspace.level < FEATURES.tenantShares ? 0 : tenantOf(this.#db);
+    const error = this.#messages.charge(channel.length + message.length, tenant);
     if (error === null) this.#keyspace.events.message(channel, message, sharded);
     return error ?? 0;
   }

@@ -18,6 +18,7 @@ import {
   TENANT_DEBT_MS_MAX,
   TENANT_DEBTOR_STEPS,
   TENANT_FREE_STEPS,
+  TENANT_LOCK_SCRIPT_STEPS,
   TENANT_LONG_RATE_MAX,
   TENANT_REQUEST_MS_MAX,
   TENANT_REQUEST_STEPS,
@@ -32,10 +33,12 @@ import { sizeOf } from "./keyspace/item.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import type { TenantBounds } from "./keyspace/tenant-bounds.ts";
 import { SCANNED_STEPS, stepsOfBytes } from "./keyspace/work-counter.ts";
+import { isLockScript } from "./locks/libraries/lock-scripts.ts";
 import { isTenantDatabase } from "./namespace.ts";
 import type { Operation } from "./operation.ts";
 import { isCostly } from "./operations/table.ts";
 import { replyBytes } from "./reply-content.ts";
+import type { ScriptCache } from "./script-cache.ts";
 import type { TenantDebt } from "./state.ts";
 
 /** Commands whose work depends on a number among their arguments, and not on the size of their keys. */
@@ -46,8 +49,12 @@ const COSTLY_BY_NUMBER: ReadonlySet<string> = new Set([
   "zrandmember",
 ]);
 
+/** Rejected scripts keep their tenant throttled for at most this long, so that it recovers soon after it stops retrying. */
+const RETRY_DEBT_MS: Millis = 2_000;
+
 export class TenantWork {
   readonly #keyspace: Keyspace;
+  readonly #scripts: Pick<ScriptCache, "body">;
   /** The tenants' rate-limit debts caused by writes, by database. They are replicated. */
   readonly #writeDebts = new Map<number, TenantDebt>();
   /** The tenants' rate-limit debts caused by reads. Only the leader runs reads, so these debts are not replicated. */
@@ -58,8 +65,9 @@ export class TenantWork {
    */
   readonly #paidReads = new WeakSet<Operation>();
 
-  constructor(keyspace: Keyspace) {
+  constructor(keyspace: Keyspace, scripts: Pick<ScriptCache, "body">) {
     this.#keyspace = keyspace;
+    this.#scripts = scripts;
   }
 
   /** The replicated rate-limit debts of the tenants, by ascending database. */
@@ -101,7 +109,7 @@ export class TenantWork {
     const bytesBefore = keyspace.database(db).bytes;
     const eventsBefore = keyspace.history.selected;
     keyspace.scanned = 0;
-    const stepsMax = isInDebt ? TENANT_DEBTOR_STEPS : requestStepsMax(bounds);
+    const stepsMax = isInDebt ? this.#debtorStepsMax(operation) : requestStepsMax(bounds);
     work.begin(stepsMax, isInDebt);
     const reply = execute();
     const isCutShort = work.isCutShort;
@@ -115,9 +123,12 @@ export class TenantWork {
       TENANT_REQUEST_STEPS * events +
       SCANNED_STEPS * keyspace.scanned +
       stepsOfBytes(written + returned);
-    // The script was rolled back. It is not charged, so that retries do not prolong the debt.
     if (isInDebt && isLimitError(reply) && (isCutShort || steps >= stepsMax)) {
-      return debtError(owed, bounds);
+      if (keyspace.level < FEATURES.tenantShares) return debtError(owed, bounds);
+      const most = TENANT_BURST_STEPS + Math.floor(RETRY_DEBT_MS * stepsPerMs(bounds));
+      const total = Math.max(owed, Math.min(owed + steps, most));
+      if (total > owed) debts.set(db, { db, steps: total, atMs: nowMs });
+      return debtError(total, bounds);
     }
     if (steps > TENANT_FREE_STEPS && !isPaid) {
       const most = TENANT_BURST_STEPS + Math.floor(TENANT_DEBT_MS_MAX * stepsPerMs(bounds));
@@ -128,6 +139,13 @@ export class TenantWork {
     // reply.
     const isTooLarge = stepsOfBytes(returned) > stepsMax;
     return reading && (isCutShort || isTooLarge) ? TOO_MUCH_WORK : reply;
+  }
+
+  #debtorStepsMax(operation: Operation): number {
+    if (operation.kind !== "eval" || this.#keyspace.level < FEATURES.tenantShares)
+      return TENANT_DEBTOR_STEPS;
+    const body = this.#scripts.body(operation.sha) ?? operation.body ?? "";
+    return isLockScript(body) ? TENANT_LOCK_SCRIPT_STEPS : TENANT_DEBTOR_STEPS;
   }
 }
 
@@ -172,7 +190,7 @@ export function isAffordableInDebt(
     const item = keyspace.database(db).get(key);
     if (item !== undefined) bytes += sizeOf(item);
   }
-  return stepsOfBytes(bytes) <= TENANT_DEBTOR_STEPS;
+  return stepsOfBytes(bytes) <= (keyspace.work.stepsMax ?? Infinity);
 }
 
 function debtError(owed: number, bounds: TenantBounds): Reply {

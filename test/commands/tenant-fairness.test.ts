@@ -8,6 +8,8 @@ import {
 } from "../../src/base/limits.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
+import { isLockScript } from "../../src/machine/locks/libraries/lock-scripts.ts";
+import { MessageBudget } from "../../src/machine/message-budget.ts";
 import { clientScripts } from "../script/client-scripts.ts";
 import { suite } from "../support/suite.ts";
 import { Cluster } from "./tenant-fixture.ts";
@@ -76,13 +78,13 @@ suite("commands/tenant work", (test) => {
       "exceeded its 1000000 steps at the RATE of its tenant",
     );
     cluster = cluster.restarted();
-    const waitMs = retryMs(cluster.text(ENDLESS, loud));
+    const waitMs = retryMs(cluster.text("APPEND text x", loud));
     assert.is(waitMs, 997);
     assert.is(cluster.run(MEDIUM, quiet), 1);
     // Locks can still be taken and released without scripts.
     assert.is(cluster.text("SET lock me NX PX 1000", loud), "OK");
     assert.is(cluster.run("DELEX lock IFEQ me", loud), 1);
-    assert.is(retryMs(cluster.pass(waitMs - 1).text(MEDIUM, loud)), 1);
+    assert.is(retryMs(cluster.pass(waitMs - 1).text("APPEND text x", loud)), 1);
     assert.is(cluster.pass(1).run(MEDIUM, loud), 1);
   });
 
@@ -103,13 +105,12 @@ suite("commands/tenant work", (test) => {
     retryMs(cluster.text(MEDIUM, loud));
   });
 
-  test("a script of a tenant that has overdrawn its RATE is rolled back before any expensive command, at no charge", () => {
+  test("a script of a tenant that has overdrawn its RATE is rolled back before any expensive command", () => {
     const cluster = new Cluster();
     const loud = cluster.tenant("loud", "RATE 500");
     cluster.run(["SET", "large", MEGABYTE], loud);
     cluster.run("SADD small member", loud);
     cluster.run(ENDLESS, loud);
-    const waitMs = retryMs(cluster.text(MEDIUM, loud));
     const commands = [
       "'append', 'large', 'x'",
       "'keys', '*'",
@@ -118,8 +119,63 @@ suite("commands/tenant work", (test) => {
     ];
     for (const command of commands) {
       const script = ["EVAL", `redis.call('incr', 'n') redis.pcall(${command})`, "0"];
-      assert.is(retryMs(cluster.text(script, loud)), waitMs, command);
+      assert.match(cluster.text(script, loud), IN_DEBT, command);
       assert.is(cluster.run("EXISTS n", loud), 0);
+    }
+  });
+
+  test("rolled-back scripts prolong a debt to at most two seconds, but not below the feature level", () => {
+    for (const level of [FEATURES.tenantShares - 1, FEATURES.tenantShares]) {
+      const cluster = new Cluster({ level });
+      const loud = cluster.tenant("loud", "RATE 500");
+      cluster.run(ENDLESS, loud);
+      const waitsMs = Array.from({ length: 150 }, () => retryMs(cluster.text(MEDIUM, loud)));
+      const expected = level < FEATURES.tenantShares ? [997, 997] : [1_007, 2_000];
+      assert.equal([waitsMs[0], waitsMs.at(-1)], expected);
+    }
+  });
+
+  test("a throttled tenant can renew 100 locks with one script, and release a lock with a long queue", () => {
+    const cluster = new Cluster();
+    const loud = cluster.tenant("loud", "RATE 1");
+    cluster.run("TENANT SET loud RATE 0");
+    const keys = Array.from({ length: 100 }, (_, n) => `lock:${n}`);
+    for (const key of keys) cluster.run(["HSET", key, "me", "1"], loud);
+    cluster.run(["RPUSH", "queue", ...Array<string>(1_000).fill("w".repeat(40))], loud);
+    cluster.run("TENANT SET loud RATE 1");
+    cluster.run(ENDLESS, loud);
+    const renew = `local renewed = 0
+      for _, key in ipairs(KEYS) do
+        if redis.call('hexists', key, ARGV[1]) == 1 then renewed = renewed + redis.call('pexpire', key, 30000) end
+      end
+      return renewed`;
+    assert.is(cluster.run(["EVAL", renew, "100", ...keys, "me"], loud), 100);
+    const release =
+      "redis.call('publish', redis.call('lindex', KEYS[2], 0), 0) return redis.call('del', KEYS[1])";
+    assert.is(cluster.run(["EVAL", release, "2", "lock:0", "queue"], loud), 1);
+    retryMs(cluster.text(MEDIUM, loud));
+  });
+
+  test("the libraries' scripts that renew or release are recognised as lock scripts", () => {
+    const upkeep = /release|extend|refresh|unlock|delete|touch|reacquire|unset/;
+    const scripts = clientScripts.filter(({ client }) => upkeep.test(client));
+    assert.ok(scripts.length > 15);
+    for (const { client, body } of scripts) assert.ok(isLockScript(body), client);
+  });
+
+  test("a tenant's scripts get half of an entry's messages, and it can still announce an unlock", () => {
+    const budget = new MessageBudget();
+    const publishes = (tenant: number, bytes: number): boolean => {
+      budget.beginUndo();
+      budget.beginScript();
+      if (budget.charge(bytes, tenant) !== null) budget.undo();
+      return budget.error === null;
+    };
+    for (const entry of ["first", "second"]) {
+      budget.beginEntry();
+      const sent = Array.from({ length: 10_000 }, () => publishes(34, 768));
+      assert.is(sent.filter(Boolean).length, 4_095, entry);
+      assert.ok(publishes(34, 500) && publishes(34, 500) && publishes(35, 1_000_000));
     }
   });
 
