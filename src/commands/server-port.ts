@@ -184,9 +184,15 @@ export interface PubSubPort {
   shardChannelCount(): number;
   /**
    * Sends a message to the subscribers on all nodes, and returns the number of receivers on this node. Returns null,
-   * and delivers nothing, if the peer connections have no buffer space for the message.
+   * and delivers nothing, if the peer connections have no buffer space for the message. Returns undefined if the
+   * delivery continues later, and then passes the number to `late`.
    */
-  publish(channel: string, message: string, sharded: boolean): number | null;
+  publish(
+    channel: string,
+    message: string,
+    sharded: boolean,
+    late?: (receivers: number) => void,
+  ): number | null | undefined;
   /** Removes all subscriptions of a connection without sending confirmations. */
   leaveAll(session: Session): void;
 }

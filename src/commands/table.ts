@@ -352,7 +352,9 @@ function tenantError(
   // A transaction's commands were already counted when they were queued.
   if (beforeAuth || byExec || session.rated === "none") return null;
   if (session.rated === "next") session.rated = "none";
-  return server.tenants.request(session.db);
+  const { admission = "unchecked" } = session;
+  if (admission === "unchecked") return server.tenants.request(session.db);
+  return admission === "counted" ? null : admission;
 }
 
 /** Checks the user's ACL permissions. Records a denial in ACL LOG and returns its error; returns null if allowed. */

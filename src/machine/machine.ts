@@ -67,7 +67,7 @@ export interface PlacedRead {
 /** Decides where a slice ends. Only heavy operations are charged, and a slice ends only before one. */
 export interface Budget {
   readonly isSpent: boolean;
-  start(): void;
+  start(operation: Operation): void;
   /** Charges the operation that has run since {@link start}. */
   charge(reply: Reply): void;
 }
@@ -231,7 +231,7 @@ export class Machine {
           ? operation.sha !== this.#executor.lastUnlockSha
           : isHeavy(operation);
       if (isCharged && budget.isSpent) return replies;
-      if (isCharged) budget.start();
+      if (isCharged) budget.start(operation);
       this.#position = position;
       const origin = this.#originsDone < origins.length ? origins[this.#originsDone] : undefined;
       const isForwarded = origin?.index === position;
@@ -373,7 +373,7 @@ export class Machine {
       if (read?.after !== this.#operationsDone) return true;
       const isCharged = isHeavy(read.operation);
       if (isCharged && budget.isSpent) return false;
-      if (isCharged) budget.start();
+      if (isCharged) budget.start(read.operation);
       events.beginOperation(entry.operations.length + this.readsDone, null);
       read.reply = this.read(read.operation, read.arrival ?? entry);
       events.endOperation();

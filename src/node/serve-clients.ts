@@ -73,7 +73,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     tenantRates: parts.tenantRates,
     port,
   });
-  server.paceTenants((db) => serverPort.tenants.rate(db));
+  server.paceTenants(serverPort);
   server.tlsError = (error) => core.routes.tlsError(error);
   server.isUnready = () => core.health.unreadiness !== null;
   server.intake.writesInFlight = () => core.load.operations;

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import type { HistoryPort } from "../base/history-sink.ts";
 import { Prng } from "../base/prng.ts";
 import { machineCommands } from "../commands/machine-commands.ts";
-import { subscriptionsReply } from "../commands/redis/pubsub.ts";
+import { askerOf, subscriptionsReply } from "../commands/redis/pubsub.ts";
 import { REDIS_VERSION } from "../commands/redis/redis-version.ts";
 import type { ListenerKind } from "../commands/session.ts";
 import type { Configuration } from "../config/configuration.ts";
@@ -62,12 +62,14 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
   const groupParts = groupOptions(configuration, folder, machine);
   let transport: PeerTransport | null = null;
   let core: NodeCore;
-  const tenantRates = new TenantRates(systemClock, {
+  const { tenantTime } = server;
+  tenantTime.peers = {
     reports: () => core.demandsElsewhere(),
     tell: () => {
       core.reportDemand();
     },
-  });
+  };
+  const tenantRates = new TenantRates(systemClock, tenantTime.peers);
   try {
     const members = foundingMembers(configuration, folder);
     const bootstrap = prepareBootstrap(configuration, folder, members, log);
@@ -160,8 +162,18 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       onPublished: (channel, message, sharded) => {
         server.pubsub.deliver(channel, message, sharded);
       },
-      onSubscriptionsAsked: (question) => subscriptionsReply(question, server.pubsub),
-      tenantDemand: () => tenantRates.report(),
+      onSubscriptionsAsked: (question) => {
+        const mark = tenantTime.start();
+        const reply = subscriptionsReply(question, server.pubsub);
+        tenantTime.stop(askerOf(question), mark);
+        return reply;
+      },
+      tenantMeter: tenantTime,
+      tenantDemand: () => {
+        // A degraded node is slow for reasons of its own, and must not delay the clients of other nodes.
+        const delays = server.isUnready() ? [] : tenantTime.report();
+        return [tenantRates.report(), ...delays].join(" ");
+      },
       compiles: (sha, body) => scripts.compile(sha, body, FEATURE_LEVEL) === null,
     });
     const recovered = recoverGroups({

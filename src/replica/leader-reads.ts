@@ -220,7 +220,7 @@ export class LeaderReads {
     if (!isHeavy(operation)) return this.#readState(operation, method);
     const isOverBudget = this.#budget.isSpent || this.pending.isFull;
     if (isOverBudget && this.#group.diskRefusal === null) return undefined;
-    this.#budget.start();
+    this.#budget.start(operation);
     const reply = this.#readState(operation, method);
     this.#budget.charge(reply);
     return reply;

@@ -9,6 +9,7 @@ import type { Operation } from "../machine/operation.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
 import type { Member } from "../paxos/members.ts";
 import type { DivergenceStore } from "../group/agreement.ts";
+import type { TenantMeter } from "../group/tenant-meter.ts";
 import type { SliceLimits } from "./slice-budget.ts";
 
 /** A group as it was loaded from disk, or newly created. */
@@ -51,6 +52,8 @@ export interface ReplicaOptions {
   readonly enforcesAgreement?: boolean;
   /** Replaces the budgets for heavy operations, for tests. */
   readonly slice?: SliceLimits;
+  /** @default UNMETERED */
+  readonly tenantMeter?: TenantMeter;
   /** Creates an empty state machine into which a snapshot is loaded. */
   readonly newMachine: (group: GroupId) => Machine;
   /** Called after a batch of replies, so that the server can write to each connection once. */

@@ -1,9 +1,18 @@
-/** Limits the time and the reply bytes that heavy operations take in one turn of the replica loop. */
+/**
+ * Limits the time and the reply bytes that heavy operations take in one turn of the replica loop. The time is also
+ * charged to their tenants, which changes no result.
+ */
 import type { Millis } from "../base/ids.ts";
-import { REPLY_BYTES_MAX } from "../base/limits.ts";
+import { REPLY_BYTES_MAX, TENANT_FREE_CPU_MS } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
+import { isError } from "../base/reply.ts";
+import type { TenantMeter } from "../group/tenant-meter.ts";
 import type { Budget } from "../machine/machine.ts";
+import { tenantOf } from "../machine/namespace.ts";
+import type { Operation } from "../machine/operation.ts";
+import { databaseOf } from "../machine/operations/table.ts";
+import { payerOf } from "../machine/tenant-work.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 
 export interface SliceLimits {
@@ -16,11 +25,17 @@ export class SliceBudget implements Budget {
   isSpent = false;
   readonly #clock: Clock | null;
   readonly #limits: SliceLimits;
+  readonly #meter: TenantMeter;
+  /** The tenant of the running operation, or 0. */
+  #tenant = 0;
+  #mark = 0;
+  #sha: string | undefined;
   #startedMs = 0;
   #ms = 0;
   #bytes = 0;
 
-  constructor(clock: Clock, limits: SliceLimits) {
+  constructor(clock: Clock, limits: SliceLimits, meter: TenantMeter) {
+    this.#meter = meter;
     this.#clock = limits.ms === Infinity ? null : clock;
     this.#limits = limits;
   }
@@ -36,13 +51,34 @@ export class SliceBudget implements Budget {
     this.isSpent = isWithheld;
   }
 
-  start(): void {
+  start(operation: Operation): void {
+    this.#tenant = senderOf(operation);
+    if (this.#tenant !== 0) {
+      this.#sha = operation.kind === "eval" ? operation.sha : undefined;
+      this.#mark = this.#meter.start();
+    }
     if (this.#clock !== null) this.#startedMs = this.#clock.monotonicMs();
   }
 
   charge(reply: Reply): void {
+    if (this.#tenant !== 0)
+      this.#meter.stop(
+        this.#tenant,
+        this.#mark,
+        isError(reply) ? 0 : TENANT_FREE_CPU_MS,
+        this.#sha,
+      );
     if (this.#clock !== null) this.#ms += this.#clock.monotonicMs() - this.#startedMs;
     this.#bytes += replyBytes(reply, REPLY_BYTES_MAX);
     this.isSpent ||= this.#ms >= this.#limits.ms || this.#bytes >= this.#limits.bytes;
   }
+}
+
+/** Returns the database of the tenant that has sent the operation, or 0. */
+function senderOf(operation: Operation): number {
+  if (operation.kind === "guard") return senderOf(operation.operation);
+  if (operation.kind === "script-load") return tenantOf(operation.tenant ?? 0);
+  return operation.kind === "transaction"
+    ? (payerOf(operation) ?? 0)
+    : tenantOf(databaseOf(operation));
 }

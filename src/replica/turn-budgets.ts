@@ -10,10 +10,11 @@ import {
   SLICE_REPLY_BYTES,
 } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
+import { UNMETERED } from "../group/tenant-meter.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { SliceBudget } from "./slice-budget.ts";
 
-type Options = Pick<ReplicaOptions, "transport" | "slice">;
+type Options = Pick<ReplicaOptions, "transport" | "slice" | "tenantMeter">;
 
 export class TurnBudgets {
   readonly entries: SliceBudget;
@@ -26,11 +27,19 @@ export class TurnBudgets {
   /** For each peer that may have unread large replies, the time of the first one. */
   readonly #unreadSinceMs = new Map<NodeId, Millis>();
 
-  constructor(clock: Clock, { transport, slice }: Options) {
+  constructor(clock: Clock, { transport, slice, tenantMeter = UNMETERED }: Options) {
     this.#clock = clock;
     this.#transport = transport;
-    this.entries = new SliceBudget(clock, { ms: SLICE_MS, bytes: SLICE_REPLY_BYTES, ...slice });
-    this.reads = new SliceBudget(clock, { ms: SLICE_MS, bytes: PENDING_READ_BYTES_MAX, ...slice });
+    this.entries = new SliceBudget(
+      clock,
+      { ms: SLICE_MS, bytes: SLICE_REPLY_BYTES, ...slice },
+      tenantMeter,
+    );
+    this.reads = new SliceBudget(
+      clock,
+      { ms: SLICE_MS, bytes: PENDING_READ_BYTES_MAX, ...slice },
+      tenantMeter,
+    );
   }
 
   sentLargeReply(to: NodeId): void {

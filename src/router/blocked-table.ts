@@ -8,6 +8,7 @@
  * - A *poll* exists only on this node: LOCK.WATCH, or LOCK.TICKET with WAIT. Its deadline is the client's timeout
  *   itself, so it uses a timer with millisecond resolution.
  */
+import { isWithinShare } from "../base/fair-share.ts";
 import type { HeapItem } from "../base/heap.ts";
 import { Heap, NOT_IN_HEAP } from "../base/heap.ts";
 import type { Millis } from "../base/ids.ts";
@@ -15,6 +16,7 @@ import { LOCK_REQUESTS_MAX, LOCK_WATCHERS_MAX } from "../base/limits.ts";
 import type { Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
+import { isTenantDatabase } from "../machine/namespace.ts";
 import type { BlockedRequest } from "./blocked-request.ts";
 
 export interface Wait extends BlockedRequest, HeapItem {
@@ -25,6 +27,7 @@ export interface Wait extends BlockedRequest, HeapItem {
 
 /** The cleanup functions of a blocked LOCK.WATCH or LOCK.TICKET. */
 interface PollResources {
+  readonly db: number;
   readonly unsubscribe: (() => void) | null;
   cancelTimer: (() => void) | null;
 }
@@ -36,6 +39,7 @@ export class BlockedTable<W extends Wait = Wait> {
     a.deadlineTick === b.deadlineTick ? a.number < b.number : a.deadlineTick < b.deadlineTick,
   );
   readonly #polls = new Map<BlockedRequest, PollResources>();
+  readonly #pollsByDatabase = new Map<number, number>();
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler;
@@ -57,8 +61,9 @@ export class BlockedTable<W extends Wait = Wait> {
     return this.#waits.size < LOCK_REQUESTS_MAX;
   }
 
-  get acceptsPoll(): boolean {
-    return this.#polls.size < LOCK_WATCHERS_MAX;
+  acceptsPoll(db: number): boolean {
+    const held = isTenantDatabase(db) ? (this.#pollsByDatabase.get(db) ?? 0) : 0;
+    return isWithinShare(held, LOCK_WATCHERS_MAX - this.#polls.size);
   }
 
   /** Adds a lock request or pop. If it has a deadline, its `expire` method must remove it from the table. */
@@ -77,8 +82,9 @@ export class BlockedTable<W extends Wait = Wait> {
   }
 
   /** Adds a blocked LOCK.WATCH or LOCK.TICKET. `unsubscribe` is called when it is removed. */
-  addPoll(poll: BlockedRequest, unsubscribe: (() => void) | null): void {
-    this.#polls.set(poll, { unsubscribe, cancelTimer: null });
+  addPoll(poll: BlockedRequest, db: number, unsubscribe: (() => void) | null): void {
+    this.#polls.set(poll, { db, unsubscribe, cancelTimer: null });
+    this.#countPoll(db, 1);
   }
 
   /** Sets the deadline of a LOCK.WATCH or LOCK.TICKET, or removes the deadline if it is null. */
@@ -93,7 +99,9 @@ export class BlockedTable<W extends Wait = Wait> {
   /** Removes a LOCK.WATCH or LOCK.TICKET and replies to its client. Calling this again has no effect. */
   endPoll(poll: BlockedRequest, reply: Reply): void {
     this.setDeadline(poll, null);
-    this.#polls.get(poll)?.unsubscribe?.();
+    const resources = this.#polls.get(poll);
+    resources?.unsubscribe?.();
+    if (resources !== undefined) this.#countPoll(resources.db, -1);
     this.#polls.delete(poll);
     poll.replyToClient(reply);
   }
@@ -114,5 +122,9 @@ export class BlockedTable<W extends Wait = Wait> {
   /** The last step of a shutdown: tells the clients that still wait to retry on another node. */
   dismissWaits(): void {
     for (const wait of [...this.#waits.values()]) wait.replyToClient(errors.WAIT_STOPPED);
+  }
+
+  #countPoll(db: number, change: number): void {
+    this.#pollsByDatabase.set(db, (this.#pollsByDatabase.get(db) ?? 0) + change);
   }
 }

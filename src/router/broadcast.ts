@@ -4,6 +4,7 @@
  * As in Redis, a message is lost if a connection is down. The messages share connections with Paxos, so their bytes per
  * tick are limited.
  */
+import { isWithinShare } from "../base/fair-share.ts";
 import { PUBLISHED_BYTES_PER_TICK_MAX } from "../base/limits.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { bareName, nameIn, ownerOf } from "../machine/namespace.ts";
@@ -26,6 +27,8 @@ export class Broadcast {
   #tick = 0;
   /** The bytes sent to all nodes in the current tick. */
   #bytes = 0;
+  /** The part of these bytes of each tenant, by database. */
+  readonly #tenantBytes = new Map<number, number>();
 
   /** `onPublished` receives the messages from other nodes. */
   constructor(context: PeerContext, onPublished: OnPublished) {
@@ -42,8 +45,12 @@ export class Broadcast {
     if (tick !== this.#tick) {
       this.#tick = tick;
       this.#bytes = 0;
+      this.#tenantBytes.clear();
     }
-    if (this.#bytes >= PUBLISHED_BYTES_PER_TICK_MAX) return false;
+    const tenant = ownerOf(channel);
+    const held = this.#tenantBytes.get(tenant) ?? 0;
+    const bytesBefore = this.#bytes;
+    if (!isWithinShare(held, PUBLISHED_BYTES_PER_TICK_MAX - bytesBefore)) return false;
     const published = messageOf(channel, message, sharded);
     // A node of an older release has no subscribers to shard channels or tenant channels.
     const level = published.kind === "publish" ? 0 : FEATURES.shardChannels;
@@ -53,6 +60,7 @@ export class Broadcast {
       outbound.add(id, published);
       this.#bytes += channel.length + message.length + OVERHEAD_BYTES;
     }
+    if (tenant !== 0) this.#tenantBytes.set(tenant, held + this.#bytes - bytesBefore);
     this.#context.wake();
     return true;
   }

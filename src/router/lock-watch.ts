@@ -22,6 +22,8 @@ import type { NodeContext } from "./node-context.ts";
 import { NO_GROUP } from "./routes.ts";
 import { NO_OP } from "../group/no-op.ts";
 import { startedVersion } from "../group/summary.ts";
+import { UNMETERED } from "../group/tenant-meter.ts";
+import { tenantOf } from "../machine/namespace.ts";
 import { versionOf } from "./lock-version.ts";
 
 /** At its deadline, a watch checks at this interval, and at most this many times, whether this node has caught up. */
@@ -71,7 +73,7 @@ export class LockWatch extends BlockedRequest {
     };
     // A key that is in transit between groups cannot be watched.
     const changes = group === NO_GROUP ? null : host.changesOf(group);
-    host.blocked.addPoll(this, changes?.watch(operation, onChange) ?? null);
+    host.blocked.addPoll(this, operation.db, changes?.watch(operation, onChange) ?? null);
     const { db, key } = operation;
     if (changes === null || version === 0 || changes.mayHaveChanged(db, key, version)) {
       this.#changed();
@@ -120,7 +122,13 @@ export class LockWatch extends BlockedRequest {
     if (this.#state.kind === "reading") return;
     this.#state = { kind: "reading" };
     this.#host.blocked.setDeadline(this, null);
-    this.#readAndReply();
+    // One change can wake thousands of watchers.
+    const step = (): boolean => {
+      if (this.hasClient) this.#readAndReply();
+      return true;
+    };
+    const { tenantMeter = UNMETERED } = this.#host.context.options;
+    tenantMeter.deliver(tenantOf(this.#plan.operation.db), { step, abandon: step, bytes: 0 });
   }
 
   #readAndReply(): void {

@@ -6,6 +6,7 @@ import type { ClientPorts, NodeStatus } from "../admin/status.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { Group } from "../group/group.ts";
+import type { TenantMeter } from "../group/tenant-meter.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
 import type { GroupsSink } from "../group/request.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -21,6 +22,8 @@ export interface RouterOptions {
   readonly newSessionId: () => string;
   /** Checks whether a script is valid Lua. An invalid script is never cached. */
   readonly compiles: (sha: string, body: string) => boolean;
+  /** @default UNMETERED */
+  readonly tenantMeter?: TenantMeter;
   /** The node's failure domain. @default "" */
   readonly zone?: string;
   /**

@@ -49,7 +49,12 @@ export class TicketWait extends BlockedRequest {
   #lastClaim: LockRequest | null = null;
 
   /** Starts the wait. `sink` receives the ticket's map, nil for an unknown ticket, or an error. */
-  constructor(host: TicketHost, session: LockSession, plan: TicketPlan, sink: RoutedSink) {
+  constructor(
+    host: TicketHost,
+    session: LockSession,
+    plan: TicketPlan & { readonly db?: number },
+    sink: RoutedSink,
+  ) {
     super(sink);
     this.#host = host;
     this.#session = session;
@@ -58,7 +63,7 @@ export class TicketWait extends BlockedRequest {
     const about = { ticket: ticketId(plan.group, plan.operation.ticket) };
     const filter = { kinds: ["wait-ended", "gap"], about, stage: "answer" } as const;
     const unsubscribe = host.context.events.subscribe(filter, () => this.#wake("claim-again"));
-    host.blocked.addPoll(this, unsubscribe);
+    host.blocked.addPoll(this, plan.db ?? 0, unsubscribe);
     host.blocked.setDeadline(this, plan.waitMs);
     this.recheck(plan.check);
   }

@@ -156,6 +156,10 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     return isOpen && (this.pausedBy & PAUSE.postponed) === 0 && this.#decoder.bufferedBytes === 0;
   }
 
+  get hasUnparsed(): boolean {
+    return this.#decoder.bufferedBytes > 0;
+  }
+
   get isReadFirst(): boolean {
     return (this.pausedBy & PAUSE.staleInput) !== 0;
   }

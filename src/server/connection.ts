@@ -24,7 +24,7 @@ import { ConnectionLifecycle } from "./connection-lifecycle.ts";
 import type { OutputHost } from "./connection-output.ts";
 import { ConnectionOutput, OUTPUT_PAUSE_BYTES } from "./connection-output.ts";
 import * as errors from "./error-replies.ts";
-import type { Message, Subscriber } from "./pubsub.ts";
+import type { Message, Subscriber } from "./subscriber.ts";
 import type { ReplyOwner } from "./reply-queue.ts";
 import { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
@@ -57,6 +57,8 @@ export class Connection implements ReplyOwner, Subscriber {
   readonly #decoder: RequestDecoder;
   /** The current command, if the client uses CLIENT TRACKING. */
   tracked: TrackedCommand | null = null;
+  /** True if the next {@link flush} writes a push message. */
+  hasPushes = false;
   /** Called once, when the client can no longer receive replies. */
   onGone: (() => void) | null = null;
   /** While a command is blocked: called when the permissions of the session have changed. */
@@ -194,6 +196,7 @@ export class Connection implements ReplyOwner, Subscriber {
       return;
     }
     this.#output.writer.copy(message.bytes(protocol));
+    this.hasPushes = true;
     this.#output.wantFlush();
     // Flush early, so that a burst of messages in one event loop iteration cannot bypass the output limits.
     if (this.#output.writer.length >= OUTPUT_PAUSE_BYTES) this.flush();
@@ -352,6 +355,7 @@ export class Connection implements ReplyOwner, Subscriber {
   /** Writes the buffered output to the socket. Called once per event loop iteration. */
   flush(): void {
     this.#output.isFlushWanted = false;
+    this.hasPushes = false;
     if (this.lifecycle.isClosed) return;
     const sentBytes = this.#output.send();
     if (sentBytes > 0) {

@@ -302,7 +302,10 @@ export class Dispatcher {
       case "publish": {
         const { db } = connection.session;
         connection.onceConfirmed(() => {
-          connection.reply(publish(plan, db, this.#port), args);
+          let pending: RoutedSink | null = null;
+          const reply = publish(plan, db, this.#port, (late) => pending?.resolve(late));
+          if (reply === undefined) pending = connection.defer(args, undefined, false);
+          else connection.reply(reply, args);
         });
         return;
       }

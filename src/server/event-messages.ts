@@ -6,7 +6,7 @@ import { ENTRY_KEY_EVENTS_MAX } from "../base/limits.ts";
 import type { EventFilter, EventSource } from "../group/subscriptions.ts";
 import type { NotificationKind } from "../machine/events.ts";
 import { notificationKinds } from "../machine/keyspace/key-events.ts";
-import { bareName, eventChannel } from "../machine/namespace.ts";
+import { bareName, eventChannel, ownerOf, tenantOf } from "../machine/namespace.ts";
 import type { Audience, PubSub, SubscriptionKind } from "./pubsub.ts";
 
 const KEYSPACE_CHANNEL = /^__key(space|event)@\d+__:/;
@@ -45,15 +45,16 @@ export class EventMessages implements Audience {
     this.#unsubscribe?.();
     this.#filter = { kinds, stage: "publish", names: () => this.#names() };
     this.#unsubscribe = this.#source.subscribe(this.#filter, (events) => {
-      let left = ENTRY_KEY_EVENTS_MAX;
+      const sent = new Map<number, number>();
       const notify = (channel: string, message: string): void => {
-        if (left > 0) this.#pubsub.deliver(channel, message, false);
-        left -= 1;
+        const count = sent.get(ownerOf(channel)) ?? 0;
+        if (count < ENTRY_KEY_EVENTS_MAX) this.#pubsub.deliver(channel, message, false);
+        sent.set(ownerOf(channel), count + 1);
       };
       for (const event of events) {
         if (event.kind === "message") {
           this.#pubsub.deliver(event.channel, event.message, event.sharded);
-        } else if (left > 0) {
+        } else if ((sent.get(tenantOf(event.db)) ?? 0) < ENTRY_KEY_EVENTS_MAX) {
           const { db, key, name } = event;
           if (letters.includes("K")) notify(eventChannel("keyspace", db, key), name);
           if (letters.includes("E")) notify(eventChannel("keyevent", db, name), key);

@@ -2,6 +2,7 @@
  * Publishes lock events on the channels `__lock@<db>__:<key>`, to this node's Pub/Sub clients and in log order. A
  * channel subscribes to the events of its key, and a pattern to those of all keys.
  */
+import { present } from "../base/assert.ts";
 import { LOCK_CHANNEL_PREFIX } from "../commands/redis/pubsub.ts";
 import type { Viewer } from "../commands/access/visibility.ts";
 import { maySeeLock } from "../commands/access/visibility.ts";
@@ -25,8 +26,8 @@ export class LockChannels implements Audience {
   readonly #source: EventSource;
   /** One listener for all subscriptions, so that an event is published once. */
   readonly #publish: (events: readonly LockEvent[]) => void;
-  /** The unsubscribe functions, by the kind and name of the Pub/Sub subscription. */
-  readonly #stops = new Map<string, () => void>();
+  /** Channels and patterns with the same filter share a subscription, because each one is checked for every event. */
+  readonly #shared = new Map<string, { users: number; readonly stop: () => void }>();
 
   constructor(pubsub: PubSub, source: EventSource) {
     this.#source = source;
@@ -40,13 +41,29 @@ export class LockChannels implements Audience {
   appeared(kind: SubscriptionKind, name: string): void {
     const filter = filterFor(kind, name);
     if (filter === null) return;
-    this.#stops.set(`${kind} ${name}`, this.#source.subscribe(filter, this.#publish));
+    const subject = subjectOf(filter);
+    const shared = this.#shared.get(subject) ?? {
+      users: 0,
+      stop: this.#source.subscribe(filter, this.#publish),
+    };
+    shared.users += 1;
+    this.#shared.set(subject, shared);
   }
 
   vanished(kind: SubscriptionKind, name: string): void {
-    this.#stops.get(`${kind} ${name}`)?.();
-    this.#stops.delete(`${kind} ${name}`);
+    const filter = filterFor(kind, name);
+    if (filter === null) return;
+    const subject = subjectOf(filter);
+    const shared = present(this.#shared.get(subject), "the subscription has appeared");
+    shared.users -= 1;
+    if (shared.users > 0) return;
+    shared.stop();
+    this.#shared.delete(subject);
   }
+}
+
+function subjectOf({ about }: EventFilter): string {
+  return JSON.stringify(about ?? null);
 }
 
 /** Returns the events that a Pub/Sub subscription may receive, or null if it receives none. */

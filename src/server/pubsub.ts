@@ -9,61 +9,23 @@ import type { SlotRange } from "../base/hash-slot.ts";
 import { isInRanges } from "../base/hash-slot.ts";
 import { isWithinShare } from "../base/fair-share.ts";
 import {
-  PATTERN_COMPARISONS_MAX,
   PATTERNS_MAX,
   SENTINEL_SUBSCRIPTIONS_BYTES_MAX,
   SUBSCRIPTION_OVERHEAD_BYTES,
   SUBSCRIPTIONS_BYTES_MAX,
 } from "../base/limits.ts";
-import type { ErrorReply, PushReply, Reply, StatusReply } from "../base/reply.ts";
+import type { ErrorReply, PushReply } from "../base/reply.ts";
 import type { SubscriptionPlan } from "../commands/plan.ts";
-import { matchesChannel } from "../commands/redis/pubsub.ts";
 import type { Subscriptions } from "../commands/server-port.ts";
-import type { ListenerKind } from "../commands/session.ts";
 import type { Viewer } from "../commands/access/visibility.ts";
+import { UNMETERED } from "../group/tenant-meter.ts";
+import { requiredText } from "../machine/keyspace/glob.ts";
 import { notifiedKey } from "../machine/keyspace/key-events.ts";
 import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
-import type { Protocol } from "../resp/encoder.ts";
-import { encodeReply } from "../resp/encoder.ts";
 import * as errors from "./error-replies.ts";
-
-/** A push message, which the server sends without a request. */
-export interface Message {
-  readonly reply: PushReply | StatusReply;
-  bytes(protocol: Protocol): Buffer;
-}
-
-/** A Pub/Sub message, encoded at most once per protocol version. */
-export class Frame implements Message {
-  readonly reply: PushReply;
-  #resp2: Buffer | null = null;
-  #resp3: Buffer | null = null;
-
-  constructor(items: readonly Reply[]) {
-    this.reply = { kind: "push", items };
-  }
-
-  /** Returns the encoded message. All subscribers share the buffer, so the caller must not modify it. */
-  bytes(protocol: Protocol): Buffer {
-    if (protocol === 2) return (this.#resp2 ??= encodeReply(this.reply, 2));
-    return (this.#resp3 ??= encodeReply(this.reply, 3));
-  }
-}
-
-/** The parts of a connection that Pub/Sub needs. */
-export interface Subscriber {
-  /** The connection's subscription counts, which `PubSub` maintains. */
-  readonly session: Viewer & {
-    readonly listener?: ListenerKind;
-    channels: number;
-    patterns: number;
-    shardChannels: number;
-  };
-  /** Sends a message, or drops it if the connection is closing. */
-  push(frame: Frame): void;
-  /** Closes the connection, so that the client knows that it may have missed a message. */
-  kill?(): void;
-}
+import type { Listeners, Pattern, Publication } from "./fan-out.ts";
+import { FanOut } from "./fan-out.ts";
+import type { Subscriber } from "./subscriber.ts";
 
 export type SubscriptionKind = "channel" | "pattern" | "shardChannel";
 
@@ -73,7 +35,13 @@ export interface Audience {
   vanished(kind: SubscriptionKind, name: string): void;
 }
 
-type Index = Map<string, Set<Subscriber>>;
+type Index = Map<string, Listeners>;
+
+/** The subscriptions of one tenant, or of all clients without one. */
+interface Usage {
+  bytes: number;
+  readonly patterns: Map<string, Pattern>;
+}
 
 const KINDS = ["channel", "pattern", "shardChannel"] as const satisfies readonly SubscriptionKind[];
 
@@ -81,13 +49,17 @@ const KINDS = ["channel", "pattern", "shardChannel"] as const satisfies readonly
 type Memberships = Readonly<Record<SubscriptionKind, Set<string>>>;
 
 export class PubSub implements Subscriptions {
+  /** Schedules and charges the deliveries. */
+  meter = UNMETERED;
+  /** The number of the latest subscription. */
+  #joins = 0;
   readonly #channels: Index = new Map();
   readonly #patterns: Index = new Map();
   readonly #shardChannels: Index = new Map();
   readonly #memberships = new Map<Subscriber, Memberships>();
   #bytes = 0;
-  /** Bytes of subscriptions and distinct patterns, by the database of their tenant; 0 for no tenant. */
-  readonly #usage = new Map<number, { bytes: number; patterns: number }>();
+  /** By the database of the tenant; 0 for no tenant. */
+  readonly #usage = new Map<number, Usage>();
   readonly #audiences: Audience[] = [];
   #bytesMax = SUBSCRIPTIONS_BYTES_MAX;
   /** The subscribers of the Sentinel port, if they are isolated. */
@@ -199,16 +171,25 @@ export class PubSub implements Subscriptions {
       db === undefined
         ? new Set([...this.#channels.keys(), ...this.#patterns.keys()].map(ownerOf))
         : [db];
-    for (const owner of owners) this.deliver(nameIn(owner, channel), message);
+    for (const owner of owners) {
+      const fanOut = this.#fanOut({ channel: nameIn(owner, channel), message });
+      // An announcement must not wait for the messages of clients.
+      if (fanOut !== null) UNMETERED.deliver(owner, fanOut);
+    }
   }
 
-  /** Delivers a message to the channel's subscribers. Returns the number of deliveries, like PUBLISH. */
-  deliver(channel: string, message: string, sharded = false): number {
-    if (!sharded) return this.deliverMade(channel, message, asItIs);
-    // No pattern matches a shard channel.
-    const subscribers = this.#shardChannels.get(channel);
-    if (subscribers === undefined) return 0;
-    return send(subscribers, new Frame(["smessage", bareName(channel), message]));
+  /**
+   * Delivers a message to the channel's subscribers. Returns the number of deliveries, like PUBLISH. Returns undefined if
+   * the work continues later, and then passes the number to `late`.
+   */
+  deliver(
+    channel: string,
+    message: string,
+    sharded = false,
+    late?: (receivers: number) => void,
+  ): number | undefined {
+    const skipsClusterPort = !sharded && this.#isReportedElsewhere(channel, message);
+    return this.#start({ channel, message, sharded, skipsClusterPort }, late);
   }
 
   /**
@@ -220,47 +201,42 @@ export class PubSub implements Subscriptions {
     subject: Subject,
     make: (subject: Subject) => string,
     maySee?: (viewer: Viewer, subject: Subject) => boolean,
-  ): number {
-    const accepts = maySee && ((viewer: Viewer): boolean => maySee(viewer, subject));
-    let message: string | null = null;
-    let receivers = 0;
-    const owner = ownerOf(channel);
-    const shown = bareName(channel);
-    const subscribers = this.#channels.get(channel);
-    if (subscribers !== undefined) {
-      message = make(subject);
-      const frame = new Frame(["message", shown, message]);
-      receivers += send(this.#recipients(subscribers, channel, message), frame, accepts);
-    }
-    const budget = { comparisonsLeft: PATTERN_COMPARISONS_MAX };
-    for (const [pattern, listeners] of this.#patterns) {
-      if (ownerOf(pattern) !== owner) continue;
-      const isMatch = matchesChannel(bareName(pattern), shown, budget);
-      if (budget.comparisonsLeft < 0) {
-        // The remaining patterns still get their free comparisons.
-        budget.comparisonsLeft = 0;
-        for (const listener of [...listeners]) listener.kill?.();
-      }
-      if (!isMatch) continue;
-      message ??= make(subject);
-      const frame = new Frame(["pmessage", bareName(pattern), shown, message]);
-      receivers += send(this.#recipients(listeners, channel, message), frame, accepts);
-    }
-    return receivers;
+  ): number | undefined {
+    const accepts = (viewer: Viewer): boolean => maySee?.(viewer, subject) ?? true;
+    return this.#start({ channel, message: () => make(subject), accepts });
   }
 
-  /** Leaves out subscribers on the Cluster port if another node reports the key of a keyspace notification. */
-  #recipients(
-    all: ReadonlySet<Subscriber>,
-    channel: string,
-    message: string,
-  ): ReadonlySet<Subscriber> {
-    if (this.advertisedSlots === null) return all;
+  #start(publication: Publication, late?: (receivers: number) => void): number | undefined {
+    const fanOut = this.#fanOut(publication);
+    if (fanOut === null) return 0;
+    this.meter.deliver(ownerOf(publication.channel), fanOut);
+    if (fanOut.isFinished) return fanOut.receivers;
+    fanOut.onFinished = late;
+    return undefined;
+  }
+
+  /** Returns null if the message cannot have a subscriber. */
+  #fanOut(publication: Publication): FanOut | null {
+    const { channel, sharded = false } = publication;
+    const direct = (sharded ? this.#shardChannels : this.#channels).get(channel);
+    // No pattern matches a shard channel.
+    const patterns = sharded ? undefined : this.#usage.get(ownerOf(channel))?.patterns;
+    if (direct === undefined && (patterns?.size ?? 0) === 0) return null;
+    return new FanOut(publication, { direct, patterns, joins: this.#joins, drop: this.#drop });
+  }
+
+  readonly #drop = (subscriber: Subscriber): void => {
+    subscriber.kill?.();
+    this.leaveAll(subscriber);
+  };
+
+  /** True for a keyspace notification whose key another node reports to the subscribers on the Cluster port. */
+  #isReportedElsewhere(channel: string, message: string): boolean {
+    if (this.advertisedSlots === null || this.isEmpty) return false;
     const key = notifiedKey(bareName(channel), message);
-    if (key === null) return all;
+    if (key === null) return false;
     const ranges = this.advertisedSlots(ownerOf(channel));
-    if (ranges === null || isInRanges(key, ranges)) return all;
-    return new Set([...all].filter(({ session }) => session.listener !== "cluster"));
+    return ranges !== null && !isInRanges(key, ranges);
   }
 
   #joinAll(
@@ -291,14 +267,18 @@ export class PubSub implements Subscriptions {
     const own = this.#usageOf(db);
     const isFair =
       fitsShare(own.bytes, bytes - this.#bytes, this.#bytesMax - this.#bytes) &&
-      fitsShare(own.patterns, patterns - this.#patterns.size, PATTERNS_MAX - this.#patterns.size);
+      fitsShare(
+        own.patterns.size,
+        patterns - this.#patterns.size,
+        PATTERNS_MAX - this.#patterns.size,
+      );
     return isFair ? null : errors.TENANT_SUBSCRIPTIONS_FULL;
   }
 
-  #usageOf(db: number): { bytes: number; patterns: number } {
+  #usageOf(db: number): Usage {
     let usage = this.#usage.get(db);
     if (usage === undefined) {
-      usage = { bytes: 0, patterns: 0 };
+      usage = { bytes: 0, patterns: new Map() };
       this.#usage.set(db, usage);
     }
     return usage;
@@ -335,12 +315,22 @@ export class PubSub implements Subscriptions {
     count(subscriber, memberships);
     const index = this.#index(kind);
     const subscribers = index.get(name);
+    this.#joins += 1;
     if (subscribers !== undefined) {
-      subscribers.add(subscriber);
+      subscribers.set(subscriber, this.#joins);
       return;
     }
-    index.set(name, new Set([subscriber]));
-    if (kind === "pattern") usage.patterns += 1;
+    const listeners = new Map([[subscriber, this.#joins]]);
+    index.set(name, listeners);
+    if (kind === "pattern") {
+      const text = bareName(name);
+      usage.patterns.set(name, {
+        text,
+        required: requiredText(text),
+        since: this.#joins,
+        listeners,
+      });
+    }
     for (const audience of this.#audiences) audience.appeared(kind, name);
   }
 
@@ -358,7 +348,7 @@ export class PubSub implements Subscriptions {
     subscribers?.delete(subscriber);
     if (subscribers === undefined || subscribers.size > 0) return;
     index.delete(name);
-    if (kind === "pattern") usage.patterns -= 1;
+    if (kind === "pattern") usage.patterns.delete(name);
     for (const audience of this.#audiences) audience.vanished(kind, name);
   }
 
@@ -371,10 +361,6 @@ export class PubSub implements Subscriptions {
 /** True if a tenant can take `more` subscriptions without exceeding its fair share. */
 function fitsShare(held: number, more: number, free: number): boolean {
   return more === 0 || isWithinShare(held + more - 1, free - more + 1);
-}
-
-function asItIs(message: string): string {
-  return message;
 }
 
 function count({ session }: Subscriber, memberships: Memberships): void {
@@ -392,15 +378,4 @@ function confirmation(
   const { channels, patterns, shardChannels } = subscriber.session;
   const left = kind === "shardChannel" ? shardChannels : channels + patterns;
   return { kind: "push", items: [verb, name === null ? null : bareName(name), left] };
-}
-
-function send(
-  subscribers: ReadonlySet<Subscriber>,
-  frame: Frame,
-  accepts?: (viewer: Viewer) => boolean,
-): number {
-  for (const subscriber of subscribers) {
-    if (accepts === undefined || accepts(subscriber.session)) subscriber.push(frame);
-  }
-  return subscribers.size;
 }

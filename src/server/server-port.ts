@@ -107,9 +107,9 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       channelCount: () => server.pubsub.channelCount,
       patternCount: () => server.pubsub.patternCount,
       shardChannelCount: () => server.pubsub.shardChannelCount,
-      publish: fatalOnFailure((channel, message, sharded) => {
+      publish: fatalOnFailure((channel, message, sharded, late) => {
         if (!node.broadcast.publish(channel, message, sharded)) return null;
-        return server.pubsub.deliver(channel, message, sharded);
+        return server.pubsub.deliver(channel, message, sharded, late);
       }),
       leaveAll: ({ id }) => {
         const connection = server.connection(id);

@@ -12,7 +12,6 @@ import {
   HELD_INPUT_PARTS,
   HELD_REPLY_PARTS,
   REDLOCK_DATABASES,
-  TENANT_REQUEST_BYTES,
 } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { ErrorReply } from "../base/reply.ts";
@@ -43,7 +42,9 @@ import { ClientSession } from "./session.ts";
 import { SlowLog } from "./slow-log.ts";
 import { StaleInput } from "./stale-input.ts";
 import { Counters } from "./statistics.ts";
-import { TenantPacer } from "./tenants/tenant-pacer.ts";
+import type { GateHost } from "./tenants/tenant-gate.ts";
+import { TenantTime } from "./tenants/tenant-time.ts";
+import { TenantTraffic } from "./tenants/tenant-traffic.ts";
 import { Tracking } from "./tracking.ts";
 import type { UserWatch } from "./user-watch.ts";
 
@@ -70,6 +71,7 @@ export class Server {
   readonly slowLog: SlowLog;
   readonly pause: ClientPause;
   readonly intake: Intake;
+  readonly tenantTime: TenantTime;
   readonly pubsub = new PubSub();
   readonly masterNames = new MasterNames();
   readonly tracking = new Tracking((id) => this.#connections.get(id));
@@ -102,7 +104,8 @@ export class Server {
   isUnready = (): boolean => false;
   /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
-  #pacer: TenantPacer | null = null;
+  #tenants: TenantTraffic | null = null;
+  #flushRound = 0;
   #nextId = 1;
   #flushScheduled = false;
   #stopping = false;
@@ -126,6 +129,8 @@ export class Server {
     readonly tickMs: Millis;
     /** The memory of the container or machine. @default unlimited */
     readonly memoryBytes?: number;
+    /** Returns the CPU time of the process. @default the monotonic clock */
+    readonly cpuMs?: () => Millis;
   }) {
     const { memoryBytes = Infinity } = options;
     const heldBytesMax = Math.min(CLIENTS_HELD_INPUT_BYTES_MAX, memoryBytes / HELD_INPUT_PARTS);
@@ -134,6 +139,9 @@ export class Server {
     this.#clock = options.clock;
     this.#scheduler = options.scheduler;
     this.#settings = options.settings;
+    this.tenantTime = new TenantTime(options);
+    this.pubsub.meter = this.tenantTime;
+    this.tracking.meter = this.tenantTime;
     this.pause = new ClientPause(options.clock, options.scheduler);
     this.intake = new Intake(options, options.settings.configuration.requestTimeoutMs);
     const { slowlogMicroseconds, slowlogEntriesMax } = options.settings.values;
@@ -161,12 +169,9 @@ export class Server {
       tlsError: (error) => this.tlsError(error),
       needsPassword: () => needsLogin({ authenticated: false }, this.#directory),
       dispatch: (args, connection) => {
-        this.applyUserChanges();
-        this.#pace(connection, 1);
-        if (this.#dispatch === null || connection.lifecycle.isEnding) return;
-        if (this.#evacuation?.delays(args, connection, this.#host) !== true)
-          this.#dispatch(args, connection);
-        else if (this.#stopping) connection.dismiss();
+        connection.session.admission = "unchecked";
+        if (this.#tenants?.limits(connection) === true) this.#tenants.submit(args, connection);
+        else this.#run(args, connection);
       },
       inputHeld: (bytes) => {
         this.#heldBytes += bytes;
@@ -184,11 +189,13 @@ export class Server {
         this.#warn(`${text}; see --output-buffer-limit`, connection.session.address);
       },
       inputCame: (connection, bytes) => {
-        this.#pace(connection, bytes / TENANT_REQUEST_BYTES);
+        if (this.#tenants?.limits(connection) === true) this.#tenants.inputCame(connection, bytes);
         this.#staleInput.look();
       },
       inputEnded: (connection) => {
         this.#evacuation?.clientLeft(connection);
+        // A client that has given up may have continued on another node, so its delayed commands must not run.
+        if ((this.#tenants?.waitedMs(connection) ?? 0) > patienceMs) connection.end();
         this.pause.clientLeft(connection);
         this.#staleInput.ended(connection.input);
       },
@@ -309,9 +316,15 @@ export class Server {
     return this.#quota.logIn(id, db, this.#settings.values.maxClients);
   }
 
-  /** Limits from now on how fast the connections of a tenant are read. `rateOf` returns its RATE, or Infinity. */
-  paceTenants(rateOf: (db: number) => number): void {
-    this.#pacer = new TenantPacer(this.#clock, this.#scheduler, rateOf);
+  /** From now on, slows down the tenants that cause more work than their RATE allows. */
+  paceTenants(port: GateHost["port"]): void {
+    this.#tenants = new TenantTraffic({
+      clock: this.#clock,
+      scheduler: this.#scheduler,
+      time: this.tenantTime,
+      port,
+      dispatch: (args, connection) => this.#run(args, connection),
+    });
   }
 
   connections(): Iterable<Connection> {
@@ -336,7 +349,13 @@ export class Server {
     const dirty = this.#dirty;
     // A connection that cannot write everything now adds itself to the list again, for a later event loop iteration.
     const count = dirty.length;
-    for (let index = 0; index < count; index += 1) dirty[index]?.flush();
+    this.#flushRound += 1;
+    for (let index = 0; index < count; index += 1) {
+      const connection = dirty[index];
+      if (connection?.hasPushes !== true || this.#tenants?.limits(connection) !== true)
+        connection?.flush();
+      else if (!this.#tenants.flush(connection, this.#flushRound)) this.#wantsFlush(connection);
+    }
     if (dirty.length === count) dirty.length = 0;
     else dirty.splice(0, count);
   }
@@ -411,9 +430,12 @@ export class Server {
     largest?.cutOff();
   }
 
-  #pace(connection: Connection, requests: number): void {
-    const { db, isVisitor } = connection.session;
-    if (isTenantDatabase(db) && !isVisitor) this.#pacer?.spend(db, connection.input, requests);
+  #run(args: readonly string[], connection: Connection): void {
+    this.applyUserChanges();
+    if (this.#dispatch === null || connection.lifecycle.isEnding) return;
+    if (this.#evacuation?.delays(args, connection, this.#host) !== true)
+      this.#dispatch(args, connection);
+    else if (this.#stopping) connection.dismiss();
   }
 
   #takeEarly(): [Socket, ListenerKind][] {
@@ -562,7 +584,7 @@ export class Server {
         connection.kill();
         continue;
       }
-      if (this.pause.has(connection)) continue;
+      if (this.pause.has(connection) || (this.#tenants?.waitedMs(connection) ?? 0) > 0) continue;
       const idleMs = now - connection.session.lastCommandAtMs;
       // As in Redis, subscribers are exempt from the idle timeout.
       if (limitMs > 0 && idleMs > limitMs && connection.isIdle && !connection.isSubscribed) {

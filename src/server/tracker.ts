@@ -4,7 +4,7 @@ import { isError } from "../base/reply.ts";
 import type { Session, SessionTracking, TrackingOptions } from "../commands/session.ts";
 import { nameIn } from "../machine/namespace.ts";
 import type { KeyWitness } from "../group/key-witness.ts";
-import type { Frame } from "./pubsub.ts";
+import type { Frame } from "./subscriber.ts";
 
 /** The part of a connection that tracking uses. */
 export interface TrackingClient {

@@ -8,14 +8,19 @@
  *
  * As in Redis, a key name is shared by all databases. Each tenant has its own names, see `machine/namespace.ts`.
  */
-import { TRACKED_KEYS_MAX, TRACKED_NAMES_BYTES_MAX } from "../base/limits.ts";
+import {
+  ENTRY_INVALIDATIONS_MAX,
+  TRACKED_KEYS_MAX,
+  TRACKED_NAMES_BYTES_MAX,
+} from "../base/limits.ts";
 import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { TrackingOptions } from "../commands/session.ts";
 import type { TrackingStatistics } from "../commands/statistics.ts";
 import type { EventFilter, EventSource, Witnesses } from "../group/subscriptions.ts";
+import { UNMETERED } from "../group/tenant-meter.ts";
 import type { EventOf } from "../machine/events.ts";
-import { bareName, nameIn, ownerOf } from "../machine/namespace.ts";
-import { Frame } from "./pubsub.ts";
+import { bareName, nameIn, ownerOf, tenantOf } from "../machine/namespace.ts";
+import { Frame } from "./subscriber.ts";
 import type { TrackedCommand, TrackingClient, TrackingTable } from "./tracker.ts";
 import { ALL_KEYS, Tracker } from "./tracker.ts";
 
@@ -26,6 +31,12 @@ export const TRACKED_KINDS = ["key-changed", "keys-read", "flushed"] as const;
 
 const KINDS = [...TRACKED_KINDS, "gap"] as const;
 
+/** A key name counts as one more invalidation for each this many bytes. */
+const INVALIDATION_BYTES = 256;
+
+/** The lookup of one prefix length counts as this part of an invalidation. */
+const LOOKUP_WORK = 1 / 8;
+
 /** A key that one client has read. */
 interface Reading {
   /** The latest command that reads the key. */
@@ -34,24 +45,42 @@ interface Reading {
   isCached: boolean;
 }
 
+type KeyEvent = EventOf<(typeof TRACKED_KINDS)[number]>;
+
+/** The part of the table for one tenant, or for all clients without one. */
+class Section {
+  readonly trackers = new Set<Tracker>();
+  /** The readers of each key, oldest key first. */
+  readonly readings = new Map<string, Map<Tracker, Reading>>();
+  /** Broadcast-mode clients by prefix length, then by prefix, so that a key needs one lookup per length. */
+  readonly prefixes = new Map<number, Map<string, Set<Tracker>>>();
+  items = 0;
+  nameBytes = 0;
+}
+
 export class Tracking implements TrackingTable {
+  meter = UNMETERED;
   readonly #clientWith: (id: number) => TrackingClient | undefined;
   readonly #itemsMax: number;
   #source: EventSource | null = null;
   #unsubscribe: (() => void) | undefined;
   readonly #trackers = new Set<Tracker>();
-  /** The readers of each key, oldest key first. */
-  readonly #readings = new Map<string, Map<Tracker, Reading>>();
+  /** By the database of the tenant; 0 for no tenant. */
+  readonly #sections = new Map<number, Section>();
   #items = 0;
   #nameBytes = 0;
-  /** Broadcast-mode clients by prefix length, then by prefix, so that a key needs one lookup per length. */
-  readonly #prefixes = new Map<number, Map<string, Set<Tracker>>>();
+  /** The invalidations and prefix lookups for the events that are being applied. */
+  #work = 0;
   /** Trackers to notify once the current entry is applied. */
   readonly #pending = new Set<Tracker>();
   readonly #filter: EventFilter<(typeof KINDS)[number]> = {
     kinds: KINDS,
     stage: "invalidate",
-    names: () => (this.#prefixes.size > 0 ? null : this.#readings.keys()),
+    names: () => {
+      const sections = [...this.#sections.values()];
+      if (sections.some(({ prefixes }) => prefixes.size > 0)) return null;
+      return sections.flatMap(({ readings }) => [...readings.keys()]);
+    },
   };
 
   constructor(
@@ -68,14 +97,12 @@ export class Tracking implements TrackingTable {
   }
 
   get statistics(): TrackingStatistics {
-    let prefixes = 0;
-    for (const trackers of this.#prefixes.values()) prefixes += trackers.size;
-    return {
-      clients: this.#trackers.size,
-      keys: this.#readings.size,
-      items: this.#items,
-      prefixes,
-    };
+    let [keys, prefixes] = [0, 0];
+    for (const section of this.#sections.values()) {
+      keys += section.readings.size;
+      for (const trackers of section.prefixes.values()) prefixes += trackers.size;
+    }
+    return { clients: this.#trackers.size, keys, items: this.#items, prefixes };
   }
 
   turnOn(client: TrackingClient, options: TrackingOptions): void {
@@ -89,6 +116,7 @@ export class Tracking implements TrackingTable {
         this.#applyEvents(events, witnesses);
       });
       this.#trackers.add(tracker);
+      this.#sectionOf(tracker.namespace).trackers.add(tracker);
     } else {
       tracker.options = { ...options, prefixes };
       tracker.isRedirectBroken = false;
@@ -102,6 +130,7 @@ export class Tracking implements TrackingTable {
     if (tracker === null) return;
     session.tracking = null;
     this.#trackers.delete(tracker);
+    this.#sectionOf(tracker.namespace).trackers.delete(tracker);
     for (const key of tracker.keys) this.#forget(key, tracker);
     for (const prefix of tracker.prefixes) this.#leave(tracker.namespace + prefix, tracker);
     this.#pending.delete(tracker);
@@ -124,20 +153,24 @@ export class Tracking implements TrackingTable {
       return;
     }
     for (const key of keys) this.#remember(key, command);
-    if (this.#items > this.#itemsMax || this.#nameBytes > TRACKED_NAMES_BYTES_MAX) this.#shrink();
+    while (this.#items > this.#itemsMax) this.#shrink("items", this.#items - this.#itemsMax);
+    while (this.#nameBytes > TRACKED_NAMES_BYTES_MAX)
+      this.#shrink("nameBytes", this.#nameBytes - TRACKED_NAMES_BYTES_MAX);
   }
 
   changed(key: string, by: TrackedCommand | null = null): void {
-    if (this.#readings.size > 0) this.#invalidateReaders(key, by);
-    if (this.#prefixes.size > 0) this.#invalidateByPrefix(key, by);
+    const { readings, prefixes } = this.#sectionOf(key);
+    if (readings.size > 0) this.#invalidateReaders(key, by);
+    if (prefixes.size > 0) this.#invalidateByPrefix(key, by);
   }
 
   /** Invalidates all keys of a namespace. As in Redis, this ignores `NOLOOP`. */
   flushed(namespace: string, by: TrackedCommand | null = null): void {
-    for (const tracker of this.#trackers) {
-      if (tracker.namespace !== namespace) continue;
+    for (const tracker of this.#sectionOf(namespace).trackers) {
+      this.#work += 1;
       for (const key of tracker.keys) this.#forget(key, tracker);
       tracker.changes.clear();
+      this.#pending.delete(tracker);
       if (by?.tracker === tracker && !by.isAnswered) by.invalidateAfterReply(ALL_KEYS);
       else this.invalidate(tracker, ALL_KEYS);
       // Replies are written in order, so one invalidation after the last unanswered read covers all earlier
@@ -161,21 +194,52 @@ export class Tracking implements TrackingTable {
 
   /** Handles a gap in the event stream: any key may have changed, and any open command may have read it. */
   invalidateAll(): void {
-    for (const namespace of new Set([...this.#trackers].map((tracker) => tracker.namespace))) {
-      this.flushed(namespace);
-    }
-    for (const { open } of this.#trackers)
+    for (const db of this.#sections.keys()) this.#invalidateSection(nameIn(db, ""));
+  }
+
+  #invalidateSection(namespace: string): void {
+    this.flushed(namespace);
+    for (const { open } of this.#sectionOf(namespace).trackers)
       for (const command of open) command.invalidateAfterReply(ALL_KEYS);
   }
 
+  /** `name` is a key, prefix or namespace with its tenant prefix. */
+  #sectionOf(name: string): Section {
+    let section = this.#sections.get(ownerOf(name));
+    if (section === undefined) {
+      section = new Section();
+      this.#sections.set(ownerOf(name), section);
+    }
+    return section;
+  }
+
   #applyEvents(events: readonly EventOf<(typeof KINDS)[number]>[], witnesses: Witnesses): void {
-    // FLUSHALL flushes each database in turn, but one invalidation covers them all.
-    let flushedBy: number | null = null;
+    const byTenant = new Map<number, KeyEvent[]>();
     for (const event of events) {
       if (event.kind === "gap") {
         this.invalidateAll();
         continue;
       }
+      const db = event.kind === "keys-read" ? ownerOf(event.names[0] ?? "") : tenantOf(event.db);
+      const own = byTenant.get(db);
+      if (own !== undefined) own.push(event);
+      else if ((this.#sections.get(db)?.trackers.size ?? 0) > 0) byTenant.set(db, [event]);
+    }
+    // Unlike a message, an invalidation cannot wait for a later slice, because the client would use an outdated value.
+    for (const [db, own] of byTenant) {
+      const mark = this.meter.start();
+      if (!this.#applyKeyEvents(own, witnesses)) this.#invalidateSection(nameIn(db, ""));
+      this.sendPending();
+      this.meter.stop(db, mark);
+    }
+  }
+
+  /** Returns false if it has stopped at {@link ENTRY_INVALIDATIONS_MAX}. */
+  #applyKeyEvents(events: readonly KeyEvent[], witnesses: Witnesses): boolean {
+    this.#work = 0;
+    // FLUSHALL flushes each database in turn, but one invalidation covers them all.
+    let flushedBy: number | null = null;
+    for (const event of events) {
       const witness = witnesses[event.operation] ?? null;
       if (event.kind === "key-changed") {
         (witness ?? this).changed(nameIn(event.db, event.key));
@@ -186,8 +250,9 @@ export class Tracking implements TrackingTable {
         flushedBy = null;
         witness.keysRead(event.names);
       }
+      if (this.#work > ENTRY_INVALIDATIONS_MAX) return false;
     }
-    this.sendPending();
+    return true;
   }
 
   invalidate(tracker: Tracker, keys: Iterable<string> | typeof ALL_KEYS): void {
@@ -198,10 +263,12 @@ export class Tracking implements TrackingTable {
 
   #remember(key: string, command: TrackedCommand): void {
     const { tracker } = command;
-    let readings = this.#readings.get(key);
+    const section = this.#sectionOf(key);
+    let readings = section.readings.get(key);
     if (readings === undefined) {
       readings = new Map();
-      this.#readings.set(key, readings);
+      section.readings.set(key, readings);
+      section.nameBytes += key.length;
       this.#nameBytes += key.length;
       this.#source?.want(this.#filter, key);
     }
@@ -209,6 +276,7 @@ export class Tracking implements TrackingTable {
     if (known === undefined) {
       readings.set(tracker, { by: command, isCached: false });
       tracker.keys.add(key);
+      section.items += 1;
       this.#items += 1;
     } else if (command.number < known.by.number) {
       // This node has applied a script after the client sent later commands.
@@ -220,26 +288,34 @@ export class Tracking implements TrackingTable {
   }
 
   #forget(key: string, tracker: Tracker): void {
-    const readings = this.#readings.get(key);
+    const section = this.#sectionOf(key);
+    const readings = section.readings.get(key);
     if (readings?.delete(tracker) !== true) return;
     tracker.keys.delete(key);
+    section.items -= 1;
     this.#items -= 1;
     if (readings.size > 0) return;
-    this.#readings.delete(key);
+    section.readings.delete(key);
+    section.nameBytes -= key.length;
     this.#nameBytes -= key.length;
   }
 
-  /** Evicts the oldest keys by invalidating them. */
-  #shrink(): void {
-    for (const key of this.#readings.keys()) {
-      if (this.#items <= this.#itemsMax && this.#nameBytes <= TRACKED_NAMES_BYTES_MAX) break;
+  /** Evicts the oldest keys of the largest section by invalidating them. */
+  #shrink(size: "items" | "nameBytes", excess: number): void {
+    const largest = [...this.#sections.values()].reduce((one, other) =>
+      other[size] > one[size] ? other : one,
+    );
+    const target = largest[size] - excess;
+    for (const key of largest.readings.keys()) {
+      if (largest[size] <= target) break;
       this.#invalidateReaders(key, null);
     }
     this.sendPending();
   }
 
   #invalidateReaders(key: string, by: TrackedCommand | null): void {
-    for (const [tracker, { by: reader, isCached }] of [...(this.#readings.get(key) ?? [])]) {
+    const readings = this.#sectionOf(key).readings.get(key) ?? [];
+    for (const [tracker, { by: reader, isCached }] of [...readings]) {
       if (by?.tracker === tracker) {
         // Keep tracking the key if the client read it after its own write, because the cached value is current.
         if (reader.number <= by.number) this.#forget(key, tracker);
@@ -253,9 +329,9 @@ export class Tracking implements TrackingTable {
   }
 
   #invalidateByPrefix(key: string, by: TrackedCommand | null): void {
-    for (const [length, trackersBy] of this.#prefixes) {
-      // The empty prefix matches every key, except the keys of tenants.
-      if (length > key.length || (length === 0 && ownerOf(key) !== 0)) continue;
+    for (const [length, trackersBy] of this.#sectionOf(key).prefixes) {
+      this.#work += LOOKUP_WORK;
+      if (length > key.length) continue;
       for (const tracker of trackersBy.get(key.slice(0, length)) ?? []) {
         if (by?.tracker === tracker) {
           this.#invalidateOwnChange(key, by);
@@ -275,6 +351,7 @@ export class Tracking implements TrackingTable {
   }
 
   #queueInvalidation(key: string, tracker: Tracker): void {
+    this.#work += 1 + Math.floor(key.length / INVALIDATION_BYTES);
     tracker.changes.add(key);
     this.#pending.add(tracker);
   }
@@ -310,19 +387,21 @@ export class Tracking implements TrackingTable {
 
   #join(prefix: string, tracker: Tracker): void {
     this.#source?.want(this.#filter, null);
-    const trackersBy = this.#prefixes.get(prefix.length) ?? new Map<string, Set<Tracker>>();
-    this.#prefixes.set(prefix.length, trackersBy);
+    const { prefixes } = this.#sectionOf(prefix);
+    const trackersBy = prefixes.get(prefix.length) ?? new Map<string, Set<Tracker>>();
+    prefixes.set(prefix.length, trackersBy);
     const trackers = trackersBy.get(prefix);
     if (trackers === undefined) trackersBy.set(prefix, new Set([tracker]));
     else trackers.add(tracker);
   }
 
   #leave(prefix: string, tracker: Tracker): void {
-    const trackersBy = this.#prefixes.get(prefix.length);
+    const { prefixes } = this.#sectionOf(prefix);
+    const trackersBy = prefixes.get(prefix.length);
     const trackers = trackersBy?.get(prefix);
     if (trackers?.delete(tracker) !== true || trackers.size > 0) return;
     trackersBy?.delete(prefix);
-    if (trackersBy?.size === 0) this.#prefixes.delete(prefix.length);
+    if (trackersBy?.size === 0) prefixes.delete(prefix.length);
   }
 }
 

@@ -111,6 +111,46 @@ suite(
       });
     });
 
+    test("a tenant is delayed for its subscribers on another node, loses no message and keeps its lock", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        const [publisher, holder, subscriber] = await tenant(cluster, "loud");
+        assert.ok(publisher && holder && subscriber);
+        const patterns = [...Array.from({ length: 2_000 }, (_, n) => `*[b]${n}`), "*"];
+        await subscriber.pipeline(patterns.map((pattern) => ["PSUBSCRIBE", pattern]));
+        await tenant(cluster, "loud", ["RATE", 1_000]);
+        assert.is(await holder.call("HSET", "lock", "me", 1), 1);
+        const [channel, count] = ["a".repeat(100), 100];
+        const script = `for n = 1, ${count} do redis.call('publish', ARGV[1], n) end`;
+        const renew =
+          "return redis.call('hexists', KEYS[1], 'me') == 1 and redis.call('pexpire', KEYS[1], 60000)";
+        let heard = 0;
+        const hearAll = async (): Promise<void> => {
+          while (heard < count) {
+            const [, , name, message] = (await subscriber.reply()) as unknown[];
+            if (name === channel) assert.is(message, String((heard += 1)));
+          }
+        };
+
+        assert.is(await publisher.call("EVAL", script, 0, channel), null);
+        const hearing = hearAll();
+        // Commands pass until the subscriber's node has reported its backlog.
+        let isDelayed = false;
+        for (
+          const isHeard = (): boolean => heard === count;
+          !isDelayed && !isHeard();
+          await sleep(20)
+        ) {
+          const echo = publisher.call("ECHO", "done");
+          assert.is(await holder.call("EVAL", renew, 1, "lock"), 1);
+          isDelayed = await Promise.race([echo.then(() => false), sleep(50, true)]);
+          await Promise.race([echo, hearing]);
+          assert.is(await echo, "done");
+        }
+        await hearing;
+        assert.ok(isDelayed, "the renewal has overtaken a delayed command");
+      });
+    });
+
     test("messages reach subscribers of the same tenant on all nodes, and nobody else", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         const one = await tenant(cluster, "one");

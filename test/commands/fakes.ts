@@ -282,7 +282,7 @@ export function replyOf(
   server: ServerPort = fakeServer(),
 ): Reply {
   const planned = plan(line, session, server);
-  if (planned.kind === "publish") return publish(planned, session.db, server);
+  if (planned.kind === "publish") return publish(planned, session.db, server) ?? null;
   if (planned.kind !== "reply") throw new Error(`${String(line)}: planned as ${planned.kind}`);
   return planned.reply;
 }

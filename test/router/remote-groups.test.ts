@@ -11,7 +11,7 @@ import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { EventMessages } from "../../src/server/event-messages.ts";
 import { LockLog } from "../../src/server/locks/lock-log.ts";
-import type { Frame } from "../../src/server/pubsub.ts";
+import type { Frame } from "../../src/server/subscriber.ts";
 import { PubSub } from "../../src/server/pubsub.ts";
 import type { TrackingClient } from "../../src/server/tracker.ts";
 import { TRACKED_KINDS, Tracking } from "../../src/server/tracking.ts";

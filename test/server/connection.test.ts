@@ -12,7 +12,7 @@ import type { OutputLimits } from "../../src/server/connection-output.ts";
 import type { ConnectionHost } from "../../src/server/connection.ts";
 import { Connection } from "../../src/server/connection.ts";
 import { Intake } from "../../src/server/intake.ts";
-import { Frame } from "../../src/server/pubsub.ts";
+import { Frame } from "../../src/server/subscriber.ts";
 import type { PendingReply } from "../../src/server/reply-queue.ts";
 import { ClientSession } from "../../src/server/session.ts";
 import { SlowLog } from "../../src/server/slow-log.ts";

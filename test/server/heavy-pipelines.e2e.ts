@@ -31,12 +31,7 @@ const GIVEN_SEED = process.env["PROPERTY_SEED"] ?? "1";
 const SEED = GIVEN_SEED === "random" ? String(Date.now()) : GIVEN_SEED;
 /** Multiplies the rounds, up to a full log entry. */
 const SCALE = Number(process.env["HEAVY_SCALE"] ?? 1);
-/** Three nodes and their clients share two cores here, and the test must survive a stall. The server's default is 600. */
-const ELECTION_MS = process.env["HEAVY_ELECTION_MS"] ?? "1500";
-const OPTIONS = {
-  args: ["--election-timeout", ELECTION_MS],
-  env: { NODE_OPTIONS: "--max-old-space-size=128" },
-};
+const OPTIONS = { env: { NODE_OPTIONS: "--max-old-space-size=128" } };
 
 const MEMBERS = Array.from({ length: 9_000 }, (_, at) => `m${at}`);
 const RETURN_VALUE = "return redis.call('GET', KEYS[1])";
@@ -180,6 +175,29 @@ suite(
           });
           assert.equal(await ballots(cluster), before, name);
         }
+      });
+    });
+
+    test("one script that publishes to thousands of slow patterns causes no election", async () => {
+      await withPaxlockCluster(OPTIONS, async (cluster) => {
+        await cluster.until("the preferred node leads", ({ groups }) =>
+          groups[0]?.leader === 1 ? null : "not yet",
+        );
+        const before = await ballots(cluster);
+        const patterns = [...Array.from({ length: 4_000 }, (_, n) => `*[b]${n}`), "*"];
+        const subscribers = await Promise.all(
+          cluster.ids.map(async (id) => cluster.node(id).client()),
+        );
+        for (const subscriber of subscribers)
+          await subscriber.pipeline(patterns.map((pattern) => ["PSUBSCRIBE", pattern]));
+        const script = "for n = 1, 256 do redis.call('publish', ARGV[1], n) end";
+        const channel = "a".repeat(100);
+        assert.is(await (await cluster.node(1).client()).call("EVAL", script, 0, channel), null);
+        for (const subscriber of subscribers) {
+          for (let n = 1; n <= 256; n += 1)
+            assert.equal(await subscriber.reply(), ["pmessage", "*", channel, String(n)]);
+        }
+        assert.equal(await ballots(cluster), before);
       });
     });
 

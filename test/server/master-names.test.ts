@@ -4,7 +4,7 @@ import { SENTINEL_NAME_BYTES_MAX, SENTINEL_NAMES_MAX } from "../../src/base/limi
 import type { ListenerKind } from "../../src/commands/session.ts";
 import { isTenantDatabase } from "../../src/machine/namespace.ts";
 import { announceSwitch, MasterNames } from "../../src/server/master-names.ts";
-import type { Frame } from "../../src/server/pubsub.ts";
+import type { Frame } from "../../src/server/subscriber.ts";
 import { PubSub } from "../../src/server/pubsub.ts";
 import { suite } from "../support/suite.ts";
 

@@ -3,10 +3,12 @@
  * change and this node's log entry arrive. The fake connections record their output.
  */
 import * as assert from "uvu/assert";
+import { ENTRY_INVALIDATIONS_MAX } from "../../src/base/limits.ts";
+import { nameIn } from "../../src/machine/namespace.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { TrackingOptions } from "../../src/commands/session.ts";
-import type { Frame } from "../../src/server/pubsub.ts";
+import type { Frame } from "../../src/server/subscriber.ts";
 import type { TrackedCommand, Tracker, TrackingClient } from "../../src/server/tracker.ts";
 import { Tracking } from "../../src/server/tracking.ts";
 import { suite } from "../support/suite.ts";
@@ -35,8 +37,13 @@ class Client implements TrackingClient {
   readonly #tracking: Tracking;
   readonly #sent: Reply[] = [];
 
-  constructor(tracking: Tracking, id: number, options: Partial<TrackingOptions> | null = {}) {
-    const subscribed = { db: 0, channels: 0, patterns: 0, shardChannels: 0 };
+  constructor(
+    tracking: Tracking,
+    id: number,
+    options: Partial<TrackingOptions> | null = {},
+    db = 0,
+  ) {
+    const subscribed = { db, channels: 0, patterns: 0, shardChannels: 0 };
     this.session = { id, protocol: 3, ...subscribed, tracking: null };
     this.#tracking = tracking;
     if (options !== null) tracking.turnOn(this, { ...PLAIN, ...options });
@@ -116,6 +123,38 @@ suite("server/tracking", (test) => {
     assert.equal(one.take(), [told("b"), told("a")]);
     assert.equal(two.take(), [told("b")]);
     assert.equal(tracking.statistics, { clients: 2, keys: 0, items: 0, prefixes: 0 });
+  });
+
+  test("a full table evicts the keys of the tenant that has the most", () => {
+    const { tracking } = stage(4);
+    const [quiet, loud] = [new Client(tracking, 1, {}, 34), new Client(tracking, 2, {}, 35)];
+    quiet.read(nameIn(34, "oldest"));
+    for (const key of "abcde") loud.read(nameIn(35, key));
+    assert.equal([quiet.take(), loud.take()], [[], [told("a"), told("b")]]);
+  });
+
+  test("too many invalidations in one entry flush the caches of that tenant only", () => {
+    const { tracking, table } = stage();
+    const quiet = new Client(tracking, 1, { broadcast: true, prefixes: [""] });
+    const loud = Array.from(
+      { length: 64 },
+      (_, id) => new Client(tracking, 2 + id, { broadcast: true, prefixes: [""] }, 34),
+    );
+    const reader = new Client(tracking, 100, {}, 34);
+    const read = reader.send();
+    const event = { kind: "key-changed", group: 0, index: 1, position: 1, operation: 0 } as const;
+    const flood = Array.from({ length: ENTRY_INVALIDATIONS_MAX / 32 }, (_, n) => ({
+      ...event,
+      db: 34,
+      key: `${n}`,
+    }));
+
+    table.deliver("invalidate", [...flood, { ...event, db: 0, key: "last" }]);
+
+    assert.equal(quiet.take(), [told("last")]);
+    for (const client of loud) assert.equal(client.take(), [ALL]);
+    reader.receive(read, "perhaps old");
+    assert.equal(reader.take(), [ALL, "perhaps old", ALL]);
   });
 
   test("a change during a pending read sends its invalidation after the reply", () => {

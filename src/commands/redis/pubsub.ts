@@ -107,11 +107,18 @@ function planPublish(args: readonly string[], sharded = false): Plan {
 
 /**
  * Executes PUBLISH or SPUBLISH in the connection's database `db`. Call it only after the connection's earlier commands
- * have completed: a subscriber that is notified of a release must not find the lock still held.
+ * have completed: a subscriber that is notified of a release must not find the lock still held. Returns undefined if
+ * `late` will receive the reply.
  */
-export function publish(plan: PublishPlan, db: number, server: ServerPort): Reply {
+export function publish(
+  plan: PublishPlan,
+  db: number,
+  server: ServerPort,
+  late?: (reply: Reply) => void,
+): Reply | undefined {
   const { channel, message, sharded = false } = plan;
-  return server.pubsub.publish(nameIn(db, channel), message, sharded) ?? errors.TOO_MUCH_PUBLISHED;
+  const receivers = server.pubsub.publish(nameIn(db, channel), message, sharded, late);
+  return receivers === null ? errors.TOO_MUCH_PUBLISHED : receivers;
 }
 
 function channelError({ length }: string): ErrorReply | null {
@@ -129,6 +136,11 @@ function patternError({ length }: string): ErrorReply | null {
 /** Builds the PUBSUB query for other nodes, such as `channels`, or `channels@40` for the tenant with database 40. */
 function asked(what: string, { db }: Session): string {
   return isTenantDatabase(db) ? `${what}@${db}` : what;
+}
+
+/** Returns the database of the tenant that has sent a PUBSUB query, or 0. */
+export function askerOf([what = ""]: readonly string[]): number {
+  return Number(what.split("@")[1] ?? 0);
 }
 
 function planChannels(

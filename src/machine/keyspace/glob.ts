@@ -112,3 +112,9 @@ function matchClass(pattern: string, start: number, code: number): number {
   }
   return found === negated ? NO_MATCH : Math.min(at, pattern.length);
 }
+
+/** Returns a text that every match of the pattern contains. Searching for it is much faster than matching. */
+export function requiredText(pattern: string): string {
+  const [plain = ""] = pattern.split(/[[\\]/, 1);
+  return plain.split(/[*?]/).reduce((best, part) => (part.length > best.length ? part : best));
+}

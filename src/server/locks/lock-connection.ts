@@ -4,7 +4,7 @@ import type { Viewer } from "../../commands/access/visibility.ts";
 import type { LockSession } from "../../router/lock-session.ts";
 import type { RoutedSink } from "../../router/lane.ts";
 import type { Blocker } from "../connection-input.ts";
-import type { Frame } from "../pubsub.ts";
+import type { Frame } from "../subscriber.ts";
 
 export interface LockConnection {
   readonly session: Viewer & {

@@ -46,7 +46,7 @@ export class LockPlans {
         this.#ask(plan, args, connection);
         return;
       case "lock-watch":
-        if (!this.#core.locks.blocked.acceptsPoll) {
+        if (!this.#core.locks.blocked.acceptsPoll(plan.operation.db)) {
           connection.reply(errors.TOO_MANY_WATCHERS, args);
           return;
         }
@@ -131,12 +131,15 @@ export class LockPlans {
       else locks.requests.claim(this.#sessionOf(connection), { group, ticket }, sink);
       return;
     }
-    if (refusal !== null || !locks.blocked.acceptsPoll) {
+    const { db } = connection.session;
+    if (refusal !== null || !locks.blocked.acceptsPoll(db)) {
       connection.reply(refusal ?? errors.TOO_MANY_WATCHERS, args);
       return;
     }
     const session = this.#sessionOf(connection);
-    connection.blockedBy(new TicketWait(locks, session, plan, connection.block(undefined)));
+    connection.blockedBy(
+      new TicketWait(locks, session, { ...plan, db }, connection.block(undefined)),
+    );
   }
 
   #session(resume: string | null, args: readonly string[], connection: LockConnection): void {

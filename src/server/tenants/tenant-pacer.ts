@@ -51,8 +51,12 @@ export class TenantPacer {
     this.#rateOf = rateOf;
   }
 
-  /** Counts input of a connection, in requests, and throttles the connection if its tenant has exceeded its read rate. */
-  spend(db: number, connection: Throttled, requests: number): void {
+  isThrottling(db: number): boolean {
+    return (this.#paces.get(db)?.throttled.size ?? 0) > 0;
+  }
+
+  /** Counts input, in requests, and throttles the connection, if given, when its tenant has exceeded its read rate. */
+  spend(db: number, connection: Throttled | null, requests: number): void {
     if (this.#rateOf(db) === Infinity) return;
     let pace = this.#paces.get(db);
     if (pace === undefined) {
@@ -61,7 +65,7 @@ export class TenantPacer {
     }
     this.#refill(db, pace);
     pace.tokens -= requests;
-    if (pace.tokens >= 0) return;
+    if (pace.tokens >= 0 || connection === null) return;
     pace.throttled.add(connection);
     connection.throttle();
     this.#schedule();

@@ -99,6 +99,7 @@ export class FrontEnd implements NodeFrontEnd {
       tenantRates: this.#rates,
     });
     this.#port = port;
+    server.paceTenants(port);
     const dispatcher = new Dispatcher({
       ...{ node: core, nodes: new ClientNodes(core), port, locks, lockLog: null },
       ...{ pubsub: server.pubsub, tracking: server.tracking, counters: server.counters },
