@@ -36,6 +36,7 @@ import { comparisonTable, figureTable, loadTable } from "./report.ts";
 import type { Report } from "./results.ts";
 import { measureScale, scaleTable } from "./scale.ts";
 import { measureSoak, soakTable } from "./soak/soak.ts";
+import { tenantsTable } from "./tenants/table.ts";
 import { measureTenants } from "./tenants/tenants.ts";
 
 const EXIT_FAILED = 1;
@@ -169,8 +170,14 @@ async function runSection(
       console.log(`## Embedded history database\n\n${loadTable(report.embedded)}\n`);
       break;
     case "tenants":
-      report.tenants = await measureTenants({ directory, short, progress });
-      console.log(`## Tenant isolation\n\n${loadTable(report.tenants)}\n`);
+      report.tenants = await measureTenants({
+        directory,
+        short,
+        rounds,
+        workloads: options.workloads,
+        progress,
+      });
+      console.log(`## Tenant isolation\n\n${tenantsTable(report.tenants, !short)}\n`);
       break;
     case "fairness":
       report.fairness = await measureFairness({

@@ -4,6 +4,7 @@ import { CHOICES, PLAN_OPTIONS, planError, readPlan, type Plan } from "./deploym
 import { CASES, selectionError, type Selection } from "./fairness/cases.ts";
 import { SCENES } from "./faults/scenes.ts";
 import { DEFAULT_PARTS, PARTS, type Part } from "./peers/parts.ts";
+import { WORKLOADS } from "./tenants/workloads.ts";
 
 export const SECTIONS = ["redis", "memory", "micro"] as const;
 /** Sections that run only when they are named. */
@@ -42,6 +43,8 @@ export interface BenchOptions {
   readonly plan?: Plan;
   /** The scenes of the `faults` suite to run. Absent for all. */
   readonly faults?: readonly string[];
+  /** The workloads of the `tenants` suite to run. Absent for all. */
+  readonly workloads?: readonly string[];
   /** The commit that the `cost` and `deployments` suites compare with, if one was named. */
   readonly commit?: string;
   /** The parent of the run's temporary directory, which selects the disk to measure. Null for `.tmp`. */
@@ -51,6 +54,8 @@ export interface BenchOptions {
 /** The median of fewer rounds is meaningless. */
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
+/** A p99 over three seconds varies too much for fewer rounds. */
+const TENANT_ROUNDS = 5;
 
 export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|scale|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
 
@@ -62,7 +67,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|sca
   moves          what 2,000 workers notice while half of all hash slots move, and back
   backup         backup and restore of a million locks, and the latency that a backup adds
   scale          CPU time per lock/unlock pair at the busiest of three and of six nodes
-  tenants        one tenant's latency while another one misbehaves in several ways
+  tenants        one tenant's latency while another one misbehaves in several ways;
+                 ${TENANT_ROUNDS} rounds by default, about 13 minutes
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
                  about 9 minutes, and needs Python, Go, Ruby, Java and Maven
   peers          Paxlock compared with etcd, ZooKeeper, redlock over five Redis, and one Redis;
@@ -86,6 +92,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|sca
   --part <name>  runs only this part of peers; may be repeated (default: all but locks):
                  ${PARTS.join(", ")}
   --fault <name> runs only this fault, such as leader-fsync-1s; may be repeated
+  --workload <name>
+                 runs only this workload of tenants, such as "large values"; may be repeated
   --library <name>, --hold <ms>, --mode <name>
                  run only these cases of fairness; each may be repeated:
                  ${CASES.library.join(", ")};
@@ -118,6 +126,7 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
         svg: { type: "string" },
         part: { type: "string", multiple: true },
         fault: { type: "string", multiple: true },
+        workload: { type: "string", multiple: true },
         library: { type: "string", multiple: true },
         hold: { type: "string", multiple: true },
         mode: { type: "string", multiple: true },
@@ -163,6 +172,14 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
       message: `--fault needs the faults benchmark, and one of ${scenes.join(", ")}`,
     };
   }
+  const workloads = values.workload;
+  if (workloads?.some((name) => !sections.includes("tenants") || !WORKLOADS.has(name))) {
+    return {
+      kind: "wrong",
+      message: `--workload needs the tenants benchmark, and one of ${[...WORKLOADS.keys()].join(", ")}`,
+    };
+  }
+  const defaultRounds = sections.includes("tenants") ? TENANT_ROUNDS : ROUNDS_MIN;
   const cases = { library: values.library, hold: values.hold, mode: values.mode };
   const message =
     selectionError(cases, sections.includes("fairness")) ??
@@ -173,13 +190,14 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
     options: {
       sections: sections.length === 0 ? SECTIONS : sections,
       short: values.short,
-      rounds: rounds ?? (values.short ? 1 : ROUNDS_MIN),
+      rounds: rounds ?? (values.short ? 1 : defaultRounds),
       json: values.json ?? null,
       svg: values.svg ?? null,
       parts: named === undefined ? DEFAULT_PARTS : PARTS.filter((part) => named.includes(part)),
       ...(sections.includes("fairness") && { cases }),
       ...(sections.includes("deployments") && { plan: readPlan(values) }),
       ...(faults !== undefined && { faults }),
+      ...(workloads !== undefined && { workloads }),
       ...(commit !== undefined && { commit }),
       directory: values.dir ?? null,
     },

@@ -9,6 +9,7 @@ import type { PeersReport } from "./peers/results.ts";
 import type { ComparisonRow, FigureRow, LoadRow } from "./report.ts";
 import type { ScaleRow } from "./scale.ts";
 import type { SoakRow } from "./soak/soak.ts";
+import type { TenantRow } from "./tenants/table.ts";
 
 export interface Report {
   readonly date: string;
@@ -23,7 +24,7 @@ export interface Report {
   moves: readonly LoadRow[] | null;
   backup: readonly LoadRow[] | null;
   scale: readonly ScaleRow[] | null;
-  tenants: readonly LoadRow[] | null;
+  tenants: readonly TenantRow[] | null;
   fairness: readonly FairnessRow[] | null;
   peers: PeersReport | null;
   deployments: DeploymentsReport | null;

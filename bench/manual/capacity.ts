@@ -1,5 +1,6 @@
 /** The manual's tables of Paxlock alone. */
 import type { FigureRow, LoadRow } from "../report.ts";
+import { tenantsInManual } from "../tenants/table.ts";
 import { pivot, rounded, type Table, type Tables } from "./table.ts";
 
 type Row = FigureRow | LoadRow;
@@ -39,15 +40,7 @@ export const CAPACITY: Tables = {
     head: ["cluster", "estimated relative throughput"],
     rows: (scale ?? []).map(({ name, speedup }) => [name, rounded(speedup.median)]),
   }),
-  tenants: ({ tenants }) =>
-    pivot(
-      "other tenant's workload",
-      byCase(tenants, /p99/).map(([groups, name, value]) => [
-        name.replace(/: p99|p99 /, ""),
-        groups,
-        value,
-      ]),
-    ),
+  tenants: ({ tenants }) => tenantsInManual(tenants ?? []),
   moves: ({ moves }) => pivot("load", byCase(moves, /failed requests|^p99.9 |^time/)),
   backup: ({ backup }) =>
     listed(backup, /^backup|added|longest wait during|failed requests|^restore/),

@@ -1,10 +1,12 @@
 /**
  * Tenant isolation on three nodes: the latency of a well-behaved tenant while another one with limits misbehaves.
  *
- * The target is a p99 within three times the undisturbed p99 plus 50 ms, with no failed request and no leader change.
+ * The targets are no error, lost lock or election, a p99 within three times the undisturbed one from the third second
+ * on, and no wait of 300 ms. Each round starts a new cluster.
  * Requests are sent on a fixed schedule and timed from when they were due, so a stall counts for every request that it
  * delays. Each workload has a new tenant, so the measurement includes the burst before the tenant is first charged.
  */
+import { randomUUID } from "node:crypto";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -14,18 +16,22 @@ import { PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
 import { encodeCommand, RespClient } from "../../test/support/resp-client.ts";
 import { RespError } from "../../test/support/resp3-reader.ts";
 import { processorSeconds } from "../machine.ts";
-import { loadTable, reached, type LoadRow, type Unit } from "../report.ts";
-import { quantile, summarize } from "../statistics.ts";
+import { quantile } from "../statistics.ts";
+import { tenantsTable, type Round, type TenantRow } from "./table.ts";
 import { WORKLOADS } from "./workloads.ts";
 
 export interface TenantsRun {
   /** Empty directory for the data of the nodes. */
   readonly directory: string;
   readonly short: boolean;
+  readonly rounds: number;
+  /** The names of the workloads to run. Undefined for all. */
+  readonly workloads: readonly string[] | undefined;
   readonly progress: (line: string) => void;
 }
 
 interface Latencies {
+  /** In the order in which the requests were due. */
   readonly timesMs: number[];
   failures: number;
 }
@@ -35,6 +41,12 @@ const LIMITS = ["LOCKS", 80_000, "WAITERS", 100, "BYTES", 80_000_000, "LEASE", 6
 const RATE = 500;
 const MAX_CLIENTS = 1_000;
 const INTERVAL_MS = 4;
+const DURATION_MS = 5_000;
+const SHORT_DURATION_MS = 200;
+/** The opening burst: the first two of five seconds. */
+const OPENING_PART = 0.4;
+/** The quiet tenant holds one lock per node, and renews it after a third of its lease. */
+const LEASE_MS = 1_500;
 /** A long stall is a result to report, not a reason to give up. */
 const TIMEOUT_MS = 120_000;
 
@@ -44,83 +56,104 @@ const CLUSTERS = [
   { groups: 8, workloads: ["endless scripts", "endless read-only scripts"] },
 ];
 
-export async function measureTenants(run: TenantsRun): Promise<LoadRow[]> {
+export async function measureTenants(run: TenantsRun): Promise<TenantRow[]> {
   // The nodes run from the build, as in production.
   process.env["PAXLOCK_TEST_BUILT"] = "1";
-  const rows: LoadRow[] = [];
+  const rows: TenantRow[] = [];
   for (const { groups, workloads } of run.short ? CLUSTERS.slice(0, 1) : CLUSTERS) {
-    const scratch = join(run.directory, `tenants-${groups}`);
-    mkdirSync(scratch);
-    const args = ["--groups", String(groups), "--maxclients", String(MAX_CLIENTS)];
-    const cluster = await PaxlockCluster.prepare({ args }, scratch);
-    try {
-      await cluster.startAll();
-      // Planned handovers after the first election would count as leader changes.
-      await cluster.until("each group has its preferred leader", (view) =>
-        view.groups.every(({ group, leader }) => leader === cluster.ids[group % cluster.ids.length])
-          ? null
-          : "not yet",
-      );
-      const title = groups === 1 ? "1 group" : `${groups} groups`;
-      rows.push(...(await measureCluster(run, cluster, { title, workloads })));
-    } finally {
-      await cluster.destroy();
+    const selected = workloads.filter((name) => run.workloads?.includes(name) ?? true);
+    const own = selected.map((workload): TenantRow => ({ workload, groups, rounds: [] }));
+    for (let round = 0; round < run.rounds && own.length > 0; round += 1) {
+      const scratch = join(run.directory, `tenants-${groups}-${round}`);
+      mkdirSync(scratch);
+      const args = ["--groups", String(groups), "--maxclients", String(MAX_CLIENTS)];
+      const cluster = await PaxlockCluster.prepare({ args }, scratch);
+      try {
+        await cluster.startAll();
+        // Planned handovers after the first election would count as leader changes.
+        await cluster.until("each group has its preferred leader", (view) =>
+          view.groups.every(
+            ({ group, leader }) => leader === cluster.ids[group % cluster.ids.length],
+          )
+            ? null
+            : "not yet",
+        );
+        await measureRound(cluster, own, run);
+      } finally {
+        await cluster.destroy();
+      }
     }
+    rows.push(...own);
   }
   return rows;
 }
 
-async function measureCluster(
-  run: TenantsRun,
+/** Adds one round to each row. */
+async function measureRound(
   cluster: PaxlockCluster,
-  { title, workloads }: { readonly title: string; readonly workloads: readonly string[] },
-): Promise<LoadRow[]> {
-  const durationMs = run.short ? 200 : 5_000;
+  rows: readonly TenantRow[],
+  run: TenantsRun,
+): Promise<void> {
+  const durationMs = run.short ? SHORT_DURATION_MS : DURATION_MS;
   const admin = await cluster.node(1).client();
   await addTenant(admin, "quiet");
+  await command(admin, "TENANT", "SET", "quiet", "RATE", 4 * RATE);
   // Connections that have not logged in are the default user's unless it has a password.
   await command(admin, "ACL", "SETUSER", "default", ">default");
-  const clients = await Promise.all(cluster.ids.map(async (id) => logIn(cluster, id, "quiet")));
-  await probe(clients, durationMs / 6);
-  const quietMs = quantile((await probe(clients, durationMs / 2)).timesMs, 0.99);
-  const row = (name: string, unit: Unit, value: number, bound?: number): LoadRow => {
-    const target = bound === undefined ? null : ({ relation: "at most", bound } as const);
-    const verdict = { target, reached: reached(value, target, !run.short) };
-    const costs = { serverMicros: null, clientMicros: null };
-    return { name, unit, value: summarize([value]), ...verdict, ...costs };
-  };
-  const rows = [row(`${title}: p99 undisturbed`, "ms", quietMs)];
-  const changesBefore = leaderChanges(cluster);
-  let failures = 0;
-  for (const [index, name] of workloads.entries()) {
-    const noisy = await prepareNoisy(cluster, admin, { name, user: `noisy-${index}` });
+  const undisturbedMs = (await observe(cluster, durationMs)).p99Ms;
+  for (const [index, { workload, groups, rounds }] of rows.entries()) {
+    const noisy = await prepareNoisy(cluster, admin, { name: workload, user: `noisy-${index}` });
     try {
-      noisy.signal("SIGUSR2");
-      const cpuBeforeMs = cpuMs(cluster);
-      const during = await probe(clients, durationMs);
-      const spentMs = cpuMs(cluster) - cpuBeforeMs;
+      rounds.push({ undisturbedMs, ...(await observe(cluster, durationMs, noisy)) });
+      run.progress(tenantsTable([{ workload, groups, rounds: rounds.slice(-1) }], false));
       // A new client must still get in.
       for (const id of cluster.ids) (await logIn(cluster, id, "quiet")).close();
       if (noisy.exit !== null) throw new Error(noisy.describe());
-      failures += during.failures;
-      rows.push(
-        row(`- ${name}: p99`, "ms", quantile(during.timesMs, 0.99), 3 * quietMs + 50),
-        row(`- ${name}: maximum`, "ms", quantile(during.timesMs, 1)),
-        row(`- ${name}: CPU time of all nodes`, "ms", spentMs),
-      );
-      run.progress(loadTable(rows.slice(-3)));
     } finally {
       await noisy.end("SIGKILL");
     }
     // Closes its connections, whose buffered requests would disturb the next workload.
     await command(admin, "ACL", "DELUSER", `noisy-${index}`);
   }
-  const changes = leaderChanges(cluster) - changesBefore;
-  return [
-    ...rows,
-    row("- failed requests", "times", failures, 0),
-    row("- leader changes", "times", changes, 0),
-  ];
+}
+
+/** Starts the noisy tenant, if any, and measures what the quiet one notices. */
+async function observe(
+  cluster: PaxlockCluster,
+  durationMs: number,
+  noisy?: ManagedProcess,
+): Promise<Omit<Round, "undisturbedMs">> {
+  const connect = async (): Promise<RespClient[]> =>
+    Promise.all(cluster.ids.map(async (id) => logIn(cluster, id, "quiet")));
+  const [probers, holders] = [await connect(), await connect()];
+  const [changesBefore, cpuBeforeMs] = [leaderChanges(cluster), cpuMs(cluster)];
+  const holds = holders.map(async (client) => hold(client, durationMs));
+  noisy?.signal("SIGUSR2");
+  const [{ timesMs, failures }, kept] = await Promise.all([
+    probe(probers, durationMs),
+    Promise.all(holds),
+  ]);
+  for (const client of [...probers, ...holders]) client.close();
+  return {
+    p99Ms: quantile(timesMs.slice(OPENING_PART * timesMs.length), 0.99),
+    longestMs: quantile(timesMs, 1),
+    errors: failures,
+    lostLocks: kept.filter((isKept) => !isKept).length,
+    elections: leaderChanges(cluster) - changesBefore,
+    cpuMs: cpuMs(cluster) - cpuBeforeMs,
+  };
+}
+
+/** Takes a lock, renews it and releases it. Returns false if any of these steps fails. */
+async function hold(client: RespClient, durationMs: number): Promise<boolean> {
+  const key = randomUUID();
+  const endMs = performance.now() + durationMs;
+  let reply = await client.call("SET", key, "me", "NX", "PX", LEASE_MS);
+  while (reply === "OK" && performance.now() < endMs) {
+    await sleep(Math.min(LEASE_MS / 3, Math.max(1, endMs - performance.now())));
+    reply = await client.call("SET", key, "me", "IFEQ", "me", "PX", LEASE_MS);
+  }
+  return reply === "OK" && (await client.call("DELEX", key, "IFEQ", "me")) === 1;
 }
 
 /** Creates a tenant with the data of a workload, and starts its client process, which waits for a signal. */
@@ -135,11 +168,11 @@ async function prepareNoisy(
   client.close();
   const error = replies.find((reply) => reply instanceof RespError);
   if (error !== undefined) throw new Error(`${name}: ${error.message}`);
-  await command(admin, "TENANT", "SET", user, "RATE", RATE);
   const ports = cluster.ids.map((id) => String(cluster.clientPort(id)));
   const args = ["--import", "tsx", NOISY_CLIENT, name, user, ...ports];
   const noisy = new ManagedProcess({ command: process.execPath, args });
   await noisy.until(() => (noisy.stdout.includes("ready") ? true : null));
+  await command(admin, "TENANT", "SET", user, "RATE", RATE);
   return noisy;
 }
 
@@ -156,7 +189,7 @@ async function probe(clients: readonly RespClient[], durationMs: number): Promis
     await client.send(encodeCommand(["SET", `lock:${dueMs}`, "me", "NX", "PX", 500]));
     answered[index] = (answered[index] as Promise<void>).then(async () => {
       if ((await client.reply()) !== "OK") found.failures += 1;
-      found.timesMs.push(performance.now() - dueMs);
+      found.timesMs[sent] = performance.now() - dueMs;
     });
   }
   await Promise.all(answered);
@@ -165,7 +198,18 @@ async function probe(clients: readonly RespClient[], durationMs: number): Promis
 
 async function addTenant(admin: RespClient, name: string): Promise<void> {
   await command(admin, "TENANT", "SET", name, ...LIMITS);
-  await command(admin, "ACL", "SETUSER", name, "on", `>${name}`, "~*", "+@all", `tenant=${name}`);
+  await command(
+    admin,
+    "ACL",
+    "SETUSER",
+    name,
+    "on",
+    `>${name}`,
+    "~*",
+    "&*",
+    "+@all",
+    `tenant=${name}`,
+  );
 }
 
 async function logIn(cluster: PaxlockCluster, id: number, user: string): Promise<RespClient> {

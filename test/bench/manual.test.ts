@@ -18,15 +18,20 @@ const report = (results: object): Report =>
   }) as Report;
 
 const memory = [{ name: "memory of an empty node", unit: "MB", value: 120.4 }];
-const tenants = ["1 group: p99 undisturbed", "- scans: p99", "8 groups: p99 undisturbed"].map(
-  (name, index) => ({ name, unit: "ms", value: { median: index + 0.5 } }),
-);
+const counts = { errors: 1, lostLocks: 0, elections: 0, cpuMs: 0 };
+const rounds = [3, 9, 4].map((p99Ms) => ({
+  p99Ms,
+  undisturbedMs: 2,
+  longestMs: 10 * p99Ms,
+  ...counts,
+}));
+const tenants = [{ workload: "scans", groups: 8, rounds }];
 const filled = (): string => withResults(PAGE, [report({ memory }), report({ tenants })]);
 
 suite("bench/manual", (test) => {
   test("a table has its values, command and date, but no path", () => {
     assert.match(filled(), "| 120 MB |\n\n`npm run bench -- memory`, 2026-01-02");
-    assert.match(filled(), "| undisturbed | 0.50 ms | 2.50 ms |\n| scans | 1.50 ms |  |");
+    assert.match(filled(), "| scans, 8 groups | 4 ms | 2.0 times | 90 ms | 3 | 0 | 0 |");
   });
 
   test("a table without new results stays only if version and machine are the same", () => {
