@@ -25,6 +25,8 @@ export const ALL_KEYS = null;
 
 /** The operations of the tracking table that a command needs. */
 export interface TrackingTable {
+  /** Counts the events after which a key may be in another group. */
+  readonly moves: number;
   /** Tracks keys that a command reads, so that their next change invalidates them. */
   remember(keys: readonly string[], command: TrackedCommand): void;
   /** Reports a changed key. `by` is the command that changed it, if it came from a tracking client of this node. */
@@ -110,6 +112,8 @@ export class TrackedCommand implements KeyWitness {
   /** The sequence number of the command on its connection. */
   readonly number: number;
   readonly remembers: boolean;
+  /** The value of {@link TrackingTable.moves} when the command was sent. */
+  readonly moves: number;
   /** True once the reply is written. */
   isAnswered = false;
   /** True if the reply was an error, so the client cannot know what the command changed. */
@@ -131,6 +135,7 @@ export class TrackedCommand implements KeyWitness {
     this.tracker = tracker;
     this.number = number;
     this.remembers = remembers;
+    this.moves = table.moves;
   }
 
   /** Call this if the reply is not available immediately. */

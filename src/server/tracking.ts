@@ -29,7 +29,7 @@ const CHANNEL = "__redis__:invalidate";
 
 export const TRACKED_KINDS = ["key-changed", "keys-read", "flushed"] as const;
 
-const KINDS = [...TRACKED_KINDS, "gap"] as const;
+const KINDS = [...TRACKED_KINDS, "document", "gap"] as const;
 
 /** A key name counts as one more invalidation for each this many bytes. */
 const INVALIDATION_BYTES = 256;
@@ -60,6 +60,7 @@ class Section {
 
 export class Tracking implements TrackingTable {
   meter = UNMETERED;
+  moves = 0;
   readonly #clientWith: (id: number) => TrackingClient | undefined;
   readonly #itemsMax: number;
   #source: EventSource | null = null;
@@ -142,6 +143,11 @@ export class Tracking implements TrackingTable {
   remember(keys: readonly string[], command: TrackedCommand): void {
     const { tracker } = command;
     if (!command.remembers || !this.#trackers.has(tracker)) return;
+    if (command.moves !== this.moves) {
+      // Each group has its own log, so this node may already have seen a later change of a key in its new group.
+      if (command.isAnswered) this.invalidate(tracker, keys);
+      else for (const key of keys) command.invalidateAfterReply(key);
+    }
     if (tracker.broadcast) {
       // In broadcast mode, a read only delays a key's invalidation; it does not select which keys are
       // invalidated.
@@ -216,7 +222,12 @@ export class Tracking implements TrackingTable {
   #applyEvents(events: readonly EventOf<(typeof KINDS)[number]>[], witnesses: Witnesses): void {
     const byTenant = new Map<number, KeyEvent[]>();
     for (const event of events) {
+      if (event.kind === "document") {
+        if (event.name === "ownership") this.moves += 1;
+        continue;
+      }
       if (event.kind === "gap") {
+        this.moves += 1;
         this.invalidateAll();
         continue;
       }

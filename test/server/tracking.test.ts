@@ -125,6 +125,25 @@ suite("server/tracking", (test) => {
     assert.equal(tracking.statistics, { clients: 2, keys: 0, items: 0, prefixes: 0 });
   });
 
+  test("a script's read is invalidated if its key may have changed in another group before this node applied it", () => {
+    const place = { group: 1, index: 1, position: 1 };
+    for (const isAnswered of [false, true]) {
+      const { tracking, table } = stage();
+      const client = new Client(tracking, 1);
+      const script = client.send();
+      table.deliver("invalidate", [{ ...place, kind: "document", name: "ownership" }]);
+      change(tracking, ["k"]);
+
+      if (isAnswered) client.receive(script, "old");
+      script.keysRead(["k"]);
+      if (!isAnswered) client.receive(script, "old");
+      assert.equal(client.take(), ["old", told("k")]);
+
+      client.read("k");
+      assert.equal(client.take(), []);
+    }
+  });
+
   test("a full table evicts the keys of the tenant that has the most", () => {
     const { tracking } = stage(4);
     const [quiet, loud] = [new Client(tracking, 1, {}, 34), new Client(tracking, 2, {}, 35)];
