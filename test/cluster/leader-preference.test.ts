@@ -110,6 +110,27 @@ suite("cluster/leader-preference", (test) => {
     expectLeaders(world, "5");
   });
 
+  test("each further crash of a leader doubles its wait for a handback, and a graceful stop does not", () => {
+    const waits = (isGraceful: boolean): number[] => {
+      const world = ClusterWorld.ready({ groups: 1, timings });
+      const node = world.node(1);
+      world.until("node 1 leads", () => node.leads(0));
+      return Array.from({ length: 4 }, () => {
+        world.pass(100);
+        if (isGraceful) node.core.stop(() => node.kill());
+        else node.kill();
+        world.until("node 1 is down", () => !node.isUp);
+        const downMs = world.clock.monotonicMs();
+        world.pass(100);
+        node.start();
+        world.until("node 1 leads again", () => node.leads(0));
+        return Math.floor((world.clock.monotonicMs() - downMs) / timings.steadyMs);
+      });
+    };
+    assert.equal(waits(false), [1, 2, 4, 8]);
+    assert.equal(waits(true), [1, 1, 1, 1]);
+  });
+
   test("a stopping node gets no group back", () => {
     const world = ClusterWorld.ready({ nodes: 3, groups: 1, timings });
     expectLeaders(world, "1");

@@ -1,4 +1,4 @@
-/** Decides how long this node must have been healthy before leadership returns to it. Each relapse doubles the time. */
+/** Decides how long a node must have been healthy before leadership returns to it. Each relapse doubles the time. */
 import { backOff } from "../../base/backoff.ts";
 import type { Millis } from "../../base/ids.ts";
 
@@ -22,13 +22,20 @@ export class Probation {
   }
 
   update(fault: "degraded" | "isolated" | null, nowMs: Millis): void {
-    if (nowMs - this.#faultyAtMs > 2 * FACTOR_MAX * this.#steadyMs) this.reset();
+    this.#forgetOldFaults(nowMs);
     if (fault !== null && !this.#isFaulty) {
       this.#faults += 1;
       if (fault === "isolated") this.#outages += 1;
     }
     this.#isFaulty = fault !== null;
     if (this.#isFaulty) this.#faultyAtMs = nowMs;
+  }
+
+  /** For a peer, which forgets its own faults when it restarts. One crash needs no more than the usual wait. */
+  crashed(nowMs: Millis): void {
+    this.#forgetOldFaults(nowMs);
+    if (this.#faultyAtMs !== -Infinity) this.#faults += 1;
+    this.#faultyAtMs = nowMs;
   }
 
   isOver(nowMs: Millis): boolean {
@@ -39,5 +46,9 @@ export class Probation {
     this.#faults = 0;
     this.#outages = 0;
     this.#faultyAtMs = -Infinity;
+  }
+
+  #forgetOldFaults(nowMs: Millis): void {
+    if (nowMs - this.#faultyAtMs > 2 * FACTOR_MAX * this.#steadyMs) this.reset();
   }
 }

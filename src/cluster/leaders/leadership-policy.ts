@@ -7,13 +7,14 @@
  *
  * Groups return to their preferred leader one at a time (a _handback_). The preferred node must be healthy, caught up and
  * have been connected for `steadyMs`. The current leader must also have led for `steadyMs`, because the preferred node
- * may have just given the group away for a good reason. If a handback does not last, the delay before the next one
- * doubles, so that an unstable node cannot cause endless leader changes.
+ * may have just given the group away for a good reason. An unstable node must also finish its {@link Probation}, so that
+ * it cannot cause endless leader changes.
  */
 import type { GroupId, Millis, NodeId, LogIndex } from "../../base/ids.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import { isPreferred, preferenceOf } from "../../machine/leader-preference.ts";
+import { Probation } from "../health/probation.ts";
 import { ManualHandovers } from "./manual-handovers.ts";
 import { spreadLeaders } from "./spread-leaders.ts";
 
@@ -23,17 +24,10 @@ import { spreadLeaders } from "./spread-leaders.ts";
  */
 export const CAUGHT_UP_LAG_MAX = 1_024;
 
-const HANDBACK_WAIT_MS_MAX = 60_000;
-
 /** How long a leader with a failing disk waits for other nodes to report that their disks are failing too. */
 const DISK_REPORT_WAIT_MS: Millis = 300;
 
 const SUCCESSOR_RANKS = { healthy: 0, probation: 1, degraded: 2 } as const;
-
-interface Handback {
-  readonly tick: number;
-  readonly waitMs: number;
-}
 
 /** Returns a group's voters, rotated by the group id so that the preferred leader comes first. */
 function votersByPreference(group: HostedGroup): readonly NodeId[] {
@@ -70,11 +64,12 @@ export class LeadershipPolicy {
   readonly #connectedSince = new Map<NodeId, number>();
   /** For each group and learner, the tick at which the learner was first seen to be caught up. */
   readonly #caughtUpSince = new Map<string, number>();
-  readonly #handbacks = new Map<GroupId, Handback>();
-  /** For each group that this node leads, the tick at which this policy first saw it as the leader. */
+  /** The peers that have vanished while they led a group. A node reports its other faults itself. */
+  readonly #crashed = new Map<NodeId, Probation>();
+  /** For each group that this node leads, the tick at which this policy first saw it lead or last tried a handback. */
   readonly #leaderSince = new Map<GroupId, number>();
   #lastHandbackTick = 0;
-  /** The version of the leader preference to which {@link #handbacks} refers. */
+  /** The version of the leader preference to which {@link #crashed} refers. */
   #preferenceVersion = 0;
   /** The tick at which this node's disk started failing, or null while the disk works. */
   #diskFailedTick: number | null = null;
@@ -92,6 +87,12 @@ export class LeadershipPolicy {
 
   disconnected(peer: NodeId): void {
     this.#connectedSince.delete(peer);
+    const { hosted, timings, clock, reports } = this.#context;
+    if (reports.healthOf(peer) !== "healthy") return;
+    if (!hosted.some(({ summary }) => summary.leader === peer)) return;
+    const probation = this.#crashed.get(peer) ?? new Probation(timings.steadyMs);
+    probation.crashed(clock.monotonicMs());
+    this.#crashed.set(peer, probation);
   }
 
   /**
@@ -183,7 +184,8 @@ export class LeadershipPolicy {
       if (this.manual.isKept(group)) continue;
       if (!targets.some((node) => this.#isHandbackDue(group, node) && group.handOver(node)))
         continue;
-      this.#recordHandback(group.id);
+      this.#lastHandbackTick = this.#context.tick;
+      this.#leaderSince.set(group.id, this.#context.tick);
       this.#context.wake(group.id);
       return;
     }
@@ -242,8 +244,8 @@ export class LeadershipPolicy {
 
   #trackLeadership(): void {
     const { version } = preferenceOf(this.#context.routes.map);
-    // Transfers that followed an earlier preference say nothing about the stability of a node.
-    if (version !== this.#preferenceVersion) this.#handbacks.clear();
+    // A new preference ends every probation.
+    if (version !== this.#preferenceVersion) this.#crashed.clear();
     this.#preferenceVersion = version;
     for (const { id, leads } of this.#context.hosted) {
       if (!leads) this.#leaderSince.delete(id);
@@ -260,21 +262,11 @@ export class LeadershipPolicy {
     if (this.#context.reports.healthOf(preferred) !== "healthy") return false;
     const since = this.#connectedSince.get(preferred);
     if (since === undefined || this.#msSince(since) < steadyMs) return false;
-    const last = this.#handbacks.get(group.id);
-    if (last !== undefined && this.#msSince(last.tick) < last.waitMs) return false;
+    if (this.#crashed.get(preferred)?.isOver(this.#context.clock.monotonicMs()) === false)
+      return false;
     // Behind a long queue, the node's report is outdated, and the handover would arrive after an election timeout.
     if (group.progress.delayMsOf(preferred) > group.summary.leaseMs) return false;
     return isCaughtUp(group, preferred);
-  }
-
-  #recordHandback(group: GroupId): void {
-    const { tick, timings } = this.#context;
-    const last = this.#handbacks.get(group);
-    const isRecent =
-      last !== undefined && this.#msSince(last.tick) < last.waitMs + HANDBACK_WAIT_MS_MAX;
-    const waitMs = isRecent ? Math.min(last.waitMs * 2, HANDBACK_WAIT_MS_MAX) : timings.steadyMs;
-    this.#handbacks.set(group, { tick, waitMs });
-    this.#lastHandbackTick = tick;
   }
 
   /** Lists the voters that could take over, by health, then by lag unless they are caught up, then by preference. */
