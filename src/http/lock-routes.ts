@@ -12,6 +12,7 @@ import { LockListing } from "./lock-listing.ts";
 import { inUse, scopeOf, type ScopeQuery } from "./lock-scope.ts";
 import { notationOf } from "./notation.ts";
 import type { Problem } from "./problem.ts";
+import { ProblemError } from "./problem.ts";
 import * as schemas from "./schemas.ts";
 
 interface Wanted extends Numbered {
@@ -166,9 +167,15 @@ export function lockRoutes(
         const issued = await call(...args, "ASYNC");
         if (issued === null) return NOT_HELD;
         const ticket = String(issued);
-        const state = await call("LOCK.TICKET", ticket);
-        const outcome = fieldOf(state, "state");
-        if (outcome === "claimed") return toJson(state);
+        // The request is queued, so the client needs its ticket even if this node stops now.
+        const state = await call("LOCK.TICKET", ticket).catch((thrown: unknown) => {
+          if (thrown instanceof ProblemError) throw thrown;
+          return undefined;
+        });
+        const outcome = state === undefined ? "pending" : fieldOf(state, "state");
+        const shown =
+          state === undefined ? { state: "pending", key, owner: body.owner } : toJson(state);
+        if (outcome === "claimed") return shown;
         if (outcome !== "pending") return outcome === "deadlock" ? DEADLOCK : HELD;
         const inDb = db === 0 ? "" : `?db=${db}`;
         const query = tenant === undefined ? inDb : `?tenant=${encodeURIComponent(tenant)}`;
@@ -176,7 +183,7 @@ export function lockRoutes(
           .code(202)
           .header("location", `/v1/tickets/${encodeURIComponent(ticket)}${query}`)
           .header("preference-applied", "respond-async");
-        return { ticket, ...(toJson(state) as object) };
+        return { ticket, ...(shown as object) };
       };
       return answer(request, reply, take, lasts);
     },
