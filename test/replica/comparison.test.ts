@@ -7,6 +7,8 @@ import type { MapReply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
 import { stopObstacle } from "../../src/commands/paxos/stop-check.ts";
+import { NO_OP } from "../../src/group/no-op.ts";
+import { READ_VERSION } from "../../src/router/lock-version.ts";
 import { suite } from "../support/suite.ts";
 import type { ClusterOptions, TestNode } from "./cluster-world.ts";
 import { ClusterWorld, textOf } from "./cluster-world.ts";
@@ -99,6 +101,17 @@ suite("replica comparison", (test) => {
     three.kill();
     assert.not.ok(grants(world, two));
     assert.is(one.group(0).machine.digest(), evidence);
+  });
+
+  test("a quarantined replica refuses reads and writes at once, and names the reason", () => {
+    const { world, one } = start();
+    plant(one, skipsTokens(1));
+    grants(world, one);
+    world.until("node 1 is quarantined", () => quarantined(world).length > 0);
+    world.pass(1);
+
+    for (const answer of [one.write(0, NO_OP), one.read(0, READ_VERSION)])
+      assert.match(textOf(world.answered(answer, 0)), /^CLUSTERDOWN .* group 0 .* quarantined/);
   });
 
   test("[Q4] tokens continue above those of a diverged leader, and its replacement ends the alarm", () => {

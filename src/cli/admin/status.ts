@@ -35,6 +35,7 @@ import { ownNumber, splitOptions } from "../own-options.ts";
 import type { Layout } from "./layout.ts";
 import { askLayout } from "./layout.ts";
 import { abandonProblems, statusJson, statusText } from "./status-text.ts";
+import { quarantineReason } from "../../admin/divergence.ts";
 import { describeDegradation } from "../../admin/health.ts";
 
 const WATCH_INTERVAL_MS = 1_000;
@@ -82,7 +83,7 @@ async function quick({ address, timeoutMs }: Asked): Promise<void> {
     cannotServe(await ownStatus(node));
   try {
     if (await withNode({ ...address, user: undefined, password: "" }, isHealthy, timeoutMs)) return;
-    reason = await withNode(address, diagnose, timeoutMs);
+    reason = (await withNode(address, diagnose, timeoutMs)) ?? reason;
   } catch (thrown) {
     if (!(thrown instanceof NodeUnreachable)) throw thrown;
     reason ??= thrown.message;
@@ -100,6 +101,8 @@ export function cannotServe({ node, diskFailure, groups, degraded }: NodeStatus)
     const own = diskFailure === "" ? "" : ` (this node's disk: ${diskFailure})`;
     return `node ${node} rejects writes to group ${list(refusing)}: too few disks accept writes${own}`;
   }
+  const quarantined = groups.find(({ divergence }) => divergence?.isQuarantined === true);
+  if (quarantined !== undefined) return `node ${node}: ${quarantineReason(quarantined.group)}`;
   const leaderless = groups.filter(({ leader }) => leader === 0);
   if (leaderless.length === 0)
     return degraded?.isReady === false ? describeDegradation(node, degraded) : null;
