@@ -90,6 +90,20 @@ export const MUTANTS: readonly Mutant[] = [
     flags: CLIENTS,
   },
   {
+    title: "a stopping node announces its stop while it owes replies",
+    file: "server/evacuation.ts",
+    find: "if (isInUse) this.#closing.add(connection);",
+    replace: "",
+    flags: CLIENTS,
+  },
+  {
+    title: "nodes keep the first Sentinel master of a leader",
+    file: "cluster/clients/sentinel-master.ts",
+    find: "if (report?.clients && report.splits === this.#splits)",
+    replace: "if (report?.clients && report.clients.ballot > this.appointment.ballot)",
+    flags: CLIENTS,
+  },
+  {
     title: "the client lets a late renewal shorten a lease",
     file: "client/renewal.ts",
     find: "acquisition.command([key], args);",

@@ -193,8 +193,15 @@ export class ClientRun implements LinkWorld, ProgramWorld {
         return isFree ? null : `${key} is not free: holders ${owners}, ${info?.waiters} waiters`;
       });
     }
+    await this.#until(async () => Promise.resolve(this.#masterProblem()));
     if (this.scenario.theme === "gateways") await this.#drill();
     await Promise.all([inspector, ...clients].map(async (client) => client.close()));
+  }
+
+  #masterProblem(): string | null {
+    const masters = this.#cluster.nodes.flatMap(({ core }) => core?.master.node ?? []);
+    const isAgreed = masters.every((master) => master !== 0 && master === masters[0]);
+    return isAgreed ? null : `the nodes report the Sentinel masters ${masters.join()}`;
   }
 
   async #drill(): Promise<void> {

@@ -8,7 +8,9 @@ import type { NodeCore } from "../../../src/core/node-core.ts";
 import { openHistoryQueries } from "../../../src/node/history-queries.ts";
 import { ClientNodes } from "../../../src/server/client-nodes.ts";
 import { ClientRoutes } from "../../../src/server/client-routes.ts";
+import type { Connection } from "../../../src/server/connection.ts";
 import { Dispatcher } from "../../../src/server/dispatcher.ts";
+import { registerFrontEnd } from "../../../src/server/front-end.ts";
 import { LockChannels } from "../../../src/server/lock-channels.ts";
 import type { LockPlans } from "../../../src/server/locks/lock-plans.ts";
 import { NxWaits } from "../../../src/server/locks/nx-waits.ts";
@@ -20,7 +22,7 @@ import { assert, present } from "../../../src/base/assert.ts";
 import type { SimProcess } from "../host/process.ts";
 import type { NodeFrontEnd, SimNode } from "../sim-node.ts";
 import type { Swarm } from "../swarm.ts";
-import { tickMsOf } from "../swarm.ts";
+import { ELECTION_TICKS, tickMsOf } from "../swarm.ts";
 import type { SimSocket } from "./sim-link.ts";
 
 /** How long a stopping node waits for its clients, and for the whole shutdown. */
@@ -45,6 +47,7 @@ export class FrontEnd implements NodeFrontEnd {
   readonly #sockets = new Set<SimSocket>();
   #port: ServerPort | null = null;
   #isStopping = false;
+  #hasClosedPorts = false;
 
   /** `pinnedLevel` is the value of `--hold-feature-level`, or 0. */
   constructor(node: SimNode, swarm: Swarm, pinnedLevel: number) {
@@ -76,12 +79,14 @@ export class FrontEnd implements NodeFrontEnd {
   }
 
   get isListening(): boolean {
-    return this.#port !== null && this.process.alive && !this.#isStopping;
+    return this.#port !== null && this.process.alive && !this.#hasClosedPorts;
   }
 
   get isServing(): boolean {
     const groups = this.#node.core?.groups ?? [];
-    return this.isListening && groups.every(({ summary }) => summary.leader !== 0);
+    return (
+      this.isListening && !this.#isStopping && groups.every(({ summary }) => summary.leader !== 0)
+    );
   }
 
   serve(core: NodeCore, locks: LockPlans): void {
@@ -107,7 +112,13 @@ export class FrontEnd implements NodeFrontEnd {
       ...{ shutdown: ignore, warn: ignore },
     });
     const users = new UserWatch(core.catalog, core.events);
-    server.serve(core.self, dispatcher.dispatch.bind(dispatcher), () => core.alone, users);
+    const dispatch = (args: readonly string[], connection: Connection): void => {
+      const isLockRequest = args[0]?.startsWith("LOCK.") === true;
+      assert(!this.#isStopping || !isLockRequest, "a stopping node runs no new request");
+      dispatcher.dispatch(args, connection);
+    };
+    server.serve(core.self, dispatch, () => core.alone, users);
+    registerFrontEnd(core, { server, port }, ELECTION_TICKS);
   }
 
   /** Serves a connection that is logged in as `user`. Call it inside the process. */
@@ -132,24 +143,34 @@ export class FrontEnd implements NodeFrontEnd {
     if (db !== null) this.process.post(0, () => this.#port?.tenants.charge(db, requests));
   }
 
-  /** Stops the node as SIGTERM does. The caller must drain the microtasks afterwards. */
+  /** Stops the node as SIGTERM does. */
   stopGracefully(): void {
     const { core } = this.#node;
-    if (core === null || !this.isListening || !this.process.running) return;
+    if (core === null || !this.isServing || !this.process.running) return;
     this.#isStopping = true;
     const exit = (): void => this.process.outside(0, () => this.#node.kill());
-    void this.#server.stopAccepting();
     this.#scheduler.after(STOP_MS.all, exit);
-    this.#scheduler.defer(() => {
-      core.locks.stop(() => {
-        this.#scheduler.defer(() => {
-          core.stop(() => {
-            this.#server.flush();
-            this.#scheduler.after(STOP_MS.clients, exit);
-          });
+    let stepsLeft = 2;
+    const stopGroups = (): void => {
+      stepsLeft -= 1;
+      if (stepsLeft > 0) return;
+      this.#scheduler.defer(() => {
+        core.stop(() => {
+          this.#server.flush();
+          this.#scheduler.after(STOP_MS.clients, exit);
         });
       });
+    };
+    core.clients.stop(() => {
+      const isOwing = this.#server
+        .dataConnections()
+        .some(({ pendingReplies }) => pendingReplies > 0);
+      assert(core.alone || !isOwing, "a node announces its stop after its last reply");
+      this.#hasClosedPorts = true;
+      void this.#server.stopAccepting();
+      stopGroups();
     });
+    this.#scheduler.defer(() => core.locks.stop(stopGroups));
   }
 
   killed(): void {
