@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import { OK } from "../../src/base/reply.ts";
 import { ClientNodes } from "../../src/server/client-nodes.ts";
 import { ClusterWorld, type ClusterOptions } from "../replica/cluster-world.ts";
 
@@ -23,9 +24,14 @@ export class SentinelScene {
   /** Node 2 becomes the master, and `leader` then gets the leadership. */
   constructor(leader: NodeId, options: ClusterOptions = {}) {
     this.world = ClusterWorld.ready({ groups: 1, ...options });
-    this.handOver(2);
+    const prefer = (...args: readonly string[]): void =>
+      assert.equal(this.world.answered(this.world.leader(0).admin("PAXOS.PREFER", ...args)), OK);
+    prefer("NODE", "2");
+    // With an older release in the cluster, the first master is the leader.
+    if (options.featureLevels !== undefined) this.handOver(2);
     for (const { id } of this.world.nodes) this.#serve(id);
     this.world.pass(100);
+    prefer("NONE");
     this.handOver(leader);
   }
 

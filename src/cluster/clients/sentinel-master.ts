@@ -2,6 +2,7 @@
 import type { NodeId } from "../../base/ids.ts";
 import type { Appointment } from "../../group/client-report.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
+import { isPreferred } from "../../machine/leader-preference.ts";
 import { nodeOf } from "../../paxos/ballot.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { ClientService } from "./client-service.ts";
@@ -75,16 +76,26 @@ export class SentinelMaster {
     const { leader, ballot } = this.#context.group(0).summary;
     const { master, version } = this.appointment;
     if (this.#leader !== self && this.#leader !== master) this.#unwatchedTick = tick;
-    if (this.#service.state !== "ready" || this.#service.stateOf(master) !== "unready")
-      this.#readyTick = tick;
+    const state = this.#service.stateOf(master);
+    const isUnready = master !== 0 && state !== "ready" && state !== "evacuating";
+    if (!isUnready || this.#service.state !== "ready") this.#readyTick = tick;
     // The summary learns of a new ballot before it learns of its leader.
     if (leader === 0 || nodeOf(ballot) !== leader) return;
     this.#leader = leader;
     const followsLeader = this.#hasOlderPeer();
     if (leader !== self && !followsLeader) return;
     if (master !== leader && (followsLeader || this.#mustTakeOver())) {
-      if (this.#adopt({ master: leader, ballot, version: version + 1 })) this.#report();
+      const next = master === 0 && !followsLeader ? this.#firstMaster() : leader;
+      if (this.#adopt({ master: next, ballot, version: version + 1 })) this.#report();
     } else if (master !== 0 && this.#adopt({ master, ballot, version })) this.#report();
+  }
+
+  /** The first leader soon hands over to the preferred one, whose clients save a hop. */
+  #firstMaster(): NodeId {
+    const { self, members, routes } = this.#context;
+    const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
+    const preferred = voters.find((id) => isPreferred(routes.map, 0, id)) ?? voters[0] ?? self;
+    return this.#hears(preferred, this.#timeoutTicks) ? preferred : self;
   }
 
   #mustTakeOver(): boolean {
@@ -95,7 +106,6 @@ export class SentinelMaster {
     const hasFailed =
       !members.some(({ id }) => id === master) ||
       !outbound.isConnected(master) ||
-      state === "starting" ||
       state === "evacuated" ||
       tick - Math.min(heardTick, this.#readyTick) >= this.#timeoutTicks;
     // To a leader that is cut off, every master looks failed.
