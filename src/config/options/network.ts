@@ -83,7 +83,7 @@ export const NETWORK_OPTIONS = [
     ...PORT,
     default: 0,
     meaning:
-      "TCP port for Redis Sentinel clients. Every master name resolves to the leader of group 0.",
+      "TCP port for Redis Sentinel clients. Every master name resolves to the same ready node.",
     zero: "disabled",
     danger: "Commands such as GET are unavailable on this port.",
   },
