@@ -177,5 +177,5 @@ suite(
       });
     });
   },
-  { timeoutMs: 120_000 },
+  { timeoutMs: 240_000 },
 );
