@@ -80,7 +80,7 @@ export class LuaContext {
   }
 
   /** Adds to the step count, and aborts the script if it exceeds the limit. */
-  charge(steps: number): void {
+  legacyCharge(steps: number): void {
     this.#steps += steps;
     if (this.#steps > this.#stepsMax) this.abort(`its ${this.#stepsMax} steps`);
   }
@@ -90,7 +90,7 @@ export class LuaContext {
     const call = this.#instance.readInteger(state + STATE_CALL);
     const from = this.#instance.readInteger(call + CALL_FUNCTION);
     const bytes = this.#instance.readInteger(state + STATE_TOP) - from;
-    if (bytes > FREE_ARGUMENT_BYTES) this.charge(bytes >> 6);
+    if (bytes > FREE_ARGUMENT_BYTES) this.legacyCharge(bytes >> 6);
   }
 
   /** Asserts that an idle `lua_State` has the memory layout that {@link chargeCall} assumes. */

@@ -59,10 +59,10 @@ export function formatText(context: LuaContext, state: LuaState): number {
     };
     const part = formatOne(context, state, argument, directive);
     length += part.length;
-    context.charge(20 + (part.length >> 4));
+    context.legacyCharge(20 + (part.length >> 4));
     parts.push(part);
   }
-  context.charge(length >> 6);
+  context.legacyCharge(length >> 6);
   context.pushText(state, parts.join(""));
   return 1;
 }

@@ -32,7 +32,7 @@ const SHORT_ESCAPES: Record<string, string> = {
 export function jsonEncode(context: LuaContext, state: LuaState): number {
   if (context.api.lua_gettop(state) !== 1) context.argumentError(state, 1, "expected 1 argument");
   const parts: string[] = [];
-  context.charge(CALL_STEPS);
+  context.legacyCharge(CALL_STEPS);
   encodeValue(context, state, 0, parts);
   context.pushText(state, parts.join(""));
   return 1;
@@ -41,7 +41,7 @@ export function jsonEncode(context: LuaContext, state: LuaState): number {
 /** Encodes the value on top of the stack and leaves it there. */
 function encodeValue(context: LuaContext, state: LuaState, depth: number, parts: string[]): void {
   const { api } = context;
-  context.charge(10);
+  context.legacyCharge(10);
   const type = api.lua_type(state, -1);
   switch (type) {
     case 0:
@@ -89,7 +89,7 @@ export function numberText(context: LuaContext, state: LuaState, value: number):
 }
 
 function encodeText(context: LuaContext, text: string): string {
-  context.charge(text.length >> 2);
+  context.legacyCharge(text.length >> 2);
   const escaped = text.replace(ESCAPED, (character) => {
     const short = SHORT_ESCAPES[character];
     return short ?? `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
@@ -146,7 +146,7 @@ function arrayLength(context: LuaContext, state: LuaState): number {
   let items = 0;
   api.lua_pushnil(state);
   while (api.lua_next(state, -2) !== 0) {
-    context.charge(2);
+    context.legacyCharge(2);
     const key = api.lua_type(state, -2) === 3 ? api.lua_tonumber(state, -2) : 0;
     if (!(Number.isInteger(key) && key >= 1)) {
       api.lua_settop(state, -3);
@@ -170,7 +170,7 @@ export function jsonDecode(context: LuaContext, state: LuaState): number {
   if (text.length >= 2 && (text.charCodeAt(0) === 0 || text.charCodeAt(1) === 0)) {
     context.raise(state, "JSON parser does not support UTF-16 or UTF-32");
   }
-  context.charge(CALL_STEPS + text.length);
+  context.legacyCharge(CALL_STEPS + text.length);
   new JsonDecoder(context, state, text).decode();
   return 1;
 }

@@ -125,7 +125,7 @@ function redisFunctions(context: LuaContext): [string, LuaFunction][] {
       (state): number => {
         if (api.lua_gettop(state) !== 1) return fail(state, "wrong number of arguments");
         const text = context.text(state, 1) ?? "";
-        context.charge(SCRIPT_COMMAND_STEPS + 2 * text.length);
+        context.legacyCharge(SCRIPT_COMMAND_STEPS + 2 * text.length);
         context.pushText(state, sha1Hex(text));
         return 1;
       },
@@ -146,7 +146,7 @@ function redisFunctions(context: LuaContext): [string, LuaFunction][] {
           if (word !== null) words.push(word);
         }
         const text = words.join(" ");
-        context.charge(SCRIPT_COMMAND_STEPS + (text.length >> 2));
+        context.legacyCharge(SCRIPT_COMMAND_STEPS + (text.length >> 2));
         context.host?.log?.(level, text);
         return 0;
       },
@@ -211,7 +211,7 @@ function callCommand(context: LuaContext, state: LuaState, raising: boolean): nu
       break;
     }
   }
-  context.charge(SCRIPT_COMMAND_STEPS + count + (bytes >> 4));
+  context.legacyCharge(SCRIPT_COMMAND_STEPS + count + (bytes >> 4));
   const host = present(context.host, "a command is called while a script runs");
   api.lua_settop(state, 0);
   if (count === 0 || !valid) {
@@ -219,7 +219,7 @@ function callCommand(context: LuaContext, state: LuaState, raising: boolean): nu
     return raising ? api.lua_error(state) : 1;
   }
   const reply = host.call(args);
-  context.charge(host.scanSteps ?? 0);
+  context.legacyCharge(host.scanSteps ?? 0);
   pushReply(context, state, reply);
   return raising && isError(reply) ? api.lua_error(state) : 1;
 }
@@ -265,7 +265,7 @@ function baseFunctions(context: LuaContext): [string, LuaFunction][] {
         }
         const text = context.checkText(state, 1);
         if (base < 2 || base > 36) context.argumentError(state, 2, "base out of range");
-        context.charge(text.length);
+        context.legacyCharge(text.length);
         const value = numberInBase(text, base);
         if (value === null) api.lua_pushnil(state);
         else api.lua_pushnumber(state, value);
@@ -346,7 +346,7 @@ function baseFunctions(context: LuaContext): [string, LuaFunction][] {
       (state): number => {
         api.luaL_checkany(state, 1);
         const status = api.lua_pcall(state, api.lua_gettop(state) - 1, LUA_ALL_RESULTS, 0);
-        if (status !== 0) context.charge(CAUGHT_STEPS);
+        if (status !== 0) context.legacyCharge(CAUGHT_STEPS);
         if (status !== 0 && api.lua_type(state, -1) === LUA_TABLE) {
           // As in Redis, pcall returns only the message of an error from redis.call.
           context.getField(state, api.lua_gettop(state), "err");
@@ -364,7 +364,7 @@ function baseFunctions(context: LuaContext): [string, LuaFunction][] {
         api.lua_settop(state, 2);
         api.lua_insert(state, 1);
         const status = api.lua_pcall(state, 0, LUA_ALL_RESULTS, 1);
-        if (status !== 0) context.charge(CAUGHT_STEPS);
+        if (status !== 0) context.legacyCharge(CAUGHT_STEPS);
         api.lua_pushboolean(state, status === 0 ? 1 : 0);
         api.lua_replace(state, 1);
         return api.lua_gettop(state);
@@ -385,7 +385,7 @@ function baseFunctions(context: LuaContext): [string, LuaFunction][] {
         const name = api.lua_type(state, 2) <= 0 ? "=(load)" : context.checkText(state, 2);
         const pieces: string[] = [];
         for (;;) {
-          context.charge(SCRIPT_COMMAND_STEPS);
+          context.legacyCharge(SCRIPT_COMMAND_STEPS);
           api.lua_pushvalue(state, 1);
           if (api.lua_pcall(state, 0, 1, 0) !== 0) {
             api.lua_pushnil(state);
@@ -432,7 +432,7 @@ function plainText(context: LuaContext, state: LuaState, index: number): string 
 /** Compiles `text`. As in Redis, bytecode is treated as source code and therefore fails to compile. */
 function loadText(context: LuaContext, state: LuaState, text: string, name: string): number {
   const { api } = context;
-  context.charge(HOOK_INTERVAL + text.length);
+  context.legacyCharge(HOOK_INTERVAL + text.length);
   const shownName = name.slice(0, name.indexOf("\0") < 0 ? name.length : name.indexOf("\0"));
   const source = text.startsWith("\x1b") ? ` ${text}` : text;
   const block = context.borrow(source.length + shownName.length + 2);
@@ -492,7 +492,7 @@ function textFunctions(context: LuaContext): [string, LuaFunction][] {
         if (api.lua_checkstack(state, count) === 0) {
           context.raise(state, "string slice too long");
         }
-        context.charge(count + (text.length >> 6));
+        context.legacyCharge(count + (text.length >> 6));
         for (let at = from; at < to; at += 1) api.lua_pushnumber(state, text.charCodeAt(at));
         return count;
       },
@@ -507,7 +507,7 @@ function textFunctions(context: LuaContext): [string, LuaFunction][] {
           if (code < 0 || code > 255) context.argumentError(state, index, "invalid value");
           codes[index - 1] = code;
         }
-        context.charge(count);
+        context.legacyCharge(count);
         // A spread would overflow the native stack, because Lua allows any number of arguments.
         context.pushText(state, latin1(codes, 0, count));
         return 1;
@@ -522,7 +522,7 @@ function textFunctions(context: LuaContext): [string, LuaFunction][] {
           context.pushText(state, "");
           return 1;
         }
-        context.charge(length >> 6);
+        context.legacyCharge(length >> 6);
         const block = context.borrow(Math.min(length, 2 ** 31 - 1));
         context.writeText(block, text);
         for (let filled = text.length; filled < length; filled *= 2) {
@@ -560,7 +560,7 @@ function tableFunctions(context: LuaContext): [string, LuaFunction][] {
         }
         const at = count === 2 ? length + 1 : context.checkInt(state, 2);
         for (let index = length + 1; index > at; index -= 1) {
-          context.charge(4);
+          context.legacyCharge(4);
           move(state, index - 1, index);
         }
         api.lua_rawseti(state, 1, at);
@@ -573,7 +573,7 @@ function tableFunctions(context: LuaContext): [string, LuaFunction][] {
         const length = checkLength(state);
         const at = context.optionalInt(state, 2, length);
         if (!(at >= 1 && at <= length)) return 0;
-        context.charge(4 * (length - at));
+        context.legacyCharge(4 * (length - at));
         api.lua_rawgeti(state, 1, at);
         for (let index = at; index < length; index += 1) move(state, index + 1, index);
         api.lua_pushnil(state);
@@ -586,7 +586,7 @@ function tableFunctions(context: LuaContext): [string, LuaFunction][] {
       (state): number => {
         const length = checkLength(state);
         if (api.lua_type(state, 2) > 0) api.luaL_checktype(state, 2, LUA_FUNCTION);
-        context.charge(length * (32 - Math.clz32(length)));
+        context.legacyCharge(length * (32 - Math.clz32(length)));
         api.lua_settop(state, 2);
         context.pushOriginal(state, "table.sort");
         api.lua_insert(state, 1);
@@ -610,7 +610,7 @@ function tableFunctions(context: LuaContext): [string, LuaFunction][] {
             context.raise(state, `invalid value (${name}) at index ${index} in table for 'concat'`);
           }
           const part = context.text(state, -1) ?? "";
-          context.charge(1 + ((part.length + separator.length) >> 4));
+          context.legacyCharge(1 + ((part.length + separator.length) >> 4));
           parts.push(part);
           api.lua_settop(state, -2);
         }
@@ -629,7 +629,7 @@ function tableFunctions(context: LuaContext): [string, LuaFunction][] {
         if (count >= 2 ** 31 || api.lua_checkstack(state, count) === 0) {
           context.raise(state, "too many results to unpack");
         }
-        context.charge(count);
+        context.legacyCharge(count);
         for (let index = first; index <= last; index += 1) api.lua_rawgeti(state, 1, index);
         return count;
       },
@@ -647,18 +647,18 @@ function coroutineFunctions(context: LuaContext): [string, LuaFunction][] {
     if (api.lua_type(state, 1) !== LUA_FUNCTION || api.lua_iscfunction(state, 1) !== 0) {
       context.argumentError(state, 1, "Lua function expected");
     }
-    context.charge(HOOK_INTERVAL);
+    context.legacyCharge(HOOK_INTERVAL);
     context.pushOriginal(state, "coroutine.create");
     api.lua_pushvalue(state, 1);
     api.lua_call(state, 1, 1);
   };
   /** Resumes the coroutine at stack index 1 with the values above it. Replaces them all with the status and results. */
   const resume = (state: LuaState): void => {
-    context.charge(1);
+    context.legacyCharge(1);
     context.pushOriginal(state, "coroutine.resume");
     api.lua_insert(state, 1);
     api.lua_call(state, api.lua_gettop(state) - 1, LUA_ALL_RESULTS);
-    if (api.lua_toboolean(state, 1) === 0) context.charge(CAUGHT_STEPS);
+    if (api.lua_toboolean(state, 1) === 0) context.legacyCharge(CAUGHT_STEPS);
   };
   return [
     [

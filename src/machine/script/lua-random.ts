@@ -28,7 +28,7 @@ export function randomFunctions(context: LuaContext): [string, LuaFunction][] {
   const { api } = context;
   const begin = (state: LuaState): void => {
     if (context.level < FEATURES.scriptRandom) context.raise(state, NOT_AVAILABLE);
-    context.charge(STEPS);
+    context.legacyCharge(STEPS);
   };
   const random: LuaFunction = (state) => {
     begin(state);

@@ -49,13 +49,13 @@ class Format {
     this.#context = context;
     this.#state = state;
     this.#text = cText(context.checkText(state, 1));
-    context.charge(CALL_STEPS);
+    context.legacyCharge(CALL_STEPS);
   }
 
   /** Reads the next option; false at the end. */
   next(): boolean {
     if (this.#at === this.#text.length) return false;
-    this.#context.charge(OPTION_STEPS);
+    this.#context.legacyCharge(OPTION_STEPS);
     this.option = this.#text.charAt(this.#at);
     this.#at += 1;
     this.size = this.#sizeOf(this.option);
@@ -151,7 +151,7 @@ function pack(context: LuaContext, state: LuaState): number {
       argument += 1;
     } else if (option === "c" || option === "s") {
       const text = context.checkText(state, argument);
-      context.charge(text.length >> 2);
+      context.legacyCharge(text.length >> 2);
       argument += 1;
       if (text.length < format.size) context.argumentError(state, argument, "string too short");
       add(format.size === 0 ? text : text.slice(0, format.size));
@@ -174,7 +174,7 @@ function unpack(context: LuaContext, state: LuaState): number {
   const { api } = context;
   const format = new Format(context, state);
   const data = context.checkText(state, 2);
-  context.charge(data.length >> 4);
+  context.legacyCharge(data.length >> 4);
   const first = context.optionalInteger(state, 3, 1);
   if (first === 0) context.argumentError(state, 3, "offset must be 1 or greater");
   let position = first - 1;

@@ -117,7 +117,7 @@ export class LuaVm {
       return {
         functions: [...functions.values()],
         hooked: (state, record) => {
-          if (context.readInteger(record) === COUNT_EVENT) context.charge(HOOK_INTERVAL);
+          if (context.readInteger(record) === COUNT_EVENT) context.legacyCharge(HOOK_INTERVAL);
           else context.chargeCall(state);
         },
         allocatedTooMuch: () => context.abort("the memory it may ask for"),
@@ -206,7 +206,7 @@ export class LuaVm {
   readonly #load = (): void => {
     const context = this.#context;
     const source = this.#source;
-    context.charge(source.length);
+    context.legacyCharge(source.length);
     const block = context.borrow(source.length);
     this.#instance.writeText(block, source);
     const name = context.constantAt(CHUNK_NAME);
