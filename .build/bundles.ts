@@ -5,6 +5,7 @@ import { fileURLToPath } from "node:url";
 import type { BuildOptions } from "esbuild";
 import { build } from "esbuild";
 import { inFunctionScope } from "./function-scope.ts";
+import { buildLua } from "./lua.ts";
 
 export const root = fileURLToPath(new URL("../", import.meta.url));
 
@@ -20,7 +21,7 @@ const FOR_NODE = {
   sourcesContent: false,
 } satisfies BuildOptions;
 
-/** Bundles the command-line program, its threads and the ES module client. */
+/** Bundles the command-line program, its threads and the ES module client, and builds the Lua interpreter. */
 export async function bundlePrograms(): Promise<void> {
   const options = { ...FOR_NODE, format: "esm", write: false } satisfies BuildOptions;
   const results = await Promise.all([
@@ -51,6 +52,7 @@ export async function bundlePrograms(): Promise<void> {
     write(path, isChunk ? withAsciiComments(inFunctionScope(path, text)) : text);
   }
   chmodSync(join(root, "dist/cli/main.js"), 0o755);
+  await buildLua();
 }
 
 /** Bundles `paxlock/client` and `paxlock/testing` as CommonJS, and marks their type declarations as such. */

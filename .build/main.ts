@@ -4,6 +4,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { platformProblem } from "../src/config/platform.ts";
 import { bundleCommonJs, bundleDashboard, bundlePrograms, root } from "./bundles.ts";
+import { buildLua } from "./lua.ts";
 
 // The compiler and esbuild are short-lived Go programs, which gain little from frequent garbage collection.
 process.env["GOGC"] ??= "400";
@@ -11,6 +12,7 @@ process.env["GOGC"] ??= "400";
 const STEPS = new Map<string, () => void | Promise<void>>([
   ["all", all],
   ["programs", bundlePrograms],
+  ["lua", buildLua],
   ["commonjs", bundleCommonJs],
   ["dashboard", dashboard],
   ["clean", () => rmSync(join(root, "dist"), { recursive: true, force: true })],

@@ -42,7 +42,7 @@ interface Candidate {
 }
 
 const EMPTY_LOOP = scriptProgram("empty loop", "while true do end");
-const STALL_MS = 10_000;
+const STALL_MS = 3_000;
 const SLOWEST_SHOWN = 25;
 const COMPARED_ONE_IN = 8;
 
@@ -53,6 +53,20 @@ function threadMs(): number {
   return Number.parseInt(readFileSync("/proc/thread-self/schedstat", "latin1"), 10) / 1e6;
 }
 
+/** Interrupts work that stalls. The timer measures elapsed time, so the work is repeated if it only waited for a CPU. */
+function runOrStall(work: () => Result): Result {
+  for (let timeout = 2 * STALL_MS; ; timeout *= 2) {
+    const startMs = threadMs();
+    try {
+      return runInNewContext("work()", { work }, { timeout }) as Result;
+    } catch (thrown) {
+      if ((thrown as { code?: string }).code !== "ERR_SCRIPT_EXECUTION_TIMEOUT") throw thrown;
+      if (threadMs() - startMs > STALL_MS)
+        throw new Error(`no reply after ${STALL_MS} ms of CPU time`);
+    }
+  }
+}
+
 export async function search(
   { seconds, seed, level, only, nodes }: SearchOptions,
   progress: (line: string) => void,
@@ -61,11 +75,7 @@ export async function search(
   let engine: ScriptEngine = await newEngine();
   const others = nodes.map((binary) => new OtherNode(binary));
   const run = (program: Program): Result =>
-    runInNewContext(
-      "run()",
-      { run: () => runProgram(engine, program, level, threadMs) },
-      { timeout: STALL_MS },
-    ) as Result;
+    runOrStall(() => runProgram(engine, program, level, threadMs));
   const medianMs = (program: Program): number =>
     [0, 1, 2].map(() => run(program).cpuMs).sort((a, b) => a - b)[1] ?? 0;
   let candidates = (await programMakers())

@@ -1121,9 +1121,9 @@ export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Steps of a script or transaction, including the work of its commands. Other requests wait meanwhile. Searching a key or
- * element counts as 2 steps, returning or combining it as 32, and storing or removing it as 64 to 96. Copying a
- * KB counts as 32 steps, and two comparisons with a pattern as one.
+ * Steps of a script or transaction, including the work of its commands. Other requests wait meanwhile. Here, a step of the
+ * interpreter counts as 4, a small read as about 300, a small write as 500 to 900, and a returned element as 32.
+ * Compilation, copied bytes and searched elements count too. A tenant with a low `RATE` gets about two thirds.
  */
 export const OPERATION_STEPS_MAX = 20_000_000;
 
@@ -1218,22 +1218,19 @@ export const STRING_BYTES_MAX = 2 ** 29 - 24;
 // --- scripts -------------------------------------------------------------------------------------
 
 /**
- * Steps of a script. A step is one Lua instruction; library calls and Redis commands count as several. A script that
- * reaches the limit blocks other requests for about 50 ms.
+ * Steps of a script. A step is a fixed amount of the interpreter's work, about two simple Lua instructions. Other requests
+ * wait meanwhile: an endless empty loop took 90 ms, and the [slowest generated script](../benchmarks.md#scripts) 250 ms.
  */
 export const SCRIPT_STEPS_MAX = 5_000_000;
 
 /**
- * Steps charged for each command that a script calls. Each element or key that the command searches, combines or
- * copies costs one more.
+ * Steps for each command of a script, where the work of commands is not counted: in old logs and in previews.
  */
 export const SCRIPT_COMMAND_STEPS = 100;
 
 /**
  * Total memory that a script allocates. A script that keeps copying large strings would block the node. A script's live
  * data is also limited to 12 MB.
- *
- * Copying takes few instructions, so steps do not limit it.
  */
 export const SCRIPT_ALLOCATED_BYTES_MAX = 256 * 1024 * 1024;
 

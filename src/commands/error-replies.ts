@@ -467,6 +467,10 @@ export const LIMIT_WITHOUT_RANGE = errorReply(
 export const WITHSCORES_WITH_BYLEX = errorReply(
   "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
 );
+export const TOO_MUCH_COMBINED = limitReply(
+  "LIMIT the members of the sets are too long to combine at once; combine fewer sets",
+);
+
 export const TOO_MANY_DRAWN = limitReply(
   `LIMIT the reply has more than the ${COMBINED_ELEMENTS_MAX} elements that one command draws; ask for less`,
 );

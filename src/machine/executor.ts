@@ -16,6 +16,7 @@ import {
   WHOLE_KEYSPACE,
 } from "./error-replies.ts";
 import { FEATURE_LEVEL, FEATURES } from "./feature-level.ts";
+import { newScriptSteps } from "./keyspace/command-steps.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { upgrade } from "./legacy/json-commands.ts";
 import { AcquireScripts } from "./locks/libraries/acquire-scripts.ts";
@@ -104,7 +105,9 @@ export class Executor implements OperationHost {
   }
 
   loadScript({ sha, body, tenant = COMMON }: ScriptLoadOperation): Reply {
-    const error = this.hasScript(sha) ? null : this.#engine.compile(sha, body, this.keyspace.level);
+    const error = this.hasScript(sha)
+      ? null
+      : this.#engine.compile(sha, body, this.keyspace.level, this.keyspace.work);
     if (error !== null) return error;
     return this.#scripts.addLoaded(sha, body, tenant) ? sha : TOO_MANY_SCRIPTS;
   }
@@ -147,7 +150,8 @@ export class Executor implements OperationHost {
   /** A script or transaction is atomic, so a slice cannot end inside it. */
   #withStepLimit(run: () => Reply): Reply {
     const { work, level } = this.keyspace;
-    if (level >= FEATURES.operationSteps) work.limitTotal(OPERATION_STEPS_MAX);
+    if (level >= FEATURES.scriptFuel) work.limitTotalWithFuel();
+    else if (level >= FEATURES.operationSteps) work.limitTotal(OPERATION_STEPS_MAX);
     const reply = run();
     work.limitTotal(Infinity);
     return reply;
@@ -220,7 +224,8 @@ export class Executor implements OperationHost {
     let body = this.#scripts.body(sha) ?? this.#newScripts?.get(sha)?.body ?? null;
     if (body === null) {
       if (operation.body === null) return SCRIPT_BODY_NEEDED;
-      const error = this.#engine.compile(sha, operation.body, level);
+      keyspace.work.meter(newScriptSteps(operation.body));
+      const error = this.#engine.compile(sha, operation.body, level, keyspace.work);
       if (error !== null) return error;
       body = operation.body;
       if (!reading) this.#cacheScript(operation.db, sha, body);

@@ -1,5 +1,6 @@
 /** Executes the commands that a running script calls, and enforces the script's restrictions. */
 import type { KeySlot } from "../base/key-slots.ts";
+import { commandSteps, WRITE_STEPS } from "./keyspace/command-steps.ts";
 import { keySlot } from "../base/key-slots.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isLimitError, OK } from "../base/reply.ts";
@@ -24,7 +25,7 @@ import { applyOperation, isWrite, operationKeys, reportRead } from "./operations
 import type { MessageBudget } from "./message-budget.ts";
 import { closedError } from "./restore/closed-error.ts";
 import { EVERY_SLOT } from "./results.ts";
-import type { DirectCommands, ScriptHost } from "./script/port.ts";
+import type { CompileCost, DirectCommands, ScriptHost } from "./script/port.ts";
 import { isAffordableInDebt } from "./tenant-work.ts";
 
 export class RunningScript implements ScriptHost, DirectCommands {
@@ -77,7 +78,15 @@ export class RunningScript implements ScriptHost, DirectCommands {
   }
 
   spent(steps: number): void {
-    this.#keyspace.work.add(steps);
+    this.#keyspace.work.addScript(steps);
+  }
+
+  get stepsLeft(): number {
+    return this.#keyspace.work.scriptStepsLeft;
+  }
+
+  compiled(cost: CompileCost): void {
+    this.#keyspace.work.compiled(cost);
   }
 
   draw(bound: number): number {
@@ -91,6 +100,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
 
   #call(args: readonly string[]): Reply {
     this.#keyspace.scanned = 0;
+    this.#keyspace.work.require(commandSteps(args));
     if (this.#keyspace.work.isCutShort) return TOO_MUCH_WORK;
     if (this.#keyspace.work.isOverTotal) return TOO_MANY_STEPS;
     const command = this.#host.commands.parse(args, this.#db, this.#keyspace.level, this.#access);
@@ -111,6 +121,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
         if (this.#readOnly && (command.write || isWrite(command.operation))) {
           return WRITE_IN_READ_ONLY_SCRIPT;
         }
+        if (command.write) this.#keyspace.work.meter(WRITE_STEPS);
         if (command.finish === undefined) return this.#run(command.operation);
         return this.#correctVersion(
           command.operation,

@@ -1,5 +1,6 @@
 /** Executes a MULTI/EXEC transaction in the state machine. */
 import { TRANSACTION_REPLY_BYTES_MAX } from "../base/limits.ts";
+import { commandSteps } from "./keyspace/command-steps.ts";
 import type { Reply } from "../base/reply.ts";
 import { isLimitError, NIL_ARRAY } from "../base/reply.ts";
 import {
@@ -13,7 +14,7 @@ import { versionOf } from "./keyspace/key-operations.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { SCANNED_STEPS } from "./keyspace/work-counter.ts";
 import type { Operation, TransactionOperation, WatchedKey } from "./operation.ts";
-import { isWrite } from "./operations/table.ts";
+import { isWrite, operationKeys } from "./operations/table.ts";
 import { replyBytes } from "./reply-content.ts";
 
 /**
@@ -41,6 +42,9 @@ export function executeTransaction(
       replies.push(NOT_READ_IN_TRANSACTION);
       continue;
     }
+    keyspace.work.meter(
+      commandSteps(operation.kind === "command" ? operation.args : operationKeys(operation)),
+    );
     const reply = execute(operation);
     if (canRollBack && isLimitError(reply)) return execRefused(reply);
     const mayGoOn = keyspace.work.take(SCANNED_STEPS * keyspace.scanned);

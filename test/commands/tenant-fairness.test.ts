@@ -16,7 +16,7 @@ import { Cluster } from "./tenant-fixture.ts";
 
 const ENDLESS = ["EVAL", "while true do end", "0"];
 /** A script that runs too long to be allowed for a tenant that has overdrawn its RATE. */
-const MEDIUM = ["EVAL", "for step = 1, 10000 do end return 1", "0"];
+const MEDIUM = ["EVAL", "for step = 1, 25000 do end return 1", "0"];
 const IN_DEBT = /^QUOTA tenant loud has used up its limit RATE of \d+ .* come back in (\d+) ms$/;
 const MEGABYTE = "x".repeat(1_000_000);
 
@@ -216,7 +216,7 @@ suite("commands/tenant work", (test) => {
   });
 
   test("one request does a limited amount of work: a transaction, a pattern, a reply", () => {
-    const slow = ["EVAL", "redis.call('incr', 'n') for step = 1, 600000 do end", "0"];
+    const slow = ["EVAL", "redis.call('incr', 'n') for step = 1, 1500000 do end", "0"];
     const pattern = `*${"a".repeat(1_000)}b`;
     const requests = [
       [["MULTI"], slow, slow, slow, ["EXEC"]],
@@ -237,6 +237,19 @@ suite("commands/tenant work", (test) => {
 
   test("the memory that a script allocates counts against its tenant's limit", () => {
     const cluster = new Cluster();
+    const [loud, free] = [cluster.tenant("loud", "RATE 500"), cluster.tenant("free")];
+    const script = [
+      "EVAL",
+      "for n = 1, 10000 do local copy = ARGV[1] .. n end",
+      "0",
+      "x".repeat(10_000),
+    ];
+    assert.is(cluster.run(script, free), null);
+    assert.match(cluster.text(script, loud), "steps at the RATE");
+  });
+
+  test("in a log without fuel, a tenant's script has a lower allocation limit", () => {
+    const cluster = new Cluster({ level: FEATURES.scriptFuel - 1 });
     const [loud, free] = [cluster.tenant("loud", "RATE 500"), cluster.tenant("free")];
     const script = ["EVAL", "for n = 1, 5 do local copy = ARGV[1] .. n end", "0", MEGABYTE];
     assert.is(cluster.run(script, free), null);

@@ -36,7 +36,8 @@ export const breaches: readonly (readonly [string, string])[] = [
   ["local t = {} for i = 1, 1e6 do t[i] = i .. 'text' end", "memory"],
   ["return ('x'):rep(2^28)", "memory"],
   ["return pcall(string.rep, 'x', 2^28)", "memory"],
-  ["local s = ('x'):rep(2^20) while true do local u = s:upper() end", "memory"],
+  ["local s = ('x'):rep(2^20) while true do local u = s:upper() end", "steps"],
+  ["local s = ('x'):rep(2^20) for i = 1, 1e6 do local u = s .. i end", "memory"],
   ["local s = ('x'):rep(2^20) return {" + "s,".repeat(20) + "}", `${SCRIPT_REPLY_BYTES_MAX} bytes`],
   ["local t = {} t[1] = t return t", `${SCRIPT_REPLY_DEPTH_MAX} levels`],
   ["local t = {} for i = 1, 200 do t = {t} end return t", `${SCRIPT_REPLY_DEPTH_MAX} levels`],
@@ -69,4 +70,20 @@ export const nested: readonly string[] = [
   "return pcall(cmsgpack.unpack, ('\\145'):rep(9000) .. '\\1')",
   "local t = {} t[1] = t return cmsgpack.pack(t)",
   "local a = setmetatable({}, {__concat = function(a, b) return a .. b end}) return a .. a",
+];
+
+/** Scripts in which a single Lua instruction or library call does a lot of work. Only fuel ends them in time. */
+export const heavyInstructions: readonly string[] = [
+  "local t = {} for i = 1, 60000 do t[table.maxn(t) + 1] = i end",
+  "local s = ('a'):rep(2e6) local t = s .. 'b' while s < t do end",
+  "local s = ('1'):rep(1e6) while s + 1 do end",
+  "while math.fmod(1e308, 5e-324) do end",
+  "local s = (' '):rep(1e6) while s:rep(0) do end",
+  "local s = 'a' .. (' '):rep(1e6) .. 'a' while not tonumber(s, 36) do end",
+  "local s = 'a' .. ('\\n'):rep(1e6) .. 'a' while redis.error_reply(s) do end",
+  "local s, half = ('a'):rep(2e6), ('a'):rep(1e5) s:find(half .. 'b' .. half, 1, true)",
+  "local s = ('a'):rep(1e6) s:gsub('.+', ('%0'):rep(1000))",
+  "local s = ('a'):rep(1e6) load(function() return s end)",
+  "local s, t = ('a'):rep(1e6), {} for i = 1, 7000 do t[i] = s end redis.log(0, unpack(t))",
+  "loadstring('return ' .. ('x or '):rep(1e5))",
 ];

@@ -63,5 +63,6 @@ export const DEV_DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["typescript7", "builds and checks types"],
   ["uplot", "draws the dashboard's charts; bundled"],
   ["uvu", "test runner"],
+  ["wabt", "adds metering to the Lua interpreter"],
   ["yaml", "parses deployment files"],
 ]);

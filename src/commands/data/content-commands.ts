@@ -5,9 +5,11 @@ import {
   KEY_BYTES_MAX,
   LIST_ELEMENTS_MAX,
   LIST_SCANNED_MAX,
+  OPERATION_STEPS_MAX,
   PATTERN_BYTES_MAX,
   VALUE_BYTES_MAX,
 } from "../../base/limits.ts";
+import { changeSteps, contentSteps } from "../../machine/keyspace/command-steps.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { LIST_TOO_LONG, SECOND_LONG_LIST } from "../../machine/error-replies.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
@@ -15,7 +17,11 @@ import type { Content, ContentChange } from "../../machine/keyspace/value-type.t
 import type { Item } from "../../machine/keyspace/item.ts";
 import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
 import { matchesGlob } from "../../machine/keyspace/glob.ts";
-import { CHANGED_STEPS, LEASE_CHANGED_STEPS } from "../../machine/keyspace/work-counter.ts";
+import {
+  CHANGED_STEPS,
+  LEASE_CHANGED_STEPS,
+  SCANNED_STEPS,
+} from "../../machine/keyspace/work-counter.ts";
 import { parseInteger } from "../arguments.ts";
 import { parseCursor } from "../cursor.ts";
 import * as errors from "../error-replies.ts";
@@ -126,6 +132,8 @@ export function apply<T extends Content>(
   for (const change of changes()) {
     keyspace.changeContent(target, change, isPurge);
     keyspace.work.addToTotal(value.leases ? LEASE_CHANGED_STEPS : CHANGED_STEPS);
+    keyspace.work.meter(changeSteps(key, value, change));
+    if (value.type !== "list") keyspace.work.resized(value.size, change.growth);
   }
   if (event !== null) notifyKeyEvent(place, event);
   if (value.size === 0) keyspace.remove(target);
@@ -144,6 +152,7 @@ export function store(
   const before = keyspace.lookup(db, key);
   keyspace.scanned += value.size;
   keyspace.work.addToTotal(CHANGED_STEPS * value.size);
+  keyspace.work.meter(contentSteps([value]));
   if (value.size > 0) {
     const refusal =
       lengthError(value.type, value) ?? keyspace.limits.checkValue(db, key, before, value.bytes);
@@ -160,10 +169,15 @@ export function store(
 }
 
 /** Returns an error if the input sets together have more elements than one command may process, or null. */
-export function combinedError(keyspace: Keyspace, sizes: readonly number[]): ErrorReply | null {
-  const sum = sizes.reduce((all, size) => all + size, 0);
+export function combinedError(keyspace: Keyspace, values: readonly Content[]): ErrorReply | null {
+  const sum = values.reduce((all, { size }) => all + size, 0);
   keyspace.scanned += sum;
-  return sum <= COMBINED_ELEMENTS_MAX ? null : errors.tooManyCombined(sum);
+  if (sum > COMBINED_ELEMENTS_MAX) return errors.tooManyCombined(sum);
+  if (keyspace.level < FEATURES.scriptFuel) return null;
+  const steps = contentSteps(values);
+  return keyspace.work.require(steps) && steps <= OPERATION_STEPS_MAX
+    ? null
+    : errors.TOO_MUCH_COMBINED;
 }
 
 /** The LIMIT option of SINTERCARD and ZINTERCARD. 0 means no limit. */
@@ -222,6 +236,7 @@ export function scanning<T extends Content>(
     }
     // ZSCAN also formats every score.
     if (value.type !== "zset") keyspace.work.discountSearch(value.size);
+    else keyspace.work.meter(SCANNED_STEPS * value.size);
     return ["0", found];
   };
 }

@@ -21,6 +21,7 @@ import {
 import { drawing } from "./draw.ts";
 import * as errors from "../error-replies.ts";
 import {
+  ADDITION_STEPS,
   addLongDoubles,
   formatLongDouble,
   longDoubleSteps,
@@ -107,6 +108,7 @@ function incrementByFloat(keyspace: Keyspace, args: readonly string[], db: numbe
   if ("text" in place) return place;
   const stored = place.value.fields.get(field) ?? "0";
   keyspace.work.addToTotal(longDoubleSteps(stored));
+  keyspace.work.meter(ADDITION_STEPS);
   const present = parseLongDouble(stored);
   if (present === null) return errors.HASH_NOT_A_FLOAT;
   if (present === "infinite") return errors.INCREMENT_NOT_FINITE;

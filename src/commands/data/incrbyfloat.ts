@@ -6,6 +6,7 @@ import { put } from "../../machine/keyspace/string-operations.ts";
 import { isNonString } from "../../machine/locks/lock-facts.ts";
 import * as errors from "../error-replies.ts";
 import {
+  ADDITION_STEPS,
   addLongDoubles,
   formatLongDouble,
   longDoubleSteps,
@@ -19,6 +20,7 @@ function run(keyspace: Keyspace, [, key = "", by = ""]: readonly string[], db: n
   if (isNonString(item)) return errors.WRONG_TYPE;
   const stored = item === null ? "0" : item.value;
   keyspace.work.addToTotal(longDoubleSteps(stored) + longDoubleSteps(by));
+  keyspace.work.meter(ADDITION_STEPS);
   const present = parseLongDouble(stored);
   const step = parseLongDouble(by);
   if (present === null || step === null) return errors.NOT_A_FLOAT;

@@ -1,5 +1,6 @@
 /** The non-blocking list commands. */
 import type { Reply } from "../../base/reply.ts";
+import { CHANGED_STEPS } from "../../machine/keyspace/work-counter.ts";
 import { NIL_ARRAY, OK } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
@@ -119,12 +120,14 @@ function remove(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   const place = placeOf(List, keyspace, db, key);
   if ("text" in place) return place;
   const { value: list } = place;
-  const error = searchError(keyspace, list.size);
+  const error = searchError(keyspace, list.size, list.bytes);
   if (error !== null) return error;
   const items = list.texts();
   const places = [...items.keys()].filter((at) => items[at] === element);
   const most = count === 0 ? places.length : Math.min(places.length, Math.abs(Number(count)));
   const gone = count < 0 ? places.slice(places.length - most) : places.slice(0, most);
+  // The list is rebuilt, and a rollback inserts each element.
+  if (most > 0) keyspace.work.meter(5 * list.size + CHANGED_STEPS * most);
   if (most > 0) apply(place, "lrem", NO_GROWTH, () => [list.remove(element, gone)]);
   return most;
 }
@@ -149,7 +152,7 @@ function insert(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   if ("text" in place) return place;
   if (place.item === null) return 0;
   const { value: list } = place;
-  const error = searchError(keyspace, list.size);
+  const error = searchError(keyspace, list.size, list.bytes);
   if (error !== null) return error;
   const at = list.texts().indexOf(pivot);
   if (at < 0) return -1;
@@ -184,7 +187,7 @@ function position(keyspace: Keyspace, args: readonly string[], db: number): Repl
     }
   }
   return reading(List, (list) => {
-    const error = searchError(keyspace, list.size);
+    const error = searchError(keyspace, list.size, list.bytes);
     if (error !== null) return error;
     const items = list.texts();
     const places = [...items.keys()];

@@ -24,6 +24,9 @@ const POWER_MAX = 12_000;
 
 const DIGIT_STEPS = 4;
 
+/** The steps for parsing, adding and formatting short numbers. */
+export const ADDITION_STEPS = 400;
+
 const DECIMAL = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i;
 const HEXADECIMAL = /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i;
 const INFINITE = /^[+-]?inf(inity)?$/i;

@@ -81,6 +81,8 @@ function pop(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const taken: string[] = [];
   const left = Math.max(0, set.size - Number(count));
   if (set.size > left) {
+    // The list of members may have to be rebuilt.
+    keyspace.work.meter(set.size >> 1);
     apply(place, "spop", NO_GROWTH, function* () {
       while (set.size > left) {
         const index = keyspace.draw(set.size);
@@ -99,25 +101,23 @@ function combined(
   keyspace: Keyspace,
   { db, keys, way }: { readonly db: number; readonly keys: readonly string[]; readonly way: Way },
 ): readonly string[] | ErrorReply {
-  const sets: ReadonlySet<string>[] = [];
+  const values: MemberSet[] = [];
   for (const key of new Set(keys)) {
     const place = placeOf(MemberSet, keyspace, db, key);
     if ("text" in place) return place;
-    sets.push(place.value.members);
+    values.push(place.value);
   }
-  const error = combinedError(
-    keyspace,
-    sets.map(({ size }) => size),
-  );
+  const error = combinedError(keyspace, values);
   if (error !== null) return error;
+  const sets = values.map(({ members }) => members);
   const [first = new Set<string>(), ...others] = sets;
   if (way === "union") return [...new Set(sets.flatMap((members) => [...members]))];
   // Subtracting a set from itself leaves nothing.
   if (way === "diff" && keys.lastIndexOf(keys[0] ?? "") > 0) return [];
-  const isIn = (member: string) => (set: ReadonlySet<string>) => set.has(member);
-  return [...first].filter((member) =>
-    way === "inter" ? others.every(isIn(member)) : !others.some(isIn(member)),
-  );
+  if (way === "inter") return [...first].filter((member) => others.every((set) => set.has(member)));
+  const rest = new Set(first);
+  for (const set of others) for (const member of set) rest.delete(member);
+  return [...rest];
 }
 
 function combining(way: Way): Run {

@@ -1,8 +1,8 @@
 /** ZUNION, ZINTER, ZDIFF and their variants. Plain sets are accepted as input, with a score of 1 for each member. */
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
+import { CHANGED_STEPS } from "../../machine/keyspace/work-counter.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
-import type { Item } from "../../machine/keyspace/item.ts";
 import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
 import { MemberSet } from "../../machine/keyspace/member-set.ts";
 import { comesBefore, SortedSet } from "../../machine/keyspace/sorted-set.ts";
@@ -28,12 +28,10 @@ type Use = "stored" | "shown" | "counted";
 
 type Scores = ReadonlyMap<string, number>;
 
-/** Returns the members with their scores, or null if the key has the wrong type. */
-function scoresOf(item: Item | null): Scores | null {
-  if (item === null) return new Map();
-  const { content } = item;
+/** Returns the members with their scores. A missing key has none. */
+function scoresOf(content: MemberSet | SortedSet | undefined): Scores {
+  if (content === undefined) return new Map();
   if (content instanceof MemberSet) return new Map([...content.members].map((one) => [one, 1]));
-  if (!(content instanceof SortedSet)) return null;
   return new Map(content.sorted.slice().map(({ member, score }) => [member, score]));
 }
 
@@ -66,20 +64,22 @@ function combined(
   if (count < 1) return errors.noInputKeys(name.toLowerCase());
   if (count > rest.length) return errors.SYNTAX_ERROR;
   const keys = rest.slice(0, Number(count));
-  const known = new Map<string, Scores>();
+  const known = new Map<string, MemberSet | SortedSet>();
   for (const key of new Set(keys)) {
-    const scores = scoresOf(keyspace.lookup(db, key));
-    if (scores === null) return errors.WRONG_TYPE;
-    known.set(key, scores);
+    const item = keyspace.lookup(db, key);
+    if (item === null) continue;
+    const { content } = item;
+    if (!(content instanceof MemberSet || content instanceof SortedSet)) return errors.WRONG_TYPE;
+    known.set(key, content);
   }
-  const sources = keys.map((key) => known.get(key) ?? new Map<string, number>());
   const tooMany = combinedError(
     keyspace,
-    sources.map(({ size }) => size),
+    keys.flatMap((key) => known.get(key) ?? []),
   );
   if (tooMany !== null) return tooMany;
   const options = parseOptions(rest.slice(keys.length), keys.length, way, use);
   if ("text" in options) return options;
+  const sources = keys.map((key) => scoresOf(known.get(key)));
   const result = way === "diff" ? difference(sources) : combine(sources, way, options);
   return { ...options, result };
 }
@@ -145,7 +145,9 @@ function combine(
 
 /** Members of the first set that no other set has. */
 function difference([first = new Map(), ...others]: readonly Scores[]): Scores {
-  return new Map([...first].filter(([member]) => !others.some((other) => other.has(member))));
+  const rest = new Map(first);
+  for (const other of others) for (const member of other.keys()) rest.delete(member);
+  return rest;
 }
 
 function storing(way: Way): Run {
@@ -171,6 +173,9 @@ function showing(way: Way): Run {
     const found = combined(keyspace, { name, db, args }, way, "shown");
     if ("text" in found) return found;
     const members = [...found.result].map(([member, score]) => ({ member, score }));
+    keyspace.work.meter(
+      members.reduce((steps, { member }) => steps + CHANGED_STEPS + (member.length >> 3), 0),
+    );
     members.sort((a, b) => (comesBefore(a, b) ? -1 : 1));
     return shown(members, found.withScores);
   };

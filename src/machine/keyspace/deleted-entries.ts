@@ -4,7 +4,7 @@
  */
 
 /** This many removals slow a lookup by a few microseconds, and share the cost of one rebuild. */
-const REMOVALS_MAX = 256;
+export const REMOVALS_MAX = 256;
 
 /**
  * Rebuilds the table, in the same order, if it has had too many removals. Returns the new count of removals. Call it

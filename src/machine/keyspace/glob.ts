@@ -19,6 +19,8 @@ export interface MatchBudget {
   comparisonsLeft: number;
   /** Charges for comparisons. Returns false to end the match. */
   compare?(count: number): boolean;
+  /** Charges for other work. */
+  meter?(steps: number): void;
 }
 
 const STAR = 42;
@@ -40,7 +42,7 @@ export function matchesGlob(pattern: string, text: string, budget?: MatchBudget)
   let free = PATTERN_FREE_COMPARISONS * text.length;
   while (index < text.length) {
     if (pattern.charCodeAt(at) === STAR) {
-      while (pattern.charCodeAt(at) === STAR) at += 1;
+      at = skipStars(pattern, at, budget);
       if (at === pattern.length) return true;
       afterStar = at;
       starEnd = index;
@@ -67,8 +69,15 @@ export function matchesGlob(pattern: string, text: string, budget?: MatchBudget)
     at = afterStar;
     index = starEnd;
   }
-  while (pattern.charCodeAt(at) === STAR) at += 1;
+  at = skipStars(pattern, at, budget);
   return at >= pattern.length;
+}
+
+function skipStars(pattern: string, start: number, budget?: MatchBudget): number {
+  let end = start;
+  while (pattern.charCodeAt(end) === STAR) end += 1;
+  if (end - start > 1) budget?.meter?.(end - start);
+  return end;
 }
 
 const NO_MATCH = -1;

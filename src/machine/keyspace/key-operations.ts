@@ -1,5 +1,6 @@
 /** The apply functions of DEL, EXISTS, TYPE, TOUCH, RENAME, COPY and OBJECT, which work on keys of any type. */
 import type { Reply } from "../../base/reply.ts";
+import { contentSteps } from "./command-steps.ts";
 import { OK, status } from "../../base/reply.ts";
 import { Digest } from "../digest.ts";
 import { NO_SUCH_KEY, SAME_OBJECT, WRONG_TYPE } from "../error-replies.ts";
@@ -124,6 +125,7 @@ export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
     scanError(keyspace, content?.size ?? 0) ??
     keyspace.limits.checkValue(newDb, newKey, target, sizeOf(item));
   if (refusal !== null) return refusal;
+  if (content !== null) keyspace.work.meter(contentSteps([content]));
   const from = { value, deadlineMs, tokenEpoch, content: content?.copy() ?? null };
   writeTarget(keyspace, { db: newDb, key: newKey, target, from });
   keyspace.notifyKeyEvent("g", "copy_to", { db: newDb, key: newKey });
@@ -157,10 +159,14 @@ const EMBEDDED_BYTES_MAX = 44;
 const SHARED_INTEGERS = 10_000;
 const SHARED_REFERENCES = 2_147_483_647;
 
+/** The encoding of a larger collection does not depend on its elements. */
+const ENCODING_ELEMENTS_MAX = 512;
+
 /** OBJECT ENCODING depends only on the value here. In Redis it also changes after an APPEND. */
 export function objectEncoding(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (item === null) return null;
+  keyspace.work.meter(8 * Math.min(item.content?.size ?? 0, ENCODING_ELEMENTS_MAX));
   if (item.content !== null) return item.content.encoding;
   if (hasSharedHolders(item)) return "raw";
   if (parseInteger(item.value) !== null) return "int";

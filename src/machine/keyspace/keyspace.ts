@@ -14,6 +14,7 @@
  *      may use a reserve above the limit.
  */
 import { assert } from "../../base/assert.ts";
+import { KEY_STEPS } from "./command-steps.ts";
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { GroupId, Millis, WallMillis } from "../../base/ids.ts";
 import {
@@ -353,6 +354,7 @@ export class Keyspace implements KeyspacePort {
     deadlineMs: Millis,
     content: Content | null = null,
   ): Item {
+    if (this.undo.journal !== null) this.work.meter(KEY_STEPS);
     this.#assertMayWrite(deadlineMs);
     // The holders of a collection that this operation deleted must end before the string's holder begins.
     if (content === null) this.collections.settleKey(db, key);
@@ -527,6 +529,7 @@ export class Keyspace implements KeyspacePort {
     const database = this.database(db);
     // As in Redis, tracking clients are invalidated even if the database was empty.
     this.events.flushed(db);
+    this.work.meter(database.size === 0 ? KEY_STEPS / 8 : 8 * KEY_STEPS);
     this.locks.endDelays(db);
     if (database.size === 0) return;
     this.votes.flushing(db);

@@ -74,8 +74,10 @@ export function scanError(counter: { scanned: number }, elements: number): Error
 export function searchError(
   counter: { scanned: number; readonly work: WorkCounter },
   elements: number,
+  comparedBytes = 0,
 ): ErrorReply | null {
   const error = scanError(counter, elements);
+  if (error === null) counter.work.meter(comparedBytes >> 5);
   if (error === null) counter.work.discountSearch(Math.max(0, elements));
   return error;
 }

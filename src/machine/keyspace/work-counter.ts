@@ -2,7 +2,15 @@
  * Counts the steps of the running operation: those that its tenant pays for (`machine/tenant-work.ts`), and the total of
  * a script or transaction. The counter is not stored.
  */
-import { TENANT_REQUEST_BYTES, TENANT_REQUEST_STEPS } from "../../base/limits.ts";
+import {
+  OPERATION_STEPS_MAX,
+  SCRIPT_IMAGES_BYTES_MAX,
+  TENANT_REQUEST_BYTES,
+  TENANT_REQUEST_STEPS,
+  TENANT_REQUEST_STEPS_LEAST,
+} from "../../base/limits.ts";
+import type { CompileCost } from "../script/port.ts";
+import { REMOVALS_MAX } from "./deleted-entries.ts";
 import type { MatchBudget } from "./glob.ts";
 
 /** The steps charged for each key or element that a command scans. */
@@ -26,6 +34,9 @@ export const CHANGED_STEPS = 64;
 /** Replaces {@link CHANGED_STEPS} for a hash with field TTLs, whose changes also update two heaps. */
 export const LEASE_CHANGED_STEPS = 256;
 
+/** The steps of the total for one step of the metered interpreter. */
+const INTERPRETER_STEPS = 4;
+
 export function stepsOfBytes(bytes: number): number {
   return Math.floor(bytes / STEP_BYTES);
 }
@@ -42,6 +53,14 @@ export class WorkCounter implements MatchBudget {
   #stepsMax = Infinity;
   #isCutShort = false;
   #isForDebtor = false;
+  /** True at the feature levels that meter the interpreter. */
+  #hasFuel = false;
+  #isTenantTotal = false;
+  /** The scripts whose compilation the operation has paid for. They are certainly in the engine's cache. */
+  readonly #compiled = new Set<string>();
+  #compiledBytes = 0;
+  /** The sizes of the collections at all removals that have not been charged yet. */
+  #removals = 0;
 
   /** True while a script of a throttled tenant runs. Its work must be small, because no further charge deters it. */
   get isForDebtor(): boolean {
@@ -80,7 +99,19 @@ export class WorkCounter implements MatchBudget {
     this.#isCutShort = true;
   }
 
+  /** A tenant with a low RATE has a lower total: its commands may take twice as long as its longest script. */
+  limitTotalWithFuel(): void {
+    const forTenant = 3 * INTERPRETER_STEPS * Math.max(this.#stepsMax, TENANT_REQUEST_STEPS_LEAST);
+    this.limitTotal(Math.min(forTenant, OPERATION_STEPS_MAX));
+    this.#hasFuel = true;
+    this.#isTenantTotal = forTenant < OPERATION_STEPS_MAX;
+  }
+
   limitTotal(stepsMax: number): void {
+    this.#hasFuel = false;
+    this.#isTenantTotal = false;
+    this.#removals = 0;
+    if (this.#compiledBytes > 0) this.#forgetCompiled();
     this.#totalLeft = stepsMax;
     this.isOverTotal = false;
   }
@@ -88,6 +119,49 @@ export class WorkCounter implements MatchBudget {
   /** Counts work that tenants do not pay for. */
   addToTotal(steps: number): void {
     this.#totalLeft -= steps;
+  }
+
+  /** Like {@link addToTotal}, for work that is free below the feature level `scriptFuel`. */
+  meter(steps: number): void {
+    if (this.#hasFuel) this.#totalLeft -= steps;
+  }
+
+  /** Like {@link meter}, for work that is about to be done. Returns false if the caller must skip it. */
+  require(steps: number): boolean {
+    return !this.#hasFuel || this.take(0, steps);
+  }
+
+  /** Charges for the rebuilds of `deleted-entries.ts`. Their exact moments differ between replicas. */
+  resized(size: number, growth: number): void {
+    if (growth < 0) this.#removals += size;
+    if (growth <= 0) return;
+    this.meter(Math.floor((SCANNED_STEPS / 2) * Math.min(size, this.#removals / REMOVALS_MAX)));
+    this.#removals = Math.max(0, this.#removals - size * REMOVALS_MAX);
+  }
+
+  /** The steps that the total leaves to the interpreter. */
+  get scriptStepsLeft(): number {
+    return Math.floor(this.#totalLeft / INTERPRETER_STEPS);
+  }
+
+  addScript(steps: number): void {
+    this.add(steps);
+    this.meter((INTERPRETER_STEPS - 1) * steps);
+  }
+
+  /** Engines cache different scripts, so an operation pays as if it had started with an empty cache. */
+  compiled({ sha, steps, bytes }: CompileCost): void {
+    if (!this.#hasFuel || this.#compiled.has(sha)) return;
+    this.meter(INTERPRETER_STEPS * steps);
+    if (bytes === null) return;
+    if (this.#compiledBytes + bytes > SCRIPT_IMAGES_BYTES_MAX) this.#forgetCompiled();
+    this.#compiled.add(sha);
+    this.#compiledBytes += bytes;
+  }
+
+  #forgetCompiled(): void {
+    this.#compiled.clear();
+    this.#compiledBytes = 0;
   }
 
   /** Lowers the total's charge for scanned keys or elements that a command only searches. Tenants pay the full price. */
@@ -110,7 +184,8 @@ export class WorkCounter implements MatchBudget {
     if (this.#totalLeft < 0) this.isOverTotal = true;
     if (this.#stepsMax === Infinity) return !this.isOverTotal;
     this.#steps += steps;
-    if (this.#steps > this.#stepsMax) this.#isCutShort = true;
+    if (this.#steps > this.#stepsMax || (this.isOverTotal && this.#isTenantTotal))
+      this.#isCutShort = true;
     return !this.#isCutShort && !this.isOverTotal;
   }
 }

@@ -7,6 +7,7 @@ import { errorReply, status } from "../../base/reply.ts";
 import type { LuaContext } from "./lua-context.ts";
 import { LUA_BOOLEAN, LUA_NIL, LUA_NUMBER, LUA_STRING, LUA_TABLE } from "./lua-module.ts";
 import type { LuaState } from "./lua-module.ts";
+import { NUMBER_STEPS, replaceEach } from "./metered-text.ts";
 import { shortestText, truncated } from "./number-text.ts";
 
 /** Converts `reply` to a Lua value and pushes it. An error becomes a table with an `err` field. */
@@ -38,6 +39,7 @@ export function pushReply(context: LuaContext, state: LuaState, reply: Reply): v
     case "push":
       return pushItems(context, state, reply.items);
     case "double":
+      context.charge(2 * NUMBER_STEPS);
       if (context.protocol === 2) return context.pushText(state, shortestText(reply.value));
       api.lua_createtable(state, 0, 1);
       api.lua_pushnumber(state, reply.value);
@@ -84,8 +86,15 @@ function pushItems(context: LuaContext, state: LuaState, items: readonly Reply[]
 
 type Entries = readonly (readonly [Reply, Reply])[];
 
+/** Many times faster than `Array.flat`. */
+function flattened(entries: Entries): Reply[] {
+  const items: Reply[] = [];
+  for (const [key, value] of entries) items.push(key, value);
+  return items;
+}
+
 function pushMap(context: LuaContext, state: LuaState, entries: Entries): void {
-  if (context.protocol === 2) return pushItems(context, state, entries.flat(1) as Reply[]);
+  if (context.protocol === 2) return pushItems(context, state, flattened(entries));
   const { api } = context;
   api.lua_createtable(state, 0, 1);
   api.lua_createtable(state, 0, entries.length);
@@ -186,6 +195,10 @@ export class ReplyReader {
     return this.#breach === null ? (this.#context.text(state, -1) ?? "") : "";
   }
 
+  #oneLine(text: string): string {
+    return replaceEach(this.#context, text, /[\r\n]/g, () => " ");
+  }
+
   #table(state: LuaState, depth: number): Reply {
     const { api } = this.#context;
     if (depth >= SCRIPT_REPLY_DEPTH_MAX || api.lua_checkstack(state, 8) === 0) {
@@ -196,7 +209,7 @@ export class ReplyReader {
     const error = this.#fieldText(state, table, "err");
     if (error !== null) return errorReply(cText(error));
     const ok = this.#fieldText(state, table, "ok");
-    if (ok !== null) return status(cText(ok).replace(/[\r\n]/g, " "));
+    if (ok !== null) return status(this.#oneLine(cText(ok)));
     const special = this.#special(state, table, depth);
     if (special !== undefined) return special;
 
@@ -219,7 +232,11 @@ export class ReplyReader {
     const isDouble = api.lua_type(state, -1) === LUA_NUMBER;
     const value = isDouble ? api.lua_tonumber(state, -1) : 0;
     api.lua_settop(state, table);
-    if (isDouble) return { kind: "double", value };
+    if (isDouble)
+      return {
+        kind: "double",
+        value: this.#context.isMetered && Number.isNaN(value) ? NaN : value,
+      };
 
     const entries = this.#pairs(state, table, "map", depth);
     if (entries !== undefined) return { kind: "map", entries };
@@ -227,7 +244,7 @@ export class ReplyReader {
     if (members !== undefined) return { kind: "set", items: members.map(([item]) => item) };
     // `Reply` has no big number type, so the digits are sent as a string, as in RESP2.
     const digits = this.#fieldText(state, table, "big_number");
-    if (digits !== null) return digits.replace(/[\r\n]/g, " ");
+    if (digits !== null) return this.#oneLine(digits);
     return this.#verbatim(state, table);
   }
 

@@ -4,7 +4,7 @@ import type { ErrorReply } from "../../base/reply.ts";
 import { scriptNotCompiled } from "../error-replies.ts";
 import { FEATURE_LEVEL, FEATURES } from "../feature-level.ts";
 import type { LuaModule } from "./lua-module.ts";
-import type { ScriptLibraries } from "./lua-prelude.ts";
+import type { Compiled } from "./lua-vm.ts";
 import { LuaVm } from "./lua-vm.ts";
 import { isUnlockProgram, LEAVE_TO_LUA, NATIVE_KEYS_MAX, NativeCall } from "./native-programs.ts";
 import { recognise, type NativeScript } from "./native-scripts.ts";
@@ -28,29 +28,35 @@ interface Script {
 
 /** Creates a script engine from the compiled Lua module. All groups of a node share one engine. */
 export function createLuaEngine(module: LuaModule, options: LuaEngineOptions): ScriptEngine {
-  const { redisVersion, luaOnly = false } = options;
-  return new LuaEngine((libraries) => new LuaVm(module, redisVersion, libraries), luaOnly);
+  return new LuaEngine(module, options);
 }
 
 class LuaEngine implements ScriptEngine {
-  readonly #makeVm: (libraries: ScriptLibraries) => LuaVm;
-  /** One VM per library set, created on first use. The older set is needed only to replay old logs. */
-  readonly #vms = new Map<ScriptLibraries, LuaVm>();
+  readonly #module: LuaModule;
+  readonly #redisVersion: string;
+  /** The VMs by their first feature level, created on first use. */
+  readonly #vms = new Map<number, LuaVm>();
   readonly #luaOnly: boolean;
   readonly #scripts = new Map<string, Script>();
 
-  constructor(makeVm: (libraries: ScriptLibraries) => LuaVm, luaOnly: boolean) {
-    this.#makeVm = makeVm;
+  constructor(module: LuaModule, { redisVersion, luaOnly = false }: LuaEngineOptions) {
+    this.#module = module;
+    this.#redisVersion = redisVersion;
     this.#luaOnly = luaOnly;
     this.#vm(FEATURE_LEVEL);
   }
 
-  compile(sha: string, body: string, level: number): ErrorReply | null {
+  compile(
+    sha: string,
+    body: string,
+    level: number,
+    host?: Pick<ScriptHost, "compiled">,
+  ): ErrorReply | null {
     const script = this.#script(sha, body);
     if ("text" in script) return script;
     // A recognised script is valid Lua: no need to compile it.
     if (script.native !== null) return null;
-    const { problem } = this.#vm(level).compile(sha, script.source);
+    const { problem } = this.#compile(sha, script, level, host);
     return problem === null ? null : scriptNotCompiled(problem);
   }
 
@@ -63,10 +69,9 @@ class LuaEngine implements ScriptEngine {
       if (reply !== LEAVE_TO_LUA) return { kind: "done", reply };
     }
     if (script.noWrites) host.forbidWrites?.();
-    const vm = this.#vm(run.level);
-    const { image, problem } = vm.compile(run.sha, script.source);
+    const { image, problem } = this.#compile(run.sha, script, run.level, host);
     if (image === null) return { kind: "done", reply: scriptNotCompiled(problem) };
-    return vm.run(image, run, host);
+    return this.#vm(run.level).run(image, run, host);
   }
 
   isUnlock(sha: string, body: string): boolean {
@@ -74,12 +79,29 @@ class LuaEngine implements ScriptEngine {
     return !("text" in script) && script.native !== null && isUnlockProgram(script.native.program);
   }
 
+  #compile(
+    sha: string,
+    { source }: Script,
+    level: number,
+    host?: Pick<ScriptHost, "compiled">,
+  ): Compiled {
+    const compiled = this.#vm(level).compile(sha, source);
+    if (level >= FEATURES.scriptFuel) host?.compiled?.(compiled);
+    return compiled;
+  }
+
   #vm(level: number): LuaVm {
-    const libraries = level >= FEATURES.packing ? "with packing" : "before packing";
-    let vm = this.#vms.get(libraries);
+    const isMetered = level >= FEATURES.scriptFuel;
+    const since = isMetered
+      ? FEATURES.scriptFuel
+      : level >= FEATURES.packing
+        ? FEATURES.packing
+        : 0;
+    let vm = this.#vms.get(since);
     if (vm === undefined) {
-      vm = this.#makeVm(libraries);
-      this.#vms.set(libraries, vm);
+      const libraries = since === 0 ? "before packing" : "with packing";
+      vm = new LuaVm(this.#module, { redisVersion: this.#redisVersion, libraries, isMetered });
+      this.#vms.set(since, vm);
     }
     return vm;
   }

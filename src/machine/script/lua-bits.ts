@@ -1,6 +1,7 @@
 /** The Lua `bit` library (LuaBitOp): bitwise operations on 32-bit integers. */
 import type { LuaContext } from "./lua-context.ts";
 import type { LuaFunction, LuaState } from "./lua-module.ts";
+import { NUMBER_STEPS } from "./metered-text.ts";
 
 /** Adding this constant rounds a number to an integer and puts its low 32 bits in the low bits of the mantissa. */
 const ROUNDING = 2 ** 52 + 2 ** 51;
@@ -59,6 +60,7 @@ export function bitFunctions(context: LuaContext): Map<string, LuaFunction> {
         const value = integer(state, 1);
         const wanted = api.lua_type(state, 2) === -1 ? 8 : integer(state, 2);
         const digits = Math.min(Math.abs(wanted), 8);
+        context.charge(NUMBER_STEPS);
         const hex = (value >>> 0)
           .toString(16)
           .padStart(8, "0")

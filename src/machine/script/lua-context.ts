@@ -5,7 +5,8 @@
  * The helpers take a `state` argument because each coroutine has its own stack.
  */
 import { assert, present } from "../../base/assert.ts";
-import { SCRIPT_STEPS_MAX } from "../../base/limits.ts";
+import { COPIED_STEP_BYTES } from "../keyspace/work-counter.ts";
+import { LuaMeter } from "./lua-meter.ts";
 import {
   LUA_NUMBER,
   LUA_REGISTRY,
@@ -13,6 +14,7 @@ import {
   LUA_TABLE,
   TYPE_NAMES,
   type LuaApi,
+  type LuaFunction,
   type LuaInstance,
   type LuaState,
 } from "./lua-module.ts";
@@ -30,6 +32,13 @@ const FREE_ARGUMENT_BYTES = 16 * 64;
 const SEALED = 1000;
 const ORIGINALS = 2000;
 
+// The steps for crossing the boundary between Lua and TypeScript: with a call or a string.
+const CALL_STEPS = 3;
+const TEXT_STEPS = 4;
+
+/** The steps for each level of recursion that an error unwinds. */
+const UNWOUND_STEPS = 50;
+
 export class LuaContext {
   /** Set while a script runs. */
   host: ScriptHost | null = null;
@@ -41,8 +50,10 @@ export class LuaContext {
   level = 0;
   /** The state of `math.random`; null until the script calls `math.randomseed`. */
   randomState: bigint | null = null;
-  #steps = 0;
-  #stepsMax = SCRIPT_STEPS_MAX;
+  /** The recursion depth of library functions. All of them share it, so their limits do not add up on the stack. */
+  depth = 0;
+  readonly meter: LuaMeter;
+  readonly isMetered: boolean;
   readonly #instance: LuaInstance;
   /** The function table index of each library function, by name. Filled in during VM setup. */
   #functions: ReadonlyMap<string, number> = new Map();
@@ -60,29 +71,55 @@ export class LuaContext {
   constructor(instance: LuaInstance) {
     this.#instance = instance;
     this.api = instance.api;
+    this.isMetered = instance.fuel !== null;
+    this.meter = new LuaMeter(instance.fuel, () => this.abort(this.stepLimit));
     this.#length = instance.scratchAddress;
     this.#scratch = instance.scratchAddress + 8;
     this.#scratchBytes = instance.scratchBytes - 8;
   }
 
-  begin(host: ScriptHost | null): void {
+  begin(host: ScriptHost | null, stepsMax: number): void {
     this.host = host;
     this.protocol = 2;
     this.breach = null;
     this.randomState = null;
-    this.#steps = 0;
-    this.#stepsMax = host?.tenantStepsMax ?? SCRIPT_STEPS_MAX;
+    this.depth = 0;
+    this.meter.begin(stepsMax, host?.stepsLeft);
   }
 
-  /** Steps of the running script so far. */
-  get steps(): number {
-    return this.#steps;
+  /** Names the step limit in error messages. */
+  get stepLimit(): string {
+    return `its ${this.meter.stepsMax} steps`;
   }
 
-  /** Adds to the step count, and aborts the script if it exceeds the limit. */
+  /**
+   * Counts the work of a loop that stays in TypeScript. Calls of {@link api} and copies of strings are already counted.
+   */
+  charge(steps: number): void {
+    this.meter.charge(steps);
+  }
+
+  /** See {@link LuaMeter.legacyCharge}. */
   legacyCharge(steps: number): void {
-    this.#steps += steps;
-    if (this.#steps > this.#stepsMax) this.abort(`its ${this.#stepsMax} steps`);
+    this.meter.legacyCharge(steps);
+  }
+
+  /** Counts bytes that are about to be copied. */
+  chargeBytes(bytes: number): void {
+    this.meter.charge(TEXT_STEPS + bytes / COPIED_STEP_BYTES);
+  }
+
+  /** Wraps a library function for calls from Lua. */
+  boundary(call: LuaFunction): LuaFunction {
+    return (state) => {
+      const { depth } = this;
+      this.meter.charge(CALL_STEPS);
+      const results = this.#instance.callLibrary(call, state);
+      if (results !== null) return results;
+      this.meter.charge(UNWOUND_STEPS * (this.depth - depth));
+      this.depth = depth;
+      return this.api.lua_error(state);
+    };
   }
 
   /** Charges a function call for copying its arguments, because Lua 5.1 allows any number of them. */
@@ -117,13 +154,13 @@ export class LuaContext {
   text(state: LuaState, index: number): string | null {
     const address = this.api.lua_tolstring(state, index, this.#length);
     if (address === 0) return null;
-    return this.#instance.readText(address, this.#instance.readInteger(this.#length));
+    return this.readText(address, this.#instance.readInteger(this.#length));
   }
 
   /** Returns the string argument at `index`, or raises Lua's standard type error. */
   checkText(state: LuaState, index: number): string {
     const address = this.api.luaL_checklstring(state, index, this.#length);
-    return this.#instance.readText(address, this.#instance.readInteger(this.#length));
+    return this.readText(address, this.#instance.readInteger(this.#length));
   }
 
   /** Like `luaL_optinteger`: returns the integer argument at `index`, or `otherwise` if it is absent or nil. */
@@ -154,6 +191,7 @@ export class LuaContext {
   }
 
   pushText(state: LuaState, text: string): void {
+    this.chargeBytes(text.length);
     if (text.length <= this.#scratchBytes) {
       this.#instance.writeText(this.#scratch, text);
       this.api.lua_pushlstring(state, this.#scratch, text.length);
@@ -195,6 +233,8 @@ export class LuaContext {
     this.api.luaL_where(state, 1);
     this.pushText(state, text);
     this.api.lua_concat(state, 2);
+    // Lua calls an error handler before it unwinds the stack, and the handler may start the same recursion again.
+    if (this.depth > 0) this.#instance.escape();
     return this.api.lua_error(state);
   }
 
@@ -288,6 +328,7 @@ export class LuaContext {
   // --- memory -----------------------------------------------------------------------------------
 
   readText(address: number, length: number): string {
+    this.chargeBytes(length);
     return this.#instance.readText(address, length);
   }
 
@@ -296,10 +337,12 @@ export class LuaContext {
   }
 
   writeText(address: number, text: string): void {
+    this.chargeBytes(text.length);
     this.#instance.writeText(address, text);
   }
 
   moveBytes(target: number, source: number, length: number): void {
+    this.chargeBytes(length);
     this.#instance.moveBytes(target, source, length);
   }
 }

@@ -8,6 +8,7 @@ import { present } from "../../base/assert.ts";
 import { cText } from "../../base/bytes.ts";
 import type { LuaContext } from "./lua-context.ts";
 import type { LuaState } from "./lua-module.ts";
+import { NUMBER_STEPS, replaceEach, trimmed } from "./metered-text.ts";
 import { NAN_TEXT } from "./number-text.ts";
 
 const DIRECTIVE = /%(?:%|([-+ #0]*)(\d*)(?:\.(\d*))?([^]?))/y;
@@ -42,6 +43,7 @@ export function formatText(context: LuaContext, state: LuaState): number {
     DIRECTIVE.lastIndex = next;
     const match = present(DIRECTIVE.exec(format), "a directive matches from its % on");
     at = next + match[0].length;
+    context.charge(NUMBER_STEPS + match[0].length / 4);
     if (match[0] === "%%") {
       parts.push("%");
       continue;
@@ -60,6 +62,7 @@ export function formatText(context: LuaContext, state: LuaState): number {
     const part = formatOne(context, state, argument, directive);
     length += part.length;
     context.legacyCharge(20 + (part.length >> 4));
+    context.charge(NUMBER_STEPS);
     parts.push(part);
   }
   context.legacyCharge(length >> 6);
@@ -124,7 +127,7 @@ function formatOne(
       return padded(cut, directive);
     }
     case "q":
-      return quoted(context.checkText(state, argument));
+      return quoted(context, context.checkText(state, argument));
     default:
       return fraction(context, state, argument, directive);
   }
@@ -184,8 +187,8 @@ function fraction(
   return text;
 }
 
-function quoted(text: string): string {
-  const escaped = text.replace(/["\\\n\r\0]/g, (character) => {
+function quoted(context: LuaContext, text: string): string {
+  const escaped = replaceEach(context, text, /["\\\n\r\0]/g, (character) => {
     if (character === "\r") return "\\r";
     return character === "\0" ? "\\000" : `\\${character}`;
   });
@@ -196,9 +199,9 @@ const DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz";
 
 /** Implements `tonumber(text, base)` for bases other than 10, like C's `strtoul`. Returns null for invalid input. */
 export function numberInBase(text: string, base: number): number | null {
-  const ended = text.indexOf("\0");
-  const match = /^[ \t-\r]*([-+]?)(.*?)[ \t-\r]*$/s.exec(ended < 0 ? text : text.slice(0, ended));
-  const [, sign = "", rest = ""] = match ?? [];
+  const signed = trimmed(cText(text), " \t\n\v\f\r");
+  const sign = /^[-+]/.exec(signed)?.[0] ?? "";
+  const rest = signed.slice(sign.length);
   const digits = base === 16 ? rest.replace(/^0[xX](?=[0-9a-fA-F])/, "") : rest;
   if (digits === "") return null;
   let value = 0n;

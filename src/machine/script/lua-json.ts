@@ -6,6 +6,7 @@
  */
 import type { LuaContext } from "./lua-context.ts";
 import { TYPE_NAMES, type LuaState } from "./lua-module.ts";
+import { NUMBER_STEPS, replaceEach } from "./metered-text.ts";
 import { NAN_TEXT } from "./number-text.ts";
 
 /** The fixed number of steps charged per call, in addition to the charge for the input size. */
@@ -33,15 +34,16 @@ export function jsonEncode(context: LuaContext, state: LuaState): number {
   if (context.api.lua_gettop(state) !== 1) context.argumentError(state, 1, "expected 1 argument");
   const parts: string[] = [];
   context.legacyCharge(CALL_STEPS);
-  encodeValue(context, state, 0, parts);
+  encodeValue(context, state, parts);
   context.pushText(state, parts.join(""));
   return 1;
 }
 
 /** Encodes the value on top of the stack and leaves it there. */
-function encodeValue(context: LuaContext, state: LuaState, depth: number, parts: string[]): void {
+function encodeValue(context: LuaContext, state: LuaState, parts: string[]): void {
   const { api } = context;
   context.legacyCharge(10);
+  context.charge(4);
   const type = api.lua_type(state, -1);
   switch (type) {
     case 0:
@@ -57,7 +59,9 @@ function encodeValue(context: LuaContext, state: LuaState, depth: number, parts:
       parts.push(encodeText(context, context.text(state, -1) ?? ""));
       return;
     case 5:
-      encodeTable(context, state, depth + 1, parts);
+      context.depth += 1;
+      encodeTable(context, state, parts);
+      context.depth -= 1;
       return;
     case 2:
       if (api.lua_touserdata(state, -1) === 0) {
@@ -90,15 +94,15 @@ export function numberText(context: LuaContext, state: LuaState, value: number):
 
 function encodeText(context: LuaContext, text: string): string {
   context.legacyCharge(text.length >> 2);
-  const escaped = text.replace(ESCAPED, (character) => {
+  const escaped = replaceEach(context, text, ESCAPED, (character) => {
     const short = SHORT_ESCAPES[character];
     return short ?? `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
   });
   return `"${escaped}"`;
 }
 
-function encodeTable(context: LuaContext, state: LuaState, depth: number, parts: string[]): void {
-  const { api } = context;
+function encodeTable(context: LuaContext, state: LuaState, parts: string[]): void {
+  const { api, depth } = context;
   if (depth > DEPTH_MAX || api.lua_checkstack(state, 4) === 0) {
     context.raise(state, `Cannot serialise, excessive nesting (${depth})`);
   }
@@ -109,7 +113,7 @@ function encodeTable(context: LuaContext, state: LuaState, depth: number, parts:
     for (let at = 1; at <= length; at += 1) {
       if (at > 1) parts.push(",");
       api.lua_rawgeti(state, -1, at);
-      encodeValue(context, state, depth, parts);
+      encodeValue(context, state, parts);
       api.lua_settop(state, -2);
     }
     parts.push("]");
@@ -133,7 +137,7 @@ function encodeTable(context: LuaContext, state: LuaState, depth: number, parts:
         `Cannot serialise ${TYPE_NAMES[keyType] ?? "value"}: table key must be a number or string`,
       );
     }
-    encodeValue(context, state, depth, parts);
+    encodeValue(context, state, parts);
     api.lua_settop(state, -2);
   }
   parts.push("}");
@@ -171,6 +175,7 @@ export function jsonDecode(context: LuaContext, state: LuaState): number {
     context.raise(state, "JSON parser does not support UTF-16 or UTF-32");
   }
   context.legacyCharge(CALL_STEPS + text.length);
+  context.charge(2 * NUMBER_STEPS + text.length);
   new JsonDecoder(context, state, text).decode();
   return 1;
 }
@@ -206,7 +211,6 @@ class JsonDecoder {
   readonly #state: LuaState;
   readonly #text: string;
   #at = 0;
-  #depth = 0;
   /** The name of the current token, or an error description if it is invalid. */
   #token = "T_END";
   #tokenAt = 0;
@@ -276,6 +280,7 @@ class JsonDecoder {
       return;
     }
     this.#token = "T_NUMBER";
+    this.#context.charge(2 * NUMBER_STEPS);
     this.#number = numberOf(match[0]);
     this.#at += match[0].length;
   }
@@ -302,6 +307,7 @@ class JsonDecoder {
         const kind = text.charAt(at + 1) === "u" ? "unicode escape" : "escape";
         return this.#badString(at, `invalid ${kind} code`);
       }
+      this.#context.charge(escaped.end - at);
       parts.push(escaped.text);
       at = escaped.end;
     }
@@ -336,11 +342,11 @@ class JsonDecoder {
   }
 
   #descend(): void {
-    this.#depth += 1;
-    if (this.#depth > DEPTH_MAX) {
+    this.#context.depth += 1;
+    if (this.#context.depth > DEPTH_MAX) {
       this.#context.raise(
         this.#state,
-        `Found too many nested data structures (${this.#depth}) at character ${this.#at}`,
+        `Found too many nested data structures (${this.#context.depth}) at character ${this.#at}`,
       );
     }
   }
@@ -363,7 +369,7 @@ class JsonDecoder {
       token = this.#advance();
       if (token === "T_OBJ_END") this.#fail("object key string");
     }
-    this.#depth -= 1;
+    this.#context.depth -= 1;
   }
 
   #array(): void {
@@ -380,7 +386,7 @@ class JsonDecoder {
       token = this.#advance();
       if (token === "T_ARR_END") this.#fail("value");
     }
-    this.#depth -= 1;
+    this.#context.depth -= 1;
   }
 
   #escape(at: number): { readonly text: string; readonly end: number } | null {

@@ -12,6 +12,7 @@ import { SCRIPT_COMMAND_STEPS } from "../../base/limits.ts";
 import { errorReply, isError, type ErrorReply } from "../../base/reply.ts";
 import { sha1Hex } from "../../base/sha1.ts";
 import { NO_COMMAND_IN_CALL, WRONG_ERROR_REPLY, WRONG_TYPE_IN_CALL } from "../error-replies.ts";
+import { COPIED_STEP_BYTES } from "../keyspace/work-counter.ts";
 import { pushError, pushReply } from "./conversion.ts";
 import { bitFunctions } from "./lua-bits.ts";
 import type { LuaContext } from "./lua-context.ts";
@@ -37,6 +38,7 @@ import { findOrMatch, gmatchStep, gsub } from "./lua-patterns.ts";
 import type { ScriptLibraries } from "./lua-prelude.ts";
 import { randomFunctions } from "./lua-random.ts";
 import { structFunctions } from "./lua-struct.ts";
+import { NUMBER_STEPS, trimmed } from "./metered-text.ts";
 import { argumentText } from "./number-text.ts";
 
 export const READ_ONLY_TABLE = "Attempt to modify a readonly table";
@@ -46,6 +48,9 @@ export const HOOK_INTERVAL = 1000;
 
 /** The steps charged for a caught error, which is expensive because it uses a JavaScript exception. */
 const CAUGHT_STEPS = 600;
+
+/** The steps for handing a chunk of code to the compiler, which counts its own work. */
+const LOAD_STEPS = 40;
 
 /** `lua_upvalueindex(1)`. */
 const FIRST_UPVALUE = LUA_GLOBALS - 1;
@@ -102,6 +107,7 @@ function redisFunctions(context: LuaContext): [string, LuaFunction][] {
         if (api.lua_gettop(state) !== 1 || !context.isText(state, 1)) {
           pushError(context, state, WRONG_ERROR_REPLY);
         } else {
+          context.charge(api.lua_objlen(state, 1) / 2);
           pushError(context, state, errorReply(errorText(context.text(state, 1) ?? "")));
         }
         return 1;
@@ -126,6 +132,7 @@ function redisFunctions(context: LuaContext): [string, LuaFunction][] {
         if (api.lua_gettop(state) !== 1) return fail(state, "wrong number of arguments");
         const text = context.text(state, 1) ?? "";
         context.legacyCharge(SCRIPT_COMMAND_STEPS + 2 * text.length);
+        context.charge(SCRIPT_COMMAND_STEPS + text.length);
         context.pushText(state, sha1Hex(text));
         return 1;
       },
@@ -147,6 +154,7 @@ function redisFunctions(context: LuaContext): [string, LuaFunction][] {
         }
         const text = words.join(" ");
         context.legacyCharge(SCRIPT_COMMAND_STEPS + (text.length >> 2));
+        context.chargeBytes(text.length);
         context.host?.log?.(level, text);
         return 0;
       },
@@ -205,6 +213,7 @@ function callCommand(context: LuaContext, state: LuaState, raising: boolean): nu
       bytes += text.length;
       args.push(text);
     } else if (type === LUA_NUMBER) {
+      context.charge(NUMBER_STEPS);
       args.push(argumentText(api.lua_tonumber(state, index)));
     } else {
       valid = false;
@@ -220,6 +229,9 @@ function callCommand(context: LuaContext, state: LuaState, raising: boolean): nu
   }
   const reply = host.call(args);
   context.legacyCharge(host.scanSteps ?? 0);
+  const { stepsLeft } = host;
+  if (stepsLeft === undefined) context.charge(SCRIPT_COMMAND_STEPS);
+  else context.meter.limit(stepsLeft);
   pushReply(context, state, reply);
   return raising && isError(reply) ? api.lua_error(state) : 1;
 }
@@ -231,8 +243,8 @@ function callCommand(context: LuaContext, state: LuaState, raising: boolean): nu
 function errorText(text: string): string {
   const ended = cText(text);
   const bare = ended.startsWith("-") ? ended.slice(1) : ended;
-  const trimmed = bare.replace(/^[\r\n]+|[\r\n]+$/g, "");
-  return bare.includes(" ") ? trimmed : `ERR ${trimmed}`;
+  const message = trimmed(bare, "\r\n");
+  return bare.includes(" ") ? message : `ERR ${message}`;
 }
 
 // --- base -----------------------------------------------------------------------------------------
@@ -256,8 +268,9 @@ function baseFunctions(context: LuaContext): [string, LuaFunction][] {
         const base = context.optionalInt(state, 2, 10);
         if (base === 10) {
           api.luaL_checkany(state, 1);
-          if (api.lua_isnumber(state, 1) !== 0) {
-            api.lua_pushnumber(state, api.lua_tonumber(state, 1));
+          const number = api.lua_tonumber(state, 1);
+          if (number !== 0 || api.lua_isnumber(state, 1) !== 0) {
+            api.lua_pushnumber(state, number);
           } else {
             api.lua_pushnil(state);
           }
@@ -266,6 +279,7 @@ function baseFunctions(context: LuaContext): [string, LuaFunction][] {
         const text = context.checkText(state, 1);
         if (base < 2 || base > 36) context.argumentError(state, 2, "base out of range");
         context.legacyCharge(text.length);
+        context.charge(NUMBER_STEPS + 4 * text.length);
         const value = numberInBase(text, base);
         if (value === null) api.lua_pushnil(state);
         else api.lua_pushnumber(state, value);
@@ -433,6 +447,7 @@ function plainText(context: LuaContext, state: LuaState, index: number): string 
 function loadText(context: LuaContext, state: LuaState, text: string, name: string): number {
   const { api } = context;
   context.legacyCharge(HOOK_INTERVAL + text.length);
+  context.charge(LOAD_STEPS);
   const shownName = name.slice(0, name.indexOf("\0") < 0 ? name.length : name.indexOf("\0"));
   const source = text.startsWith("\x1b") ? ` ${text}` : text;
   const block = context.borrow(source.length + shownName.length + 2);
@@ -482,18 +497,20 @@ function textFunctions(context: LuaContext): [string, LuaFunction][] {
     [
       "string.byte",
       (state): number => {
-        const text = context.checkText(state, 1);
+        const address = api.luaL_checklstring(state, 1, 0);
+        const length = api.lua_objlen(state, 1);
         const start = context.optionalInteger(state, 2, 1);
         const end = context.optionalInteger(state, 3, start);
-        const from = Math.max(start < 0 ? start + text.length : start - 1, 0);
-        const to = Math.min(end < 0 ? end + text.length + 1 : end, text.length);
+        const from = Math.max(start < 0 ? start + length : start - 1, 0);
+        const to = Math.min(end < 0 ? end + length + 1 : end, length);
         const count = to - from;
         if (!(count > 0)) return 0;
         if (api.lua_checkstack(state, count) === 0) {
           context.raise(state, "string slice too long");
         }
-        context.legacyCharge(count + (text.length >> 6));
-        for (let at = from; at < to; at += 1) api.lua_pushnumber(state, text.charCodeAt(at));
+        context.legacyCharge(count + (length >> 6));
+        const text = context.readText(address + from, count);
+        for (let at = 0; at < count; at += 1) api.lua_pushnumber(state, text.charCodeAt(at));
         return count;
       },
     ],
@@ -501,6 +518,7 @@ function textFunctions(context: LuaContext): [string, LuaFunction][] {
       "string.char",
       (state): number => {
         const count = api.lua_gettop(state);
+        context.charge(NUMBER_STEPS);
         const codes = new Uint8Array(count);
         for (let index = 1; index <= count; index += 1) {
           const code = context.checkInt(state, index);
@@ -611,6 +629,7 @@ function tableFunctions(context: LuaContext): [string, LuaFunction][] {
           }
           const part = context.text(state, -1) ?? "";
           context.legacyCharge(1 + ((part.length + separator.length) >> 4));
+          context.charge(separator.length / COPIED_STEP_BYTES);
           parts.push(part);
           api.lua_settop(state, -2);
         }

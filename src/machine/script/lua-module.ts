@@ -1,7 +1,7 @@
 /**
  * The interface to the Lua 5.1 C API, which keeps this directory independent of WebAssembly.
  *
- * `node/load-lua.ts` implements it with the WebAssembly file from `wasmoon-lua5.1`. That package's JavaScript
+ * `node/lua` implements it with the WebAssembly file from `wasmoon-lua5.1`. That package's JavaScript
  * wrapper is not used, because it decodes strings as UTF-8 and is several times slower.
  *
  * Addresses are byte offsets into the instance's memory, which has a fixed size and never moves.
@@ -117,18 +117,30 @@ export interface LuaApi {
 /** The functions that the engine supplies to an instance: library functions, and callbacks that enforce limits. */
 export interface LuaLibrary {
   readonly functions: readonly LuaFunction[];
-  /** The debug hook, which runs at a fixed instruction interval and on every function call. */
+  /** The debug hook of an interpreter without fuel, which runs at a fixed instruction interval and on every function call. */
   readonly hooked: (state: LuaState, recordAddress: number) => void;
   /** Called when the allocation counter exceeds {@link allocationBytesMax}. */
   readonly allocatedTooMuch: () => void;
   /** Called when the VM runs out of memory. */
   readonly memoryFull: () => void;
+  /** Called before the interpreter has JavaScript copy a large block, which fuel does not count. */
+  readonly copied: (bytes: number) => void;
+  /** Called whenever JavaScript catches the exception that carries a Lua error. */
+  readonly errorCaught: () => void;
   readonly allocationBytesMax: number;
+}
+
+/** The counter that a metered interpreter lowers as it works. The interpreter traps when the counter is negative. */
+export interface LuaFuel {
+  getFuel(): number;
+  setFuel(fuel: number): void;
 }
 
 /** One virtual machine in its own memory. */
 export interface LuaInstance {
   readonly api: LuaApi;
+  /** Null if the interpreter is not metered. `capture` and `restore` reset the fuel. */
+  readonly fuel: LuaFuel | null;
   /** For `lua_pushcclosure`, in the order of {@link LuaLibrary.functions}. */
   readonly functionIndexes: readonly number[];
   /** For `lua_sethook`. */
@@ -150,6 +162,10 @@ export interface LuaInstance {
   guard(work: () => void): GuardResult;
   /** Aborts the work that {@link guard} is running. The script's `pcall` cannot catch this. */
   unwind(): never;
+  /** Calls a library function. Returns null if the function has called {@link escape}. */
+  callLibrary(call: LuaFunction, state: LuaState): number | null;
+  /** Leaves the running library function, from any depth. */
+  escape(): never;
   /** Takes a snapshot of the memory in use. The C stack must be empty. */
   capture(): LuaImage;
   /** Restores the memory from an image and resets the C stack. */
@@ -173,5 +189,5 @@ export interface LuaModule {
    * Creates a VM. `makeLibrary` receives the instance before any Lua code runs. It may use the memory and the
    * API, but the function indexes are not available yet.
    */
-  instantiate(makeLibrary: (instance: LuaInstance) => LuaLibrary): LuaInstance;
+  instantiate(makeLibrary: (instance: LuaInstance) => LuaLibrary, isMetered: boolean): LuaInstance;
 }

@@ -12,6 +12,7 @@ import {
   type LuaFunction,
   type LuaState,
 } from "./lua-module.ts";
+import { NUMBER_STEPS } from "./metered-text.ts";
 import { floatBytes, floatOf, integerBytes, integerOf } from "./packed-numbers.ts";
 
 /** The fixed steps charged per call and per value, in addition to the charge for the input size. */
@@ -62,7 +63,7 @@ function pack(context: LuaContext, state: LuaState): number {
   const parts: string[] = [];
   for (let index = 1; index <= count; index += 1) {
     api.lua_pushvalue(state, index);
-    packValue(context, state, 0, parts);
+    packValue(context, state, parts);
     api.lua_settop(state, count);
   }
   context.pushText(state, parts.join(""));
@@ -70,7 +71,7 @@ function pack(context: LuaContext, state: LuaState): number {
 }
 
 /** Packs the value on top of the stack and leaves it there. */
-function packValue(context: LuaContext, state: LuaState, depth: number, parts: string[]): void {
+function packValue(context: LuaContext, state: LuaState, parts: string[]): void {
   const { api } = context;
   context.legacyCharge(VALUE_STEPS);
   switch (api.lua_type(state, -1)) {
@@ -78,6 +79,7 @@ function packValue(context: LuaContext, state: LuaState, depth: number, parts: s
       parts.push(api.lua_toboolean(state, -1) !== 0 ? "\xc3" : "\xc2");
       return;
     case LUA_NUMBER:
+      context.charge(NUMBER_STEPS);
       parts.push(packedNumber(api.lua_tonumber(state, -1)));
       return;
     case LUA_STRING: {
@@ -87,8 +89,10 @@ function packValue(context: LuaContext, state: LuaState, depth: number, parts: s
       return;
     }
     case LUA_TABLE:
-      if (depth < DEPTH_MAX) packTable(context, state, depth + 1, parts);
+      context.depth += 1;
+      if (context.depth <= DEPTH_MAX) packTable(context, state, parts);
       else parts.push("\xc0");
+      context.depth -= 1;
       return;
     default:
       parts.push("\xc0");
@@ -133,7 +137,7 @@ function tableHead(few: number, long: readonly [string, string], count: number):
   return count <= 0xffff ? head(long[0], count, 2) : head(long[1], count, 4);
 }
 
-function packTable(context: LuaContext, state: LuaState, depth: number, parts: string[]): void {
+function packTable(context: LuaContext, state: LuaState, parts: string[]): void {
   const { api } = context;
   if (api.lua_checkstack(state, 4) === 0) context.abort("its stack");
   context.unseal(state, api.lua_gettop(state));
@@ -142,7 +146,7 @@ function packTable(context: LuaContext, state: LuaState, depth: number, parts: s
     parts.push(tableHead(0x90, ["\xdc", "\xdd"], count));
     for (let at = 1; at <= count; at += 1) {
       api.lua_rawgeti(state, -1, at);
-      packValue(context, state, depth, parts);
+      packValue(context, state, parts);
       api.lua_settop(state, -2);
     }
     return;
@@ -151,9 +155,9 @@ function packTable(context: LuaContext, state: LuaState, depth: number, parts: s
   api.lua_pushnil(state);
   while (context.next(state, -2)) {
     api.lua_pushvalue(state, -2);
-    packValue(context, state, depth, parts);
+    packValue(context, state, parts);
     api.lua_settop(state, -2);
-    packValue(context, state, depth, parts);
+    packValue(context, state, parts);
     api.lua_settop(state, -2);
   }
 }
@@ -347,6 +351,7 @@ class Unpacker {
   }
 
   #unsigned(size: number): number {
+    this.#context.charge(NUMBER_STEPS);
     return Number(integerOf(this.#take(size)));
   }
 
@@ -355,6 +360,7 @@ class Unpacker {
   }
 
   #number(value: number): null {
+    this.#context.charge(NUMBER_STEPS);
     this.#context.api.lua_pushnumber(this.#state, value);
     return null;
   }

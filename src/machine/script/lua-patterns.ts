@@ -1,12 +1,13 @@
 /**
  * Lua 5.1 pattern matching: `string.find`, `match`, `gmatch` and `gsub`.
  *
- * Lua's built-in matcher runs in C, outside the step limit, and can take exponential time: `a*a*a*a*b` needs
- * 2.5 s on 100 letters. This implementation counts every step and limits its recursion depth.
+ * Matching can take exponential time, and Lua's built-in matcher has no limit on its recursion. This implementation
+ * counts every step and limits its depth.
  */
 import { assert } from "../../base/assert.ts";
 import type { LuaContext } from "./lua-context.ts";
 import { TYPE_NAMES, type LuaState } from "./lua-module.ts";
+import { findText } from "./metered-text.ts";
 
 const CAPTURES_MAX = 32;
 /** Each quantified item of a pattern recurses once; Lua 5.2 has the same bound. */
@@ -27,7 +28,6 @@ export class PatternMatch {
   readonly #pattern: string;
   readonly #starts: number[] = [];
   readonly #lengths: number[] = [];
-  #depth = 0;
   #level = 0;
 
   constructor(context: LuaContext, state: LuaState, subject: string, pattern: string) {
@@ -35,12 +35,12 @@ export class PatternMatch {
     this.#state = state;
     this.#subject = subject;
     this.#pattern = pattern;
+    context.charge(8);
   }
 
   /** Matches the pattern from `patternStart` against the subject at `start`. Returns the end of the match, or -1. */
   matchAt(start: number, patternStart: number): number {
     this.#level = 0;
-    this.#depth = 0;
     return this.#match(start, patternStart);
   }
 
@@ -77,10 +77,10 @@ export class PatternMatch {
   }
 
   #match(from: number, patternFrom: number): number {
-    this.#depth += 1;
-    if (this.#depth > DEPTH_MAX) this.#fail("pattern too complex");
+    this.#context.depth += 1;
+    if (this.#context.depth > DEPTH_MAX) this.#fail("pattern too complex");
     const end = this.#matchItems(from, patternFrom);
-    this.#depth -= 1;
+    this.#context.depth -= 1;
     return end;
   }
 
@@ -90,6 +90,7 @@ export class PatternMatch {
     let item = patternFrom;
     while (item < pattern.length) {
       this.#context.legacyCharge(1);
+      this.#context.charge(1);
       const code = pattern.charCodeAt(item);
       if (code === OPEN) {
         return pattern.charCodeAt(item + 1) === CLOSE
@@ -169,6 +170,7 @@ export class PatternMatch {
     if (pattern.charCodeAt(at) === CARET) at += 1;
     // A `]` in first place is a member of the set.
     for (let first = true; first || pattern.charCodeAt(at) !== CLOSE_SET; first = false) {
+      this.#context.charge(1 / 2);
       if (at >= pattern.length) this.#fail("malformed pattern (missing ']')");
       const escaped = pattern.charCodeAt(at) === ESCAPE && at + 1 < pattern.length;
       at += escaped ? 2 : 1;
@@ -199,6 +201,7 @@ export class PatternMatch {
     if (negated) at += 1;
     this.#context.legacyCharge(1 + ((close - at) >> 3));
     while (at < close) {
+      this.#context.charge(1 / 2);
       const low = pattern.charCodeAt(at);
       if (low === ESCAPE) {
         if (inClass(code, pattern.charCodeAt(at + 1))) return !negated;
@@ -218,6 +221,7 @@ export class PatternMatch {
     let end = from;
     while (this.#single(end, item, itemEnd)) end += 1;
     this.#context.legacyCharge((end - first) >> 2);
+    this.#context.charge((end - first) / 2);
     for (; end >= first; end -= 1) {
       const result = this.#match(end, itemEnd + 1);
       if (result >= 0) return result;
@@ -241,6 +245,7 @@ export class PatternMatch {
     let depth = 1;
     for (let end = at + 1; end < this.#subject.length; end += 1) {
       this.#context.legacyCharge(1);
+      this.#context.charge(1 / 2);
       const code = this.#subject.charCodeAt(end);
       if (code === close) {
         depth -= 1;
@@ -281,6 +286,7 @@ export class PatternMatch {
     const from = this.#starts[index] ?? 0;
     const size = Math.max(length, 0);
     this.#context.legacyCharge(size >> 3);
+    this.#context.charge(1 + size / 4);
     const repeated = this.#subject.slice(from, from + size);
     return this.#subject.startsWith(repeated, at) ? at + size : -1;
   }
@@ -347,9 +353,10 @@ export function findOrMatch(context: LuaContext, state: LuaState, finding: boole
   const wanted = given < 0 ? subject.length + given + 1 : given;
   const start = Math.min(Math.max(wanted - 1, 0), subject.length);
   context.legacyCharge((subject.length + pattern.length) >> 4);
+  context.charge(pattern.length / 8);
   if (finding && (api.lua_toboolean(state, 4) !== 0 || !SPECIALS.test(pattern))) {
     context.legacyCharge((subject.length - start) >> 3);
-    const at = subject.indexOf(pattern, start);
+    const at = findText(context, subject, pattern, start);
     if (at < 0) {
       api.lua_pushnil(state);
       return 1;
@@ -415,11 +422,13 @@ export function gsub(context: LuaContext, state: LuaState): number {
   let at = 0;
   let count = 0;
   while (count < most) {
+    context.charge(2);
     const end = search.matchAt(at, anchored ? 1 : 0);
     if (end >= 0) {
       count += 1;
       const part = replacement(context, state, { search, subject, template, start: at, end });
       context.legacyCharge(1 + (part.length >> 3));
+      context.chargeBytes(part.length);
       parts.push(part);
     }
     if (end > at) {
@@ -480,6 +489,7 @@ function expandTemplate(
   template: string,
 ): string {
   if (!template.includes("%")) return template;
+  context.charge(template.length);
   let text = "";
   for (let at = 0; at < template.length; at += 1) {
     if (template.charCodeAt(at) !== ESCAPE) {
@@ -491,6 +501,7 @@ function expandTemplate(
     if (!isDigit(code)) {
       text += at < template.length ? template.charAt(at) : "\0";
     } else if (code === 48) {
+      context.chargeBytes(end - start);
       text += subject.slice(start, end);
     } else {
       search.pushCapture(code - 49, start, end);

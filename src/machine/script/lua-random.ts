@@ -29,6 +29,7 @@ export function randomFunctions(context: LuaContext): [string, LuaFunction][] {
   const begin = (state: LuaState): void => {
     if (context.level < FEATURES.scriptRandom) context.raise(state, NOT_AVAILABLE);
     context.legacyCharge(STEPS);
+    context.charge(STEPS / 2);
   };
   const random: LuaFunction = (state) => {
     begin(state);

@@ -5,6 +5,7 @@
 import { cText } from "../../base/bytes.ts";
 import type { LuaContext } from "./lua-context.ts";
 import type { LuaFunction, LuaState } from "./lua-module.ts";
+import { NUMBER_STEPS } from "./metered-text.ts";
 import { floatBytes, floatOf, integerBytes, integerOf } from "./packed-numbers.ts";
 
 /** The fixed steps charged per call and per format option, in addition to the charge for the input size. */
@@ -59,6 +60,7 @@ class Format {
     this.option = this.#text.charAt(this.#at);
     this.#at += 1;
     this.size = this.#sizeOf(this.option);
+    this.#context.charge(4 + (this.option === "c" ? 0 : NUMBER_STEPS + this.size / 2));
     return true;
   }
 
@@ -117,6 +119,7 @@ class Format {
     for (;;) {
       const digit = this.#text.charCodeAt(this.#at) - 48;
       if (!(digit >= 0 && digit <= 9)) return this.#at === start ? otherwise : value;
+      this.#context.charge(1 / 4);
       value = 10 * value + digit;
       if (value > INT_MAX) this.#context.raise(this.#state, "integral size overflow");
       this.#at += 1;

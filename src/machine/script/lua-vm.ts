@@ -35,7 +35,7 @@ import {
   type LuaState,
 } from "./lua-module.ts";
 import { luaPrelude, type ScriptLibraries } from "./lua-prelude.ts";
-import type { ScriptHost, ScriptOutcome } from "./port.ts";
+import type { CompileCost, ScriptHost, ScriptOutcome } from "./port.ts";
 
 /** `LUA_MASKCALL` and `LUA_MASKCOUNT`. */
 const HOOKED_EVENTS = 1 + 8;
@@ -47,6 +47,12 @@ const GLOBALS = 1;
 const KEYS_NAME = 2;
 const ARGV_NAME = 3;
 const ERROR_HANDLER = 4;
+
+/** The steps for a JavaScript exception. */
+const EXCEPTION_STEPS = 150;
+
+/** Copies within the interpreter's memory create no garbage, so they are cheaper than strings. */
+const MOVED_STEP_BYTES = 128;
 
 /** Names the limit on live memory in error messages. */
 const MEMORY = "its memory";
@@ -67,9 +73,19 @@ const REDIS_CONSTANTS: readonly (readonly [string, number])[] = [
 const CHUNK_NAME = "@user_script";
 
 /** A compiled script, or why it does not compile: `user_script:1: …`. */
-export type Compiled =
-  | { readonly image: LuaImage; readonly problem: null }
-  | { readonly image: null; readonly problem: string };
+export type Compiled = CompileCost &
+  (
+    | { readonly image: LuaImage; readonly problem: null }
+    | { readonly image: null; readonly problem: string }
+  );
+
+export interface VmOptions {
+  /** The value of `redis.REDIS_VERSION`, such as `7.2.4`. */
+  readonly redisVersion: string;
+  readonly libraries: ScriptLibraries;
+  /** If false, a debug hook counts Lua instructions, and library functions have fixed prices. */
+  readonly isMetered: boolean;
+}
 
 export interface LuaRun {
   readonly sha: string;
@@ -79,7 +95,7 @@ export interface LuaRun {
 }
 
 /**
- * Returns the initial value of the allocation counter. It is offset so that the counter reaches the fixed
+ * Returns the initial value of the allocation counter without fuel. It is offset so that the counter reaches the fixed
  * limit when a tenant has used up its lower limit.
  */
 function withheldBytes(host: ScriptHost | null): number {
@@ -96,17 +112,17 @@ export class LuaVm {
   /** The memory image before any script is loaded. */
   readonly #blank: LuaImage;
   /** An LRU cache of compiled scripts by SHA, with the most recently used one last. */
-  readonly #images = new Map<string, LuaImage>();
+  readonly #images = new Map<string, Compiled>();
   #imageBytes = 0;
 
   // The arguments and results of `#load` and `#execute`. Passing them in fields avoids a closure per run.
   #source = "";
+  #restoredBytes = 0;
   #problem: string | null = null;
   #run: LuaRun | null = null;
   #reply: Reply = null;
 
-  /** @param redisVersion the value of `redis.REDIS_VERSION`, such as `7.2.4` */
-  constructor(module: LuaModule, redisVersion: string, libraries: ScriptLibraries) {
+  constructor(module: LuaModule, { redisVersion, libraries, isMetered }: VmOptions) {
     let created: LuaContext | null = null;
     let names: readonly string[] = [];
     this.#instance = module.instantiate((instance) => {
@@ -115,7 +131,7 @@ export class LuaVm {
       created = context;
       names = [...functions.keys()];
       return {
-        functions: [...functions.values()],
+        functions: [...functions.values()].map((call) => context.boundary(call)),
         hooked: (state, record) => {
           if (context.readInteger(record) === COUNT_EVENT) context.legacyCharge(HOOK_INTERVAL);
           else context.chargeCall(state);
@@ -123,8 +139,10 @@ export class LuaVm {
         allocatedTooMuch: () => context.abort("the memory it may ask for"),
         memoryFull: () => context.abort(MEMORY),
         allocationBytesMax: SCRIPT_ALLOCATED_BYTES_MAX,
+        copied: (bytes) => context.charge(1 + bytes / MOVED_STEP_BYTES),
+        errorCaught: () => context.charge(EXCEPTION_STEPS),
       };
-    });
+    }, isMetered);
     this.#api = this.#instance.api;
     this.#context = present<LuaContext>(created, "the instance asked for its library");
     const indexes = this.#instance.functionIndexes;
@@ -150,17 +168,26 @@ export class LuaVm {
     if (known !== undefined) {
       this.#images.delete(sha);
       this.#images.set(sha, known);
-      return { image: known, problem: null };
+      return known;
     }
     this.#problem = null;
     this.#source = source;
     const ended = this.#guard(this.#blank, null, this.#load);
     this.#source = "";
     const problem = ended === "done" ? this.#problem : `too big for ${this.#breach(ended)}`;
-    if (problem !== null) return { image: null, problem };
+    const { steps } = this.#context.meter;
+    if (problem !== null) return { sha, steps, bytes: null, image: null, problem };
     const image = this.#instance.capture();
-    this.#keep(sha, image);
-    return { image, problem: null };
+    const { bytes } = image;
+    const compiled = {
+      sha,
+      steps: steps + Math.ceil(bytes / COPIED_STEP_BYTES),
+      bytes,
+      image,
+      problem,
+    };
+    this.#keep(compiled);
+    return compiled;
   }
 
   /** Runs a compiled script. */
@@ -175,13 +202,16 @@ export class LuaVm {
     const reply = this.#reply;
     this.#reply = null;
     const stepsMax = host.tenantStepsMax ?? null;
-    if (stepsMax !== null) {
+    const { steps } = this.#context.meter;
+    if (this.#context.isMetered) {
+      host.spent?.(ended === "done" ? steps : (stepsMax ?? SCRIPT_STEPS_MAX));
+    } else if (stepsMax !== null) {
       const allocated = this.#instance.allocatedBytes() - withheldBytes(host);
       // Where a script traps depends on the node's stack, so every aborted script has the same cost.
-      host.spent?.(ended === "done" ? this.#context.steps + stepsOfBytes(allocated) : stepsMax);
+      host.spent?.(ended === "done" ? steps + stepsOfBytes(allocated) : stepsMax);
     } else {
       const copied = Math.floor(this.#instance.allocatedBytes() / COPIED_STEP_BYTES);
-      host.spent?.(ended === "done" ? this.#context.steps + copied : SCRIPT_STEPS_MAX);
+      host.spent?.(ended === "done" ? steps + copied : SCRIPT_STEPS_MAX);
     }
     if (ended === "done") return { kind: "done", reply };
     const bound = this.#breach(ended) + (stepsMax === null ? "" : " at the RATE of its tenant");
@@ -190,8 +220,9 @@ export class LuaVm {
 
   #guard(image: LuaImage, host: ScriptHost | null, work: () => void): GuardResult {
     this.#instance.restore(image);
-    this.#instance.setAllocatedBytes(withheldBytes(host));
-    this.#context.begin(host);
+    this.#instance.setAllocatedBytes(this.#context.isMetered ? 0 : withheldBytes(host));
+    this.#context.begin(host, host?.tenantStepsMax ?? SCRIPT_STEPS_MAX);
+    this.#restoredBytes = image.bytes - this.#blank.bytes;
     const ended = this.#instance.guard(work);
     this.#context.host = null;
     return ended;
@@ -199,7 +230,9 @@ export class LuaVm {
 
   /** Names the limit that the script has exceeded. */
   #breach(ended: GuardResult): string {
-    return ended === "trapped" ? "what the virtual machine can do" : (this.#context.breach ?? "");
+    const { breach, meter, stepLimit } = this.#context;
+    if (ended !== "trapped") return breach ?? "";
+    return meter.isOutOfFuel ? stepLimit : "what the virtual machine can do";
   }
 
   /** Compiles `#source` and pushes the function, or stores the compilation error in `#problem`. */
@@ -220,6 +253,7 @@ export class LuaVm {
     const api = this.#api;
     const state = this.#state;
     const run = present(this.#run, "a script is run");
+    this.#context.charge(Math.max(0, this.#restoredBytes) / MOVED_STEP_BYTES);
     this.#pushTexts(run.keys);
     this.#setGlobal(KEYS_NAME);
     this.#pushTexts(run.args);
@@ -271,13 +305,14 @@ export class LuaVm {
     return errorReply(cText(field("err") ?? NO_ERROR_TEXT) + place);
   }
 
-  #keep(sha: string, image: LuaImage): void {
-    this.#images.set(sha, image);
-    this.#imageBytes += image.bytes;
+  #keep(compiled: Compiled): void {
+    const { sha } = compiled;
+    this.#images.set(sha, compiled);
+    this.#imageBytes += compiled.bytes ?? 0;
     for (const [oldest, { bytes }] of this.#images) {
       if (this.#imageBytes <= SCRIPT_IMAGES_BYTES_MAX || oldest === sha) break;
       this.#images.delete(oldest);
-      this.#imageBytes -= bytes;
+      this.#imageBytes -= bytes ?? 0;
     }
   }
 
@@ -330,6 +365,7 @@ export class LuaVm {
     context.pushText(state, "ARGV");
     context.pushFunction(state, "internal.failed", 0);
     assert(api.lua_gettop(state) === ERROR_HANDLER, "the stack is as a run expects it");
+    if (context.isMetered) return;
     api.lua_sethook(state, this.#instance.hookIndex, HOOKED_EVENTS, HOOK_INTERVAL);
     context.checkLayout(state);
   }

@@ -14,8 +14,12 @@ export interface ScriptHost {
   call(args: readonly string[]): Reply;
   /** The steps to charge for the elements and keys that the last `call` scanned. */
   readonly scanSteps?: number;
-  /** The step limit for a tenant with a RATE; allocated memory also counts as steps. Null for other clients. */
+  /** The step limit for a tenant with a RATE. Null for other clients. */
   readonly tenantStepsMax?: number | null;
+  /** The steps that remain for the whole operation, before those of this script are reported. Absent if the host does not count the work of commands. */
+  readonly stepsLeft?: number;
+  /** Reports the cost of compiling the script, whether or not this node had to compile it. */
+  compiled?(cost: CompileCost): void;
   /** Reports the steps that a Lua script used. Native scripts are not charged. */
   spent?(steps: number): void;
   /** Returns a random integer below `bound`, the same on all replicas. Without it, `math.random` starts from seed 0. */
@@ -47,6 +51,13 @@ export interface DirectCommands {
   timeToLive(key: string): Reply;
 }
 
+export interface CompileCost {
+  readonly sha: string;
+  readonly steps: number;
+  /** The size of the compiled script in an engine's cache; null if it is not cached, because it has an error. */
+  readonly bytes: number | null;
+}
+
 /** How a script ended. */
 export type ScriptOutcome =
   /** The script returned or raised an error. As in Redis, its writes are kept. */
@@ -67,7 +78,12 @@ export interface ScriptRun {
 /** Runs Lua 5.1 scripts. The outcome must depend only on the script, its arguments and the host's replies. */
 export interface ScriptEngine {
   /** Compiles and caches a script. Returns the compilation error, or null. */
-  compile(sha: string, body: string, level: number): ErrorReply | null;
+  compile(
+    sha: string,
+    body: string,
+    level: number,
+    host?: Pick<ScriptHost, "compiled">,
+  ): ErrorReply | null;
   run(run: ScriptRun, host: ScriptHost): ScriptOutcome;
   /** True if the script, given one key whose value is its first argument, only reads and deletes it and returns 1. */
   isUnlock?(sha: string, body: string): boolean;

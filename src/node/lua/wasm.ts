@@ -1,5 +1,5 @@
 /** The types of the WebAssembly API and of the Lua module. Neither the ES2023 nor the Node 20 types declare them. */
-import type { LuaApi } from "../../machine/script/lua-module.ts";
+import type { LuaApi, LuaFuel } from "../../machine/script/lua-module.ts";
 
 export type Callable = (...args: never[]) => unknown;
 export interface CompiledModule {
@@ -39,4 +39,12 @@ interface Runtime {
   realloc(address: number, size: number): number;
 }
 
-export type LuaExports = Runtime & LuaApi;
+/** The functions that `.build/meter-wasm.ts` adds. */
+export interface Metering extends LuaFuel {
+  /** Returns the lowest C stack pointer since the last call. */
+  takeStackLow(): number;
+  /** Returns the size of all allocations since the last call, including their overhead. */
+  takeRequestedBytes(): number;
+}
+
+export type LuaExports = Runtime & LuaApi & (Metering | { readonly getFuel: undefined });

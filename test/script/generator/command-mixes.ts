@@ -32,18 +32,23 @@ const DOUBLES = [
   "nan",
   "1".repeat(4_000),
 ];
-const PATTERNS = ["*", "*1", "none*", "*a*a*a*a*b", "?".repeat(500), `*[${"b".repeat(1_000)}]`];
+const PATTERNS = [
+  "*",
+  "*1",
+  "none*",
+  "*a*a*a*a*b",
+  "?".repeat(500),
+  `${"*".repeat(1_000)}b`,
+  `*[${"b".repeat(1_000)}]`,
+];
 const LENGTHS = [0, 0, 0, 40, 1_000, 20_000, KEY_BYTES_MAX - 8];
 
 /** Returns the words that add one element to a value, by the group of the commands that use such a value. */
-const FILLS: ReadonlyMap<string, (key: string, name: string, index: number) => Words> = new Map([
-  ["hash", (key: string, name: string): Words => ["HSET", key, name, "1"]],
+const FILLS = new Map<string, (key: string, name: string, index: number) => Words>([
+  ["hash", (key, name) => ["HSET", key, name, "1"]],
   ["list", (key, name) => ["RPUSH", key, name]],
   ["set", (key, name) => ["SADD", key, name]],
-  [
-    "sorted-set",
-    (key: string, name: string, index: number) => ["ZADD", key, String((index % 97) / 7), name],
-  ],
+  ["sorted-set", (key, name, index) => ["ZADD", key, String((index % 97) / 7), name]],
   ["lock", (key, name) => ["LOCK.ACQUIRE", key, name, "60000", "SHARED"]],
   ["string", (key, name) => ["APPEND", key, name]],
   ["generic", (_, name) => ["SET", name, "1", "PX", "60000"]],

@@ -75,7 +75,7 @@ export async function findSubjects(): Promise<Subject[]> {
         problem = ok and '' or tostring(problem)
         if not (problem:find('expected') or problem:find('attempt to') or problem:find('wrong number')) then found[#found + 1] = types end
         if select('#', ...) == 3 then return end
-        for _, v in ipairs {2, '2', {}, function() end, coroutine.create(function() end)} do try(type(v) .. ' ' .. types, v, ...) end
+        for _, v in ipairs {2, 'x', {}, function() end, coroutine.create(function() end)} do try(type(v) .. ' ' .. types, v, ...) end
       end
       try('') return found`).map((types) => types.split(" ").slice(0, -1) as LuaType[]),
     }),

@@ -1,0 +1,67 @@
+/**
+ * The steps that data costs in a script or transaction from the feature level `scriptFuel` on, whichever command uses
+ * it. Each is charged at one place that all commands pass. `npm run bench:scripts` checks them against CPU time.
+ */
+import { KEY_BYTES_MAX } from "../../base/limits.ts";
+import type { Content, ContentChange } from "./value-type.ts";
+
+/** The extra steps for a write, which also creates events and records for a rollback. */
+export const WRITE_STEPS = 160;
+
+const COMMAND_STEPS = 192;
+const ARGUMENT_STEPS = 24;
+const ORDER_STEPS = 128;
+const SHORT_BYTES = 128;
+
+/** The steps for creating a key, and for removing it in a rollback. */
+export const KEY_STEPS = 200;
+
+/** V8 hashes a longer string only by its length, so a `Map` compares it with all other keys of that length. */
+const HASHED_BYTES_MAX = 16_383;
+
+export function isLongName({ length }: string): boolean {
+  return length > HASHED_BYTES_MAX && length <= KEY_BYTES_MAX;
+}
+
+export function commandSteps(words: readonly string[]): number {
+  let steps = COMMAND_STEPS;
+  for (const word of words) steps += ARGUMENT_STEPS + nameSteps(word);
+  return steps;
+}
+
+/** A string that is too long for a name is only copied or parsed, and the fixed steps cover most of a short one. */
+function nameSteps(word: string): number {
+  if (isLongName(word)) return 2 * word.length;
+  return word.length > KEY_BYTES_MAX || word.length < SHORT_BYTES
+    ? word.length >> 3
+    : word.length >> 1;
+}
+
+export function changeSteps(
+  key: string,
+  value: Content,
+  { growth, element = "" }: ContentChange,
+): number {
+  const bytes = Math.abs(growth);
+  if (value.type === "list") return (bytes >> 4) + (value.size >> 8);
+  const name = value.type === "set" && bytes > HASHED_BYTES_MAX ? bytes : nameSteps(element);
+  // A new score moves a member, and so does its rollback.
+  const order = value.type !== "zset" ? 0 : growth === 0 ? 2 * ORDER_STEPS : ORDER_STEPS;
+  return nameSteps(key) + name + (bytes >> 4) + order;
+}
+
+/** Returns the steps for copying or combining collections. Their elements are counted separately. */
+export function contentSteps(values: readonly Content[]): number {
+  let [bytes, longNames] = [0, 0];
+  for (const value of values) {
+    bytes += value.bytes;
+    if (value.type !== "list" && value.bytes > HASHED_BYTES_MAX)
+      longNames += value.texts().filter(isLongName).length;
+  }
+  return Math.floor(bytes / 16) + 256 * longNames * longNames;
+}
+
+/** Returns the steps for checking whether a script is a known one. Only short scripts are checked. */
+export function newScriptSteps({ length }: string): number {
+  return 64 * Math.min(length, 8 * 1024);
+}

@@ -1,0 +1,68 @@
+/** Counts the steps of a running script, and aborts the script at its limit. */
+import { SCRIPT_STEPS_MAX } from "../../base/limits.ts";
+import type { LuaFuel } from "./lua-module.ts";
+
+/** The interpreter's fuel per step. */
+const STEP_FUEL = 192;
+
+/** Work in TypeScript is taken from the interpreter's fuel in portions, because that needs a call. */
+const UNSETTLED_STEPS_MAX = 256;
+
+export class LuaMeter {
+  stepsMax = SCRIPT_STEPS_MAX;
+  /** Null at the feature levels that have fixed prices. */
+  readonly #fuel: LuaFuel | null;
+  readonly #abort: () => never;
+  /** The steps that have not been taken from the fuel. */
+  #steps = 0;
+  /** The steps with which the script has started. */
+  #available = 0;
+
+  constructor(fuel: LuaFuel | null, abort: () => never) {
+    this.#fuel = fuel;
+    this.#abort = abort;
+  }
+
+  /** `stepsLeft` is what remains for the whole operation. */
+  begin(stepsMax: number, stepsLeft = Infinity): void {
+    this.#available = Math.max(0, Math.min(stepsMax, stepsLeft));
+    this.stepsMax = stepsMax;
+    this.#steps = 0;
+    this.#fuel?.setFuel(this.#available * STEP_FUEL);
+  }
+
+  get steps(): number {
+    if (this.#fuel === null) return this.#steps;
+    return Math.ceil(this.#available - this.#fuel.getFuel() / STEP_FUEL + this.#steps);
+  }
+
+  get isOutOfFuel(): boolean {
+    return this.#fuel !== null && this.#fuel.getFuel() < 0;
+  }
+
+  /** Lowers the limit after a command has used some of the operation's steps. */
+  limit(stepsLeft: number): void {
+    const lost = this.#available - stepsLeft;
+    if (this.#fuel === null || lost <= 0) return;
+    this.#available = stepsLeft;
+    this.charge(lost);
+  }
+
+  /** Counts work that is done in TypeScript. `steps` may be a fraction. */
+  charge(steps: number): void {
+    if (this.#fuel === null) return;
+    this.#steps += steps;
+    if (this.#steps < UNSETTLED_STEPS_MAX) return;
+    const left = this.#fuel.getFuel() - this.#steps * STEP_FUEL;
+    if (left < 0) this.#abort();
+    this.#fuel.setFuel(left);
+    this.#steps = 0;
+  }
+
+  /** Charges a fixed price of the feature levels without fuel. Never add, change or move such a charge. */
+  legacyCharge(steps: number): void {
+    if (this.#fuel !== null) return;
+    this.#steps += steps;
+    if (this.#steps > this.stepsMax) this.#abort();
+  }
+}

@@ -1,0 +1,35 @@
+/** A quick series of generated programs. `npm run bench:scripts` runs long ones, and also measures time. */
+import * as assert from "uvu/assert";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { suite } from "../support/suite.ts";
+import { Choices } from "./generator/choices.ts";
+import { OtherNode } from "./generator/other-node.ts";
+import { describe, programMakers } from "./generator/programs.ts";
+import { runProgram } from "./generator/run.ts";
+import { newEngine } from "./script-fixture.ts";
+
+suite(
+  "script/generated programs",
+  (test) => {
+    test("for every function and command, apply does not throw, and cold and warm engines agree", async () => {
+      const makers = await programMakers();
+      const warm = await newEngine();
+      // In CI, this process and the `node` on the PATH have different versions.
+      const cold = new OtherNode("node");
+      const subjects = new Set<string>();
+      try {
+        for (const [index, make] of [...makers, ...makers].entries()) {
+          const program = make(new Choices(index), index % 9 === 0 ? Infinity : 3);
+          subjects.add(program.subject);
+          const expected = await cold.run(program, FEATURE_LEVEL);
+          assert.equal(runProgram(warm, program, FEATURE_LEVEL), expected, describe(program));
+        }
+      } finally {
+        cold.stop();
+      }
+      for (const name of ["table.maxn", "cjson.encode", "ZADD", "LOCK.ACQUIRE"])
+        assert.ok(subjects.has(name), name);
+    });
+  },
+  { timeoutMs: 600_000 },
+);
