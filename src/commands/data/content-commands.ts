@@ -117,7 +117,7 @@ export function apply<T extends Content>(
   place: Place<T>,
   event: string | null,
   growth: Growth,
-  changes: () => Iterable<ContentChange>,
+  changes: (record: (change: ContentChange) => undefined) => undefined,
 ): ErrorReply | null {
   const { keyspace, db, key, item, value } = place;
   if (growth.bytes > 0) {
@@ -129,12 +129,12 @@ export function apply<T extends Content>(
   const target = item ?? keyspace.createContent(db, key, value);
   // Lock scripts use ZREMRANGEBYSCORE to remove the members whose lease has expired.
   const isPurge = event === "zremrangebyscore";
-  for (const change of changes()) {
+  changes((change) => {
     keyspace.changeContent(target, change, isPurge);
     keyspace.work.addToTotal(value.leases ? LEASE_CHANGED_STEPS : CHANGED_STEPS);
     keyspace.work.meter(changeSteps(key, value, change));
     if (value.type !== "list") keyspace.work.resized(value.size, change.growth);
-  }
+  });
   if (event !== null) notifyKeyEvent(place, event);
   if (value.size === 0) keyspace.remove(target);
   return null;

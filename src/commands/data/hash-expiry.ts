@@ -68,8 +68,8 @@ function setTtl(place: Place<Hash>, names: Iterable<string>, ttl: FieldTtl): Err
   const lease = leaseOf(keyspace, ttl);
   return (
     leaseError(place, found, lease) ??
-    apply(place, lease === null ? "hpersist" : "hexpire", NO_GROWTH, function* () {
-      for (const name of found) yield hash.setLease(name, lease);
+    apply(place, lease === null ? "hpersist" : "hexpire", NO_GROWTH, (record) => {
+      for (const name of found) record(hash.setLease(name, lease));
     })
   );
 }

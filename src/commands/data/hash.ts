@@ -50,13 +50,13 @@ export function put(
     if (!hash.fields.has(field)) added += 1;
     bytes += hash.growthOf(field, value);
   }
-  const error = apply(place, event, { size: added, bytes }, function* () {
+  const error = apply(place, event, { size: added, bytes }, (record) => {
     for (const [field, value] of wanted) {
       if (lease !== "keep" && (lease !== null || hash.deadlineOf(field) !== 0))
-        yield hash.setLease(field, lease);
+        record(hash.setLease(field, lease));
       // As with a string, another value means another owner. An increment is a re-entry.
       const isTakenOver = event === "hset" && hash.fields.get(field) !== value;
-      yield hash.put(field, value, isTakenOver ? "broken" : undefined);
+      record(hash.put(field, value, isTakenOver ? "broken" : undefined));
     }
   });
   return error ?? added;
@@ -78,8 +78,8 @@ export function remove(place: Place<Hash>, names: readonly string[]): Reply {
   const { value: hash } = place;
   const found = [...new Set(names)].filter((name) => hash.fields.has(name));
   if (found.length === 0) return 0;
-  apply(place, "hdel", NO_GROWTH, function* () {
-    for (const name of found) yield hash.put(name, null, "released");
+  apply(place, "hdel", NO_GROWTH, (record) => {
+    for (const name of found) record(hash.put(name, null, "released"));
   });
   return found.length;
 }

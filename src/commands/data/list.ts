@@ -30,7 +30,7 @@ function push(place: Place<List>, end: End, items: readonly string[]): Reply {
   const at = end === "left" ? 0 : list.size;
   const event = `${LETTERS[end]}push`;
   const growth = { size: items.length, bytes: bytesOf(items) };
-  return apply(place, event, growth, () => [list.splice(at, 0, added)]) ?? list.size;
+  return apply(place, event, growth, (record) => record(list.splice(at, 0, added))) ?? list.size;
 }
 
 function pushing(end: End, onlyIfPresent = false): Run {
@@ -45,7 +45,9 @@ export function pop(place: Place<List>, end: End, count: number): readonly strin
   const start = end === "left" ? 0 : Math.max(0, list.size - count);
   const taken = list.items.slice(start, start + Math.min(count, list.size));
   if (taken.length > 0) {
-    apply(place, `${LETTERS[end]}pop`, NO_GROWTH, () => [list.splice(start, taken.length, [])]);
+    apply(place, `${LETTERS[end]}pop`, NO_GROWTH, (record) =>
+      record(list.splice(start, taken.length, [])),
+    );
   }
   return end === "left" ? taken : taken.reverse();
 }
@@ -105,9 +107,9 @@ function trim(keyspace: Keyspace, args: readonly string[], db: number): Reply {
     if (place.item !== null) notifyKeyEvent(place, "ltrim");
     return OK;
   }
-  apply(place, "ltrim", NO_GROWTH, function* () {
-    yield list.splice(end, list.size - end, []);
-    yield list.splice(0, start, []);
+  apply(place, "ltrim", NO_GROWTH, (record) => {
+    record(list.splice(end, list.size - end, []));
+    record(list.splice(0, start, []));
   });
   return OK;
 }
@@ -128,7 +130,7 @@ function remove(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   const gone = count < 0 ? places.slice(places.length - most) : places.slice(0, most);
   // The list is rebuilt, and a rollback inserts each element.
   if (most > 0) keyspace.work.meter(5 * list.size + CHANGED_STEPS * most);
-  if (most > 0) apply(place, "lrem", NO_GROWTH, () => [list.remove(element, gone)]);
+  if (most > 0) apply(place, "lrem", NO_GROWTH, (record) => record(list.remove(element, gone)));
   return most;
 }
 
@@ -141,7 +143,7 @@ function setAt(place: Place<List>, [index = "", element = ""]: readonly string[]
   const before = list.items.at(at);
   if (before === undefined) return errors.INDEX_OUT_OF_RANGE;
   const growth = { size: 0, bytes: element.length - before.length };
-  return apply(place, "lset", growth, () => [list.splice(at, 1, [element])]) ?? OK;
+  return apply(place, "lset", growth, (record) => record(list.splice(at, 1, [element]))) ?? OK;
 }
 
 function insert(keyspace: Keyspace, args: readonly string[], db: number): Reply {
@@ -156,9 +158,12 @@ function insert(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   if (error !== null) return error;
   const at = list.texts().indexOf(pivot);
   if (at < 0) return -1;
-  const change = () => [list.splice(isAfter ? at + 1 : at, 0, [element])];
   const growth = { size: 1, bytes: bytesOf([element]) };
-  return apply(place, "linsert", growth, change) ?? list.size;
+  return (
+    apply(place, "linsert", growth, (record) =>
+      record(list.splice(isAfter ? at + 1 : at, 0, [element])),
+    ) ?? list.size
+  );
 }
 
 /** LPOS: finds the positions of an element. */
@@ -216,9 +221,9 @@ function move(
   if ("text" in given) return given;
   if (given.item === taken.item) {
     const { value: list } = taken;
-    apply(taken, `${LETTERS[target]}push`, NO_GROWTH, function* () {
-      yield list.splice(source === "left" ? 0 : list.size - 1, 1, []);
-      yield list.splice(target === "left" ? 0 : list.size, 0, [outermost]);
+    apply(taken, `${LETTERS[target]}push`, NO_GROWTH, (record) => {
+      record(list.splice(source === "left" ? 0 : list.size - 1, 1, []));
+      record(list.splice(target === "left" ? 0 : list.size, 0, [outermost]));
     });
     notifyKeyEvent(taken, `${LETTERS[source]}pop`);
     return outermost;

@@ -45,8 +45,8 @@ function popMembers(place: Place<SortedSet>, { fromLast, count }: MultiPop): Rep
   const found = fromLast
     ? set.sorted.slice(Math.max(0, set.size - count)).reverse()
     : set.sorted.slice(0, count);
-  apply(place, fromLast ? "zpopmax" : "zpopmin", NO_GROWTH, function* () {
-    for (const { member } of found) yield set.put(member, null);
+  apply(place, fromLast ? "zpopmax" : "zpopmin", NO_GROWTH, (record) => {
+    for (const { member } of found) record(set.put(member, null));
   });
   return found.map(({ member, score }) => [member, { kind: "double", value: score }]);
 }

@@ -37,8 +37,8 @@ function put(
   const long = nameError(added);
   if (long !== null) return long;
   const bytes = added.reduce((sum, member) => sum + set.growthOf(member), 0);
-  const error = apply(place, event, { size: added.length, bytes }, function* () {
-    for (const member of added) yield set.put(member, true);
+  const error = apply(place, event, { size: added.length, bytes }, (record) => {
+    for (const member of added) record(set.put(member, true));
   });
   return error ?? added.length;
 }
@@ -47,8 +47,8 @@ function remove(place: Place<MemberSet>, members: readonly string[]): Reply {
   const { value: set } = place;
   const gone = [...new Set(members)].filter((member) => set.members.has(member));
   if (gone.length === 0) return 0;
-  apply(place, "srem", NO_GROWTH, function* () {
-    for (const member of gone) yield set.put(member, false);
+  apply(place, "srem", NO_GROWTH, (record) => {
+    for (const member of gone) record(set.put(member, false));
   });
   return gone.length;
 }
@@ -83,11 +83,11 @@ function pop(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   if (set.size > left) {
     // The list of members may have to be rebuilt.
     keyspace.work.meter(set.size >> 1);
-    apply(place, "spop", NO_GROWTH, function* () {
+    apply(place, "spop", NO_GROWTH, (record) => {
       while (set.size > left) {
         const index = keyspace.draw(set.size);
         taken.push(set.list.at(index) ?? "");
-        yield set.takeAt(index);
+        record(set.takeAt(index));
       }
     });
   }

@@ -40,15 +40,15 @@ function put(
   if (long !== null) return long;
   const added = changed.filter(([member]) => set.scoreOf(member) === null);
   const bytes = added.reduce((sum, [member]) => sum + set.growthOf(member), 0);
-  return apply(place, event, { size: added.length, bytes }, function* () {
-    for (const [member, score] of changed) yield set.put(member, score);
+  return apply(place, event, { size: added.length, bytes }, (record) => {
+    for (const [member, score] of changed) record(set.put(member, score));
   });
 }
 
 function take(place: Place<SortedSet>, found: readonly Scored[], event: string): void {
   if (found.length === 0) return;
-  apply(place, event, NO_GROWTH, function* () {
-    for (const { member } of [...found]) yield place.value.put(member, null);
+  apply(place, event, NO_GROWTH, (record) => {
+    for (const { member } of [...found]) record(place.value.put(member, null));
   });
 }
 
