@@ -10,11 +10,13 @@ export const CHUNK_ITEMS_MAX = 512;
 
 export class ChunkedList<T> {
   /** No chunk is empty. */
-  readonly #chunks: T[][] = [];
-  #length = 0;
+  readonly #chunks: T[][];
+  #length: number;
 
   constructor(items: Iterable<T> = []) {
-    this.splice(0, 0, [...items]);
+    const all = [...items];
+    this.#chunks = halfFullChunks(all);
+    this.#length = all.length;
   }
 
   get length(): number {
@@ -60,11 +62,7 @@ export class ChunkedList<T> {
       for (const item of this.#chunks[last] as T[]) touched.push(item);
     }
     const joined = [...touched.slice(0, offset), ...items, ...touched.slice(offset + count)];
-    const chunks: T[][] = [];
-    for (let at = 0; at < joined.length; at += CHUNK_ITEMS_MAX / 2) {
-      chunks.push(joined.slice(at, at + CHUNK_ITEMS_MAX / 2));
-    }
-    this.#chunks.splice(first, last - first + 1, ...chunks);
+    this.#chunks.splice(first, last - first + 1, ...halfFullChunks(joined));
     return touched.slice(offset, offset + count);
   }
 
@@ -95,6 +93,14 @@ export class ChunkedList<T> {
     }
     return [index, offset];
   }
+}
+
+function halfFullChunks<T>(items: readonly T[]): T[][] {
+  const chunks: T[][] = [];
+  for (let at = 0; at < items.length; at += CHUNK_ITEMS_MAX / 2) {
+    chunks.push(items.slice(at, at + CHUNK_ITEMS_MAX / 2));
+  }
+  return chunks;
 }
 
 function countIn<T>(items: readonly T[], holds: (item: T) => boolean): number {

@@ -124,8 +124,7 @@ function remove(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   const { value: list } = place;
   const error = searchError(keyspace, list.size, list.bytes);
   if (error !== null) return error;
-  const items = list.texts();
-  const places = [...items.keys()].filter((at) => items[at] === element);
+  const places = list.indexesOf(element);
   const most = count === 0 ? places.length : Math.min(places.length, Math.abs(Number(count)));
   const gone = count < 0 ? places.slice(places.length - most) : places.slice(0, most);
   // The list is rebuilt, and a rollback inserts each element.
@@ -194,12 +193,10 @@ function position(keyspace: Keyspace, args: readonly string[], db: number): Repl
   return reading(List, (list) => {
     const error = searchError(keyspace, list.size, list.bytes);
     if (error !== null) return error;
-    const items = list.texts();
-    const places = [...items.keys()];
+    const places = list.indexesOf(element);
     if (rank < 0) places.reverse();
     const found = places
-      .slice(0, most === 0 ? items.length : most)
-      .filter((at) => items[at] === element)
+      .filter((at) => most === 0 || (rank < 0 ? list.size - 1 - at : at) < most)
       .slice(Math.abs(rank) - 1);
     if (count === null) return found[0] ?? null;
     return count === 0 ? found : found.slice(0, count);

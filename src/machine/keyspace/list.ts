@@ -34,6 +34,15 @@ export class List implements Content {
     return this.#items.slice();
   }
 
+  /** Returns the ascending indexes of `element`. */
+  indexesOf(element: string): number[] {
+    const items = this.texts();
+    const found: number[] = [];
+    for (let at = items.indexOf(element); at >= 0; at = items.indexOf(element, at + 1))
+      found.push(at);
+    return found;
+  }
+
   copy(): List {
     return new List(this.texts());
   }
