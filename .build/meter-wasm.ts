@@ -2,6 +2,7 @@
  * Adds metering to Lua's WebAssembly module, in the text format that `wabt` prints: one instruction per line.
  * `src/machine/script/README.md` explains the design. The output is part of the log format.
  */
+import { PATCHES } from "./lua-patches.ts";
 
 /** The fuel of each kind of instruction. Any other instruction costs 1. */
 const FUEL: readonly (readonly [RegExp, number])[] = [
@@ -23,7 +24,6 @@ const ENTRY_FUEL = 80;
 const FRAME_FUEL = 1_600;
 
 /** Functions of the original module, by index. The module has no names. */
-const PRECALL = 236;
 const MALLOC = 535;
 const REALLOC = 539;
 
@@ -93,7 +93,7 @@ function meterFunction(index: number, signature: string, text: string): string {
     .slice(1)
     .map((line) => line.replace(/;; .*/, "").trim());
   const locals = lines[0]?.startsWith("(local") === true ? lines.shift() : "";
-  if (index === PRECALL) reserveParameters(lines);
+  PATCHES.get(index)?.(lines);
   const output: string[] = [];
   if (index === MALLOC || index === REALLOC) output.push(countRequest(index === MALLOC ? 0 : 1));
   const deposit = lines.some((line) => line.startsWith("call")) ? FRAME_FUEL : 0;
@@ -143,15 +143,4 @@ function followsLink(lines: readonly string[], position: number): boolean {
 function countRequest(sizeParameter: number): string {
   return `(global.set $requested (f64.add (global.get $requested)
     (f64.add (f64.convert_i32_u (local.get ${sizeParameter})) (f64.const ${BLOCK_OVERHEAD_BYTES}))))`;
-}
-
-/**
- * Corrects CVE-2014-5461. `luaD_precall` reserves `maxstacksize` stack slots, but a function with `...` also needs
- * `numparams` more. Without them, the call overwrites the heap.
- */
-function reserveParameters(lines: string[]): void {
-  const position = lines.indexOf("i32.load8_u offset=75");
-  const prototype = /^local\.tee (\d+)$/.exec(lines[position - 1] ?? "")?.[1];
-  if (prototype === undefined) throw new Error("luaD_precall has changed");
-  lines.splice(position + 1, 0, `local.get ${prototype}`, "i32.load8_u offset=73", "i32.add");
 }

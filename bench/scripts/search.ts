@@ -50,7 +50,7 @@ const COMPARED_ONE_IN = 8;
 function threadMs(): number {
   // This call makes Linux update the counter.
   process.cpuUsage();
-  return Number.parseInt(readFileSync("/proc/thread-self/schedstat", "latin1"), 10) / 1e6;
+  return Number(readFileSync("/proc/thread-self/schedstat", "latin1").split(" ")[0]) / 1e6;
 }
 
 /** Interrupts work that stalls. The timer measures elapsed time, so the work is repeated if it only waited for a CPU. */

@@ -426,7 +426,7 @@ export const TENANT_PACE_FACTOR = 2;
 export const TENANT_PACE_EXTRA = 2_000;
 
 /**
- * Lua instructions per extra request. They cost about as much CPU time as a simple request, so they count against
+ * Steps per extra request. They cost about as much CPU time as a simple request, so they count against
  * `RATE`.
  */
 export const TENANT_REQUEST_STEPS = 1_000;
@@ -438,25 +438,25 @@ export const TENANT_REQUEST_STEPS = 1_000;
 export const TENANT_REQUEST_MS_MAX = 2_000;
 
 /**
- * Lua instructions per request for a rate-limited tenant. Long requests delay other tenants. The limit is 2,000 × the
+ * Steps per request for a rate-limited tenant. Long requests delay other tenants. The limit is 2,000 × the
  * tenant's `RATE` ÷ the number of groups, but at least 1,000,000 and at most 5,000,000. Every four bytes that a script
- * allocates or returns count as one more instruction.
+ * stores or returns count as one more step.
  *
- * This is about 10 ms, or thousands of commands in a script.
+ * This is about 20 ms, or thousands of commands in a script.
  */
 export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
 
-/** Free Lua instructions per request. They are enough for any lock library, and do not count against `RATE`. */
+/** Free steps per request. They are enough for any lock library, and do not count against `RATE`. */
 export const TENANT_FREE_STEPS = 2_000;
 
 /**
- * Burst of Lua instructions, per group. A tenant may exceed its rate by these few milliseconds of work. After that, its
+ * Burst of steps, per group. A tenant may exceed its rate by these few milliseconds of work. After that, its
  * scripts, transactions, scans and reads fail with `QUOTA`.
  */
 export const TENANT_BURST_STEPS = 500_000;
 
 /**
- * Lua instructions per script while a tenant is throttled. Scripts that release or extend locks need only about 1,000.
+ * Steps per script while a tenant is throttled. Scripts that release or extend locks need only about 1,000.
  */
 export const TENANT_DEBTOR_STEPS = 5_000;
 

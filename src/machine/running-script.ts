@@ -1,6 +1,6 @@
 /** Executes the commands that a running script calls, and enforces the script's restrictions. */
 import type { KeySlot } from "../base/key-slots.ts";
-import { commandSteps, WRITE_STEPS } from "./keyspace/command-steps.ts";
+import { commandSteps, writeSteps } from "./keyspace/command-steps.ts";
 import { keySlot } from "../base/key-slots.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isLimitError, OK } from "../base/reply.ts";
@@ -121,7 +121,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
         if (this.#readOnly && (command.write || isWrite(command.operation))) {
           return WRITE_IN_READ_ONLY_SCRIPT;
         }
-        if (command.write) this.#keyspace.work.meter(WRITE_STEPS);
+        if (command.write) this.#keyspace.work.meter(writeSteps(command.operation));
         if (command.finish === undefined) return this.#run(command.operation);
         return this.#correctVersion(
           command.operation,

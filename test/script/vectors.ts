@@ -590,4 +590,7 @@ export const passing: readonly Call[] = [
   { body: "return KEYS[2] == nil", keys: ["a"] },
   { body: "return ARGV[1] * 1000", args: ["1755555555.5"] },
   { body: "return redis.call('set', KEYS[1], ARGV[1])", keys: ["k\0\xff"], args: ["v\0\xff"] },
+  {
+    body: "local t = {} for i = 1, 9 do t[('owner'):rep(12) .. i .. ':lock'] = i end return cjson.encode(t)",
+  },
 ];

@@ -236,7 +236,7 @@ export function scanning<T extends Content>(
     }
     // ZSCAN also formats every score.
     if (value.type !== "zset") keyspace.work.discountSearch(value.size);
-    else keyspace.work.meter(SCANNED_STEPS * value.size);
+    else keyspace.work.meter(2 * SCANNED_STEPS * value.size);
     return ["0", found];
   };
 }

@@ -128,7 +128,7 @@ function remove(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   const most = count === 0 ? places.length : Math.min(places.length, Math.abs(Number(count)));
   const gone = count < 0 ? places.slice(places.length - most) : places.slice(0, most);
   // The list is rebuilt, and a rollback inserts each element.
-  if (most > 0) keyspace.work.meter(5 * list.size + CHANGED_STEPS * most);
+  if (most > 0) keyspace.work.meter(8 * list.size + CHANGED_STEPS * most);
   if (most > 0) apply(place, "lrem", NO_GROWTH, (record) => record(list.remove(element, gone)));
   return most;
 }

@@ -82,7 +82,7 @@ function pop(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const left = Math.max(0, set.size - Number(count));
   if (set.size > left) {
     // The list of members may have to be rebuilt.
-    keyspace.work.meter(set.size >> 1);
+    keyspace.work.meter(set.size);
     apply(place, "spop", NO_GROWTH, (record) => {
       while (set.size > left) {
         const index = keyspace.draw(set.size);

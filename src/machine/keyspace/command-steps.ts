@@ -5,8 +5,10 @@
 import { KEY_BYTES_MAX } from "../../base/limits.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 
-/** The extra steps for a write, which also creates events and records for a rollback. */
-export const WRITE_STEPS = 160;
+/** Returns the extra steps for a write, which also creates events and records for a rollback. */
+export function writeSteps({ kind }: { readonly kind: string }): number {
+  return kind.startsWith("lock-") ? 480 : 160;
+}
 
 const COMMAND_STEPS = 192;
 const ARGUMENT_STEPS = 24;
@@ -14,7 +16,7 @@ const ORDER_STEPS = 128;
 const SHORT_BYTES = 128;
 
 /** The steps for creating a key, and for removing it in a rollback. */
-export const KEY_STEPS = 200;
+export const KEY_STEPS = 320;
 
 /** V8 hashes a longer string only by its length, so a `Map` compares it with all other keys of that length. */
 const HASHED_BYTES_MAX = 16_383;
@@ -43,22 +45,23 @@ export function changeSteps(
   { growth, element = "" }: ContentChange,
 ): number {
   const bytes = Math.abs(growth);
-  if (value.type === "list") return (bytes >> 4) + (value.size >> 8);
+  if (value.type === "list")
+    return (growth < 0 ? 0 : 2 * ORDER_STEPS) + (bytes >> 4) + (value.size >> 8);
   const name = value.type === "set" && bytes > HASHED_BYTES_MAX ? bytes : nameSteps(element);
-  // A new score moves a member, and so does its rollback.
-  const order = value.type !== "zset" ? 0 : growth === 0 ? 2 * ORDER_STEPS : ORDER_STEPS;
-  return nameSteps(key) + name + (bytes >> 4) + order;
+  // Placing a member needs a search, and so does the rollback.
+  const order = value.type !== "zset" ? 0 : growth >= 0 ? 2 * ORDER_STEPS : ORDER_STEPS;
+  return nameSteps(key) + name + (bytes >> 4) + order + (value.leases ? 2 * ORDER_STEPS : 0);
 }
 
 /** Returns the steps for copying or combining collections. Their elements are counted separately. */
 export function contentSteps(values: readonly Content[]): number {
-  let [bytes, longNames] = [0, 0];
+  let [steps, longNames] = [0, 0];
   for (const value of values) {
-    bytes += value.bytes;
+    steps += (value.bytes >> 4) + (value.type === "zset" ? (ORDER_STEPS / 2) * value.size : 0);
     if (value.type !== "list" && value.bytes > HASHED_BYTES_MAX)
       longNames += value.texts().filter(isLongName).length;
   }
-  return Math.floor(bytes / 16) + 256 * longNames * longNames;
+  return steps + 256 * longNames * longNames;
 }
 
 /** Returns the steps for checking whether a script is a known one. Only short scripts are checked. */

@@ -37,6 +37,9 @@ export const LEASE_CHANGED_STEPS = 256;
 /** The steps of the total for one step of the metered interpreter. */
 const INTERPRETER_STEPS = 4;
 
+/** The total for each step of a tenant's limit. It lets any tenant serve the longest queue of a Redisson fair lock. */
+const TENANT_TOTAL_FACTOR = 13;
+
 export function stepsOfBytes(bytes: number): number {
   return Math.floor(bytes / STEP_BYTES);
 }
@@ -99,9 +102,9 @@ export class WorkCounter implements MatchBudget {
     this.#isCutShort = true;
   }
 
-  /** A tenant with a low RATE has a lower total: its commands may take twice as long as its longest script. */
+  /** A tenant with a low RATE has a lower total. */
   limitTotalWithFuel(): void {
-    const forTenant = 3 * INTERPRETER_STEPS * Math.max(this.#stepsMax, TENANT_REQUEST_STEPS_LEAST);
+    const forTenant = TENANT_TOTAL_FACTOR * Math.max(this.#stepsMax, TENANT_REQUEST_STEPS_LEAST);
     this.limitTotal(Math.min(forTenant, OPERATION_STEPS_MAX));
     this.#hasFuel = true;
     this.#isTenantTotal = forTenant < OPERATION_STEPS_MAX;

@@ -59,7 +59,7 @@ export function listLocks(keyspace: Keyspace, operation: LockListOperation): Rep
       break;
     }
   }
-  keyspace.work.meter(4 * (items.length + locks.length + examined));
+  keyspace.work.meter(8 * (items.length + locks.length + examined));
   const isOver = nextItem >= items.length && nextLock >= locks.length;
   return [isOver ? 0 : last, page];
 }

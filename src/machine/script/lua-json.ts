@@ -84,6 +84,7 @@ function encodeNumber(context: LuaContext, state: LuaState): string {
 export function numberText(context: LuaContext, state: LuaState, value: number): string {
   if (Number.isNaN(value)) return NAN_TEXT;
   if (Number.isSafeInteger(value) && Math.abs(value) < 1e14 && !Object.is(value, -0)) {
+    context.charge(NUMBER_STEPS / 2);
     return String(value);
   }
   context.api.lua_pushnumber(state, value);

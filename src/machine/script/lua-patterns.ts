@@ -489,7 +489,7 @@ function expandTemplate(
   template: string,
 ): string {
   if (!template.includes("%")) return template;
-  context.charge(template.length);
+  context.charge(3 * template.length);
   let text = "";
   for (let at = 0; at < template.length; at += 1) {
     if (template.charCodeAt(at) !== ESCAPE) {

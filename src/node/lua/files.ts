@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /** Fuel decides where a script ends, so another build needs a new feature level, and old logs need this one. */
-const METERED_SHA_256 = "b994914629530a20637b891963fe2d7efdea41b6f8d89af443054ca818304b57";
+const METERED_SHA_256 = "dada3ca9ac8f0adfaf47dc30f21dfc55435113f2ce37dbe3a331c7ee4d0a70ac";
 
 export const RUNS_FROM_SOURCES = import.meta.url.endsWith(".ts");
 

@@ -87,7 +87,7 @@ const TABLES = [
   "for i = 1, n do t['k' .. i] = v end",
   "for i = 1, n do t[i + 0.5] = v end",
   // Lua's hash of a long string skips most characters.
-  "for i = 1, n do t[('a'):rep(300) .. (1e6 + i) .. 'a'] = v end",
+  "for i = 1, n do t[('a'):rep(4200) .. (1e6 + i) .. 'a'] = v end",
   "for i = 1, n do t[i] = 1 end for i = 1, n - 1 do t[i] = nil end",
   "for i = 0, 30 do t[2^i] = v end",
   "for i = 1, n do t = {t} end",
