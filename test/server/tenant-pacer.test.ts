@@ -24,9 +24,10 @@ class Stage {
   );
 
   /** A connection that has received this many commands. Returns how many of them have run. */
-  connect(db: number, commands: number): () => number {
+  connect(db: number, commands: number, isPipeline = true): () => number {
     let [done, isThrottled] = [0, false];
     const connection = {
+      hasUnparsed: isPipeline,
       throttle: (): void => {
         isThrottled = true;
       },
@@ -58,6 +59,14 @@ suite("server/tenant-pacer", (test) => {
     const total = counts.reduce((sum, count) => sum + count);
     assert.ok(total >= 10 * PACE && total <= 10.2 * PACE, `${total} commands ran`);
     assert.ok(Math.min(...counts) >= (9 * PACE) / 50, "no connection starves");
+  });
+
+  test("a connection without a pipeline does not wait for its tenant's floods", () => {
+    const stage = new Stage();
+    for (let n = 0; n < 500; n += 1) stage.connect(LOUD, 1_000_000);
+    const done = stage.connect(LOUD, 3, false);
+    stage.advance(20);
+    assert.is(done(), 3);
   });
 
   test("removing the limit resumes throttled connections, and setting it again throttles them", () => {

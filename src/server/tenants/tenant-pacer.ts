@@ -18,7 +18,12 @@ const RESUME_INTERVAL_MS: Millis = 10;
 /** Connections resumed at once. Each can read a whole chunk from its socket before it is charged. */
 const RESUMED_MAX = 32;
 
+/** Connections without a pipeline that are resumed ahead of the others. They take less than half of the slowest pace. */
+const SPARSE_RESUMED_MAX = 8;
+
 export interface Throttled {
+  /** True if more input follows the current command. */
+  readonly hasUnparsed: boolean;
   /** Stops reading and running commands until {@link unthrottle}. */
   throttle(): void;
   /** May run buffered commands before it returns. */
@@ -31,6 +36,8 @@ interface Pace {
   filledMs: Millis;
   /** In the order in which they are resumed. */
   readonly throttled: Set<Throttled>;
+  /** Those that had sent a single command. Their next one may be a renewal, which must not wait for every flood. */
+  readonly sparse: Set<Throttled>;
 }
 
 export class TenantPacer {
@@ -60,13 +67,20 @@ export class TenantPacer {
     if (this.#rateOf(db) === Infinity) return;
     let pace = this.#paces.get(db);
     if (pace === undefined) {
-      pace = { tokens: Infinity, filledMs: this.#clock.monotonicMs(), throttled: new Set() };
+      pace = {
+        tokens: Infinity,
+        filledMs: this.#clock.monotonicMs(),
+        throttled: new Set(),
+        sparse: new Set(),
+      };
       this.#paces.set(db, pace);
     }
     this.#refill(db, pace);
     pace.tokens -= requests;
     if (pace.tokens >= 0 || connection === null) return;
     pace.throttled.add(connection);
+    if (requests <= 1 && !connection.hasUnparsed) pace.sparse.add(connection);
+    else pace.sparse.delete(connection);
     connection.throttle();
     this.#schedule();
   }
@@ -90,13 +104,20 @@ export class TenantPacer {
 
   #resume(db: number, pace: Pace): void {
     this.#refill(db, pace);
+    for (const connection of [...pace.sparse].slice(0, SPARSE_RESUMED_MAX))
+      unthrottle(pace, connection);
     let left = Math.min(pace.throttled.size, RESUMED_MAX);
     for (const connection of pace.throttled) {
       if (left === 0 || pace.tokens < 0) break;
       left -= 1;
-      pace.throttled.delete(connection);
-      connection.unthrottle();
+      unthrottle(pace, connection);
     }
     if (pace.throttled.size > 0) this.#schedule();
   }
+}
+
+function unthrottle({ throttled, sparse }: Pace, connection: Throttled): void {
+  throttled.delete(connection);
+  sparse.delete(connection);
+  connection.unthrottle();
 }
