@@ -87,11 +87,19 @@ class StageTable {
   readonly subscribers = new Map<EventListener, Subscriber>();
   readonly withoutSubject = new Set<Subscription>();
   readonly bySubject = new Map<string, Set<Subscription>>();
+  /** The subscriptions to `lock-changed` of a key, by database, so that a flush need not search `bySubject`. */
+  readonly watchers = new Map<number, Set<Subscription>>();
   /**
    * The event kinds that `bySubject` subscribes to. For other kinds, the lookup by key, session or ticket is
    * skipped.
    */
   readonly subjectDemand = demandFor([]);
+
+  watchersOf(db: number): Set<Subscription> {
+    const watchers = this.watchers.get(listingDatabase(db)) ?? new Set();
+    this.watchers.set(listingDatabase(db), watchers);
+    return watchers;
+  }
 }
 
 export class Subscriptions {
@@ -126,6 +134,10 @@ export class Subscriptions {
       addDemand(this.demand, kinds, change);
       if (name !== null) addDemand(subjectDemand, kinds, change);
     };
+    const isWatcher =
+      about !== undefined && "key" in about && kinds.some((kind) => kind === "lock-changed");
+    const watchers = isWatcher ? this.#stages[stage].watchersOf(about.db) : null;
+    watchers?.add(subscription);
     peers.add(subscription);
     if (name !== null) bySubject.set(name, peers);
     subscribers.set(listener, subscriber);
@@ -133,6 +145,7 @@ export class Subscriptions {
     this.onWanted?.(filter);
     return () => {
       if (!peers.delete(subscription)) return;
+      watchers?.delete(subscription);
       count(-1);
       if (name !== null && peers.size === 0) bySubject.delete(name);
       if (subscriber.subscriptions === 0) subscribers.delete(listener);
@@ -202,9 +215,21 @@ export class Subscriptions {
     const { subscribers, withoutSubject, bySubject, subjectDemand } = this.#stages[stage];
     if (subscribers.size === 0) return;
     const ready: Subscriber[] = [];
+    let woken: Set<ReadonlySet<Subscription> | undefined> | undefined;
     for (const event of events) {
       collect(withoutSubject, event, ready, audience);
       if (bySubject.size === 0 || subjectDemand[event.kind] === 0) continue;
+      if (event.kind === "lock-changed") {
+        // A script can change a lock with thousands of watchers thousands of times, and one hint is enough.
+        const { db, key } = event;
+        const watchers =
+          key === null
+            ? this.#stages[stage].watchersOf(db)
+            : bySubject.get(subjectName({ db, key }));
+        if (woken?.has(watchers) !== true) collect(watchers, event, ready, audience);
+        (woken ??= new Set()).add(watchers);
+        continue;
+      }
       for (const name of subjectsOf(event, bySubject))
         collect(bySubject.get(name), event, ready, audience);
     }

@@ -41,6 +41,29 @@ suite("group/subscriptions", (test) => {
     assert.equal(received({ kinds: ["expired"] }), []);
   });
 
+  test("a watcher gets one hint for repeated changes of its lock, and one for repeated flushes", () => {
+    const table = new Subscriptions();
+    const positions: number[] = [];
+    const stop = table.subscribe(
+      { kinds: ["lock-changed"], about: { db: 0, key: "a" } },
+      (events) => {
+        positions.push(...events.map(({ position }) => position));
+      },
+    );
+    const events = ["b", "a", null, "a", null].map((key, position): GroupEvent => ({
+      ...AT,
+      position,
+      kind: "lock-changed",
+      db: 0,
+      key,
+    }));
+    table.deliver("notify", events);
+    table.deliver("notify", events);
+    stop();
+    table.deliver("notify", events);
+    assert.equal(positions, [1, 2, 1, 2]);
+  });
+
   test("a subscription to a key, session or ticket gets its own events, and those without such a subject", () => {
     const kinds = ["acquired", "released", "lock-changed", "wait-ended", "document"] as const;
     assert.equal(received({ kinds, about: { db: 0, key: "a" } }), [[1, 6]]);
