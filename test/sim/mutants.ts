@@ -101,6 +101,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: "cluster/clients/sentinel-master.ts",
     find: "if (report?.clients && report.splits === this.#splits)",
     replace: "if (report?.clients && report.clients.ballot > this.appointment.ballot)",
+    known: "mutant-19",
+    runs: 400,
     flags: CLIENTS,
   },
   {
