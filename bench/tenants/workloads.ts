@@ -1,4 +1,5 @@
 /** The ways in which the noisy tenant of the benchmark misbehaves. It ignores errors and never backs off. */
+import { WORST_PROGRAMS } from "../scripts/worst-programs.ts";
 
 type Command = readonly (string | number)[];
 
@@ -60,6 +61,7 @@ export const WORKLOADS: ReadonlyMap<string, Workload> = new Map<string, Workload
   ["slow library calls", scripts(APPENDING)],
   ["failing error handlers", scripts(CYCLIC)],
   ["NaN arithmetic", scripts(NAN_BITS)],
+  ["worst generated scripts", scripts(...WORST_PROGRAMS.map(({ source }) => source))],
   [
     "endless read-only scripts",
     { connections: 51, pipeline: (id) => times(20, (n) => ["EVAL_RO", ENDLESS, 1, `${id}:${n}`]) },
