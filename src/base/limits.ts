@@ -1138,6 +1138,14 @@ export const WATCHED_BYTES_MAX = 1024 * 1024;
 export const REQUEST_ARGUMENTS_MAX = 1024 * 1024;
 
 /**
+ * Arguments of a write or script in a cluster of several nodes. The command is atomic, and a longer one could block the
+ * leader until the others start an election.
+ *
+ * An MSET of this size takes about 400 ms.
+ */
+export const WRITE_ARGUMENTS_MAX = 200_000;
+
+/**
  * Default size limit of one request, including headers. Redis's `client-query-buffer-limit` is 1 GB. Each connection
  * buffers a whole request before it runs. The limit is far above {@link OPERATION_BYTES_MAX}, so that a slightly
  * oversized command gets an error instead of a disconnect.

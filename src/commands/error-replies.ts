@@ -20,6 +20,7 @@ import {
   USERS_MAX,
   MOVE_PARTS_MAX,
   SEQUENCE_ID_BYTES_MAX,
+  WRITE_ARGUMENTS_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply, limitReply } from "../base/reply.ts";
@@ -709,4 +710,8 @@ export const NO_RESTORE_YET = errorReply(
 );
 export const NOT_A_RESTORE_STEP = errorReply(
   "ERR invalid restore step; use paxlock restore of the same release as the server",
+);
+
+export const TOO_MANY_WRITE_ARGUMENTS = limitReply(
+  `LIMIT a write or script may have at most ${WRITE_ARGUMENTS_MAX} arguments in a cluster; split it into several commands`,
 );

@@ -7,7 +7,7 @@
  * `table.e2e.ts` compares the definition with a real Redis.
  */
 import { present } from "../base/assert.ts";
-import { DATABASES } from "../base/limits.ts";
+import { DATABASES, WRITE_ARGUMENTS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { aclSpec } from "./access/acl.ts";
 import { contextOf } from "./access/acl-log.ts";
@@ -317,6 +317,9 @@ function admissionError(
   if (!hasArity(spec, args.length)) return errors.wrongArity(spec.name);
   if (!command.beforeAuth && needsLogin(session, server)) {
     if (!isOpenDiscovery(spec.name, session, server)) return errors.NO_AUTH;
+  }
+  if (args.length - 1 > WRITE_ARGUMENTS_MAX && server.nodes() > 1) {
+    if (command.write || spec.group === "scripting") return errors.TOO_MANY_WRITE_ARGUMENTS;
   }
   if (command.usesData && session.listener !== "sentinel") {
     const foreign = server.foreign.databaseError(session.db);

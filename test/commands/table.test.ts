@@ -7,6 +7,7 @@ import {
   OPERATION_BYTES_MAX,
   PATTERN_BYTES_MAX,
   VALUE_BYTES_MAX,
+  WRITE_ARGUMENTS_MAX,
 } from "../../src/base/limits.ts";
 import { errorReply, isError, type MapReply, type Reply } from "../../src/base/reply.ts";
 import { ERROR_CODES } from "../../src/commands/error-codes.ts";
@@ -241,5 +242,19 @@ suite("commands/table", (test) => {
     assert.is(listed.kind, "reply");
     // Comparing every id with every session would take 200 million lookups.
     assert.ok(looks <= 2 * sessions.length, `${looks} looks`);
+  });
+
+  test("only a cluster limits the arguments of writes and scripts", () => {
+    const keys = Array<string>(WRITE_ARGUMENTS_MAX).fill("k");
+    const isRejected = (nodes: number, ...head: string[]): boolean => {
+      const planned = planCommand(
+        [...head, ...keys],
+        fakeSession(),
+        fakeServer({ nodes: () => nodes }),
+      );
+      return planned.kind === "reply" && JSON.stringify(planned.reply).includes("LIMIT a write");
+    };
+    assert.ok(isRejected(3, "DEL", "k") && isRejected(3, "EVAL", "return 1", "0"));
+    assert.not.ok(isRejected(3, "DEL") || isRejected(3, "MGET", "k") || isRejected(1, "DEL", "k"));
   });
 });

@@ -18,6 +18,7 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       "DATABASES",
       "OPERATION_BYTES_MAX",
       "REQUEST_ARGUMENTS_MAX",
+      "WRITE_ARGUMENTS_MAX",
       "REPLY_BYTES_MAX",
       "PATTERN_BYTES_MAX",
       "PATTERN_COMPARISONS_MAX",
