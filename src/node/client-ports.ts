@@ -7,6 +7,7 @@ import type { HttpServer } from "../http/http-server.ts";
 import type { Server } from "../server/server.ts";
 import { loadClientTls, type ClientTls } from "../transport/tls.ts";
 import type { Logger } from "./log.ts";
+import { plaintextWarning } from "./plaintext-warning.ts";
 import { listenError, StartError } from "./start-error.ts";
 
 /** Binds all client ports. If one fails, those already bound are closed. */
@@ -86,6 +87,8 @@ export function otherPorts(configuration: Configuration): (readonly [string, num
 export function loadTls(configuration: Configuration, log: Logger): ClientTls | null {
   const { tlsPort, tlsFiles, tlsAuthClients, tlsCluster, peers, peerTls } = configuration;
   const { httpsPort, httpsAuthClients } = configuration;
+  const plaintext = plaintextWarning(configuration);
+  if (plaintext !== null) log.warn(plaintext);
   if (tlsPort === 0 && httpsPort === 0) return null;
   const option = tlsPort > 0 ? "tls-port" : "https-port";
   if (tlsFiles.cert === "" || tlsFiles.key === "") {

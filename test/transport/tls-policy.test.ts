@@ -49,7 +49,7 @@ async function results(
   clients: readonly (ConnectionOptions | "again")[],
   warnings: string[] = [],
 ): Promise<string[]> {
-  const files = "tls-port 1\ntls-cert-file cert\ntls-key-file key\ntls-auth-clients no\n";
+  const files = "port 0\ntls-port 1\ntls-cert-file cert\ntls-key-file key\ntls-auth-clients no\n";
   const loaded = load(`${files}tls-key-file-pass secret\n${lines}`, folder);
   if (!loaded.ok) throw new Error(loaded.message);
   const log = { warn: (line: string) => void warnings.push(line) } as unknown as Logger;
