@@ -2,7 +2,6 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { acquire as acquireWithRecipe, recipeWithPassword } from "../recipes/programs.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { withUnstartedCluster } from "../support/paxlock-cluster.ts";
 import { paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
@@ -136,33 +135,30 @@ export function deploymentScenes(test: Test, clients: Clients): void {
     );
   });
 
-  test("clients and the redlock recipe survive a leader kill in the cluster of the deployment page", async () => {
+  test("clients survive a leader kill in the cluster of the deployment page", async () => {
     const programs = await programsOf(clients);
-    await withDeployedCluster(async ({ cwd, ports, password, nodes }) => {
-      const redlock = await recipeWithPassword(cwd, ports, password);
-      await withPrograms({ redlock, ...programs }, async ([recipe, ...drivers]) => {
-        assert.ok(recipe);
-        const ask = `redis-cli -p ${ports.sentinel[0]} -a ${password} SENTINEL get-master-addr-by-name mymaster`;
-        const leader = await until(
-          "Sentinel names a node",
-          async () => Number((await shell(cwd, [ask])).split("\n")[1]) || null,
-        );
-        const urls = [...new Set([leader, ...ports.main])].map(
-          (port) => `redis://:${password}@127.0.0.1:${port}`,
-        );
+    await withDeployedCluster(async (cluster) => {
+      await shell(cluster.cwd, printed("languages.md", /^keytool .*/gm));
+      const [leader] = cluster.machines;
+      assert.ok(leader);
+      await cluster.makeLeader(leader);
+      const { LOCK_USER, LOCK_PASSWORD } = await cluster.variables();
+      const urls = cluster.machines.map(
+        ({ host }) => `rediss://${LOCK_USER}:${LOCK_PASSWORD}@${host}:${cluster.port(6379)}`,
+      );
+      await withPrograms(programs, async (drivers) => {
         const queues = await Promise.all(
           drivers.map(async (driver) => {
+            const key = `billing:${driver.language}`;
+            driver.send(`tls ${cluster.cwd}/ca`);
             const acquire = driver.client(LEASE_MS.long, urls);
-            const holder = acquire(driver.language);
+            const holder = acquire(key);
             await holder.token();
-            return [holder, acquire(driver.language, WAIT_MS)];
+            return [holder, acquire(key, WAIT_MS)];
           }),
         );
-        const { job } = await acquireWithRecipe(recipe);
-        assert.ok(await nodes[ports.main.indexOf(leader)]?.end("SIGKILL"));
-
-        await Promise.all([...queues.map(takeTurns), acquireWithRecipe(recipe)]);
-        assert.is(await job.end(), "released");
+        await cluster.node(leader).end("SIGKILL");
+        await Promise.all(queues.map(takeTurns));
       });
     });
   });

@@ -14,10 +14,13 @@
  */
 import { spawn, type ChildProcessWithoutNullStreams } from "node:child_process";
 import { once } from "node:events";
+import { createInterface } from "node:readline";
 import type { SpawnOptions } from "../support/managed-process.ts";
 import { until } from "../support/until.ts";
 
 const EVENT_LIMIT_MS = 30_000;
+/** A program under load prints megabytes. */
+const SHOWN_MAX = 5_000;
 
 /** Runs `body` with a driver for each named program, and prints their output if it fails. */
 export async function withPrograms<T>(
@@ -28,7 +31,7 @@ export async function withPrograms<T>(
   try {
     return await body(drivers);
   } catch (thrown) {
-    for (const { stdout, stderr } of drivers) console.log(stdout, stderr);
+    for (const { stdout, stderr } of drivers) console.log(stdout.slice(-SHOWN_MAX), stderr);
     throw thrown;
   } finally {
     await Promise.all(drivers.map(async (driver) => driver.kill()));
@@ -39,6 +42,7 @@ export class Driver {
   readonly language: string;
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #closed: Promise<unknown>;
+  readonly #listeners = new Map<string, Listener>();
   #names = 0;
   stdout = "";
   stderr = "";
@@ -49,6 +53,10 @@ export class Driver {
     this.#closed = once(this.#child, "close");
     this.#child.stdout.setEncoding("utf8").on("data", (text: string) => (this.stdout += text));
     this.#child.stderr.setEncoding("utf8").on("data", (text: string) => (this.stderr += text));
+    createInterface(this.#child.stdout).on("line", (line) => {
+      const [job = "", event, ...detail] = line.split(" ");
+      this.#listeners.get(job)?.(event as Event, detail.join(" "));
+    });
     this.#child.stdin.on("error", (error) => (this.stderr += error.message));
   }
 
@@ -61,6 +69,11 @@ export class Driver {
       this.send(`acquire ${job} ${client} ${key} ${waitMs}`);
       return new Job(this, job);
     };
+  }
+
+  /** Calls `listener` with each event of a job that has just started, without the delay of polling. */
+  listen({ name }: Job, listener: Listener): void {
+    this.#listeners.set(name, listener);
   }
 
   send(line: string): void {
@@ -78,6 +91,7 @@ export class Driver {
 }
 
 type Event = "granted" | "notified" | "checked" | "failed" | "ended";
+type Listener = (event: Event, detail: string) => void;
 
 /** One acquisition, from its request to its release. */
 export class Job {

@@ -2,7 +2,6 @@
 // runner: release
 // runner: timed (measures recovery times)
 // runner: online
-import { readFileSync, writeFileSync } from "node:fs";
 import * as assert from "uvu/assert";
 import { TOOLCHAINS } from "../languages/projects.ts";
 import { haproxyVariables, withHaproxy } from "../support/haproxy.ts";
@@ -15,47 +14,17 @@ import {
   TARGET_MS,
   withTestbed,
   type Fault,
-  type Recovery,
   type Testbed,
 } from "./node-faults.ts";
+import { surviveOutage } from "./outage.ts";
 import { balancedRecipes, nodeRecipes, otherRecipes, type Programs } from "./programs.ts";
+import { report, type Result } from "./recovery-table.ts";
 
-const PAGE = new URL("../../docs/failover.md", import.meta.url);
-const LABELS = new Map([
-  ["redlock5", "redlock 5"],
-  ["redlock4", "redlock 4"],
-  ["Spring", "Spring Integration"],
-  ["HAProxy", "redlock 5 through HAProxy"],
-]);
 /** Two health checks must fail, and a node that is cut off stays ready for as long as a failover may take. */
 const HAPROXY_MS = 6_000;
 
-type Result = Recovery & { readonly fault: Fault };
-
-function labelOf({ recipe }: Result): string {
-  const name = recipe.replace(/#\d$/, "");
-  return LABELS.get(name) ?? name;
-}
-
-function report(results: readonly Result[]): void {
-  const rows = [...new Set(results.map(labelOf))].map((label) => {
-    const cells = FAULTS.map((fault) => {
-      const own = results.filter((result) => labelOf(result) === label && result.fault === fault);
-      return `${(Math.max(...own.map(({ waitMs }) => waitMs)) / 1_000).toFixed(1)} s`;
-    });
-    return `| ${label} | ${cells.join(" | ")} |\n`;
-  });
-  console.log(`\n| library | ${FAULTS.join(" | ")} |\n${rows.join("")}`);
-  if (process.env["REWRITE"] !== "1") return;
-  let page = readFileSync(PAGE, "utf8");
-  // The recovery times are the first table of the page.
-  for (const row of rows)
-    page = page.replace(new RegExp(`^\\|${row.split("|")[1]}\\|.*\n`, "m"), row);
-  writeFileSync(PAGE, page);
-}
-
 async function playAll(testbed: Testbed, programs: Programs): Promise<void> {
-  const results: Result[] = [];
+  const results: (Result & { readonly fault: Fault })[] = [];
   for (const fault of FAULTS) {
     for (const role of ROLES) {
       const recoveries = await survive(testbed, programs, { fault, role, victim: 1 });
@@ -92,13 +61,17 @@ suite(
       });
     });
 
+    test("a long outage leaves no lock taken", async () => {
+      await surviveOutage(otherRecipes);
+    });
+
     test("lost replies and late requests have the documented effects", async () => {
       assert.equal(await loseReplies(otherRecipes), {
         "redis-py": { acquire: "waits for its own lease", unlock: "fails" },
         redsync: { acquire: "succeeds", unlock: "succeeds" },
-        Redisson: { acquire: "counts twice", unlock: "succeeds" },
-        Spring: { acquire: "fails", unlock: "fails" },
-        ShedLock: { acquire: "fails", unlock: "fails" },
+        Redisson: { acquire: "succeeds", unlock: "succeeds" },
+        Spring: { acquire: "succeeds", unlock: "succeeds" },
+        ShedLock: { acquire: "fails", unlock: "succeeds" },
       });
     });
   },

@@ -8,7 +8,15 @@ import { freePort } from "../support/ports.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
 import { withMutingRelay, type MutingRelay } from "./muting-relay.ts";
-import { acquire, attempt, isGranted, LEASE_MS, type Build, type Programs } from "./programs.ts";
+import {
+  acquire,
+  attempt,
+  isGranted,
+  LEASE_MS,
+  type Build,
+  type Kind,
+  type Programs,
+} from "./programs.ts";
 
 interface Outcome {
   readonly acquire: "succeeds" | "fails" | "waits for its own lease" | "counts twice";
@@ -26,11 +34,12 @@ async function loseAcquireReply(
   driver: Driver,
   node: Paxlock,
   relay: MutingRelay,
+  kind: Kind = "mutex",
 ): Promise<Outcome["acquire"]> {
   const observer = await node.client();
   // A library's time limit starts before the relay sees its request.
   const startMs = performance.now();
-  const { job, key } = attempt(driver);
+  const { job, key } = attempt(driver, kind);
   await relay.loseReply(key);
   const hasLock = await isGranted(driver, job);
   const hasWaited = performance.now() - startMs > 0.9 * LEASE_MS;
@@ -73,6 +82,12 @@ async function outcomeOf(driver: Driver, node: Paxlock, relay: MutingRelay): Pro
   for (const request of [renewal, release]) await replay(node, request);
   assert.is(await leaseMs(), -1, `late requests do not change the next owner's ${key}`);
 
+  if (driver.language === "Redisson") {
+    for (const kind of ["reentrant", "fair", "read", "write"] as const) {
+      await attempt(driver, kind).job.end();
+      assert.is(await loseAcquireReply(driver, node, relay, kind), "succeeds", kind);
+    }
+  }
   return {
     acquire: await loseAcquireReply(driver, node, relay),
     unlock: ending === "released" ? "succeeds" : "fails",

@@ -6,6 +6,8 @@ import { measured } from "../support/bystander.ts";
 import { FlakyNetwork } from "../support/flaky-proxy.ts";
 import { taken } from "../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
+import { RespClient } from "../support/resp-client.ts";
+import { until } from "../support/until.ts";
 import { acquire, LEASE_MS, type Ports, type Programs } from "./programs.ts";
 
 export const FAULTS = ["killed", "frozen", "cut off", "restarted"] as const;
@@ -63,8 +65,25 @@ async function makeLeader(cluster: PaxlockCluster, id: number): Promise<void> {
   );
 }
 
+/** A Sentinel master that stops is succeeded by the leader. */
+async function makeMaster(cluster: PaxlockCluster, id: number): Promise<void> {
+  const sentinel = await RespClient.connect({ port: cluster.doorPort(id, "sentinel") });
+  await until(`node ${id} is the master`, async () => {
+    await makeLeader(cluster, id);
+    const address = await sentinel.call("SENTINEL", "get-master-addr-by-name", "mymaster");
+    const master = cluster.ids.find(
+      (each) => Array.isArray(address) && Number(address[1]) === cluster.clientPort(each),
+    );
+    if (master !== undefined && master !== id) {
+      await cluster.node(master).restart();
+      await cluster.untilWell();
+    }
+    return master === id;
+  }).finally(() => sentinel.close());
+}
+
 /** Starts acquisitions at a fixed rate for one lease, and returns the duration of the slowest. */
-async function longestWait(driver: Driver): Promise<number> {
+export async function longestWait(driver: Driver): Promise<number> {
   const waits = Array.from({ length: LEASE_MS / ACQUIRE_EVERY_MS }, async (_, index) => {
     await sleep(index * ACQUIRE_EVERY_MS);
     const startMs = performance.now();
@@ -75,20 +94,17 @@ async function longestWait(driver: Driver): Promise<number> {
   return Math.max(...(await Promise.all(waits)));
 }
 
-/**
- * The programs connect while the victim leads. If it then becomes a follower, some libraries stay with it, and the
- * others use it only as a Sentinel.
- */
+/** The victim is the Sentinel master in both roles, so the programs are connected to it. */
 export async function survive(
   { cluster, network }: Testbed,
   programs: Programs,
   { fault, role, victim }: Scene,
 ): Promise<Recovery[]> {
+  await makeMaster(cluster, victim);
   const node = cluster.node(victim);
   const survivor = (victim % cluster.ids.length) + 1;
   const pids = cluster.ids.filter((id) => id !== victim).map((id) => cluster.node(id).pid);
   const observer = await cluster.node(survivor).client();
-  await makeLeader(cluster, victim);
   return withPrograms(programs, async (drivers) => {
     await Promise.all(drivers.map(async (driver) => (await acquire(driver)).job.end()));
     if (role === "follower") await makeLeader(cluster, survivor);

@@ -1,4 +1,4 @@
-/** Builds a driver around each recipe in `docs/failover.md`. Only the port numbers differ from the printed code. */
+/** Builds a driver around each recipe in `docs/failover.md`. Only the addresses differ from the printed code. */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -10,8 +10,12 @@ import { untilWith } from "../support/until.ts";
 import { readMarkdown } from "../tidy/markdown.ts";
 
 export type Programs = Readonly<Record<string, SpawnOptions>>;
-/** The ports of three nodes. */
-export type Ports = Readonly<Record<"main" | "sentinel", readonly number[]>>;
+/** The ports of three nodes, and their hosts if those are not 127.0.0.1. */
+export interface Ports {
+  readonly main: readonly number[];
+  readonly sentinel: readonly number[];
+  readonly hosts?: readonly string[];
+}
 /** Builds programs below `scratch`. */
 export type Build = (scratch: string, ports: Ports) => Promise<Programs>;
 
@@ -37,13 +41,19 @@ export function linkPackages(cwd: string, redlock: "redlock4" | "redlock5"): voi
   }
 }
 
-function project(scratch: string, ports: Ports, files: readonly string[]): string {
+/** Creates a directory with the drivers and some of the printed files. */
+export function project(scratch: string, ports: Ports, files: readonly string[]): string {
   const cwd = mkdtempSync(join(scratch, "project-"));
   cpSync(drivers, cwd, { recursive: true });
-  const ported = (_: string, prefix: string, port: string): string =>
-    String(ports[prefix === "" ? "main" : "sentinel"][Number(port) - 6379]);
+  const moved = (_: string, between: string, prefix: string, port: string): string => {
+    const index = Number(port) - 6379;
+    return `${ports.hosts?.[index] ?? "127.0.0.1"}${between}${ports[prefix === "" ? "main" : "sentinel"][index]}`;
+  };
   for (const name of files) {
-    writeFileSync(join(cwd, name), printedFile(name).replace(/\b(2?)(6379|6380|6381)\b/g, ported));
+    writeFileSync(
+      join(cwd, name),
+      printedFile(name).replace(/127\.0\.0\.1(\D+)(2?)(6379|6380|6381)\b/g, moved),
+    );
   }
   return cwd;
 }
@@ -89,25 +99,25 @@ export const otherRecipes: Build = async (scratch, ports) => {
   };
 };
 
-/** Returns redlock 5 with the options that the manual names for a password. */
-export async function recipeWithPassword(
-  scratch: string,
-  ports: Ports,
-  password: string,
-): Promise<SpawnOptions> {
-  const cwd = project(scratch, ports, ["connection.mjs", "redlock5.mjs"]);
-  const file = join(cwd, "connection.mjs");
-  const login = `password: "${password}", sentinelPassword: "${password}",`;
-  writeFileSync(file, readFileSync(file, "utf8").replace("new Redis({", `$& ${login}`));
-  return nodeProgram(cwd, "redlock5.mjs");
+export function withVariables(programs: Programs, variables: NodeJS.ProcessEnv): Programs {
+  return Object.fromEntries(
+    Object.entries(programs).map(([name, { env = process.env, ...program }]) => [
+      name,
+      { ...program, env: { ...env, ...variables } },
+    ]),
+  );
 }
 
 /** Returns three copies of redlock 5 behind HAProxy, which sends one to each node. */
-export async function balancedRecipes(scratch: string, port: number): Promise<Programs> {
+export async function balancedRecipes(
+  scratch: string,
+  port: number,
+  host = "127.0.0.1",
+): Promise<Programs> {
   const cwd = project(scratch, { main: [], sentinel: [] }, ["redlock5.mjs"]);
   writeFileSync(
     join(cwd, "connection.mjs"),
-    printedFile("haproxy.mjs").replace("6300", String(port)),
+    printedFile("haproxy.mjs").replace("127.0.0.1:6300", `${host}:${port}`),
   );
   const program = await nodeProgram(cwd, "redlock5.mjs");
   return { "HAProxy#1": program, "HAProxy#2": program, "HAProxy#3": program };
@@ -128,11 +138,21 @@ export interface Attempt {
   readonly key: string;
 }
 
-/** Starts to acquire a lock that has never been used. */
-export function attempt(driver: Driver): Attempt {
-  const name = `lock-${(locks += 1)}-of-${driver.language}`;
-  const key = `${KEY_PREFIXES.get(driver.language) ?? ""}${name}`;
-  return { job: driver.client(LEASE_MS, [])(name), key };
+/**
+ * The drivers read the kind from the end of a lock's name. A `semaphore` has two permits, and a `reentrant` lock is
+ * taken twice. A `counter` is not a lock: it is incremented until its release, and fails if a value is skipped.
+ */
+export type Kind = "mutex" | "reentrant" | "fair" | "read" | "write" | "semaphore" | "counter";
+
+/** Returns an unused name that the manual's user may lock. */
+export function newName({ language }: Driver): string {
+  return `billing:${(locks += 1)}-of-${language}`;
+}
+
+/** Starts to acquire a lock, by default one that has never been used. */
+export function attempt(driver: Driver, kind: Kind = "mutex", name = newName(driver)): Attempt {
+  const prefix = KEY_PREFIXES.get(driver.language)?.replace("mutex", kind) ?? "";
+  return { job: driver.client(LEASE_MS, [])(`${name}/${kind}`), key: `${prefix}${name}` };
 }
 
 /** Waits for the result of an attempt. Hundreds may wait at once in the process that also relays the peer traffic, so the probe is cheap. */

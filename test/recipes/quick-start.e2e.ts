@@ -72,6 +72,8 @@ async function failEachNode(inside: Inside, terminal: Driver): Promise<void> {
   for (const id of [1, 2, 3]) await untilShown(terminal, id, "up");
   const program = new ManagedProcess(inside(process.execPath, "lock.mjs", "3600"));
   const [, token] = await program.until(() => /^fencing token (\d+)\n/.exec(program.stdout));
+  const rival = new ManagedProcess(inside(process.execPath, "lock.mjs"));
+  assert.equal([(await rival.waitForExit(30_000)).code, rival.stdout], [1, "taken\n"]);
 
   for (const signal of ["SIGKILL", "SIGSTOP"] as const) {
     for (const id of [1, 2, 3]) {
@@ -114,8 +116,10 @@ async function failEachNode(inside: Inside, terminal: Driver): Promise<void> {
 suite(
   "recipes/quick-start",
   (test) => {
-    test("the README's example has the recommended connection", () => {
-      const [, connection] = printedFile("connection.mjs").split("export ");
+    test("the README's example has the recommended connection, without TLS and a login", () => {
+      const [, connection] = printedFile("connection.mjs")
+        .replace(/^ +\.\.\.\((tls|password) .*\n/gm, "")
+        .split("export ");
 
       assert.ok(connection !== undefined && EXAMPLE.includes(connection));
     });

@@ -332,11 +332,11 @@ suite("tidy/docs: references", (test) => {
   test("every npm script and environment variable in the documentation exists", () => {
     const scripts = [...everything.matchAll(/\bnpm run ([\w:]+)/g)].map(([, name = ""]) => name);
     const variables = [...everything.matchAll(/\bPAXLOCK_[A-Z_]+\b/g)].map(([name]) => name);
-    const ofCompose = [...readText("docker/compose.yaml").matchAll(/\$\{(\w+)/g)];
+    const deployed = readText("docker/compose.yaml") + readText("docker/haproxy.cfg");
     const known = new Set<string>([
       ...OPTIONS.map(environmentName),
       ...EXEC_VARIABLES,
-      ...ofCompose.map(([, name = ""]) => name),
+      ...[...deployed.matchAll(/\$\{(\w+)/g)].map(([, name = ""]) => name),
     ]);
 
     assert.ok(scripts.includes("bench") && variables.length > 0);

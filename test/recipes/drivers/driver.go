@@ -37,7 +37,7 @@ func main() {
 		switch job := words[1]; words[0] {
 		case "acquire":
 			releases[job] = make(chan struct{})
-			go hold(job, words[3], releases[job])
+			go hold(job, strings.Split(words[3], "/")[0], releases[job])
 		case "release":
 			close(releases[job])
 		}

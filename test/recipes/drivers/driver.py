@@ -2,22 +2,37 @@
 import os
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
-from locks import with_lock
+from locks import client, with_lock
 
 
 def report(job, event):
     os.write(1, f"{job} {event}\n".encode())
 
 
-def hold(job, key, release):
+def count(job, key, release):
+    value = client.incr(key)
+    report(job, "granted")
+    while not release.is_set():
+        value += 1
+        assert client.incr(key) == value, "a request ran twice"
+
+
+def hold(job, name, release):
+    key, kind = name.split("/")
+
     def work(renew):
         report(job, "granted")
         while not release.wait(3):
-            renew()
+            with ThreadPoolExecutor() as other_thread:
+                other_thread.submit(renew).result()
 
     try:
-        with_lock(key, work)
+        if kind == "counter":
+            count(job, key, release)
+        else:
+            with_lock(key, work)
         report(job, "ended released")
     except Exception as error:
         report(job, f"ended {type(error).__name__}: {error}")

@@ -1,0 +1,15 @@
+/** Runs the Node.js and HAProxy recipes through the life of the secure deployment. */
+// runner: timed (measures recovery times under load)
+import { suite } from "../support/suite.ts";
+import { playLifecycle } from "./lifecycle.ts";
+import { nodeRecipes } from "./programs.ts";
+
+suite(
+  "recipes/lifecycle-node",
+  (test) => {
+    test("maintenance disturbs no lock, and a kill and a freeze have only the documented effects", async () => {
+      await playLifecycle(nodeRecipes, { isBalanced: true });
+    });
+  },
+  { timeoutMs: 600_000, needs: ["haproxy", "openssl", "redis-cli"] },
+);

@@ -1,0 +1,182 @@
+/** Takes the secure deployment of `docs/deployment.md` through its maintenance and two faults, while recipes use it. */
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { connect } from "node:tls";
+import { Redis } from "ioredis";
+import * as assert from "uvu/assert";
+import {
+  BALANCER_HOST,
+  withDeployedCluster,
+  type DeployedCluster,
+  type Machine,
+} from "../languages/deployed-cluster.ts";
+import { withPrograms, type Driver } from "../languages/driver.ts";
+import { measured } from "../support/bystander.ts";
+import { until } from "../support/until.ts";
+import { longestWait } from "./node-faults.ts";
+import { acquire, balancedRecipes, withVariables, type Build } from "./programs.ts";
+import { printedRecoveryMs, report } from "./recovery-table.ts";
+import { Workload } from "./workload.ts";
+
+/** The table holds the results of one run, and the libraries' reconnection delays are random. */
+const SPREAD_MS = 500;
+
+/** Visits each machine once, if possible while the Sentinel clients use it. */
+async function inTurn(
+  cluster: DeployedCluster,
+  visit: (machine: Machine) => Promise<void>,
+): Promise<void> {
+  const remaining = [...cluster.machines];
+  while (remaining.length > 0) {
+    const [machine] = remaining.splice(Math.max(0, remaining.indexOf(await cluster.master())), 1);
+    assert.ok(machine);
+    await cluster.paxlock(machine, "status", "--before-stop");
+    assert.is((await cluster.node(machine).end("SIGTERM")).code, 0);
+    await visit(machine);
+    await cluster.untilWell(machine);
+  }
+}
+
+const PLANNED_WORK: Readonly<Record<string, (cluster: DeployedCluster) => Promise<void>>> = {
+  async handover(cluster) {
+    for (const machine of cluster.machines.toReversed()) await cluster.makeLeader(machine);
+  },
+
+  async restart(cluster) {
+    await inTurn(cluster, async (machine) => cluster.start(machine));
+  },
+
+  async renewal(cluster) {
+    await cluster.issueCertificates();
+    for (const { host } of cluster.machines) {
+      const [ca, cert, key] = ["ca.pem", "node.pem", "node.key"].map((name) =>
+        readFileSync(join(cluster.cwd, host, name)),
+      );
+      for (const port of [6379, 26379, 8443, 16379] as const) {
+        await until(`port ${port} of ${host} has the new certificate`, async () => {
+          const socket = connect({ host, port: cluster.port(port), ca, cert, key });
+          await once(socket, "secureConnect");
+          const { serialNumber } = socket.getPeerCertificate();
+          socket.destroy();
+          return serialNumber === new X509Certificate(cert ?? "").serialNumber;
+        });
+      }
+    }
+  },
+
+  async replacement(cluster) {
+    await inTurn(cluster, async (machine) => {
+      const other = cluster.machines.find((each) => each !== machine);
+      assert.ok(other);
+      const old = machine.id;
+      machine.id = Math.max(...cluster.machines.map(({ id }) => id)) + 1;
+      await cluster.start(machine);
+      await cluster.paxlock(
+        other,
+        "member",
+        "replace",
+        `${old}`,
+        `${machine.id}`,
+        `${machine.host}:${cluster.port(16379)}`,
+      );
+      await cluster.makeLeader(machine);
+    });
+  },
+};
+
+/** Fails the node that leads and serves the Sentinel clients, and then repairs it. */
+async function recover(
+  cluster: DeployedCluster,
+  drivers: readonly Driver[],
+  fault: "killed" | "frozen",
+): Promise<void> {
+  const victim = await cluster.master();
+  await cluster.makeLeader(victim);
+  const pids = cluster.machines
+    .filter((each) => each !== victim)
+    .map((each) => cluster.node(each).pid);
+  const { result, heldUpMs } = await measured(pids, async () => {
+    cluster.node(victim).signal(fault === "killed" ? "SIGKILL" : "SIGSTOP");
+    return Promise.all(
+      drivers.map(async (driver) => ({
+        recipe: driver.language,
+        waitMs: await longestWait(driver),
+      })),
+    );
+  });
+  const results = result.map((each) => ({ ...each, heldUpMs, fault: `${fault}, TLS` as const }));
+  report(results);
+  console.log(`other load delayed the processes by ${Math.round(heldUpMs)} ms`);
+  for (const each of results) {
+    // Only in the columns without TLS is the victim always the client's first address.
+    const printedMs = Math.max(printedRecoveryMs(each), printedRecoveryMs({ ...each, fault }));
+    assert.ok(each.waitMs - heldUpMs <= printedMs + SPREAD_MS, JSON.stringify(each));
+  }
+  if (fault === "killed") await cluster.start(victim);
+  else cluster.node(victim).signal("SIGCONT");
+  await cluster.untilWell(victim);
+}
+
+async function live(
+  cluster: DeployedCluster,
+  drivers: readonly Driver[],
+  observer: Redis,
+): Promise<void> {
+  // Starting programs can starve the nodes, so the checks begin once all of them work.
+  await Promise.all(drivers.map(async (driver) => (await acquire(driver)).job.end()));
+  const holders = await Promise.all(drivers.map(acquire));
+  const tokens = async () =>
+    Promise.all(holders.map(async ({ key }) => observer.call("LOCK.TOKEN", key)));
+  const before = await tokens();
+  assert.not.ok(before.includes(null));
+  const workload = new Workload(drivers, observer);
+  const problems: string[] = [];
+  const check = async (step: string, found: readonly string[]): Promise<void> => {
+    console.log(`${step} ended at ${new Date().toISOString()}`, found);
+    problems.push(...found.map((problem) => `${step}: ${problem}`));
+    assert.equal(await tokens(), before, `${step}: the holders keep their locks`);
+  };
+
+  for (const [step, work] of Object.entries(PLANNED_WORK)) {
+    await check(step, await workload.duringPlannedWork(async () => work(cluster)));
+  }
+  for (const fault of ["killed", "frozen"] as const) {
+    await check(fault, await workload.duringFault(async () => recover(cluster, drivers, fault)));
+  }
+  assert.equal(problems, []);
+  for (const { job, key } of holders) {
+    assert.equal([await job.end(), await observer.exists(key)], ["released", 0], key);
+  }
+}
+
+/** Runs the recipes of `build`, and with `isBalanced` also the one behind HAProxy. */
+export async function playLifecycle(build: Build, { isBalanced = false } = {}): Promise<void> {
+  await withDeployedCluster(async (cluster) => {
+    const { cwd, ports } = cluster;
+    const programs = {
+      ...(await build(cwd, ports)),
+      ...(isBalanced && (await balancedRecipes(cwd, cluster.port(6300), BALANCER_HOST))),
+    };
+    cluster.startBalancer();
+    const variables = await cluster.variables();
+    const { LOCK_CA = "", LOCK_USER, LOCK_PASSWORD } = variables;
+    // The observer only reads, so it can resend everything.
+    const observer = new Redis(
+      `rediss://${LOCK_USER}:${LOCK_PASSWORD}@${BALANCER_HOST}:${cluster.port(6300)}`,
+      {
+        tls: { ca: readFileSync(LOCK_CA) },
+        reconnectOnError: ({ message }) => /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN)/.test(message) && 2,
+      },
+    ).on("error", () => undefined);
+    try {
+      await withPrograms(withVariables(programs, variables), async (drivers) =>
+        live(cluster, drivers, observer),
+      );
+    } finally {
+      observer.disconnect();
+    }
+    for (const { stdout } of cluster.processes) assert.not.match(stdout, /not encrypted/);
+  });
+}
