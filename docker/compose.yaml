@@ -23,6 +23,9 @@ x-environment: &environment
   PAXLOCK_PEER_BIND: "*:16379"
   PAXLOCK_BOOTSTRAP: ${PAXLOCK_BOOTSTRAP:-yes}
   PAXLOCK_HTTP_PORT: 8080
+  PAXLOCK_SENTINEL_PORT: 26379
+  # Sentinel clients receive the published addresses. For clients in containers, remove all PAXLOCK_ANNOUNCE lines.
+  PAXLOCK_ANNOUNCE_HOST: 127.0.0.1
   PAXLOCK_HISTORY: ${PAXLOCK_HISTORY:-}
   PAXLOCK_REQUIREPASS_FILE: ${PAXLOCK_PASSWORD_FILE:-}
   # Ports are published on the loopback interface only. If others can reach them, set a password and remove this.
@@ -42,21 +45,27 @@ services:
     environment:
       <<: *environment
       PAXLOCK_NODE_ID: 1
-    ports: ["127.0.0.1:6379:6379", "127.0.0.1:8080:8080"]
+      PAXLOCK_ANNOUNCE_PORT: 6379
+      PAXLOCK_ANNOUNCE_SENTINEL_PORT: 26379
+    ports: ["127.0.0.1:6379:6379", "127.0.0.1:26379:26379", "127.0.0.1:8080:8080"]
     volumes: ["node1:/var/lib/paxlock"]
   node2:
     <<: *node
     environment:
       <<: *environment
       PAXLOCK_NODE_ID: 2
-    ports: ["127.0.0.1:6380:6379", "127.0.0.1:8081:8080"]
+      PAXLOCK_ANNOUNCE_PORT: 6380
+      PAXLOCK_ANNOUNCE_SENTINEL_PORT: 26380
+    ports: ["127.0.0.1:6380:6379", "127.0.0.1:26380:26379", "127.0.0.1:8081:8080"]
     volumes: ["node2:/var/lib/paxlock"]
   node3:
     <<: *node
     environment:
       <<: *environment
       PAXLOCK_NODE_ID: 3
-    ports: ["127.0.0.1:6381:6379", "127.0.0.1:8082:8080"]
+      PAXLOCK_ANNOUNCE_PORT: 6381
+      PAXLOCK_ANNOUNCE_SENTINEL_PORT: 26381
+    ports: ["127.0.0.1:6381:6379", "127.0.0.1:26381:26379", "127.0.0.1:8082:8080"]
     volumes: ["node3:/var/lib/paxlock"]
   haproxy:
     image: haproxy:lts-alpine

@@ -1,5 +1,6 @@
 # Three nodes on Kubernetes 1.31 or later: kubectl apply -f docker/kubernetes.yaml
 # First build the image from docker/Dockerfile, push it to your registry and set `image` below.
+# Create the Secrets paxlock and paxlock-tls as in docs/kubernetes.md.
 #
 # A pod with an empty volume waits to join the running cluster, so lost volumes can never produce a second cluster.
 # Allow bootstrapping for the first start only. Deleting the ConfigMap restarts nothing:
@@ -26,10 +27,11 @@ metadata:
   labels: { app: paxlock }
 spec:
   # Sends clients to ready nodes only. A node that is cut off is not ready.
+  # It does not close a failed node's connections, so Redis libraries use the Sentinel ports or HAProxy instead.
   selector: { app: paxlock }
   ports:
     - { name: redis, port: 6379 }
-    - { name: http, port: 8080 }
+    - { name: https, port: 8443 }
 ---
 apiVersion: v1
 kind: Service
@@ -37,20 +39,21 @@ metadata:
   name: paxlock-nodes
   labels: { app: paxlock }
 spec:
-  # DNS names for peer connections. Nodes must find each other before they can become ready.
+  # DNS names for peers and clients. Nodes must find each other before they can become ready.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: { app: paxlock }
   ports:
+    - { name: redis, port: 6379 }
     - { name: peers, port: 16379 }
+    - { name: sentinel, port: 26379 }
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: paxlock
 spec:
-  # The peer port has no password, so only Paxlock's own pods may connect to it. This takes effect only if your
-  # network plugin enforces NetworkPolicy. If it does not, use peer TLS (PAXLOCK_PEER_TLS_CERT, _KEY and _CA).
+  # Only Paxlock's own pods may connect to the peer port, if your network plugin enforces NetworkPolicy.
   podSelector:
     matchLabels: { app: paxlock }
   policyTypes: [Ingress]
@@ -63,7 +66,8 @@ spec:
     # The client ports require the password. List any other client port that you enable here too.
     - ports:
         - { port: 6379 }
-        - { port: 8080 }
+        - { port: 8443 }
+        - { port: 26379 }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -108,9 +112,16 @@ spec:
         runAsNonRoot: true
         runAsUser: 10001
         fsGroup: 10001
+        seccompProfile: { type: RuntimeDefault }
+      automountServiceAccountToken: false
+      # The variables of the Service "paxlock", such as PAXLOCK_PORT, are not options.
+      enableServiceLinks: false
       containers:
         - name: paxlock
           image: paxlock
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
           # After exit code 78 the node refuses every start, and the pod stays unready until its volume is replaced.
           # This shows the reason in `kubectl describe pod`.
           terminationMessagePolicy: FallbackToLogsOnError
@@ -122,6 +133,12 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef: { fieldPath: metadata.namespace }
+            # The name that Sentinel clients receive. It resolves in every namespace.
+            - name: PAXLOCK_ANNOUNCE_HOST
+              value: $(POD_NAME).paxlock-nodes.$(POD_NAMESPACE).svc
             - { name: PAXLOCK_PEER_ADDRESS, value: "$(POD_NAME).paxlock-nodes:16379" }
             # The node ID is stored in the volume. A pod with an empty volume obtains a new ID through the Service.
             - { name: PAXLOCK_AUTO_JOIN, value: "paxlock:6379" }
@@ -129,12 +146,24 @@ spec:
             - name: PAXLOCK_PEERS
               value: 1=paxlock-1.paxlock-nodes:16379,2=paxlock-2.paxlock-nodes:16379,3=paxlock-3.paxlock-nodes:16379
             - { name: PAXLOCK_PEER_BIND, value: "*:16379" }
-            - { name: PAXLOCK_HTTP_PORT, value: "8080" }
             - { name: PAXLOCK_REQUIREPASS_FILE, value: /etc/paxlock/password }
+            # Every port uses TLS.
+            - { name: PAXLOCK_PORT, value: "0" }
+            - { name: PAXLOCK_TLS_PORT, value: "6379" }
+            - { name: PAXLOCK_SENTINEL_PORT, value: "26379" }
+            - { name: PAXLOCK_HTTPS_PORT, value: "8443" }
+            - { name: PAXLOCK_TLS_AUTH_CLIENTS, value: "no" }
+            - { name: PAXLOCK_TLS_CERT_FILE, value: /etc/paxlock-tls/tls.crt }
+            - { name: PAXLOCK_TLS_KEY_FILE, value: /etc/paxlock-tls/tls.key }
+            - { name: PAXLOCK_TLS_CA_CERT_FILE, value: /etc/paxlock-tls/ca.crt }
+            - { name: PAXLOCK_PEER_TLS_CERT, value: /etc/paxlock-tls/tls.crt }
+            - { name: PAXLOCK_PEER_TLS_KEY, value: /etc/paxlock-tls/tls.key }
+            - { name: PAXLOCK_PEER_TLS_CA, value: /etc/paxlock-tls/ca.crt }
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: peers, containerPort: 16379 }
-            - { name: http, containerPort: 8080 }
+            - { name: sentinel, containerPort: 26379 }
+            - { name: https, containerPort: 8443 }
           lifecycle:
             # A rolling update ignores the disruption budget, and may stop this pod while another one is down. The node
             # therefore keeps voting until the others form a majority. The last sleep lets the Service remove this pod.
@@ -143,16 +172,16 @@ spec:
               exec:
                 command: [sh, -c, "until paxlock status --before-stop; do sleep 2; done; sleep 5"]
           startupProbe:
-            httpGet: { path: /livez, port: http }
+            httpGet: { path: /livez, port: https, scheme: HTTPS }
             periodSeconds: 2
             failureThreshold: 150
           livenessProbe:
-            httpGet: { path: /livez, port: http }
+            httpGet: { path: /livez, port: https, scheme: HTTPS }
             periodSeconds: 10
             failureThreshold: 6
             terminationGracePeriodSeconds: 30
           readinessProbe:
-            httpGet: { path: "/readyz?voting=true", port: http }
+            httpGet: { path: "/readyz?voting=true", port: https, scheme: HTTPS }
             periodSeconds: 2
             failureThreshold: 2
           resources:
@@ -165,8 +194,11 @@ spec:
               mountPath: /etc/paxlock/password
               subPath: password
               readOnly: true
+            # Without subPath, a renewed certificate reaches the running node.
+            - { name: tls, mountPath: /etc/paxlock-tls, readOnly: true }
       volumes:
-        # kubectl create secret generic paxlock --from-file=password
+        - name: tls
+          secret: { secretName: paxlock-tls }
         - name: password
           secret: { secretName: paxlock }
   volumeClaimTemplates:

@@ -12,7 +12,7 @@ async function filesAfter(prepare: string, port: number): Promise<string> {
   const { command, args, env } = paxlockCommand([]);
   const program = [command, ...args].map((word) => `'${word}'`).join(" ");
   const script = backupPod().spec?.containers[0]?.command?.at(-1) ?? "";
-  const job = `paxlock() { ${program} "$@"; }\n${script.replace("paxlock:6379", `127.0.0.1:${port}`)}`;
+  const job = `paxlock() { ${program} "$@"; }\n${script.replace("rediss://paxlock:6379", `127.0.0.1:${port}`)}`;
   const steps = `mount -t tmpfs -o size=1m none "$1" && cd "$1" || exit
     fill() { for name; do head -c 256k /dev/zero > "$name"; done; }
     ${prepare}

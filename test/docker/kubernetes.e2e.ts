@@ -1,11 +1,13 @@
 /** The procedures of `docs/kubernetes.md`, with processes in place of pods. One lock is held throughout. */
-import { existsSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
+import { X509Certificate } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import type { NodeStatus } from "../../src/admin/status.ts";
 import { readStatus } from "../../src/admin/status.ts";
 import { JOIN_FILE } from "../../src/storage/format.ts";
+import { printed } from "../languages/printed.ts";
 import type { ManagedProcess } from "../support/managed-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -55,6 +57,18 @@ function releasedVariables(ordinal: number, bootstrapMap: Labels): Labels {
   const entries = Object.entries(podVariables(`paxlock-${ordinal}`, bootstrapMap));
   const kept = entries.filter(([name]) => !/_(AUTO_JOIN|PEER_ADDRESS)$/.test(name));
   return { ...Object.fromEntries(kept), PAXLOCK_NODE_ID: String(ordinal) };
+}
+
+/** The pods run on loopback addresses, so no connection checks these names. */
+function checkCertificate(pods: Pods): void {
+  const certificate = new X509Certificate(readFileSync(pods.tls.cert));
+  const variables = podVariables("paxlock-6");
+  const hosts = ["ANNOUNCE_HOST", "PEER_ADDRESS", "AUTO_JOIN"].map(
+    (name) => variables[`PAXLOCK_${name}`]?.split(":")[0] ?? "",
+  );
+  for (const host of [...hosts, ...printed("kubernetes.md", /paxlock[\w.-]*\.svc/g)]) {
+    assert.ok(certificate.checkHost(host), host);
+  }
 }
 
 /** Without the ConfigMap, an initial member with an empty volume only waits. It can still bootstrap later. */
@@ -159,6 +173,7 @@ suite(
       withTemporaryDirectory(async (directory) => {
         const pods = await Pods.create(directory);
         try {
+          checkCertificate(pods);
           await startWithoutBootstrap(pods);
           await bootstrap(pods);
           await loseVolumeDuringRollout(pods);
@@ -174,5 +189,5 @@ suite(
         }
       }));
   },
-  { timeoutMs: 180_000 },
+  { timeoutMs: 180_000, needs: ["openssl"] },
 );

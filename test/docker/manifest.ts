@@ -56,15 +56,17 @@ export function podVariables(
   optional: Labels = {},
   { envFrom = [], env = [] }: Container = nodeContainer(),
 ): Labels {
+  const fields: Labels = { "metadata.name": podName, "metadata.namespace": "default" };
   const variables: Record<string, string> = {};
   for (const { configMapRef: source } of envFrom) {
     const data = source?.optional ? optional : only<ConfigMap>("ConfigMap", source?.name).data;
     Object.assign(variables, data);
   }
   for (const { name, value, valueFrom } of env) {
-    if (value === undefined) assert.is(valueFrom?.fieldRef?.fieldPath, "metadata.name");
     const expand = (whole: string, other: string): string => variables[other] ?? whole;
-    variables[name] = value?.replaceAll(/\$\((\w+)\)/g, expand) ?? podName;
+    variables[name] =
+      value?.replaceAll(/\$\((\w+)\)/g, expand) ??
+      present(fields[valueFrom?.fieldRef?.fieldPath ?? ""], "the field is known");
   }
   return variables;
 }

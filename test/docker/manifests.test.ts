@@ -2,11 +2,11 @@
  * Checks the files for Kubernetes, Docker Compose and Grafana. Their fields must be valid, and their settings
  * must be consistent with each other, with the node's options and with its shutdown sequence.
  */
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { PodDisruptionBudget } from "kubernetes-types/policy/v1.d.ts";
 import type { StatefulSet } from "kubernetes-types/apps/v1.d.ts";
-import type { ConfigMap, Probe, Service } from "kubernetes-types/core/v1.d.ts";
+import type { ConfigMap, PodSpec, Probe, Service } from "kubernetes-types/core/v1.d.ts";
 import type { NetworkPolicy } from "kubernetes-types/networking/v1.d.ts";
 import ts from "typescript";
 import * as assert from "uvu/assert";
@@ -16,6 +16,7 @@ import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { DEFAULT_CLUSTER_ID } from "../../src/config/options.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
+import { plaintextWarning } from "../../src/node/plaintext-warning.ts";
 import { suite } from "../support/suite.ts";
 import type { Labels, Resource } from "./manifest.ts";
 import {
@@ -27,6 +28,8 @@ import {
   read,
   resources,
 } from "./manifest.ts";
+
+const MANIFESTS = readdirSync(folder).filter((name) => name.startsWith("kubernetes"));
 
 /**
  * Type-checks each resource, as an object literal, against the Kubernetes API types. Returns the errors:
@@ -62,6 +65,12 @@ function typeErrors(given: readonly Resource[]): string[] {
     .map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"));
 }
 
+/** Finds the pod specifications at any depth of a resource. */
+function podsIn(value: unknown): PodSpec[] {
+  if (typeof value !== "object" || value === null) return [];
+  return "containers" in value ? [value as PodSpec] : Object.values(value).flatMap(podsIn);
+}
+
 function matches(selector: Labels | undefined, labels: Labels | undefined): boolean {
   const wanted = Object.entries(selector ?? {});
   return wanted.length > 0 && wanted.every(([name, value]) => labels?.[name] === value);
@@ -83,8 +92,7 @@ suite(
   "docker/manifests",
   (test) => {
     test("the Kubernetes API knows every field of the manifest", () => {
-      const files = ["kubernetes.yaml", "kubernetes-backup.yaml", "kubernetes-restore.yaml"];
-      assert.equal(typeErrors(files.flatMap((name) => resources(read(name)))), []);
+      assert.equal(typeErrors(MANIFESTS.flatMap((name) => resources(read(name)))), []);
       const misspelt = read("kubernetes.yaml")
         .replace("readinessProbe:", "readynessProbe:")
         .replace("replicas: 3", 'replicas: "3"');
@@ -128,17 +136,28 @@ suite(
       const container = present(template.spec?.containers[0], "there is a container");
       for (let index = 0; index < (spec?.replicas ?? 1); index += 1) {
         const id = index + (ordinals?.start ?? 0);
-        const { peers, peerAddress, autoJoin, directory, httpPort, port, password } =
-          configurationOf(podVariables(`${metadata?.name}-${id}`));
+        const {
+          peers,
+          peerAddress,
+          autoJoin,
+          directory,
+          httpsPort,
+          tlsPort,
+          sentinelPort,
+          password,
+        } = configurationOf(podVariables(`${metadata?.name}-${id}`));
         assert.is(peerAddress, peers[index]?.address);
-        assert.is(autoJoin, `${only<Service>("Service", "paxlock").metadata?.name}:${port}`);
+        assert.is(autoJoin, `${only<Service>("Service", "paxlock").metadata?.name}:${tlsPort}`);
         assert.equal(peers[index], {
           id,
           address: `${metadata?.name}-${id}.${serviceName}:16379`,
         });
         assert.ok(password !== "", "others than this machine reach the ports");
         const ports = new Map(container.ports?.map((each) => [each.name, each.containerPort]));
-        assert.equal([ports.get("redis"), ports.get("http")], [port, httpPort]);
+        assert.equal(
+          [ports.get("redis"), ports.get("https"), ports.get("sentinel")],
+          [tlsPort, httpsPort, sentinelPort],
+        );
         const mount = container.volumeMounts?.find(({ mountPath }) => mountPath === directory);
         const claim = volumeClaimTemplates.find((each) => each.metadata?.name === mount?.name);
         assert.equal(claim?.spec?.accessModes, ["ReadWriteOnce"]);
@@ -159,6 +178,27 @@ suite(
       assert.is(override?.optional, true);
       const create = `create configmap ${override?.name} --from-literal=PAXLOCK_BOOTSTRAP=yes`;
       assert.match(read("kubernetes.yaml"), create);
+    });
+
+    test("every pod has the settings that restricted Pod Security requires", () => {
+      const pods = podsIn(MANIFESTS.map((name) => resources(read(name))));
+      assert.is(pods.length, MANIFESTS.length);
+      for (const { securityContext: pod, containers } of pods) {
+        assert.equal([pod?.runAsNonRoot, pod?.seccompProfile?.type], [true, "RuntimeDefault"]);
+        for (const { name, securityContext: own } of containers) {
+          assert.equal(
+            [own?.allowPrivilegeEscalation, own?.capabilities],
+            [false, { drop: ["ALL"] }],
+            name,
+          );
+        }
+      }
+    });
+
+    test("every port of a pod uses TLS", () => {
+      const configuration = configurationOf(podVariables("paxlock-1"));
+      assert.ok(configuration.tlsCluster && configuration.peerTls);
+      assert.is(plaintextWarning(configuration), null);
     });
 
     test("the backup job is not taken for a node", () => {
@@ -190,7 +230,7 @@ suite(
         ...["/livez", "/livez", "/readyz?voting=true"],
       ]);
       for (const probe of [startupProbe, livenessProbe, readinessProbe]) {
-        assert.is(probe?.httpGet?.port, "http");
+        assert.equal([probe?.httpGet?.port, probe?.httpGet?.scheme], ["https", "HTTPS"]);
       }
       // The grace period must first cover redirecting clients, and then leader handover and pending requests.
       const leadAwaySeconds = Number(

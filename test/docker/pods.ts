@@ -2,13 +2,17 @@
  * Runs the pods of `docker/kubernetes.yaml` as local processes. Variables, the readiness probe and hooks come from the
  * manifest. Only addresses and paths are replaced, and a TCP proxy acts as the Service.
  */
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { get } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { pipeline } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../../src/base/assert.ts";
+import type { TlsFiles } from "../../src/base/tls-settings.ts";
+import { printed } from "../languages/printed.ts";
+import { output } from "../languages/projects.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { paxlockCommand } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -19,7 +23,7 @@ import { imageVariables, nodeContainer, podVariables } from "./manifest.ts";
 const PODS_MAX = 6;
 const CONTAINER = nodeContainer();
 
-type Ports = Readonly<Record<"client" | "http" | "peer", number>>;
+type Ports = Readonly<Record<"client" | "http" | "peer" | "sentinel", number>>;
 
 export class Pods {
   /** The content of the ConfigMap `paxlock-bootstrap`. */
@@ -48,11 +52,30 @@ export class Pods {
   static async create(directory: string): Promise<Pods> {
     const ports: Ports[] = [];
     while (ports.length < PODS_MAX) {
-      ports.push({ client: await freePort(), http: await freePort(), peer: await freePort() });
+      ports.push({
+        client: await freePort(),
+        http: await freePort(),
+        peer: await freePort(),
+        sentinel: await freePort(),
+      });
     }
+    const script = [
+      ...printed("deployment.md", /^umask[^`]+/gm),
+      ...printed("kubernetes.md", /^domain=[^`]+?(?=^kubectl)/gm),
+      "cp ca.pem ca.crt",
+    ]
+      .join("")
+      .replace("subjectAltName=", "$&IP:127.0.0.1,");
+    await output({ command: "sh", args: ["-ec", script], cwd: directory });
     const pods = new Pods(directory, ports);
     await new Promise<void>((resolve) => pods.#service.listen(0, "127.0.0.1", resolve));
     return pods;
+  }
+
+  /** The files of the Secret `paxlock-tls`. */
+  get tls(): TlsFiles {
+    const file = (name: string): string => join(this.#directory, name);
+    return { ca: file("ca.crt"), cert: file("tls.crt"), key: file("tls.key") };
   }
 
   start(ordinal: number, variables = podVariables(`paxlock-${ordinal}`, this.bootstrapMap)): void {
@@ -109,11 +132,12 @@ export class Pods {
 
   async passes(ordinal: number, probe: "livenessProbe" | "readinessProbe"): Promise<boolean> {
     const path = CONTAINER[probe]?.httpGet?.path;
-    const response = await fetch(`http://127.0.0.1:${this.#portsOf(ordinal).http}${path}`).catch(
-      () => null,
-    );
-    await response?.text().catch(() => null);
-    return response?.status === 200;
+    const url = `https://127.0.0.1:${this.#portsOf(ordinal).http}${path}`;
+    return new Promise((resolve) => {
+      get(url, { ca: readFileSync(this.tls.ca) }, (response) =>
+        resolve(response.resume().statusCode === 200),
+      ).on("error", () => resolve(false));
+    });
   }
 
   async untilReady(...ordinals: readonly number[]): Promise<void> {
@@ -127,7 +151,7 @@ export class Pods {
 
   /** Connects to one pod and logs in. */
   async client(ordinal: number): Promise<RespClient> {
-    const client = await RespClient.connect({ port: this.#portsOf(ordinal).client });
+    const client = await RespClient.connect({ port: this.#portsOf(ordinal).client, tls: this.tls });
     await client.call("AUTH", this.#password);
     return client;
   }
@@ -164,22 +188,29 @@ export class Pods {
   }
 
   #localise(ordinal: number, variables: Labels): Labels {
-    const { client, http } = this.#portsOf(ordinal);
+    const { client, http, sentinel } = this.#portsOf(ordinal);
     const entries = Object.entries({ ...imageVariables(), ...variables });
     return {
       ...Object.fromEntries(entries.map(([name, value]) => [name, this.#localAddresses(value)])),
       PAXLOCK_DIR: this.#volume(ordinal),
       PAXLOCK_REQUIREPASS_FILE: this.#passwordFile(ordinal),
       PAXLOCK_BIND: "127.0.0.1",
-      PAXLOCK_PORT: String(client),
-      PAXLOCK_HTTP_PORT: String(http),
-      ...("PAXLOCK_PEERS" in variables ? { PAXLOCK_PEER_BIND: this.peerAddress(ordinal) } : {}),
+      ...("PAXLOCK_PEERS" in variables
+        ? {
+            PAXLOCK_PEER_BIND: this.peerAddress(ordinal),
+            PAXLOCK_ANNOUNCE_HOST: "127.0.0.1",
+            PAXLOCK_TLS_PORT: String(client),
+            PAXLOCK_HTTPS_PORT: String(http),
+            PAXLOCK_SENTINEL_PORT: String(sentinel),
+          }
+        : {}),
     };
   }
 
   #localAddresses(text: string): string {
     const { port } = this.#service.address() as AddressInfo;
     return text
+      .replace("/etc/paxlock-tls", this.#directory)
       .replaceAll(/paxlock-(\d)\.paxlock-nodes:16379/g, (_, n) => this.peerAddress(Number(n)))
       .replaceAll("paxlock:6379", `127.0.0.1:${port}`);
   }
