@@ -15,7 +15,7 @@ const FUEL: readonly (readonly [RegExp, number])[] = [
 ];
 
 /** The extra fuel for following a linked list, where the CPU must wait for each load. */
-const LINK_FUEL = 60;
+const LINK_FUEL = 90;
 
 /** The fuel for a call from JavaScript. It also meters the library functions that loop over Lua values. */
 const ENTRY_FUEL = 80;
@@ -26,6 +26,10 @@ const FRAME_FUEL = 1_600;
 /** Functions of the original module, by index. The module has no names. */
 const MALLOC = 535;
 const REALLOC = 539;
+
+/** Once a script has allocated more than a CPU cache holds, each further object pays for its cache misses. */
+const CACHED_BYTES = 4 * 1024 * 1024;
+const UNCACHED_FUEL = 400;
 
 /** Covers the header and alignment of an allocated block. */
 const BLOCK_OVERHEAD_BYTES = 32;
@@ -142,5 +146,6 @@ function followsLink(lines: readonly string[], position: number): boolean {
 
 function countRequest(sizeParameter: number): string {
   return `(global.set $requested (f64.add (global.get $requested)
-    (f64.add (f64.convert_i32_u (local.get ${sizeParameter})) (f64.const ${BLOCK_OVERHEAD_BYTES}))))`;
+    (f64.add (f64.convert_i32_u (local.get ${sizeParameter})) (f64.const ${BLOCK_OVERHEAD_BYTES}))))
+    (if (f64.gt (global.get $requested) (f64.const ${CACHED_BYTES})) (then ${take(UNCACHED_FUEL)}))`;
 }

@@ -1238,7 +1238,7 @@ export const SCRIPT_COMMAND_STEPS = 100;
 
 /**
  * Total memory that a script allocates. A script that keeps copying large strings would block the node. A script's live
- * data is also limited to 12 MB.
+ * data is also limited to 12 MB, and its stack to about 150 nested `pcall`s or coroutines.
  */
 export const SCRIPT_ALLOCATED_BYTES_MAX = 256 * 1024 * 1024;
 

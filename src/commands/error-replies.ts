@@ -468,8 +468,8 @@ export const LIMIT_WITHOUT_RANGE = errorReply(
 export const WITHSCORES_WITH_BYLEX = errorReply(
   "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
 );
-export const TOO_MUCH_COMBINED = limitReply(
-  "LIMIT the members of the sets are too long to combine at once; combine fewer sets",
+export const MEMBERS_TOO_LONG = limitReply(
+  "LIMIT the members are too long for one command to process; use fewer or shorter ones",
 );
 
 export const TOO_MANY_DRAWN = limitReply(

@@ -44,7 +44,7 @@ export const breaches: readonly (readonly [string, string])[] = [
   ["redis.setresp(3) return {map = {[{}] = 1}}", "order"],
 ];
 
-/** Scripts that nest as deeply as Lua allows. Each must end with a Lua error or a reply. */
+/** Scripts that nest as deeply as Lua allows. Each must end with an error or a reply. */
 export const nested: readonly string[] = [
   "local function f(n) local ok, e = pcall(f, n + 1) if e then return e end return cjson.encode(cjson.decode(('['):rep(990) .. (']'):rep(990))) end return #tostring(f(1))",
   "local function g(n) if n == 0 then return 1 end return pcall(g, n - 1) end local function f(n) g(180) return coroutine.wrap(f)(n + 1) end return f(1)",

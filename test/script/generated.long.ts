@@ -2,15 +2,42 @@
 import * as assert from "uvu/assert";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
+import { nested } from "./extreme-scripts.ts";
 import { Choices } from "./generator/choices.ts";
 import { OtherNode } from "./generator/other-node.ts";
-import { describe, programMakers } from "./generator/programs.ts";
+import { describe, programMakers, scriptProgram } from "./generator/programs.ts";
 import { runProgram } from "./generator/run.ts";
 import { newEngine } from "./script-fixture.ts";
 
 suite(
   "script/generated programs",
   (test) => {
+    test("the deepest scripts leave a third of the stack free", async () => {
+      const warm = await newEngine();
+      const cold = new OtherNode(process.execPath);
+      const encodes = [0, 65, 100, 150, 195].map(
+        (depth) => `local t = {} t[1] = t
+        local function f(n) if n == 0 then return cjson.encode(t) end return coroutine.wrap(f)(n - 1) end f(${depth})`,
+      );
+      try {
+        for (const body of [
+          ...encodes,
+          ...nested,
+          "xpcall(error, loadstring)",
+          "xpcall(error, function() return missing end)",
+        ]) {
+          const program = scriptProgram("", body);
+          assert.equal(
+            await cold.run(program, FEATURE_LEVEL),
+            runProgram(warm, program, FEATURE_LEVEL),
+            body,
+          );
+        }
+      } finally {
+        cold.stop();
+      }
+    });
+
     test("for every function and command, apply does not throw, and cold and warm engines agree", async () => {
       const makers = await programMakers();
       const warm = await newEngine();

@@ -10,7 +10,7 @@ import * as vectors from "./vectors.ts";
 /** After adding a sample script, compute each digest again with the sources of its release. */
 const DIGESTS = [
   [12, "2c27c8d3cae0c263280d4017a0098aed68979301"],
-  [13, "9e951a718daa538d5ae8fc63d2b4532c60b33563"],
+  [13, "83008d3e9d6c337e177f7052af90e8d703af3491"],
 ] as const;
 
 const BODIES = [...Object.values(vectors).flat(), ...clientScripts]

@@ -17,6 +17,9 @@ const FILL =
   script(`for i = 1, 9000 do redis.call('SADD', 'set', i) redis.call('HSET', 'hash', i, 1) end
   redis.call('SADD', 'long', string.rep('a', 60000))`);
 
+const LONG_OWNERS =
+  "for i = 10, 40 do c('HSET', 'k', ('a'):rep(20000) .. i, 1) end c('PEXPIRE', 'k', 9000)";
+
 const WRITE = "redis.call('SET', 'written', 1)";
 
 /** Returns the operation's reply, and whether its first write was kept. */
@@ -95,6 +98,22 @@ suite(
         assert.match(JSON.stringify(read(...words, "*a")), key);
       }
     });
+
+    for (const [fill, call] of [
+      ["for i = 1, 3000 do c('LOCK.ACQUIRE', 'k', i, 9000, 'SHARED') end", "c('PTTL', 'k')"],
+      ["for i = 1, 3000 do c('SET', i, 1) end", "c('KEYS', ('*'):rep(1000) .. 'x')"],
+      [LONG_OWNERS, "c('LOCK.REVOKE', 'k', 'TOKEN', 0)"],
+      [LONG_OWNERS, "c('PEXPIRE', 'k', 9000 + i) c('LOCK.LIST', 'MATCH', 'x')"],
+    ]) {
+      test(`the stored data that ${call} visits counts`, async () => {
+        const node = new ScriptNode(await newEngine());
+        assert.is(node.eval({ body: `local c = redis.call ${fill} local i = 0 ${call}` }), null);
+
+        const reply = node.eval({ body: `local c = redis.call for i = 1, 4000 do ${call} end` });
+
+        assert.match(JSON.stringify(reply), "steps");
+      });
+    }
 
     test("the scripts of a transaction share the limit", async () => {
       assert.equal(await run(TRANSACTION), [execRefused(TOO_MANY_STEPS), 0]);

@@ -177,7 +177,7 @@ export function combinedError(keyspace: Keyspace, values: readonly Content[]): E
   const steps = contentSteps(values);
   return keyspace.work.require(steps) && steps <= OPERATION_STEPS_MAX
     ? null
-    : errors.TOO_MUCH_COMBINED;
+    : errors.MEMBERS_TOO_LONG;
 }
 
 /** The LIMIT option of SINTERCARD and ZINTERCARD. 0 means no limit. */

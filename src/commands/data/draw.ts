@@ -1,5 +1,7 @@
 /** Picks random elements of a hash, set or sorted set, for commands such as SRANDMEMBER. */
-import { COMBINED_ELEMENTS_MAX } from "../../base/limits.ts";
+import { COMBINED_ELEMENTS_MAX, OPERATION_STEPS_MAX } from "../../base/limits.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import { isLongName, storedNameSteps } from "../../machine/keyspace/command-steps.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Content } from "../../machine/keyspace/value-type.ts";
 import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
@@ -72,6 +74,10 @@ export function drawing<T extends Content>(
       const names = draw(keyspace, namesOf(value), Math.abs(Number(count)));
       if (counted === undefined) return names[0] ?? null;
       if (shown === null) return names;
+      const steps =
+        keyspace.level < FEATURES.scriptFuel ? 0 : storedNameSteps(names.filter(isLongName));
+      if (!keyspace.work.require(steps) || steps > OPERATION_STEPS_MAX)
+        return errors.MEMBERS_TOO_LONG;
       const entries = names.map((name) => [name, shown.of(value, name)] as const);
       return { kind: "map", entries, pairs: true };
     })(keyspace, args, db);

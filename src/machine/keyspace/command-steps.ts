@@ -49,7 +49,7 @@ export function changeSteps(
     return (growth < 0 ? 0 : 2 * ORDER_STEPS) + (bytes >> 4) + (value.size >> 8);
   const name = value.type === "set" && bytes > HASHED_BYTES_MAX ? bytes : nameSteps(element);
   // Placing a member needs a search, and so does the rollback.
-  const order = value.type !== "zset" ? 0 : growth >= 0 ? 2 * ORDER_STEPS : ORDER_STEPS;
+  const order = value.type !== "zset" ? ORDER_STEPS : growth >= 0 ? 2 * ORDER_STEPS : ORDER_STEPS;
   return nameSteps(key) + name + (bytes >> 4) + order + (value.leases ? 2 * ORDER_STEPS : 0);
 }
 
@@ -61,10 +61,23 @@ export function contentSteps(values: readonly Content[]): number {
     if (value.type !== "list" && value.bytes > HASHED_BYTES_MAX)
       longNames += value.texts().filter(isLongName).length;
   }
-  return steps + 256 * longNames * longNames;
+  return steps + 512 * longNames * longNames;
+}
+
+/** Returns the steps for looking up or sorting names that come from a value and not from arguments. */
+export function storedNameSteps(names: Iterable<string | null>): number {
+  let steps = 0;
+  for (const name of names) steps += ARGUMENT_STEPS + nameSteps(name ?? "");
+  return steps;
 }
 
 /** Returns the steps for checking whether a script is a known one. Only short scripts are checked. */
 export function newScriptSteps({ length }: string): number {
   return 64 * Math.min(length, 8 * 1024);
+}
+
+/** Returns the steps for listing the holders of a lock. */
+export function holderSteps(count: number, content: Content | null): number {
+  if (count === 0) return 0;
+  return 2 * ORDER_STEPS * count + (content === null ? 0 : contentSteps([content]));
 }

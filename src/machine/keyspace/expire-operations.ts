@@ -8,7 +8,7 @@ import type {
   TimeToLiveOperation,
 } from "../operation.ts";
 import { WRONG_TYPE } from "../error-replies.ts";
-import { inOrder, hasSharedHolders, lockOf } from "../locks/lock-facts.ts";
+import { hasSharedHolders, lockOf } from "../locks/lock-facts.ts";
 import type { Item } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
 
@@ -112,6 +112,7 @@ const NO_DEADLINE = -1;
 export function timeToLive(keyspace: Keyspace, operation: TimeToLiveOperation): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return MISSING;
+  keyspace.work.meter(2 * (lockOf(item)?.sharedHolders?.size ?? 0));
   const deadlineMs = lastDeadline(item);
   if (deadlineMs === 0) return NO_DEADLINE;
   const leftMs = remainingMs(keyspace, deadlineMs);
@@ -124,7 +125,7 @@ export function lastDeadline(item: Item): Millis {
   const sharedHolders = lockOf(item)?.sharedHolders ?? null;
   if (sharedHolders === null) return item.deadlineMs;
   let last = 0;
-  for (const { deadlineMs } of inOrder(sharedHolders)) {
+  for (const { deadlineMs } of sharedHolders.values()) {
     if (deadlineMs === 0) return 0;
     last = Math.max(last, deadlineMs);
   }

@@ -1,5 +1,6 @@
 /** The one view of a lock's holders, whichever value type stores them. Every inspection command uses it. */
 import type { Millis } from "../../base/ids.ts";
+import { holderSteps } from "../keyspace/command-steps.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
@@ -35,6 +36,7 @@ export function lookupLock(keyspace: Keyspace, db: number, key: string): Item | 
   const item = keyspace.lookupForRead(db, key);
   keyspace.collections.settleKey(db, key);
   if (keyspace.level >= FEATURES.lockView) keyspace.scanned += SCANS_PER_HOLDER * holderCount(item);
+  if (item?.content) keyspace.work.meter(holderSteps(holderCount(item), item.content));
   return item;
 }
 

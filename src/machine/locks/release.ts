@@ -1,5 +1,6 @@
 /** Applies LOCK.RELEASE, LOCK.RENEW, LOCK.BREAK, LOCK.REVOKE and LOCK.SETOPTIONS, and withdraws requests. */
 import type { Reply } from "../../base/reply.ts";
+import { holderSteps } from "../keyspace/command-steps.ts";
 import { OK } from "../../base/reply.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import { ENDLESS_RENEWAL, leaseTooLong, WRONG_TYPE } from "../error-replies.ts";
@@ -167,6 +168,7 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   const item = keyspace.lookup(db, key);
   keyspace.collections.settleKey(db, key);
   if (isDataCollection(item)) return WRONG_TYPE;
+  keyspace.work.meter(holderSteps(holderCount(item), item?.content ?? null));
   if (item === null || holderCount(item) === 0 || !isTarget(item, operation)) return 0;
   const holds = affectedHolds(item, operation);
   const count = item.content === null ? holderCount(item) : holds.length;

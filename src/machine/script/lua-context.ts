@@ -39,6 +39,9 @@ const TEXT_STEPS = 4;
 /** The steps for each level of recursion that an error unwinds. */
 const UNWOUND_STEPS = 50;
 
+/** The limit on nested calls and recursion together. It needs less than two thirds of Node's stack. */
+const NESTING_MAX = 1_850;
+
 export class LuaContext {
   /** Set while a script runs. */
   host: ScriptHost | null = null;
@@ -109,11 +112,23 @@ export class LuaContext {
     this.meter.charge(TEXT_STEPS + bytes / COPIED_STEP_BYTES);
   }
 
+  /** Enters one level of recursion. The caller lowers {@link depth} when it leaves. */
+  descend(): void {
+    this.depth += 1;
+    this.#checkNesting();
+  }
+
+  #checkNesting(): void {
+    if (this.isMetered && this.#instance.nesting + this.depth > NESTING_MAX)
+      this.abort("its stack");
+  }
+
   /** Wraps a library function for calls from Lua. */
   boundary(call: LuaFunction): LuaFunction {
     return (state) => {
       const { depth } = this;
       this.meter.charge(CALL_STEPS);
+      this.#checkNesting();
       const results = this.#instance.callLibrary(call, state);
       if (results !== null) return results;
       this.meter.charge(UNWOUND_STEPS * (this.depth - depth));

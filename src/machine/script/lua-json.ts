@@ -59,7 +59,7 @@ function encodeValue(context: LuaContext, state: LuaState, parts: string[]): voi
       parts.push(encodeText(context, context.text(state, -1) ?? ""));
       return;
     case 5:
-      context.depth += 1;
+      context.descend();
       encodeTable(context, state, parts);
       context.depth -= 1;
       return;
@@ -343,7 +343,7 @@ class JsonDecoder {
   }
 
   #descend(): void {
-    this.#context.depth += 1;
+    this.#context.descend();
     if (this.#context.depth > DEPTH_MAX) {
       this.#context.raise(
         this.#state,

@@ -141,6 +141,8 @@ export interface LuaInstance {
   readonly api: LuaApi;
   /** Null if the interpreter is not metered. `capture` and `restore` reset the fuel. */
   readonly fuel: LuaFuel | null;
+  /** Counts the active calls through JavaScript, in units of about 300 bytes of native stack. */
+  readonly nesting: number;
   /** For `lua_pushcclosure`, in the order of {@link LuaLibrary.functions}. */
   readonly functionIndexes: readonly number[];
   /** For `lua_sethook`. */

@@ -89,7 +89,7 @@ function packValue(context: LuaContext, state: LuaState, parts: string[]): void 
       return;
     }
     case LUA_TABLE:
-      context.depth += 1;
+      context.descend();
       if (context.depth <= DEPTH_MAX) packTable(context, state, parts);
       else parts.push("\xc0");
       context.depth -= 1;

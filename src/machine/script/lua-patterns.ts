@@ -77,7 +77,7 @@ export class PatternMatch {
   }
 
   #match(from: number, patternFrom: number): number {
-    this.#context.depth += 1;
+    this.#context.descend();
     if (this.#context.depth > DEPTH_MAX) this.#fail("pattern too complex");
     const end = this.#matchItems(from, patternFrom);
     this.#context.depth -= 1;

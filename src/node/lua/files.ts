@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /** Fuel decides where a script ends, so another build needs a new feature level, and old logs need this one. */
-const METERED_SHA_256 = "dada3ca9ac8f0adfaf47dc30f21dfc55435113f2ce37dbe3a331c7ee4d0a70ac";
+const METERED_SHA_256 = "88d3984764f8fcf90d49055b0a42a9872494dd95ffb6c67ccf3c5c3c7222cd50";
 
 export const RUNS_FROM_SOURCES = import.meta.url.endsWith(".ts");
 

@@ -43,6 +43,10 @@ const DIRTY_MARGIN_BYTES = 512;
 /** Near the end of the heap, the allocator claims the rest of the memory. */
 const HEAP_RESERVE_BYTES = 256 * 1024;
 
+// The native stack that Node 24 and 26 need for a call through JavaScript, in the units of `LuaInstance.nesting`.
+const LIBRARY_CALL_NESTING = 8;
+const PROTECTED_CALL_NESTING = 4;
+
 const UNLIMITED_FUEL = 2 ** 31 - 1;
 
 class Image implements LuaImage {
@@ -60,6 +64,7 @@ class Image implements LuaImage {
 }
 
 export class WebAssemblyLua implements LuaInstance {
+  nesting = 0;
   readonly api: LuaApi;
   readonly fuel: Metering | null;
   readonly functionIndexes: readonly number[];
@@ -87,7 +92,7 @@ export class WebAssemblyLua implements LuaInstance {
 
   constructor(module: CompiledModule, makeLibrary: (instance: LuaInstance) => LuaLibrary) {
     let library: LuaLibrary | null = null;
-    const lua = instantiateLua(module, () => library);
+    const lua = instantiateLua(module, this, () => library);
     this.#lua = lua;
     this.api = lua;
     this.fuel = lua.getFuel === undefined ? null : lua;
@@ -159,13 +164,18 @@ export class WebAssemblyLua implements LuaInstance {
   }
 
   callLibrary(call: LuaFunction, state: LuaState): number | null {
+    const { nesting } = this;
+    this.nesting += LIBRARY_CALL_NESTING;
+    let results: number | null = null;
     try {
-      return call(state);
+      results = call(state);
     } catch (thrown) {
       if (thrown === ESCAPING || thrown === Infinity) this.#errorCaught();
-      if (thrown === ESCAPING) return null;
-      throw thrown;
+      if (thrown !== ESCAPING) throw thrown;
     }
+    // After an escape, the caller stays on the stack while it raises the error.
+    if (results !== null) this.nesting = nesting;
+    return results;
   }
 
   escape(): never {
@@ -204,6 +214,7 @@ export class WebAssemblyLua implements LuaInstance {
     this.#bytes.set(image.heap, this.#heapStart);
     this.#bytes.set(image.tail, this.#tailStart);
     this.#lua.stackRestore(this.#stackTop);
+    this.nesting = 0;
   }
 
   /**
@@ -248,7 +259,11 @@ export class WebAssemblyLua implements LuaInstance {
   }
 }
 
-function instantiateLua(module: CompiledModule, library: () => LuaLibrary | null): LuaExports {
+function instantiateLua(
+  module: CompiledModule,
+  instance: { nesting: number },
+  library: () => LuaLibrary | null,
+): LuaExports {
   const imports: Record<string, Record<string, unknown>> = {};
   for (const { module: from, name } of wasm.Module.imports(module)) {
     imports[from] ??= {};
@@ -266,6 +281,8 @@ function instantiateLua(module: CompiledModule, library: () => LuaLibrary | null
     const { stackSave, stackRestore, setThrew, __indirect_function_table: table } = exports();
     const target = (targets[index] ??= table.get(index)) as (a: number, b: number) => void;
     const stack = stackSave();
+    const { nesting } = instance;
+    instance.nesting += PROTECTED_CALL_NESTING;
     try {
       target(first, second);
     } catch (thrown) {
@@ -274,6 +291,7 @@ function instantiateLua(module: CompiledModule, library: () => LuaLibrary | null
       stackRestore(stack);
       setThrew(1, 0);
     }
+    instance.nesting = nesting;
   };
   env["_emscripten_throw_longjmp"] = (): never => {
     // oxlint-disable-next-line typescript/only-throw-error -- what setjmp waits for

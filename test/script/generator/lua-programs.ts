@@ -37,6 +37,7 @@ const STRUCTURES = [
   "for x in f() do end",
   "error(f())",
   "local function r(n) if n == 0 then return f() end return select(2, pcall(r, n - 1)) end return r(180)",
+  "local function r(n) if n == 0 then return f() end return coroutine.wrap(r)(n - 1) end return r(65)",
   "local function r(n) if n == 0 then return f() end return (r(n - 1)) end return r(15000)",
   "local function r(...) f() return r(1, ...) end return r()",
 ];

@@ -9,8 +9,8 @@ import { runProgram } from "./run.ts";
 
 const SELF = fileURLToPath(import.meta.url);
 
-/** Half of the default stack, so that a result that depends on the stack depth differs or throws. */
-const FLAGS = ["--liftoff-only", "--stack-size=492", "--import", "tsx"];
+/** Two thirds of the default stack, so that a result that depends on the stack depth differs or throws. */
+const FLAGS = ["--liftoff-only", "--stack-size=656", "--import", "tsx"];
 
 export class OtherNode {
   readonly binary: string;

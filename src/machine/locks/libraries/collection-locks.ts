@@ -16,6 +16,8 @@
  * owner whose hold does not fit has no token until a later write.
  */
 import type { Millis } from "../../../base/ids.ts";
+import { storedNameSteps } from "../../keyspace/command-steps.ts";
+import type { WorkCounter } from "../../keyspace/work-counter.ts";
 import {
   COLLECTION_LOCK_ELEMENTS_MAX,
   COLLECTION_RENEWALS_MAX,
@@ -39,6 +41,7 @@ interface Host extends KeyspacePort {
   readonly tokenEpoch: number;
   readonly limits: WriteLimits;
   scanned: number;
+  readonly work: WorkCounter;
   hasKeysIn(db: number): boolean;
   nextTokenCounter(): number;
 }
@@ -202,6 +205,9 @@ export class CollectionLocks {
     const areIndependent = Boolean(item?.content?.leases);
     const isPartial = !changes.isReplaced && (areIndependent || (isLarge && !renewsAll));
     if (holds.size > 0) this.#notifier.changed(changes.db, changes.key);
+    const { size = 0, bytes = 0 } = item?.content ?? {};
+    // Recognising a new lock reads all elements.
+    if (holds.size === 0 && size <= COLLECTION_LOCK_ELEMENTS_MAX) this.#host.work.meter(bytes >> 3);
     const layout = item === undefined ? null : lockLayoutOf(item, changes);
     const growth = item?.content?.holds === holds ? 0 : holds.bytes;
     if (item === undefined || layout === null || !this.#fits(changes.db, growth)) {
@@ -222,6 +228,7 @@ export class CollectionLocks {
       for (const owner of holds.keys()) owners.add(owner);
       for (const element of layout.elements()) owners.add(layout.ownerOf(element));
     }
+    this.#host.work.meter(4 * storedNameSteps(owners));
     this.#host.scanned += owners.size * (areIndependent ? SCANS_PER_FIELD_HOLDER : 1);
     // Sorted, because the order of a hash's fields and of the holds can differ between replicas.
     const claims = [...owners]
