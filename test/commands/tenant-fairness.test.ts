@@ -235,6 +235,20 @@ suite("commands/tenant work", (test) => {
     }
   });
 
+  test("the commands of a throttled tenant's lock script are limited too", () => {
+    const cluster = new Cluster();
+    const loud = cluster.tenant("loud", "RATE 500");
+    const script = [
+      "EVAL",
+      "for n = 1, 200 do redis.call('incrbyfloat', KEYS[1], '1e-4000') end return redis.call('del', KEYS[1])",
+      "1",
+      "k",
+    ];
+    assert.is(cluster.run(script, loud), 1);
+    cluster.run(ENDLESS, loud);
+    assert.match(cluster.text(script, loud), IN_DEBT);
+  });
+
   test("the memory that a script allocates counts against its tenant's limit", () => {
     const cluster = new Cluster();
     const [loud, free] = [cluster.tenant("loud", "RATE 500"), cluster.tenant("free")];

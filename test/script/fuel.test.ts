@@ -92,6 +92,22 @@ suite(
       }
     });
 
+    test("a script whose compiled code barely fits in the memory gets a reply", () => {
+      for (const level of [FEATURES.scriptFuel - 1, FEATURES.scriptFuel]) {
+        let [fits, tooBig] = [100, 400];
+        while (tooBig - fits > 1) {
+          const count = (fits + tooBig) >> 1;
+          const body =
+            `local f ${`f = function() return a${"<a".repeat(1_000)} end `.repeat(count)}`.padEnd(
+              1_040_000,
+            );
+          if (replyOf(body, level).includes("too big")) tooBig = count;
+          else fits = count;
+        }
+        assert.ok(fits > 100 && tooBig < 400, "the search has reached the limit");
+      }
+    });
+
     test("compilation counts in a transaction, whether it fails, succeeds or is cached", () => {
       for (const end of ["", "x"]) {
         const request = Array.from({ length: 40 }, (_, index) => [

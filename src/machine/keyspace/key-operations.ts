@@ -166,7 +166,7 @@ const ENCODING_ELEMENTS_MAX = 512;
 export function objectEncoding(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (item === null) return null;
-  keyspace.work.meter(8 * Math.min(item.content?.size ?? 0, ENCODING_ELEMENTS_MAX));
+  keyspace.work.meter(32 * Math.min(item.content?.size ?? 0, ENCODING_ELEMENTS_MAX));
   if (item.content !== null) return item.content.encoding;
   if (hasSharedHolders(item)) return "raw";
   if (parseInteger(item.value) !== null) return "int";

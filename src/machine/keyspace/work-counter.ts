@@ -7,7 +7,6 @@ import {
   SCRIPT_IMAGES_BYTES_MAX,
   TENANT_REQUEST_BYTES,
   TENANT_REQUEST_STEPS,
-  TENANT_REQUEST_STEPS_LEAST,
 } from "../../base/limits.ts";
 import type { CompileCost } from "../script/port.ts";
 import { REMOVALS_MAX } from "./deleted-entries.ts";
@@ -39,6 +38,9 @@ const INTERPRETER_STEPS = 4;
 
 /** The total for each step of a tenant's limit. It lets any tenant serve the longest queue of a Redisson fair lock. */
 const TENANT_TOTAL_FACTOR = 13;
+
+/** Even a throttled tenant may send a new script of a few KB. */
+const NEW_SCRIPT_STEPS = 300_000;
 
 export function stepsOfBytes(bytes: number): number {
   return Math.floor(bytes / STEP_BYTES);
@@ -104,7 +106,7 @@ export class WorkCounter implements MatchBudget {
 
   /** A tenant with a low RATE has a lower total. */
   limitTotalWithFuel(): void {
-    const forTenant = TENANT_TOTAL_FACTOR * Math.max(this.#stepsMax, TENANT_REQUEST_STEPS_LEAST);
+    const forTenant = TENANT_TOTAL_FACTOR * this.#stepsMax + NEW_SCRIPT_STEPS;
     this.limitTotal(Math.min(forTenant, OPERATION_STEPS_MAX));
     this.#hasFuel = true;
     this.#isTenantTotal = forTenant < OPERATION_STEPS_MAX;

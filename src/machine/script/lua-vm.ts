@@ -172,12 +172,18 @@ export class LuaVm {
     }
     this.#problem = null;
     this.#source = source;
-    const ended = this.#guard(this.#blank, null, this.#load);
+    let image = this.#blank;
+    let loadSteps: number | undefined;
+    const ended = this.#guard(this.#blank, null, () => {
+      this.#load();
+      loadSteps = this.#context.meter.steps;
+      // Taking an image needs some memory too.
+      if (this.#problem === null) image = this.#instance.capture();
+    });
     this.#source = "";
     const problem = ended === "done" ? this.#problem : `too big for ${this.#breach(ended)}`;
-    const { steps } = this.#context.meter;
+    const steps = loadSteps ?? this.#context.meter.steps;
     if (problem !== null) return { sha, steps, bytes: null, image: null, problem };
-    const image = this.#instance.capture();
     const { bytes } = image;
     const compiled = {
       sha,
