@@ -40,6 +40,8 @@ export interface EventFilter<Kind extends EventKind = EventKind> {
   readonly stage?: Stage;
   /** Selects only the groups that have a replica on this node. Such a subscription causes no network traffic. */
   readonly hostedOnly?: boolean;
+  /** With `about`: allows the table to omit a `lock-changed` event that repeats an earlier one of the same call. */
+  readonly skipsRepeats?: boolean;
   /**
    * Without `about`: returns the keys or channels that the listener needs, or null for all. Other nodes then omit most
    * other events. Report each name that is added later with {@link Subscriptions.want}.
@@ -215,7 +217,7 @@ export class Subscriptions {
     const { subscribers, withoutSubject, bySubject, subjectDemand } = this.#stages[stage];
     if (subscribers.size === 0) return;
     const ready: Subscriber[] = [];
-    let woken: Set<ReadonlySet<Subscription> | undefined> | undefined;
+    let woken: Set<ReadonlySet<Subscription>> | undefined;
     for (const event of events) {
       collect(withoutSubject, event, ready, audience);
       if (bySubject.size === 0 || subjectDemand[event.kind] === 0) continue;
@@ -226,8 +228,9 @@ export class Subscriptions {
           key === null
             ? this.#stages[stage].watchersOf(db)
             : bySubject.get(subjectName({ db, key }));
-        if (woken?.has(watchers) !== true) collect(watchers, event, ready, audience);
-        (woken ??= new Set()).add(watchers);
+        if (watchers === undefined || woken?.has(watchers) === true) continue;
+        collect(watchers, event, ready, audience);
+        if (![...watchers].some(needsEveryChange)) (woken ??= new Set()).add(watchers);
         continue;
       }
       for (const name of subjectsOf(event, bySubject))
@@ -257,6 +260,10 @@ function collect(
       ready.push(subscriber);
     } else if (subscriber.batch.at(-1) !== event) subscriber.batch.push(event);
   }
+}
+
+function needsEveryChange({ kinds, filter }: Subscription): boolean {
+  return filter.skipsRepeats !== true && kinds.includes("lock-changed");
 }
 
 function subjectName(subject: Subject): string {

@@ -70,7 +70,8 @@ export class LockChanges {
     const group = this.#group.id;
     if (this.#unsubscribe === null) this.#startRecording();
     if (this.#group.hosted === null) this.#follow(db, key);
-    const stop = this.#source.subscribe({ kinds: KINDS, group, about: { db, key } }, (events) => {
+    const filter = { kinds: KINDS, group, about: { db, key }, skipsRepeats: true };
+    const stop = this.#source.subscribe(filter, (events) => {
       const hasChanged = events.some(({ kind }) => kind !== "document");
       if (hasChanged || !this.#group.delivered.slots.has(keySlot(db, key))) listener();
     });

@@ -45,7 +45,7 @@ suite("group/subscriptions", (test) => {
     const table = new Subscriptions();
     const positions: number[] = [];
     const stop = table.subscribe(
-      { kinds: ["lock-changed"], about: { db: 0, key: "a" } },
+      { kinds: ["lock-changed"], about: { db: 0, key: "a" }, skipsRepeats: true },
       (events) => {
         positions.push(...events.map(({ position }) => position));
       },
@@ -62,6 +62,12 @@ suite("group/subscriptions", (test) => {
     stop();
     table.deliver("notify", events);
     assert.equal(positions, [1, 2, 1, 2]);
+
+    table.subscribe({ kinds: ["lock-changed"], about: { db: 0, key: "a" } }, (all) =>
+      positions.push(all.length),
+    );
+    table.deliver("notify", events);
+    assert.is(positions.at(-1), 4, "other subscriptions get every event");
   });
 
   test("a subscription to a key, session or ticket gets its own events, and those without such a subject", () => {
