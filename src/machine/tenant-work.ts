@@ -50,7 +50,10 @@ const COSTLY_BY_NUMBER: ReadonlySet<string> = new Set([
 ]);
 
 /** Rejected scripts keep their tenant throttled for at most this long, so that it recovers soon after it stops retrying. */
-const RETRY_DEBT_MS: Millis = 2_000;
+const RETRY_DEBT_MS: Millis = 10_000;
+
+/** The steps of a rejected script count this many times, because they omit the work to start it and to roll it back. */
+const RETRY_FACTOR = 4;
 
 export class TenantWork {
   readonly #keyspace: Keyspace;
@@ -126,7 +129,7 @@ export class TenantWork {
     if (isInDebt && isLimitError(reply) && (isCutShort || steps >= stepsMax)) {
       if (keyspace.level < FEATURES.tenantShares) return debtError(owed, bounds);
       const most = TENANT_BURST_STEPS + Math.floor(RETRY_DEBT_MS * stepsPerMs(bounds));
-      const total = Math.max(owed, Math.min(owed + steps, most));
+      const total = Math.max(owed, Math.min(owed + RETRY_FACTOR * steps, most));
       if (total > owed) debts.set(db, { db, steps: total, atMs: nowMs });
       return debtError(total, bounds);
     }

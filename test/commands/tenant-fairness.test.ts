@@ -124,13 +124,13 @@ suite("commands/tenant work", (test) => {
     }
   });
 
-  test("rolled-back scripts prolong a debt to at most two seconds, but not below the feature level", () => {
+  test("rolled-back scripts prolong a debt to at most ten seconds, but not below the feature level", () => {
     for (const level of [FEATURES.tenantShares - 1, FEATURES.tenantShares]) {
       const cluster = new Cluster({ level });
       const loud = cluster.tenant("loud", "RATE 500");
       cluster.run(ENDLESS, loud);
-      const waitsMs = Array.from({ length: 150 }, () => retryMs(cluster.text(MEDIUM, loud)));
-      const expected = level < FEATURES.tenantShares ? [997, 997] : [1_007, 2_000];
+      const waitsMs = Array.from({ length: 250 }, () => retryMs(cluster.text(MEDIUM, loud)));
+      const expected = level < FEATURES.tenantShares ? [997, 997] : [1_037, 10_000];
       assert.equal([waitsMs[0], waitsMs.at(-1)], expected);
     }
   });

@@ -114,8 +114,7 @@ export class TenantGate {
   #admit(request: Request): Admission | "wait" {
     if (this.#delayMs > 0 && !this.#draw(request)) return this.#waitOrReject(request);
     const { name, use, connection } = request;
-    if (this.#window.isFull && WINDOWED.has(name))
-      return use === "upkeep" ? "wait" : this.#waitOrReject(request);
+    if (this.#window.isFull && WINDOWED.has(name)) return "wait";
     // A delay may itself have caused the burst after it. Such a burst is spread out and not rejected.
     const waitsForRate = request.isLarge || this.#behindSinceMs.has(connection);
     if (!waitsForRate && use !== "upkeep") return "unchecked";
