@@ -10,4 +10,5 @@ export const WORST_PROGRAMS: readonly { readonly name: string; readonly source: 
     name: "sorted set updates",
     source: "for i = 1, 1/0 do redis.call('ZADD', KEYS[1], i, i % 1000) end",
   },
+  { name: "small strings", source: "local t = {} for i = 1, 1/0 do t[i] = tostring(t) .. i end" },
 ];

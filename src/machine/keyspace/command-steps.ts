@@ -48,8 +48,8 @@ export function changeSteps(
   if (value.type === "list")
     return (growth < 0 ? 0 : 2 * ORDER_STEPS) + (bytes >> 4) + (value.size >> 8);
   const name = value.type === "set" && bytes > HASHED_BYTES_MAX ? bytes : nameSteps(element);
-  // Placing a member needs a search, and so does the rollback.
-  const order = value.type !== "zset" ? ORDER_STEPS : growth >= 0 ? 2 * ORDER_STEPS : ORDER_STEPS;
+  // The rollback record of an element lives long, and a member of a sorted set needs two searches.
+  const order = growth < 0 ? ORDER_STEPS : 2.5 * ORDER_STEPS;
   return nameSteps(key) + name + (bytes >> 4) + order + (value.leases ? 2 * ORDER_STEPS : 0);
 }
 
@@ -57,7 +57,8 @@ export function changeSteps(
 export function contentSteps(values: readonly Content[]): number {
   let [steps, longNames] = [0, 0];
   for (const value of values) {
-    steps += (value.bytes >> 4) + (value.type === "zset" ? (ORDER_STEPS / 2) * value.size : 0);
+    steps +=
+      KEY_STEPS + (value.bytes >> 3) + (value.type === "zset" ? (ORDER_STEPS / 2) * value.size : 0);
     if (value.type !== "list" && value.bytes > HASHED_BYTES_MAX)
       longNames += value.texts().filter(isLongName).length;
   }

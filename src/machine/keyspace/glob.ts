@@ -35,6 +35,7 @@ const MINUS = 45;
 export function matchesGlob(pattern: string, text: string, budget?: MatchBudget): boolean {
   if (pattern === "*") return true;
   if (text === "") return pattern === "";
+  if (budget !== undefined && budget.comparisonsLeft < 0 && pattern.includes("**")) return false;
   let at = 0;
   let index = 0;
   let afterStar = -1;
@@ -76,7 +77,10 @@ export function matchesGlob(pattern: string, text: string, budget?: MatchBudget)
 function skipStars(pattern: string, start: number, budget?: MatchBudget): number {
   let end = start;
   while (pattern.charCodeAt(end) === STAR) end += 1;
-  if (end - start > 1) budget?.meter?.(end - start);
+  if (end - start > PATTERN_FREE_COMPARISONS && budget !== undefined) {
+    budget.meter?.(end - start);
+    budget.comparisonsLeft -= end - start;
+  }
   return end;
 }
 

@@ -175,6 +175,7 @@ export class WorkCounter implements MatchBudget {
   }
 
   compare(count: number): boolean {
+    this.meter(SEARCHED_STEPS + COMPARISON_STEPS * count);
     return this.take(count, COMPARISON_STEPS * count);
   }
 

@@ -1,6 +1,7 @@
 /** Applies a generated program to a new state machine, and records everything on which replicas must agree. */
 import { createHash } from "node:crypto";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { Machine } from "../../../src/machine/machine.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { ScriptEngine } from "../../../src/machine/script/port.ts";
@@ -46,6 +47,7 @@ export function runProgram(
       const spent = host.spent?.bind(host);
       host.spent = (count): void => {
         steps.push(count);
+        if (level >= FEATURES.scriptFuel) steps.push(host.stepsLeft ?? 0);
         spent?.(count);
       };
       return engine.run(run, host);
