@@ -41,7 +41,7 @@ public class Driver {
         case "semaphore" -> {
           var semaphore = client.getSemaphore(key);
           semaphore.trySetPermits(2);
-          semaphore.acquire();
+          while (!semaphore.tryAcquire()) Thread.sleep(20);
           work.call();
           semaphore.release();
         }
