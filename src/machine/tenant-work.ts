@@ -128,14 +128,18 @@ export class TenantWork {
       stepsOfBytes(written + returned);
     if (isInDebt && isLimitError(reply) && (isCutShort || steps >= stepsMax)) {
       if (keyspace.level < FEATURES.tenantShares) return debtError(owed, bounds);
-      const most = TENANT_BURST_STEPS + Math.floor(RETRY_DEBT_MS * stepsPerMs(bounds));
-      const total = Math.max(owed, Math.min(owed + RETRY_FACTOR * steps, most));
+      const total = Math.max(owed, Math.min(owed + RETRY_FACTOR * steps, retryDebt(bounds)));
       if (total > owed) debts.set(db, { db, steps: total, atMs: nowMs });
       return debtError(total, bounds);
     }
     if (steps > TENANT_FREE_STEPS && !isPaid) {
       const most = TENANT_BURST_STEPS + Math.floor(TENANT_DEBT_MS_MAX * stepsPerMs(bounds));
-      debts.set(db, { db, steps: Math.min(owed + priceOf(steps, bounds), most), atMs: nowMs });
+      const isRunaway =
+        keyspace.level >= FEATURES.tenantShares && (isCutShort || steps >= stepsMax);
+      const least =
+        isRunaway && !isInDebt && wasThrottled(nowMs, debts.get(db)) ? retryDebt(bounds) : 0;
+      const total = Math.max(owed + priceOf(steps, bounds), least);
+      debts.set(db, { db, steps: Math.min(total, most), atMs: nowMs });
       if (reading) this.#paidReads.add(sent);
     }
     // An oversized read can still be rejected: it has no effect, and most of its cost is in encoding and sending the
@@ -194,6 +198,18 @@ export function isAffordableInDebt(
     if (item !== undefined) bytes += sizeOf(item);
   }
   return stepsOfBytes(bytes) <= (keyspace.work.stepsMax ?? Infinity);
+}
+
+/** The debt of a tenant that keeps sending requests that exceed their step limit. Each of them delays other tenants. */
+function retryDebt(bounds: TenantBounds): number {
+  return TENANT_BURST_STEPS + Math.floor(RETRY_DEBT_MS * stepsPerMs(bounds));
+}
+
+/** True if the tenant's last charge was recent and has throttled it. */
+function wasThrottled(nowMs: Millis, debt: TenantDebt | undefined): boolean {
+  return (
+    debt !== undefined && debt.steps > TENANT_BURST_STEPS && nowMs - debt.atMs < 2 * RETRY_DEBT_MS
+  );
 }
 
 function debtError(owed: number, bounds: TenantBounds): Reply {

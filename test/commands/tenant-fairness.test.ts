@@ -124,6 +124,16 @@ suite("commands/tenant work", (test) => {
     }
   });
 
+  test("a second endless script throttles its tenant for ten seconds, unless the first was long ago", () => {
+    const cluster = new Cluster();
+    const loud = cluster.tenant("loud", "RATE 500");
+    const waitsMs = [0, 3_000, 20_000].map((pauseMs) => {
+      cluster.pass(pauseMs).run(ENDLESS, loud);
+      return retryMs(cluster.text("APPEND text x", loud));
+    });
+    assert.equal(waitsMs, [997, 10_000, 997]);
+  });
+
   test("rolled-back scripts prolong a debt to at most ten seconds, but not below the feature level", () => {
     for (const level of [FEATURES.tenantShares - 1, FEATURES.tenantShares]) {
       const cluster = new Cluster({ level });
