@@ -32,7 +32,13 @@ import type { Traces } from "./traces.ts";
 /** How long a starting node delays its clients to confirm its users. It then serves them with restrictions. */
 const USERS_WAIT_MS = 3_000;
 
-const HISTORY_POLL_MS = 10;
+/**
+ * How long a restarted node delays its clients to find its leaders. It reports the role of a replica until then, and
+ * some libraries check the role only when they connect.
+ */
+const LEADERS_WAIT_MS = 1_000;
+
+const POLL_MS = 10;
 
 interface ServingParts extends StartedCore {
   readonly settings: Settings;
@@ -145,7 +151,10 @@ export async function serveClients(parts: ServingParts): Promise<void> {
   });
   await Promise.all([
     Promise.race([confirmed, sleep(USERS_WAIT_MS, null, { ref: false })]),
-    configuration.history.length > 0 && historyStarted(core),
+    // The groups must record the locks of the first clients. This needs a leader, but no database.
+    configuration.history.length > 0 && waitUntil(() => core.history.isSettled, USERS_WAIT_MS),
+    !parts.bootstrap.isEmpty &&
+      waitUntil(() => core.isStopping || serverPort.hasFoundLeaders(), LEADERS_WAIT_MS),
   ]);
   server.serve(core.self, dispatch, () => core.alone, users);
   registerFrontEnd(core, { server, port: serverPort }, configuration.electionTicksMin);
@@ -170,13 +179,6 @@ export async function serveClients(parts: ServingParts): Promise<void> {
   if (ports.has("redlock")) raiseRedlockLevel(core);
 }
 
-/** Delays the first clients until the groups record their locks. This needs a leader, but no database. */
-async function historyStarted({ history }: StartedCore["core"]): Promise<void> {
-  for (
-    let waitedMs = 0;
-    waitedMs < USERS_WAIT_MS && !history.isSettled;
-    waitedMs += HISTORY_POLL_MS
-  ) {
-    await sleep(HISTORY_POLL_MS);
-  }
+async function waitUntil(isDone: () => boolean, limitMs: number): Promise<void> {
+  for (let waitedMs = 0; waitedMs < limitMs && !isDone(); waitedMs += POLL_MS) await sleep(POLL_MS);
 }

@@ -152,6 +152,18 @@ suite(
       });
     });
 
+    test("a restarted node waits a second for a leader before it reports the role of a replica", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        await Promise.all(cluster.ids.map(async (id) => cluster.node(id).stop()));
+        await cluster.node(3).restart();
+
+        const info = String(await callOnce(cluster.clientPort(3), "INFO"));
+
+        assert.match(info, "role:slave");
+        assert.match(info, /uptime_in_seconds:[1-9]/);
+      });
+    });
+
     test("a client that keeps sending during a stop and reads late gets all its replies", async () => {
       await withPaxlock({}, async (node) => {
         const admin = await node.client();
