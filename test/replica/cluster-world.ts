@@ -702,7 +702,7 @@ export class ClusterWorld {
         this.#mayMeet(from, this.node(id)) && refusal(this.node(id), from) === "split",
       setPeers: (members, others = []) => {
         const peers = [...members, ...others];
-        from.peers = peers.map(({ id }) => id);
+        from.peers = [...new Set(peers.map(({ id }) => id))];
         this.scheduler.defer(() => {
           this.#relink();
         });
