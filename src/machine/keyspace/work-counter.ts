@@ -8,7 +8,6 @@ import {
   TENANT_REQUEST_BYTES,
   TENANT_REQUEST_STEPS,
 } from "../../base/limits.ts";
-import type { CompileCost } from "../script/port.ts";
 import { REMOVALS_MAX } from "./deleted-entries.ts";
 import type { MatchBudget } from "./glob.ts";
 
@@ -44,6 +43,13 @@ const NEW_SCRIPT_STEPS = 300_000;
 
 export function stepsOfBytes(bytes: number): number {
   return Math.floor(bytes / STEP_BYTES);
+}
+
+export interface CompileCost {
+  readonly sha: string;
+  readonly steps: number;
+  /** The size of the compiled script in an engine's cache; null if it is not cached, because it has an error. */
+  readonly bytes: number | null;
 }
 
 export class WorkCounter implements MatchBudget {

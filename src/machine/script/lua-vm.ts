@@ -18,7 +18,12 @@ import {
 import { errorReply, type Reply } from "../../base/reply.ts";
 import { NO_ERROR_TEXT, scriptFailed, scriptPastBound } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
-import { COPIED_STEP_BYTES, STEP_BYTES, stepsOfBytes } from "../keyspace/work-counter.ts";
+import {
+  COPIED_STEP_BYTES,
+  STEP_BYTES,
+  stepsOfBytes,
+  type CompileCost,
+} from "../keyspace/work-counter.ts";
 import { ReplyReader } from "./conversion.ts";
 import { LuaContext } from "./lua-context.ts";
 import { DEBUG_RECORD, HOOK_INTERVAL, libraryFunctions } from "./lua-library.ts";
@@ -35,7 +40,7 @@ import {
   type LuaState,
 } from "./lua-module.ts";
 import { luaPrelude, type ScriptLibraries } from "./lua-prelude.ts";
-import type { CompileCost, ScriptHost, ScriptOutcome } from "./port.ts";
+import type { ScriptHost, ScriptOutcome } from "./port.ts";
 
 /** `LUA_MASKCALL` and `LUA_MASKCOUNT`. */
 const HOOKED_EVENTS = 1 + 8;

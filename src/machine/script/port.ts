@@ -6,6 +6,7 @@
  */
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import type { CompileCost } from "../keyspace/work-counter.ts";
 import type { CommandOperation, Operation } from "../operation.ts";
 
 /** The state machine's interface for a running script. */
@@ -49,13 +50,6 @@ export interface DirectCommands {
   expireAfter(key: string, milliseconds: number): Reply;
   /** `PTTL key` */
   timeToLive(key: string): Reply;
-}
-
-export interface CompileCost {
-  readonly sha: string;
-  readonly steps: number;
-  /** The size of the compiled script in an engine's cache; null if it is not cached, because it has an error. */
-  readonly bytes: number | null;
 }
 
 /** How a script ended. */
