@@ -224,7 +224,7 @@ export class Executor implements OperationHost {
     let body = this.#scripts.body(sha) ?? this.#newScripts?.get(sha)?.body ?? null;
     if (body === null) {
       if (operation.body === null) return SCRIPT_BODY_NEEDED;
-      keyspace.work.meter(newScriptSteps(operation.body));
+      keyspace.work.prepared(newScriptSteps(operation.body));
       const error = this.#engine.compile(sha, operation.body, level, keyspace.work);
       if (error !== null) return error;
       body = operation.body;

@@ -245,7 +245,7 @@ suite("commands/tenant work", (test) => {
     }
   });
 
-  test("the commands of a throttled tenant's lock script are limited too", () => {
+  test("the commands of a lock script can throttle its tenant, and are then limited", () => {
     const cluster = new Cluster();
     const loud = cluster.tenant("loud", "RATE 500");
     const script = [
@@ -255,7 +255,6 @@ suite("commands/tenant work", (test) => {
       "k",
     ];
     assert.is(cluster.run(script, loud), 1);
-    cluster.run(ENDLESS, loud);
     assert.match(cluster.text(script, loud), IN_DEBT);
   });
 

@@ -8,6 +8,7 @@ import { HeavyWindow } from "../../src/server/heavy-window.ts";
 import { TenantGate } from "../../src/server/tenants/tenant-gate.ts";
 import { TenantPacer } from "../../src/server/tenants/tenant-pacer.ts";
 import { fakeServer } from "../commands/fakes.ts";
+import { LockReserve } from "../../src/server/tenants/lock-reserve.ts";
 import { suite } from "../support/suite.ts";
 import { VirtualNode } from "./virtual-node.ts";
 
@@ -106,6 +107,21 @@ suite("server/tenant-gate", (test) => {
       );
       assert.equal(stage.started, ["EVAL", "LOCK.RENEW", "SET", "LOCK.RELEASE"]);
     }
+  });
+
+  test("many slow scripts leave the reserve of LOCK.RENEW, and rest after each run", () => {
+    const reserve = new LockReserve({ script: () => "", sha1: (body) => body }, (sha) =>
+      sha.startsWith("slow") ? 20 : 1,
+    );
+    const take = (nowMs: number, ...args: [string, string]): boolean =>
+      reserve.take({ name: args[0], args }, { nowMs, rate: 160, isRationed: true });
+    for (let index = 0; index < 20; index += 1) take(0, "evalsha", `slow ${index}`);
+
+    assert.ok(take(0, "lock.renew", "key"));
+    assert.equal(
+      [1_000, 2_000, 3_000].map((nowMs) => take(nowMs, "evalsha", "slow 0")),
+      [false, false, true],
+    );
   });
 
   test("a slow lock script uses up its share of the reserve sooner, but not the shares of others", () => {

@@ -38,8 +38,8 @@ const INTERPRETER_STEPS = 4;
 /** The total for each step of a tenant's limit. It lets any tenant serve the longest queue of a Redisson fair lock. */
 const TENANT_TOTAL_FACTOR = 13;
 
-/** Even a throttled tenant may send a new script of a few KB. */
-const NEW_SCRIPT_STEPS = 300_000;
+/** Preparing one script of a few KB is free, so that even a throttled tenant can send it. */
+const FREE_PREPARATION_STEPS = 300_000;
 
 export function stepsOfBytes(bytes: number): number {
   return Math.floor(bytes / STEP_BYTES);
@@ -67,6 +67,8 @@ export class WorkCounter implements MatchBudget {
   /** True at the feature levels that meter the interpreter. */
   #hasFuel = false;
   #isTenantTotal = false;
+  #totalMax = 0;
+  #freePreparation = 0;
   /** The scripts whose compilation the operation has paid for. They are certainly in the engine's cache. */
   readonly #compiled = new Set<string>();
   #compiledBytes = 0;
@@ -112,13 +114,21 @@ export class WorkCounter implements MatchBudget {
 
   /** A tenant with a low RATE has a lower total. */
   limitTotalWithFuel(): void {
-    const forTenant = TENANT_TOTAL_FACTOR * this.#stepsMax + NEW_SCRIPT_STEPS;
+    const forTenant =
+      (this.#isForDebtor ? INTERPRETER_STEPS : TENANT_TOTAL_FACTOR) * this.#stepsMax;
     this.limitTotal(Math.min(forTenant, OPERATION_STEPS_MAX));
     this.#hasFuel = true;
+    this.#totalMax = this.#totalLeft;
+    this.#freePreparation = FREE_PREPARATION_STEPS;
     this.#isTenantTotal = forTenant < OPERATION_STEPS_MAX;
   }
 
   limitTotal(stepsMax: number): void {
+    if (this.#hasFuel && this.#stepsMax !== Infinity) {
+      // The tenant also pays for the commands of the operation that has just ended. Only a runaway reaches the limit.
+      const used = Math.floor((this.#totalMax - this.#totalLeft) / INTERPRETER_STEPS);
+      this.#steps = Math.max(this.#steps, Math.min(used, this.#stepsMax - 1));
+    }
     this.#hasFuel = false;
     this.#isTenantTotal = false;
     this.#removals = 0;
@@ -160,10 +170,18 @@ export class WorkCounter implements MatchBudget {
     this.meter((INTERPRETER_STEPS - 1) * steps);
   }
 
+  /** Charges for recognising or compiling a script. */
+  prepared(steps: number): void {
+    if (!this.#hasFuel) return;
+    const free = Math.min(steps, this.#freePreparation);
+    this.#freePreparation -= free;
+    this.meter(steps - free);
+  }
+
   /** Engines cache different scripts, so an operation pays as if it had started with an empty cache. */
   compiled({ sha, steps, bytes }: CompileCost): void {
     if (!this.#hasFuel || this.#compiled.has(sha)) return;
-    this.meter(INTERPRETER_STEPS * steps);
+    this.prepared(INTERPRETER_STEPS * steps);
     if (bytes === null) return;
     if (this.#compiledBytes + bytes > SCRIPT_IMAGES_BYTES_MAX) this.#forgetCompiled();
     this.#compiled.add(sha);

@@ -22,13 +22,17 @@ const REQUESTS_LEAST = 8;
 /** A rationed request uses at least one in this many parts of the reserve. */
 const RATIONS = 16;
 
+/** While the reserve is rationed, a script of this weight, about 2 ms, rests after each run. */
+const SLOW_WEIGHT = 8;
+const REST_MS: Millis = 3_000;
+
 /** Redisson renews 100 locks with one script, whose arguments cost less than this many requests. */
 const ARGUMENTS_COST_MAX = 16;
 
 const UPKEEP_COMMANDS: ReadonlySet<string> = new Set([
   ...["lock.renew", "lock.release", "lock.cancel", "lock.session"],
   ...["del", "delex", "unlink", "zrem", "expire", "pexpire", "expireat", "pexpireat"],
-  ...["hdel", "hexpire", "hpexpire"],
+  ...["hdel", "hexpire", "hpexpire", "hexpireat", "hpexpireat", "hsetex"],
 ]);
 
 /** Returns what the command `name` may do with a lock. */
@@ -64,6 +68,10 @@ export class LockReserve {
   /** The requests of the current period, by command name or by the SHA-1 of a cached script. */
   readonly #taken = new Map<string, number>();
   #total = 0;
+  /** The part of the total that scripts have taken. It does not count against other commands. */
+  #scriptsTotal = 0;
+  /** The time until which each slow script stays out of the reserve. */
+  readonly #restsUntilMs = new Map<string, Millis>();
   #endsMs = -Infinity;
 
   /** `weightOf` returns the number of requests as which a script counts. */
@@ -83,15 +91,24 @@ export class LockReserve {
       this.#endsMs = terms.nowMs + PERIOD_MS;
       this.#taken.clear();
       this.#total = 0;
+      this.#scriptsTotal = 0;
+      for (const [sha, untilMs] of this.#restsUntilMs)
+        if (untilMs <= terms.nowMs) this.#restsUntilMs.delete(sha);
     }
     const size = Math.max(REQUESTS_LEAST, terms.rate);
     const kind = this.#cachedSha(name, args[1] ?? "") ?? name;
     const taken = this.#taken.get(kind) ?? 0;
-    if (!isWithinShare(taken, size - this.#total)) return false;
-    const price = this.#weightOf(kind) * Math.max(1 + extra, terms.isRationed ? size / RATIONS : 0);
-    const cost = Math.min(price, Math.ceil((size - this.#total - taken) / 2));
+    const isScript = kind !== name;
+    const free = size - this.#total + (isScript ? 0 : this.#scriptsTotal);
+    if (!isWithinShare(taken, free) || this.#restsUntilMs.has(kind)) return false;
+    const weight = this.#weightOf(kind);
+    if (terms.isRationed && weight >= SLOW_WEIGHT)
+      this.#restsUntilMs.set(kind, terms.nowMs + REST_MS);
+    const price = weight * Math.max(1 + extra, terms.isRationed ? size / RATIONS : 0);
+    const cost = Math.min(price, Math.ceil((free - taken) / 2));
     this.#taken.set(kind, taken + cost);
     this.#total += cost;
+    if (isScript) this.#scriptsTotal += cost;
     return true;
   }
 

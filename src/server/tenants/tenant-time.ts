@@ -96,7 +96,8 @@ export class TenantTime implements TenantMeter {
   /** Also returns the measured time. */
   stop(db: number, mark: Millis, freeMs: Millis = 0, sha?: string): Millis {
     const elapsedMs = this.#stopwatch.stop(mark);
-    this.#charge(db, elapsedMs - freeMs);
+    // A slow script that has failed, and therefore has no free time, has probably run into its step limit.
+    this.#charge(db, elapsedMs - freeMs, sha !== undefined && freeMs === 0);
     if (sha !== undefined) this.#scriptRan(db, sha, elapsedMs / TENANT_FREE_CPU_MS);
     return elapsedMs;
   }
@@ -154,7 +155,7 @@ export class TenantTime implements TenantMeter {
     return Math.max(TENANT_CPU_MS_LEAST, this.rateOf(db) * TENANT_REQUEST_CPU_MS) / 1000;
   }
 
-  #charge(db: number, ms: Millis): void {
+  #charge(db: number, ms: Millis, isCertain = false): void {
     if (ms <= 0 || db === 0) return;
     const share = this.#shareOf(db);
     if (share === Infinity) return;
@@ -170,7 +171,8 @@ export class TenantTime implements TenantMeter {
       };
       this.#accounts.set(db, account);
     }
-    const isOutlier = ms > OUTLIER_MS && nowMs - account.outlierAtMs > OUTLIER_INTERVAL_MS;
+    const isOutlier =
+      !isCertain && ms > OUTLIER_MS && nowMs - account.outlierAtMs > OUTLIER_INTERVAL_MS;
     if (ms > OUTLIER_MS) account.outlierAtMs = nowMs;
     const earnedMs = share * (nowMs - account.filledMs);
     const savedMs = Math.min(account.balanceMs + earnedMs, share * SAVED_MS);
