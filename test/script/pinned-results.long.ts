@@ -10,7 +10,7 @@ import * as vectors from "./vectors.ts";
 /** After adding a sample script, compute each digest again with the sources of its release. */
 const DIGESTS = [
   [12, "2c27c8d3cae0c263280d4017a0098aed68979301"],
-  [13, "29f7f70b74d932cbf71dd452e937df72ba753af3"],
+  [13, "6a19907ca39be5ce2ed7299336c59f856c7cf10d"],
 ] as const;
 
 const BODIES = [...Object.values(vectors).flat(), ...clientScripts]

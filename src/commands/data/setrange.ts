@@ -34,6 +34,7 @@ function run(
   const before = present.slice(0, Number(start)).padEnd(Number(start), "\0");
   const value = before + part + present.slice(end);
   keyspace.work.addToTotal(Math.floor(value.length / COPIED_STEP_BYTES));
+  keyspace.work.meter(value.length >> 3);
   return put(keyspace, { db, key, item }, value, "setrange") ?? value.length;
 }
 

@@ -11,6 +11,9 @@ import type { Keyspace } from "./keyspace.ts";
 /** The random number `pick` is below this value. */
 const PICK_RANGE = 2 ** 32;
 
+/** The steps for starting a scan and building its reply. */
+const SCAN_STEPS = 300;
+
 /**
  * Runs one step of SCAN. A key that exists throughout the scan is returned exactly once, because it keeps
  * its row id. A key that is created or deleted during the scan may or may not be returned.
@@ -40,6 +43,7 @@ export function scan(keyspace: Keyspace, operation: ScanOperation): Reply {
   });
   keyspace.scanned += examined;
   keyspace.work.discountSearch(examined);
+  keyspace.work.meter(SCAN_STEPS);
   return [next, keys];
 }
 

@@ -264,7 +264,7 @@ export function append(keyspace: Keyspace, operation: OperationOf<"append">): Re
   if (refusal !== null) return refusal;
   if (item === null) keyspace.create(db, key, operation.value, 0);
   else keyspace.update(item, item.value + operation.value, item.deadlineMs);
-  keyspace.work.meter(length >> 5);
+  keyspace.work.meter(length >> 3);
   keyspace.notifyKeyEvent("$", "append", operation);
   return length;
 }
