@@ -4,12 +4,12 @@
  */
 import { randomBytes } from "node:crypto";
 import type { Writable } from "node:stream";
+import { seedKeyMaps } from "../base/key-map.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { OpenSinks } from "../history/sinks.ts";
-import { seedKeyMaps } from "../machine/keyspace/key-map.ts";
 import { missingHeapMb, nodeStateBytesMax } from "../machine/state-bytes.ts";
 import { LockLog } from "../server/locks/lock-log.ts";
 import { Server } from "../server/server.ts";

@@ -7,8 +7,8 @@
  */
 import { present } from "../../base/assert.ts";
 import type { ClientIdentity } from "../../base/client-identity.ts";
+import { KeyMap } from "../../base/key-map.ts";
 import { CLIENT_OVERHEAD_BYTES } from "../../base/limits.ts";
-import { KeyMap } from "./key-map.ts";
 
 interface Interned {
   readonly identity: ClientIdentity;

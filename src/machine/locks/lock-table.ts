@@ -12,9 +12,9 @@ import {
   LOCK_FLUSH_EVENTS_MAX,
 } from "../../base/limits.ts";
 import type { Millis } from "../../base/ids.ts";
+import { KeyMap } from "../../base/key-map.ts";
 import { SortedList } from "../../base/sorted-list.ts";
 import type { Item } from "../keyspace/item.ts";
-import { KeyMap } from "../keyspace/key-map.ts";
 import { KeyedRows } from "../keyspace/keyed-rows.ts";
 import { PerDatabase } from "../keyspace/per-database.ts";
 import { promoteSuccessor, successorOf } from "../legacy/provisional-holds.ts";

@@ -1,5 +1,6 @@
 /** Manages waiters: adds them to the queues of their locks, removes them, and accounts for their memory. */
 import { assert, present } from "../../base/assert.ts";
+import { KeyMap } from "../../base/key-map.ts";
 import {
   LOCK_HOLDER_OVERHEAD_BYTES,
   LOCK_RECORD_OVERHEAD_BYTES,
@@ -8,7 +9,6 @@ import {
   LOCK_WAITER_OVERHEAD_BYTES,
   STATE_DATABASES,
 } from "../../base/limits.ts";
-import { KeyMap } from "../keyspace/key-map.ts";
 import { RowList } from "../keyspace/row-list.ts";
 import { BucketIndex } from "../moves/bucket-index.ts";
 import { bytesOf } from "../state-bytes.ts";

@@ -1,8 +1,8 @@
 /** The queues of blocking pops, by key. They are independent of the lock queue of the same key. */
 import type { Millis } from "../../../base/ids.ts";
+import { KeyMap } from "../../../base/key-map.ts";
 import type { Reply } from "../../../base/reply.ts";
 import { FEATURES } from "../../feature-level.ts";
-import { KeyMap } from "../../keyspace/key-map.ts";
 import { PerDatabase } from "../../keyspace/per-database.ts";
 import { ElementAnswers } from "./element-answers.ts";
 import type { KeyspacePort } from "../keyspace-port.ts";
