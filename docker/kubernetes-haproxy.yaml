@@ -9,6 +9,15 @@ spec:
   ports:
     - { name: redis, port: 6379 }
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: paxlock-haproxy
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: paxlock-haproxy }
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -21,6 +30,12 @@ spec:
     metadata:
       labels: { app: paxlock-haproxy }
     spec:
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app: paxlock-haproxy }
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
