@@ -1,4 +1,5 @@
 /** The state of a client connection that commands can read and change. The `server` layer owns the connection. */
+import type { NameMap } from "../base/name-map.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { WatchedKey } from "../machine/operation.ts";
 import type { CommandMetadata } from "./metadata.ts";
@@ -69,7 +70,7 @@ export interface Transaction {
 /** The keys that a connection has passed to WATCH. */
 export interface Watched {
   /** Indexed by database and key name. */
-  readonly keys: Map<string, WatchedKey>;
+  readonly keys: NameMap<WatchedKey>;
   /** The memory used by the keys, including keys whose versions are still being read. */
   bytes: number;
 }

@@ -5,6 +5,7 @@
  * receives each event once, even if it has several matching subscriptions.
  */
 import type { GroupId, LogIndex } from "../base/ids.ts";
+import { NameMap } from "../base/name-map.ts";
 import type { EventDemand, EventKind, EventOf, GroupEvent } from "../machine/events.ts";
 import { addDemand, demandFor } from "../machine/events.ts";
 import { ticketId } from "../machine/locks/tickets/ticket-id.ts";
@@ -88,7 +89,7 @@ const ANY_GROUP: Audience = ({ hostedOnly }) => hostedOnly !== true;
 class StageTable {
   readonly subscribers = new Map<EventListener, Subscriber>();
   readonly withoutSubject = new Set<Subscription>();
-  readonly bySubject = new Map<string, Set<Subscription>>();
+  readonly bySubject = new NameMap<Set<Subscription>>();
   /** The subscriptions to `lock-changed` of a key, by database, so that a flush need not search `bySubject`. */
   readonly watchers = new Map<number, Set<Subscription>>();
   /**
@@ -272,7 +273,7 @@ function subjectName(subject: Subject): string {
 }
 
 /** Returns the keys, sessions and tickets that an event is about. An event that names none matches all of them. */
-function subjectsOf(event: GroupEvent, known: ReadonlyMap<string, unknown>): Iterable<string> {
+function subjectsOf(event: GroupEvent, known: NameMap<unknown>): Iterable<string> {
   if (event.kind === "wait-ended") {
     const { group, ticket, session } = event;
     return [subjectName(ticket === 0 ? { session } : { ticket: ticketId(group, ticket) })];

@@ -1,6 +1,7 @@
 /** Finds the most frequently acquired locks. Grants are counted only while a request for this list is running. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { REDLOCK_LOCKS_DATABASE } from "../base/limits.ts";
+import { NameMap } from "../base/name-map.ts";
 import { listingDatabase } from "../machine/namespace.ts";
 import type { Json } from "./json.ts";
 import { placeOf, type Scope } from "./lock-scope.ts";
@@ -17,7 +18,7 @@ export async function hottestLocks(
   { text }: Notation,
 ): Promise<Json> {
   const databases = new Set(scope.databases);
-  const counts = new Map<string, { db: number; key: string; grants: number }>();
+  const counts = new NameMap<{ db: number; key: string; grants: number }>();
   const stop = source.events.subscribe({ kinds: ["acquired"] }, (events) => {
     for (const event of events) {
       if (!databases.has(listingDatabase(event.db))) continue;

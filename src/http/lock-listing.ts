@@ -5,6 +5,7 @@ import {
   LOCK_LIST_LOOKED_MAX,
   LOCK_OWNER_BYTES_MAX,
 } from "../base/limits.ts";
+import { NameMap } from "../base/name-map.ts";
 import type { Reply } from "../base/reply.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
@@ -78,7 +79,7 @@ export class LockListing {
     const { count = LOCK_LIST_COUNT_DEFAULT } = this.#query;
     let { cursor = "0" } = this.#query;
     // After slots have moved, consecutive pages overlap.
-    const locks = new Map<string, Json>();
+    const locks = new NameMap<Json>();
     let [examined, characters, step] = [0, 0, STEP];
     do {
       const wanted = Math.min(step, keysMax - examined);
@@ -130,10 +131,10 @@ export class LockListing {
   async longestQueues(): Promise<Json> {
     const { state = "all", owner, count = LOCK_LIST_COUNT_DEFAULT } = this.#query;
     const scans = state === "all" && owner === undefined ? ["queued", "all"] : [state];
-    let found = new Map<string, { db: number; lock: ClientReply; waiters: number }>();
+    let found = new NameMap<{ db: number; lock: ClientReply; waiters: number }>();
     const keepLongest = (): void => {
       const sorted = [...found].sort(([, one], [, other]) => other.waiters - one.waiters);
-      found = new Map(sorted.slice(0, count));
+      found = new NameMap(sorted.slice(0, count));
     };
     for (const scan of scans) {
       const isFull = (): boolean => scan !== scans[0] && found.size >= count;

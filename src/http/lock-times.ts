@@ -1,5 +1,6 @@
 /** Measures lock wait times and hold times from lock events. Locks acquired before measuring started are skipped. */
 import type { Millis } from "../base/ids.ts";
+import { NameMap } from "../base/name-map.ts";
 import type { LockEvent } from "../machine/events.ts";
 import { HOLD_END_KINDS } from "../machine/events.ts";
 
@@ -57,9 +58,9 @@ interface HoldStart {
  * dropped.
  */
 class HoldStarts {
-  #first = new Map<string, HoldStart>();
-  #previous = new Map<string, HoldStart>();
-  readonly #further = new Map<string, Millis>();
+  #first = new NameMap<HoldStart>();
+  #previous = new NameMap<HoldStart>();
+  readonly #further = new NameMap<Millis>();
 
   /** Records the start of a hold. A repeated grant does not restart it. */
   add(hold: Hold, sinceMs: Millis): void {
@@ -75,7 +76,7 @@ class HoldStarts {
     } else if (this.#further.size < KEPT_MAX) this.#further.set(textOf(hold), sinceMs);
     if (this.#first.size < KEPT_MAX / 2) return;
     this.#previous = this.#first;
-    this.#first = new Map();
+    this.#first = new NameMap();
   }
 
   /** Removes a hold and returns its start time, or null if it is unknown. */

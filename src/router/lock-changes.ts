@@ -6,6 +6,7 @@
  */
 import { keySlot } from "../base/key-slots.ts";
 import { LOCK_CHANGES_KEPT_MAX } from "../base/limits.ts";
+import { NameMap } from "../base/name-map.ts";
 import type { Group } from "../group/group.ts";
 import type { EventFilter, EventSource } from "../group/subscriptions.ts";
 import { startedVersion } from "../group/summary.ts";
@@ -39,11 +40,11 @@ export class LockChanges {
   /** Every change after this lock version is known. */
   #since = Infinity;
   /** The version of the latest change by lock, least recent first. */
-  readonly #changedAt = new Map<string, number>();
+  readonly #changedAt = new NameMap<number>();
   /** The version of the group's slot ownership when {@link #since} was last reset. */
   #ownershipVersion = 0;
   /** The locks whose changes other nodes send here, least recently watched first. A local replica reports all. */
-  readonly #followed = new Map<string, FollowedLock>();
+  readonly #followed = new NameMap<FollowedLock>();
   readonly #filter: EventFilter<(typeof KINDS)[number]>;
   #tick = 0;
   #watchers = 0;

@@ -3,6 +3,7 @@
  * channel subscribes to the events of its key, and a pattern to those of all keys.
  */
 import { present } from "../base/assert.ts";
+import { NameMap } from "../base/name-map.ts";
 import { LOCK_CHANNEL_PREFIX } from "../commands/redis/pubsub.ts";
 import type { Viewer } from "../commands/access/visibility.ts";
 import { maySeeLock } from "../commands/access/visibility.ts";
@@ -27,7 +28,7 @@ export class LockChannels implements Audience {
   /** One listener for all subscriptions, so that an event is published once. */
   readonly #publish: (events: readonly LockEvent[]) => void;
   /** Channels and patterns with the same filter share a subscription, because each one is checked for every event. */
-  readonly #shared = new Map<string, { users: number; readonly stop: () => void }>();
+  readonly #shared = new NameMap<{ users: number; readonly stop: () => void }>();
 
   constructor(pubsub: PubSub, source: EventSource) {
     this.#source = source;

@@ -14,6 +14,7 @@ import {
   SUBSCRIPTION_OVERHEAD_BYTES,
   SUBSCRIPTIONS_BYTES_MAX,
 } from "../base/limits.ts";
+import { NameMap, NameSet } from "../base/name-map.ts";
 import type { ErrorReply, PushReply } from "../base/reply.ts";
 import type { SubscriptionPlan } from "../commands/plan.ts";
 import type { Subscriptions } from "../commands/server-port.ts";
@@ -35,7 +36,7 @@ export interface Audience {
   vanished(kind: SubscriptionKind, name: string): void;
 }
 
-type Index = Map<string, Listeners>;
+type Index = NameMap<Listeners>;
 
 /** The subscriptions of one tenant, or of all clients without one. */
 interface Usage {
@@ -46,16 +47,16 @@ interface Usage {
 const KINDS = ["channel", "pattern", "shardChannel"] as const satisfies readonly SubscriptionKind[];
 
 /** The subscriptions of one connection. */
-type Memberships = Readonly<Record<SubscriptionKind, Set<string>>>;
+type Memberships = Readonly<Record<SubscriptionKind, NameSet>>;
 
 export class PubSub implements Subscriptions {
   /** Schedules and charges the deliveries. */
   meter = UNMETERED;
   /** The number of the latest subscription. */
   #joins = 0;
-  readonly #channels: Index = new Map();
-  readonly #patterns: Index = new Map();
-  readonly #shardChannels: Index = new Map();
+  readonly #channels: Index = new NameMap();
+  readonly #patterns: Index = new NameMap();
+  readonly #shardChannels: Index = new NameMap();
   readonly #memberships = new Map<Subscriber, Memberships>();
   #bytes = 0;
   /** By the database of the tenant; 0 for no tenant. */
@@ -303,7 +304,7 @@ export class PubSub implements Subscriptions {
   #join(subscriber: Subscriber, kind: SubscriptionKind, name: string): void {
     let memberships = this.#memberships.get(subscriber);
     if (memberships === undefined) {
-      memberships = { channel: new Set(), pattern: new Set(), shardChannel: new Set() };
+      memberships = { channel: new NameSet(), pattern: new NameSet(), shardChannel: new NameSet() };
       this.#memberships.set(subscriber, memberships);
     }
     const mine = memberships[kind];

@@ -1,6 +1,7 @@
 /** Implements `ServerPort`, through which commands such as INFO, CONFIG and CLIENT access the running node. */
 import { createHash, randomBytes, randomInt } from "node:crypto";
 import { encodeClient } from "../base/client-identity.ts";
+import { HASHED_BYTES_MAX } from "../base/name-map.ts";
 import type { NodeId } from "../base/ids.ts";
 import { DATABASES } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
@@ -263,7 +264,7 @@ function storedUsage(node: NodeCore, db: number): Omit<TenantUsage, "rate"> {
 
 /** Clients send the same few scripts with every EVAL, so their hashes are cached, within these limits. */
 const CACHED_HASHES_MAX = 256;
-const CACHED_SCRIPT_BYTES_MAX = 16 * 1024;
+const CACHED_SCRIPT_BYTES_MAX = HASHED_BYTES_MAX;
 
 function createSha1(): (text: string) => string {
   const known = new Map<string, string>();

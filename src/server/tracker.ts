@@ -1,4 +1,5 @@
 /** The client-side caching state of one connection, and of its commands in flight. */
+import { NameMap, NameSet } from "../base/name-map.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Session, SessionTracking, TrackingOptions } from "../commands/session.ts";
@@ -42,13 +43,13 @@ export class Tracker implements SessionTracking {
   caching = false;
   isRedirectBroken = false;
   /** Keys that the client has read: it is notified when they change. */
-  readonly keys = new Set<string>();
+  readonly keys = new NameSet();
   /** The commands whose replies have not been written yet. */
   readonly open = new Set<TrackedCommand>();
   /** In broadcast mode: for each key, the latest unanswered command that reads it. */
-  readonly readers = new Map<string, TrackedCommand>();
+  readonly readers = new NameMap<TrackedCommand>();
   /** Changed keys that the client is notified of once the current entry is applied. */
-  readonly changes = new Set<string>();
+  readonly changes = new NameSet();
   /** The prefix of key names in the client's tenant, see `machine/namespace.ts`. */
   readonly namespace: string;
   #commands = 0;
@@ -121,10 +122,10 @@ export class TrackedCommand implements KeyWitness {
   hasRead = false;
   readonly #table: TrackingTable;
   /** The keys to invalidate after the reply. */
-  #afterReply: Set<string> | null = null;
+  #afterReply: NameSet | null = null;
   #isAllAfterReply = false;
   /** The command's own changes, which `NOLOOP` suppresses unless the command fails. */
-  #ownChanges: Set<string> | null = null;
+  #ownChanges: NameSet | null = null;
 
   constructor(
     table: TrackingTable,
@@ -160,12 +161,12 @@ export class TrackedCommand implements KeyWitness {
   /** Invalidates a key after this command's reply, which is not written yet. */
   invalidateAfterReply(key: string | typeof ALL_KEYS): void {
     if (key === ALL_KEYS) this.#isAllAfterReply = true;
-    else (this.#afterReply ??= new Set()).add(key);
+    else (this.#afterReply ??= new NameSet()).add(key);
   }
 
   /** Suppresses the invalidation of a key that this command changed, for `NOLOOP`. */
   suppress(key: string): void {
-    if (!this.isAnswered) (this.#ownChanges ??= new Set()).add(key);
+    if (!this.isAnswered) (this.#ownChanges ??= new NameSet()).add(key);
   }
 
   /** Call this after the reply is written. Sends the invalidations that waited for it. */

@@ -13,6 +13,7 @@ import {
   TRACKED_KEYS_MAX,
   TRACKED_NAMES_BYTES_MAX,
 } from "../base/limits.ts";
+import { NameMap } from "../base/name-map.ts";
 import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { TrackingOptions } from "../commands/session.ts";
 import type { TrackingStatistics } from "../commands/statistics.ts";
@@ -51,7 +52,7 @@ type KeyEvent = EventOf<(typeof TRACKED_KINDS)[number]>;
 class Section {
   readonly trackers = new Set<Tracker>();
   /** The readers of each key, oldest key first. */
-  readonly readings = new Map<string, Map<Tracker, Reading>>();
+  readonly readings = new NameMap<Map<Tracker, Reading>>();
   /** Broadcast-mode clients by prefix length, then by prefix, so that a key needs one lookup per length. */
   readonly prefixes = new Map<number, Map<string, Set<Tracker>>>();
   items = 0;
@@ -190,7 +191,7 @@ export class Tracking implements TrackingTable {
   /** Sends the invalidations that were collected for the current entry. */
   sendPending(): void {
     if (this.#pending.size === 0) return;
-    const pushes = new Map<string, Invalidation>();
+    const pushes = new NameMap<Invalidation>();
     for (const tracker of this.#pending) {
       this.#sendKeys(tracker, tracker.changes, pushes);
       tracker.changes.clear();
@@ -269,7 +270,7 @@ export class Tracking implements TrackingTable {
   invalidate(tracker: Tracker, keys: Iterable<string> | typeof ALL_KEYS): void {
     if (!this.#trackers.has(tracker)) return;
     if (keys === ALL_KEYS) this.#send(tracker, new Invalidation(ALL_KEYS));
-    else this.#sendKeys(tracker, keys, new Map());
+    else this.#sendKeys(tracker, keys, new NameMap());
   }
 
   #remember(key: string, command: TrackedCommand): void {
@@ -368,7 +369,7 @@ export class Tracking implements TrackingTable {
   }
 
   /** As in Redis, sends one message per key, or a single message in broadcast mode. */
-  #sendKeys(tracker: Tracker, keys: Iterable<string>, pushes: Map<string, Invalidation>): void {
+  #sendKeys(tracker: Tracker, keys: Iterable<string>, pushes: NameMap<Invalidation>): void {
     if (tracker.broadcast) {
       this.#send(tracker, new Invalidation([...keys].map(bareName)));
       return;

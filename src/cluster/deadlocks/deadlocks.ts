@@ -36,6 +36,7 @@ import {
   DEADLOCK_EARLY_CREDIT_MS,
   LOCK_EDGES_LOOKED_MAX,
 } from "../../base/limits.ts";
+import { NameSet } from "../../base/name-map.ts";
 import type { Reply } from "../../base/reply.ts";
 import { edgesOf } from "../../commands/lock/lock-deadlocks.ts";
 import type { QueryArguments, QueryName, QueryResult } from "../../group/queries.ts";
@@ -223,7 +224,7 @@ export class Deadlocks {
   }
 
   #confirm(confirmation: Confirmation, group: GroupId, edges: readonly GroupEdge[]): void {
-    const scanned = new Set(edges.map(edgeIdentity));
+    const scanned = new NameSet(edges.map(edgeIdentity));
     const waiters = [...new Set(edges.map(({ waiter }) => waiter))];
     const operation = { kind: "lock-edges", count: LOCK_EDGES_LOOKED_MAX, waiters } as const;
     this.#context.group(group).read(operation, {

@@ -1,5 +1,6 @@
 /** The hash commands of Redis 7.4 and 8.0, which read and change the TTLs of single fields. */
 import { REPLY_BYTES_MAX } from "../../base/limits.ts";
+import { NameSet } from "../../base/name-map.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { allows, remainingMs } from "../../machine/keyspace/expire-operations.ts";
@@ -57,7 +58,7 @@ function leaseError(
 /** Changes the TTL of all named fields that exist, or of none if it returns an error. */
 function setTtl(place: Place<Hash>, names: Iterable<string>, ttl: FieldTtl): ErrorReply | null {
   const { keyspace, value: hash } = place;
-  const found = [...new Set(names)].filter((name) =>
+  const found = [...new NameSet(names)].filter((name) =>
     ttl === "none" ? hash.deadlineOf(name) !== 0 : hash.fields.has(name),
   );
   if (found.length === 0 || ttl === "keep") return null;

@@ -1,4 +1,5 @@
 /** The hash commands. */
+import { NameMap, NameSet } from "../../base/name-map.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
@@ -38,7 +39,7 @@ export function put(
   lease: FieldLease | null | "keep" = null,
 ): number | ErrorReply {
   const { value: hash } = place;
-  const wanted = new Map<string, string>();
+  const wanted = new NameMap<string>();
   for (let index = 0; index < pairs.length; index += 2) {
     wanted.set(pairs[index] ?? "", pairs[index + 1] ?? "");
   }
@@ -76,7 +77,7 @@ function setForOk(keyspace: Keyspace, args: readonly string[], db: number): Repl
 
 export function remove(place: Place<Hash>, names: readonly string[]): Reply {
   const { value: hash } = place;
-  const found = [...new Set(names)].filter((name) => hash.fields.has(name));
+  const found = [...new NameSet(names)].filter((name) => hash.fields.has(name));
   if (found.length === 0) return 0;
   apply(place, "hdel", NO_GROWTH, (record) => {
     for (const name of found) record(hash.put(name, null, "released"));

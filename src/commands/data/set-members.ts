@@ -1,4 +1,5 @@
 /** The commands for the set data type. */
+import { NameSet } from "../../base/name-map.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { Keyspace } from "../../machine/keyspace/keyspace.ts";
@@ -32,7 +33,7 @@ function put(
   event: string | null = "sadd",
 ): Reply {
   const { value: set } = place;
-  const added = [...new Set(members)].filter((member) => !set.members.has(member));
+  const added = [...new NameSet(members)].filter((member) => !set.members.has(member));
   if (added.length === 0) return 0;
   const long = nameError(added);
   if (long !== null) return long;
@@ -45,7 +46,7 @@ function put(
 
 function remove(place: Place<MemberSet>, members: readonly string[]): Reply {
   const { value: set } = place;
-  const gone = [...new Set(members)].filter((member) => set.members.has(member));
+  const gone = [...new NameSet(members)].filter((member) => set.members.has(member));
   if (gone.length === 0) return 0;
   apply(place, "srem", NO_GROWTH, (record) => {
     for (const member of gone) record(set.put(member, false));
@@ -102,7 +103,7 @@ function combined(
   { db, keys, way }: { readonly db: number; readonly keys: readonly string[]; readonly way: Way },
 ): readonly string[] | ErrorReply {
   const values: MemberSet[] = [];
-  for (const key of new Set(keys)) {
+  for (const key of new NameSet(keys)) {
     const place = placeOf(MemberSet, keyspace, db, key);
     if ("text" in place) return place;
     values.push(place.value);

@@ -1,5 +1,6 @@
 /** ZUNION, ZINTER, ZDIFF and their variants. Plain sets are accepted as input, with a score of 1 for each member. */
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
+import { NameMap, NameSet } from "../../base/name-map.ts";
 import { CHANGED_STEPS } from "../../machine/keyspace/work-counter.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
@@ -64,8 +65,8 @@ function combined(
   if (count < 1) return errors.noInputKeys(name.toLowerCase());
   if (count > rest.length) return errors.SYNTAX_ERROR;
   const keys = rest.slice(0, Number(count));
-  const known = new Map<string, MemberSet | SortedSet>();
-  for (const key of new Set(keys)) {
+  const known = new NameMap<MemberSet | SortedSet>();
+  for (const key of new NameSet(keys)) {
     const item = keyspace.lookup(db, key);
     if (item === null) continue;
     const { content } = item;

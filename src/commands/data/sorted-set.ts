@@ -1,4 +1,5 @@
 /** The sorted set commands, except the blocking pops and those that combine several sets. */
+import { NameMap, NameSet } from "../../base/name-map.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { NIL_ARRAY } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
@@ -77,7 +78,7 @@ function add(
   }
   const place = placeOf(SortedSet, keyspace, db, key);
   if ("text" in place) return place;
-  const wanted = new Map<string, number>();
+  const wanted = new NameMap<number>();
   let added = 0;
   let changed = 0;
   let last: number | null = null;
@@ -113,7 +114,7 @@ function adding(fixed: readonly AddOption[]): Run {
 }
 
 function remove({ value: set, ...place }: Place<SortedSet>, members: readonly string[]): Reply {
-  const found = [...new Set(members)].flatMap((member) => {
+  const found = [...new NameSet(members)].flatMap((member) => {
     const score = set.scoreOf(member);
     return score === null ? [] : [{ member, score }];
   });

@@ -1,5 +1,6 @@
 /** LOCK.ACQUIREALL, which acquires several locks atomically. */
 import { LOCK_KEYS_MAX } from "../../base/limits.ts";
+import { NameSet } from "../../base/name-map.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import type { LockAcquireAllOperation } from "../../machine/locks/lock-operation.ts";
 import { acquireAllOperation } from "../../machine/locks/lock-operation.ts";
@@ -30,7 +31,7 @@ function parseAcquireAll(
   const form = { name: "lock.acquireall", db, ownerIndex, tickets: false, inScript };
   const claim = parseClaim(args, form);
   if (claim.kind === "error") return claim;
-  const keys = [...new Set(args.slice(2, ownerIndex))];
+  const keys = [...new NameSet(args.slice(2, ownerIndex))];
   return acquireAllOperation(claim, { keys, provisional: false, sequence: claim.sequence }, claim);
 }
 

@@ -16,6 +16,7 @@ import {
   PATTERN_COMPARISONS_MAX,
   VALUE_BYTES_MAX,
 } from "../../base/limits.ts";
+import { NameSet } from "../../base/name-map.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
@@ -231,9 +232,9 @@ function matching(names: Iterable<string>, db: number, pattern?: string): Reply 
 
 /** Merges the nodes' lists of names and removes duplicates. */
 function union(answers: readonly Reply[]): readonly Reply[] {
-  const names = new Set<Reply>();
+  const names = new NameSet();
   for (const answered of answers) {
-    if (Array.isArray(answered)) for (const name of answered as readonly Reply[]) names.add(name);
+    if (Array.isArray(answered)) for (const name of answered as readonly string[]) names.add(name);
   }
   return [...names];
 }

@@ -6,6 +6,7 @@
  * whole transaction.
  */
 import { ENTRY_OPERATIONS_MAX, OPERATION_BYTES_MAX, WATCHED_BYTES_MAX } from "../../base/limits.ts";
+import { NameMap } from "../../base/name-map.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isLimitError, OK, status } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
@@ -220,7 +221,7 @@ function planWatch(args: readonly string[], session: Session): Plan {
   if (session.transaction !== null) return answer(errors.WATCH_INSIDE_MULTI);
   const { db } = session;
   const keys = args.slice(1);
-  const watched = (session.watched ??= { keys: new Map<string, WatchedKey>(), bytes: 0 });
+  const watched = (session.watched ??= { keys: new NameMap<WatchedKey>(), bytes: 0 });
   // Each key is stored twice: in the map's key and in its value.
   const bytes = keys.reduce((sum, { length }) => sum + 2 * length + OVERHEAD_BYTES, 0);
   if (watched.bytes + bytes > WATCHED_BYTES_MAX) {

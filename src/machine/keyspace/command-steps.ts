@@ -3,6 +3,7 @@
  * it. Each is charged at one place that all commands pass. `npm run bench:scripts` checks them against CPU time.
  */
 import { KEY_BYTES_MAX } from "../../base/limits.ts";
+import { HASHED_BYTES_MAX } from "../../base/name-map.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 
 /** Returns the extra steps for a write, which also creates events and records for a rollback. */
@@ -17,9 +18,6 @@ const SHORT_BYTES = 128;
 
 /** The steps for creating a key, and for removing it in a rollback. */
 export const KEY_STEPS = 320;
-
-/** V8 hashes a longer string only by its length, so a `Map` compares it with all other keys of that length. */
-const HASHED_BYTES_MAX = 16_383;
 
 export function isLongName({ length }: string): boolean {
   return length > HASHED_BYTES_MAX && length <= KEY_BYTES_MAX;

@@ -1,4 +1,5 @@
 /** The apply functions of SET, GET, INCR, APPEND and their variants. */
+import { NameSet } from "../../base/name-map.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import {
@@ -143,7 +144,7 @@ function isAnyTaken(keyspace: Keyspace, { db, keys, values }: OperationOf<"mset"
 function multiSetRefusal(keyspace: Keyspace, operation: OperationOf<"mset">): ErrorReply | null {
   const { db } = operation;
   let promised = 0;
-  const missing = new Set<string>();
+  const missing = new NameSet();
   for (const [index, key] of operation.keys.entries()) {
     const item = keyspace.lookup(db, key);
     if (item === null) missing.add(key);

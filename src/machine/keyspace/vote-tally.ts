@@ -13,6 +13,7 @@
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import { DATABASES, REDLOCK_LOCKS_DATABASE, REDLOCK_RECOUNT_MAX } from "../../base/limits.ts";
+import { NameMap, NameSet } from "../../base/name-map.ts";
 import type { EventRecorder } from "../event-recorder.ts";
 import type { Ending } from "../locks/keyspace-port.ts";
 import { isLock, lockOf } from "../locks/lock-facts.ts";
@@ -48,9 +49,9 @@ interface Change {
 export class VoteTally {
   readonly #keyspace: TallyHost;
   /** The keys whose Redlock votes must be recounted. Empty between operations. */
-  readonly #changed = new Map<string, Change>();
+  readonly #changed = new NameMap<Change>();
   /** The keys that the running operation may have locked through both the main port and the Redlock ports. */
-  readonly #created = new Set<string>();
+  readonly #created = new NameSet();
 
   constructor(keyspace: TallyHost) {
     this.#keyspace = keyspace;

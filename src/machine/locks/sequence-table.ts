@@ -13,6 +13,7 @@ import {
   SEQUENCE_TOMBSTONES_MEMORY_SHARE,
   SEQUENCES_PER_HOLD_MAX,
 } from "../../base/limits.ts";
+import { NameMap } from "../../base/name-map.ts";
 import { SortedList } from "../../base/sorted-list.ts";
 import { PerDatabase } from "../keyspace/per-database.ts";
 import { BucketIndex } from "../moves/bucket-index.ts";
@@ -28,7 +29,7 @@ type RequestId = Pick<Waiter, "node" | "boot" | "request">;
 
 class ActiveRecords {
   /** By {@link ownerKey}. Do not rely on the iteration order, which can differ between replicas. */
-  readonly byOwner = new Map<string, Set<SequenceRecord>>();
+  readonly byOwner = new NameMap<Set<SequenceRecord>>();
   bytes = 0;
 }
 
@@ -42,7 +43,7 @@ export class SequenceTable {
   readonly #host: KeyspacePort;
   readonly #findLock: (db: number, key: string) => Lock | null;
   /** By {@link recordKey}. Do not rely on the iteration order, which can differ between replicas. */
-  readonly all = new Map<string, SequenceRecord>();
+  readonly all = new NameMap<SequenceRecord>();
   readonly bySlot = new BucketIndex(
     () => this.all.values(),
     ({ key }: SequenceRecord) => [key],

@@ -7,6 +7,7 @@
  * the lock for that owner. This also covers scripts, which receive the owner as an argument.
  */
 import type { Millis } from "../../base/ids.ts";
+import { NameMap } from "../../base/name-map.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
@@ -71,12 +72,12 @@ export class LockLog {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #write: (line: LockLogLine) => void;
   /** The client of the latest request, by lock and owner. */
-  readonly #requests = new Map<string, { client: LockLogClient; key: string }>();
+  readonly #requests = new NameMap<{ client: LockLogClient; key: string }>();
   /** Waits and holds are ordered oldest first, so a check can stop at the first one below the threshold. */
   readonly #waits = new Map<LockLogClient, Timed>();
-  readonly #holds = new Map<string, Timed>();
+  readonly #holds = new NameMap<Timed>();
   /** The holds that were already logged. Their end is logged too. */
-  readonly #longHolds = new Map<string, Timed>();
+  readonly #longHolds = new NameMap<Timed>();
   readonly #events: EventSource;
   readonly #filter: EventFilter<LockEvent["kind"]> = {
     kinds: ["acquired", ...HOLD_END_KINDS],

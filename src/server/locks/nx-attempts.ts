@@ -7,6 +7,7 @@
  */
 import { present } from "../../base/assert.ts";
 import { EXPIRE_MS_MAX, SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
+import { NameSet } from "../../base/name-map.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import type { SetOperation } from "../../machine/operation.ts";
@@ -92,7 +93,7 @@ export class AcquireScripts {
     const { granted, busy, thirdArgument = third } = script;
     if (third !== thirdArgument) return null;
     if (granted !== "key-count") return { db, keys: keys.slice(0, 1), value, ttlMs, granted, busy };
-    const distinct = keys.length === 1 ? keys : [...new Set(keys)];
+    const distinct = keys.length === 1 ? keys : [...new NameSet(keys)];
     return { db, keys: distinct, value, ttlMs, granted: keys.length, busy };
   }
 

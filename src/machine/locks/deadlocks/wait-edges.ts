@@ -13,6 +13,7 @@
  * To compare all modes in the same way, a shared request counts as one of two permits, and an exclusive one as both.
  */
 import { LOCK_EDGES_LOOKED_MAX } from "../../../base/limits.ts";
+import { NameSet } from "../../../base/name-map.ts";
 import { limitOf } from "../grant.ts";
 import type { LockMode } from "../lock-operation.ts";
 import type { Holder, Lock, Waiter } from "../lock-records.ts";
@@ -268,7 +269,7 @@ function distinct(blockers: readonly Blocker[]): readonly Blocker[] {
       return true;
     });
   }
-  const seen = new Set<string>();
+  const seen = new NameSet();
   return blockers.filter(({ owner, token, lock }) => {
     const name = `${token} ${lock.row} ${owner}`;
     if (seen.has(name)) return false;

@@ -23,6 +23,7 @@ import {
   COLLECTION_RENEWALS_MAX,
   STATE_DATABASES,
 } from "../../../base/limits.ts";
+import { NameMap } from "../../../base/name-map.ts";
 import { FEATURES } from "../../feature-level.ts";
 import type { Item } from "../../keyspace/item.ts";
 import { isDue } from "../../keyspace/item.ts";
@@ -82,7 +83,7 @@ const SCANS_PER_FIELD_HOLDER = 6;
 export class CollectionLocks {
   readonly #host: Host;
   readonly #notifier: LockNotifier;
-  readonly #pending = new Map<string, Changes>();
+  readonly #pending = new NameMap<Changes>();
 
   constructor(host: Host, notifier: LockNotifier) {
     this.#host = host;

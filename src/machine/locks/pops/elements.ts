@@ -7,6 +7,7 @@
  */
 import type { Millis } from "../../../base/ids.ts";
 import { LOCK_WAITERS_MAX } from "../../../base/limits.ts";
+import { NameSet } from "../../../base/name-map.ts";
 import type { Reply } from "../../../base/reply.ts";
 import { queueFull, WRONG_TYPE } from "../../error-replies.ts";
 import { FEATURES } from "../../feature-level.ts";
@@ -116,7 +117,7 @@ export function popOrWait(
     return reply;
   }
   if (waitMs === 0 || asker === null) return null;
-  return enqueue(keyspace, { db, keys: [...new Set(keys)], pop, waitMs, asker });
+  return enqueue(keyspace, { db, keys: [...new NameSet(keys)], pop, waitMs, asker });
 }
 
 function runPop(
