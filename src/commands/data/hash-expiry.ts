@@ -21,7 +21,7 @@ import {
   placeOf,
   reading,
 } from "./content-commands.ts";
-import { FIELDS, PAIRS, put, remove } from "./hash.ts";
+import { FIELDS, PAIRS, persistError, put, remove } from "./hash.ts";
 import type { FieldTtl } from "./hash-expiry-arguments.ts";
 import { EXPIRE_FORMS, parseExpire, parseFields, parseGetOrSet } from "./hash-expiry-arguments.ts";
 import type { ExpiryOption } from "./set.ts";
@@ -131,7 +131,8 @@ function set(keyspace: Keyspace, [, key = "", ...args]: readonly string[], db: n
   if (condition === "fnx" && names.some(exists)) return 0;
   if (condition === "fxx" && !names.every(exists)) return 0;
   const lease = leaseOf(keyspace, ttl);
-  const error = lease === null ? null : leaseError(place, names, lease);
+  let error = ttl === "none" ? persistError(place, pairs) : null;
+  if (lease !== null) error = leaseError(place, names, lease);
   const written = error ?? put(place, pairs, "hset", ttl === "keep" ? ttl : lease);
   if (typeof written !== "number") return written;
   if (lease !== null) notifyKeyEvent(place, "hexpire");

@@ -63,11 +63,24 @@ export function put(
   return error ?? added;
 }
 
+/** Writing a field's own value without a TTL keeps its hold, so a tenant's LEASE limit rejects it like HPERSIST. */
+export function persistError(
+  { keyspace, db, value: hash }: Place<Hash>,
+  pairs: readonly string[],
+): ErrorReply | null {
+  for (let index = 0; index < pairs.length; index += 2) {
+    const field = pairs[index] ?? "";
+    if (hash.deadlineOf(field) !== 0 && hash.fields.get(field) === pairs[index + 1])
+      return keyspace.limits.checkTenantLease(db, 0);
+  }
+  return null;
+}
+
 function set(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const [name = "", key = "", ...pairs] = args;
   if (pairs.length % 2 !== 0) return errors.wrongArity(name.toLowerCase());
   const place = placeOf(Hash, keyspace, db, key);
-  return "text" in place ? place : put(place, pairs);
+  return "text" in place ? place : (persistError(place, pairs) ?? put(place, pairs));
 }
 
 function setForOk(keyspace: Keyspace, args: readonly string[], db: number): Reply {

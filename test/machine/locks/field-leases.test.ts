@@ -162,6 +162,9 @@ suite("machine/locks/field-leases", (test) => {
       "HEXPIRE h 2 FIELDS 1 f",
       "HPERSIST h FIELDS 1 f",
       "HGETEX h PERSIST FIELDS 1 f",
+      "HSET h g 1 f 1",
+      "HMSET h f 1",
+      "HSETEX h FIELDS 1 f 1",
       "HSETEX h EX 2 FIELDS 1 g 1",
       ["EVAL", script, "0"],
     ]) {
