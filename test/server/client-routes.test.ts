@@ -4,6 +4,7 @@ import { HASH_SLOTS } from "../../src/base/hash-slot.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { KeySlots, namespaceOf } from "../../src/base/key-slots.ts";
 import { FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
+import { NameMap } from "../../src/base/name-map.ts";
 import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Session } from "../../src/commands/session.ts";
@@ -156,7 +157,7 @@ suite("server/client-routes", (test) => {
       { listener: "plain" },
       { replyMode: "off" },
       { transaction: { commands: [], bytes: 0, isAborted: false } },
-      { watched: { keys: new Map(), bytes: 0 } },
+      { watched: { keys: new NameMap(), bytes: 0 } },
     ];
     for (const state of states) assert.is(errorOf("get foo", state), "", JSON.stringify(state));
   });

@@ -31,7 +31,7 @@ import { formatDouble } from "../../resp/double.ts";
 /** Adds members or updates their scores. */
 function put(
   place: Place<SortedSet>,
-  wanted: ReadonlyMap<string, number>,
+  wanted: NameMap<number>,
   event: string,
 ): ErrorReply | null {
   const { value: set } = place;
