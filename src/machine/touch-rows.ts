@@ -79,7 +79,10 @@ function* rowsBefore<T extends { readonly row: number }>(
 }
 
 /** Yields the values of the keys that the map has now, unless they have been deleted when their turn comes. */
-function* presentValues<Key, Value>(map: { keys(): Iterable<Key>; get(key: Key): Value | undefined }): Generator<Value> {
+function* presentValues<Key, Value>(map: {
+  keys(): Iterable<Key>;
+  get(key: Key): Value | undefined;
+}): Generator<Value> {
   for (const key of [...map.keys()]) {
     const value = map.get(key);
     if (value !== undefined) yield value;

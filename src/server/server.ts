@@ -435,7 +435,8 @@ export class Server {
     if (this.#dispatch === null || connection.lifecycle.isEnding) return;
     if (this.#evacuation?.delays(args, connection, this.#host) !== true)
       this.#dispatch(args, connection);
-    else if (this.#stopping) connection.dismiss();
+    // An HTTP client hears no announcement that would move it, so closing gives it a 503 response.
+    else if (this.#stopping || connection.session.rated !== "each") connection.dismiss();
   }
 
   #takeEarly(): [Socket, ListenerKind][] {

@@ -29,11 +29,7 @@ import { KEY, keyAt, oneOf, token } from "../spec.ts";
 import { formatDouble } from "../../resp/double.ts";
 
 /** Adds members or updates their scores. */
-function put(
-  place: Place<SortedSet>,
-  wanted: NameMap<number>,
-  event: string,
-): ErrorReply | null {
+function put(place: Place<SortedSet>, wanted: NameMap<number>, event: string): ErrorReply | null {
   const { value: set } = place;
   const changed = [...wanted].filter(([member, score]) => !Object.is(set.scoreOf(member), score));
   if (changed.length === 0) return null;
