@@ -1,9 +1,11 @@
-/** `npm run bench:publish -- FILE…`: writes the tables of `docs/benchmarks.md` from the files of `--json`. */
+/** `npm run bench:publish -- FILE…`: writes the manual's benchmark tables from the files of `--json`. */
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Report } from "../results.ts";
-import { withResults } from "./page.ts";
+import { hasResults, withResults } from "./page.ts";
 
-const page = new URL("../../docs/benchmarks.md", import.meta.url);
+const PAGES = ["benchmarks", "isolation-benchmarks"].map(
+  (name) => new URL(`../../docs/${name}.md`, import.meta.url),
+);
 
 function readReport(path: string): Report {
   const text = readFileSync(path, "utf8");
@@ -14,7 +16,10 @@ function readReport(path: string): Report {
 
 try {
   const reports = process.argv.slice(2).map(readReport);
-  writeFileSync(page, withResults(readFileSync(page, "utf8"), reports));
+  const pages = PAGES.filter((page) => hasResults(readFileSync(page, "utf8"), reports));
+  if (pages.length === 0)
+    throw new Error("name files of npm run bench -- --json that have a table of the manual");
+  for (const page of pages) writeFileSync(page, withResults(readFileSync(page, "utf8"), reports));
 } catch (thrown) {
   console.error(`bench:publish: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
   process.exitCode = 1;

@@ -24,6 +24,13 @@ export function withResults(page: string, reports: readonly Report[]): string {
   });
 }
 
+/** True if the reports have results for any table of the page. */
+export function hasResults(page: string, reports: readonly Report[]): boolean {
+  return [...page.matchAll(BLOCK)].some(
+    ([, name = ""]) => name !== "setting" && resultsOf(name, reports) !== null,
+  );
+}
+
 function settingOf({ versions, machine }: Report): string {
   const hardware = `${machine.cores} cores (${machine.processor}) and ${Math.round(machine.memoryGigabytes)} GB of memory`;
   return `These results are of Paxlock ${versions.paxlock} on Node.js ${versions.node.slice(1)}, on one Linux machine with ${hardware}.`;

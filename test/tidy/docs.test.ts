@@ -360,14 +360,17 @@ suite("tidy/docs: references", (test) => {
   });
 
   test("benchmark results come with command, date and machine", () => {
-    const page = readText("docs/benchmarks.md");
-    const sources = page
-      .split("\n\n")
-      .flatMap((part, index, parts) => (/^\|/m.test(part) ? [parts[index + 1] ?? ""] : []));
+    for (const page of ["docs/benchmarks.md", "docs/isolation-benchmarks.md"].map((path) =>
+      readText(path),
+    )) {
+      const sources = page
+        .split("\n\n")
+        .flatMap((part, index, parts) => (/^\|/m.test(part) ? [parts[index + 1] ?? ""] : []));
 
-    assert.ok(sources.length > 0);
-    assert.match(page, /<!-- bench: setting -->\n\n.* cores/);
-    for (const source of sources) assert.match(source, /^`npm run bench .*`, 20\d\d-\d\d-\d\d$/);
-    assert.not.match(page, "--short");
+      assert.ok(sources.length > 0);
+      assert.match(page, /<!-- bench: setting -->\n\n.* cores/);
+      for (const source of sources) assert.match(source, /^`npm run bench .*`, 20\d\d-\d\d-\d\d$/);
+      assert.not.match(page, "--short");
+    }
   });
 });
