@@ -1,7 +1,6 @@
 /** The hash data type. Fields are kept in insertion order. */
 import type { Millis } from "../../base/ids.ts";
 import { ELEMENT_OVERHEAD_BYTES, FIELD_LEASE_BYTES, LEASED_HASH_BYTES } from "../../base/limits.ts";
-import type { Ending } from "../locks/keyspace-port.ts";
 import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 import { purgeDeleted } from "./deleted-entries.ts";
@@ -111,7 +110,7 @@ export class Hash implements Content {
   }
 
   /** Sets a field and keeps its TTL, or deletes both if `value` is null. For `ending`, see {@link ContentChange}. */
-  put(field: string, value: string | null, ending?: Ending): ContentChange {
+  put(field: string, value: string | null, ending?: ContentChange["ending"]): ContentChange {
     const before = this.fields.get(field) ?? null;
     const growth = this.growthOf(field, value);
     if (value === null) this.#removals += 1;

@@ -5,7 +5,6 @@
  * modify it through `content-commands.ts`.
  */
 import type { NotificationClass } from "../events.ts";
-import type { Ending } from "../locks/keyspace-port.ts";
 import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
 import type { FieldLeases } from "./field-leases.ts";
 
@@ -37,7 +36,7 @@ export interface ContentChange {
   /** The field or member that changed, for the types that can be locks. */
   readonly element?: string;
   /** Set if the change ends the hold of a field in a hash with {@link Content.leases}. */
-  readonly ending?: Ending | undefined;
+  readonly ending?: "released" | "expired" | "broken" | undefined;
   /** True if the change has created {@link Content.leases}, so that other rules now determine the holders. */
   readonly isFirstLease?: boolean;
 }
