@@ -9,7 +9,7 @@ import type { PeersReport } from "./peers/results.ts";
 import type { ComparisonRow, FigureRow, LoadRow } from "./report.ts";
 import type { ScaleRow } from "./scale.ts";
 import type { SoakRow } from "./soak/soak.ts";
-import type { TenantRow } from "./tenants/table.ts";
+import type { TenantRow } from "./tenants/results.ts";
 
 export interface Report {
   readonly date: string;

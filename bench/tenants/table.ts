@@ -1,30 +1,12 @@
-/** The results of the tenant benchmark. */
+/** Formats the results of the tenant benchmark. */
 import type { Table } from "../manual/table.ts";
 import { rounded } from "../manual/table.ts";
 import { table } from "../report.ts";
 import { summarize } from "../statistics.ts";
+import type { Round, TenantRow } from "./results.ts";
 
 const SLOWDOWN_MAX = 3;
 const WAIT_MS_MAX = 300;
-
-/** What the quiet tenant has noticed in one round. */
-export interface Round {
-  /** The p99 latency from the third second on, with and without the noisy tenant. */
-  readonly p99Ms: number;
-  readonly undisturbedMs: number;
-  readonly longestMs: number;
-  readonly errors: number;
-  readonly lostLocks: number;
-  readonly elections: number;
-  /** The CPU time of all nodes. */
-  readonly cpuMs: number;
-}
-
-export interface TenantRow {
-  readonly workload: string;
-  readonly groups: number;
-  readonly rounds: Round[];
-}
 
 const HEAD = [
   "other tenant's workload",

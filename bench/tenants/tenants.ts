@@ -17,7 +17,8 @@ import { encodeCommand, RespClient } from "../../test/support/resp-client.ts";
 import { RespError } from "../../test/support/resp3-reader.ts";
 import { processorSeconds } from "../machine.ts";
 import { quantile } from "../statistics.ts";
-import { tenantsTable, type Round, type TenantRow } from "./table.ts";
+import type { Round, TenantRow } from "./results.ts";
+import { tenantsTable } from "./table.ts";
 import { WORKLOADS } from "./workloads.ts";
 
 export interface TenantsRun {
