@@ -163,10 +163,22 @@ suite("server/tenant-gate", (test) => {
     assert.is(stage.started.length, TENANT_WINDOW_START);
   });
 
+  test("after a delay, the waiting commands start gradually", () => {
+    const stage = Object.assign(new Stage(), { delayMs: 100 });
+    for (let n = 0; n < 100; n += 1) stage.send(PUBLISH);
+    stage.delayMs = 0;
+    stage.wait(50);
+    assert.is(stage.started.length, 5 * TENANT_WINDOW_START);
+    stage.wait(300);
+    assert.is(stage.started.length, 100);
+  });
+
   test("scripts without a reply do not stop the later ones, and a renewal goes first", () => {
     const stage = new Stage();
     for (let n = 0; n < 10; n += 1) stage.send(SCRIPT);
     stage.send(RENEW.with(0, "eval"));
+    stage.wait(250);
+    assert.is(stage.started.length, TENANT_WINDOW_START, "the first scripts may only be slow");
     stage.wait(100);
     assert.equal([stage.started.length, stage.started.indexOf("eval")], [11, TENANT_WINDOW_START]);
   });

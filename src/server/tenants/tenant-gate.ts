@@ -5,7 +5,11 @@
  * room in the `TenantWindow`. Commands that manage locks draw on the `LockReserve` instead of waiting or failing.
  */
 import type { Millis } from "../../base/ids.ts";
-import { TENANT_CPU_DEBT_MS_MAX, TENANT_LOCK_DELAY_MS_MAX } from "../../base/limits.ts";
+import {
+  TENANT_CPU_DEBT_MS_MAX,
+  TENANT_LOCK_DELAY_MS_MAX,
+  TENANT_WINDOW_START,
+} from "../../base/limits.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
 import { argumentsCost } from "../../commands/access/tenant-cost.ts";
 import type { ServerPort } from "../../commands/server-port.ts";
@@ -21,6 +25,10 @@ import { TenantWindow } from "./tenant-window.ts";
 
 /** How often waiting commands are checked. */
 const CHECK_MS: Millis = 10;
+
+/** After a delay, the commands that may start per check rise by one this often, until the ramp ends. */
+const RAMP_STEP_MS: Millis = 100;
+const RAMP_MS: Millis = 1_000;
 
 /** A tenant with this delay keeps causing work through the reserve, which is therefore rationed. */
 const RATIONED_DELAY_MS: Millis = 0.75 * TENANT_CPU_DEBT_MS_MAX;
@@ -62,6 +70,9 @@ export class TenantGate {
   readonly #behindSinceMs = new WeakMap<Connection, Millis>();
   readonly #lockUsers = new WeakSet<Connection>();
   #delayMs: Millis = 0;
+  /** When the tenant was last found to be delayed. */
+  #delayedAtMs = -Infinity;
+  #startsSinceCheck = 0;
   /** True if RATE has stopped a delayed command since the last check. */
   #isAtRate = false;
   #hasTimer = false;
@@ -112,9 +123,14 @@ export class TenantGate {
   }
 
   #admit(request: Request): Admission | "wait" {
-    if (this.#delayMs > 0 && !this.#draw(request)) return this.#waitOrReject(request);
     const { name, use, connection } = request;
-    if (this.#window.isFull && WINDOWED.has(name)) return "wait";
+    const isRamped = use !== "upkeep" || WINDOWED.has(name);
+    const hasRoom = !(this.#window.isFull && WINDOWED.has(name)) && (!isRamped || this.#fitsRamp());
+    // A script draws on the reserve only when it can start, because its weight may still rise.
+    if (use === "upkeep" && !hasRoom) return "wait";
+    if (this.#delayMs > 0 && !this.#draw(request)) return this.#waitOrReject(request);
+    if (!hasRoom) return "wait";
+    if (isRamped) this.#startsSinceCheck += 1;
     // A delay may itself have caused the burst after it. Such a burst is spread out and not rejected.
     const waitsForRate = request.isLarge || this.#behindSinceMs.has(connection);
     if (!waitsForRate && use !== "upkeep") return "unchecked";
@@ -129,6 +145,14 @@ export class TenantGate {
     this.#isAtRate = true;
     this.#checkLater();
     return this.#waitOrReject(request);
+  }
+
+  /** Without a ramp, all delayed commands would start before the first of them has been charged. */
+  #fitsRamp(): boolean {
+    const sinceMs = this.#host.clock.monotonicMs() - this.#delayedAtMs;
+    if (sinceMs >= RAMP_MS) return true;
+    this.#checkLater();
+    return this.#startsSinceCheck < TENANT_WINDOW_START + Math.floor(sinceMs / RAMP_STEP_MS);
   }
 
   /** Commands run in order, so a command is rejected if a renewal may have waited behind it for too long. */
@@ -160,6 +184,7 @@ export class TenantGate {
     const delayMs = this.#host.time.delayMs(this.#db);
     if (delayMs > 0 && this.#delayMs === 0) this.#window.restart();
     this.#delayMs = delayMs;
+    if (delayMs > 0) this.#delayedAtMs = this.#host.clock.monotonicMs();
   }
 
   #delay(request: Request): void {
@@ -177,6 +202,7 @@ export class TenantGate {
     this.#host.scheduler.after(CHECK_MS, () => {
       this.#hasTimer = false;
       this.#isAtRate = false;
+      this.#startsSinceCheck = 0;
       this.#window.widen();
       this.#check();
       if (this.#waiting.size > 0) this.#checkLater();

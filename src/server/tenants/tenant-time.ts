@@ -97,8 +97,9 @@ export class TenantTime implements TenantMeter {
   stop(db: number, mark: Millis, freeMs: Millis = 0, sha?: string): Millis {
     const elapsedMs = this.#stopwatch.stop(mark);
     // A slow script that has failed, and therefore has no free time, has probably run into its step limit.
-    this.#charge(db, elapsedMs - freeMs, sha !== undefined && freeMs === 0);
-    if (sha !== undefined) this.#scriptRan(db, sha, elapsedMs / TENANT_FREE_CPU_MS);
+    const isCertain = sha !== undefined && freeMs === 0;
+    this.#charge(db, elapsedMs - freeMs, isCertain);
+    if (sha !== undefined) this.#scriptRan(db, sha, elapsedMs / TENANT_FREE_CPU_MS, isCertain);
     return elapsedMs;
   }
 
@@ -127,12 +128,13 @@ export class TenantTime implements TenantMeter {
     });
   }
 
-  #scriptRan(db: number, sha: string, weight: number): void {
+  #scriptRan(db: number, sha: string, weight: number, isCertain: boolean): void {
     const scripts = this.#accounts.get(db)?.slowScripts;
     if (scripts === undefined) return;
     if (scripts.size > TENANT_EVALUATED_SCRIPTS_MAX) scripts.clear();
     // One slow run proves little, so a weight at most doubles.
-    if (weight > 1) scripts.set(sha, Math.min(weight, 2 * this.weightOf(db, sha)));
+    if (weight > 1)
+      scripts.set(sha, isCertain ? weight : Math.min(weight, 2 * this.weightOf(db, sha)));
     else scripts.delete(sha);
   }
 

@@ -5,12 +5,16 @@
 import { TENANT_WINDOW_START } from "../../base/limits.ts";
 import type { HeavyCounter } from "../heavy-window.ts";
 
+/** A slow script also keeps the window full for a while, and must not let in more of its kind. */
+const PATIENCE_CHECKS = 25;
+
 export class TenantWindow implements HeavyCounter {
   readonly #onRoom: () => void;
   #size = TENANT_WINDOW_START;
   #inFlight = 0;
   /** The window grows only as far as it is used, so that a slow trickle does not prepare a burst. */
   #peak = 0;
+  #checksWithoutReply = 0;
 
   constructor(onRoom: () => void) {
     this.#onRoom = onRoom;
@@ -26,13 +30,16 @@ export class TenantWindow implements HeavyCounter {
       this.#peak = Math.max(this.#peak, Math.min(this.#inFlight, this.#size));
       return;
     }
+    this.#checksWithoutReply = 0;
     if (this.#size < 2 * this.#peak) this.#size += 1;
     this.#onRoom();
   }
 
-  /** Admits one more command, so that those that wait for a failed group or for a lock do not stop the others. */
+  /** Call this periodically. If no replies come, it admits one more command, so that those that wait for a failed group or for a lock do not stop the others. */
   widen(): void {
-    if (this.isFull) this.#size = this.#inFlight + 1;
+    if (!this.isFull) return;
+    this.#checksWithoutReply += 1;
+    if (this.#checksWithoutReply > PATIENCE_CHECKS) this.#size = this.#inFlight + 1;
   }
 
   restart(): void {
