@@ -440,7 +440,7 @@ export const TENANT_REQUEST_MS_MAX = 2_000;
 /**
  * Steps per request for a rate-limited tenant. Long requests delay other tenants. The limit is 2,000 × the
  * tenant's `RATE` ÷ the number of groups, but at least 1,000,000 and at most 5,000,000. Every four bytes that a script
- * stores or returns count as one more step.
+ * stores or returns count as one more step. A script may call one command per 100 steps.
  *
  * This is about 20 ms, or thousands of commands in a script.
  */
@@ -1232,7 +1232,8 @@ export const STRING_BYTES_MAX = 2 ** 29 - 24;
 export const SCRIPT_STEPS_MAX = 5_000_000;
 
 /**
- * Steps for each command of a script, where the work of commands is not counted: in old logs and in previews.
+ * Steps for each command of a script in old logs and in previews. A tenant's script may call one command per this many
+ * steps of its limit.
  */
 export const SCRIPT_COMMAND_STEPS = 100;
 

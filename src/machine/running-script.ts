@@ -2,6 +2,7 @@
 import type { KeySlot } from "../base/key-slots.ts";
 import { commandSteps, writeSteps } from "./keyspace/command-steps.ts";
 import { keySlot } from "../base/key-slots.ts";
+import { SCRIPT_COMMAND_STEPS } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isLimitError, OK } from "../base/reply.ts";
 import {
@@ -35,6 +36,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
   readonly #access: string | undefined;
   readonly #keys: readonly string[];
   #readOnly: boolean;
+  #calls = 0;
   /** The current database. SELECT changes it only for the rest of the script. */
   #db: number;
   /** The slots that a confined script may touch; null for any other script. */
@@ -67,6 +69,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
   }
 
   call(args: readonly string[]): Reply {
+    this.#calls += 1;
     const reply = this.#noteLimit(this.#call(args));
     this.#keyspace.work.addToTotal(copySteps(reply));
     this.#keyspace.work.take(SCANNED_STEPS * this.#keyspace.scanned);
@@ -82,7 +85,9 @@ export class RunningScript implements ScriptHost, DirectCommands {
   }
 
   get stepsLeft(): number {
-    return this.#keyspace.work.scriptStepsLeft;
+    const { stepsMax, scriptStepsLeft } = this.#keyspace.work;
+    // A tenant's total is sized for expensive writes, and would allow far too many cheap commands.
+    return SCRIPT_COMMAND_STEPS * this.#calls > (stepsMax ?? Infinity) ? 0 : scriptStepsLeft;
   }
 
   compiled(cost: CompileCost): void {

@@ -258,6 +258,17 @@ suite("commands/tenant work", (test) => {
     assert.match(cluster.text(script, loud), IN_DEBT);
   });
 
+  test("a tenant's script may call one command per 100 steps of its limit", () => {
+    const replies = [10_000, 10_001].map((count) => {
+      const cluster = new Cluster();
+      return cluster.text(
+        ["EVAL", `for n = 1, ${count} do redis.call('ping') end return 'done'`, "0"],
+        cluster.tenant("loud", "RATE 500"),
+      );
+    });
+    assert.match(replies.join(), /^done,.*steps at the RATE/);
+  });
+
   test("the memory that a script allocates counts against its tenant's limit", () => {
     const cluster = new Cluster();
     const [loud, free] = [cluster.tenant("loud", "RATE 500"), cluster.tenant("free")];
