@@ -1227,7 +1227,7 @@ export const STRING_BYTES_MAX = 2 ** 29 - 24;
 
 /**
  * Steps of a script. A step is a fixed amount of the interpreter's work, about two simple Lua instructions. Other requests
- * wait meanwhile: an endless empty loop took 90 ms, and the [slowest generated script](../isolation-benchmarks.md#scripts) 250 ms.
+ * wait meanwhile: an endless empty loop took about 100 ms, and the [slowest generated script](../isolation-benchmarks.md#scripts) 300 ms.
  */
 export const SCRIPT_STEPS_MAX = 5_000_000;
 
