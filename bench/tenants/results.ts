@@ -1,6 +1,6 @@
 /** The results of the tenant benchmark. */
 
-/** What the quiet tenant has noticed in one round. */
+/** The quiet tenant's results in one round. */
 export interface Round {
   /** The p99 latency from the third second on, with and without the noisy tenant. */
   readonly p99Ms: number;

@@ -1094,7 +1094,7 @@ export const ENTRY_KEY_EVENTS_MAX = 65_536;
 export const TRACKED_KEYS_MAX = 262_144;
 
 /**
- * Invalidations from one log entry, per tenant. Sending more would block the node, so its tracking clients are told to
+ * Invalidations from one log entry, per tenant. Sending more would block the node, so its tracking clients must
  * drop their whole caches instead.
  */
 export const ENTRY_INVALIDATIONS_MAX = 32_768;

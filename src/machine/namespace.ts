@@ -18,7 +18,7 @@ export function isTenantDatabase(db: number): boolean {
   return db >= FIRST_TENANT_DATABASE && db < REDLOCK_LOCKS_DATABASE;
 }
 
-/** Returns `db` if it belongs to a tenant, and otherwise 0, which stands for all clients without a tenant. */
+/** Returns `db` if it belongs to a tenant, and otherwise 0, which represents all clients without a tenant. */
 export function tenantOf(db: number): number {
   return isTenantDatabase(db) ? db : 0;
 }

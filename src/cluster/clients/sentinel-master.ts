@@ -16,7 +16,7 @@ export class SentinelMaster {
   readonly #context: NodeContext;
   readonly #service: ClientService;
   readonly #report: () => void;
-  /** The election timeout, or 0 before {@link start}. Ticks stand still while this node is paused. */
+  /** The election timeout, or 0 before {@link start}. Ticks do not advance while this node is paused. */
   #timeoutTicks = 0;
   /** The tick of each peer's latest message, by node ID. */
   readonly #heardTicks: number[] = [];

@@ -6,7 +6,7 @@ import { luaValue, TYPES } from "./lua-values.ts";
 
 export interface Subject {
   readonly name: string;
-  /** A function body that uses the operands `a` to `d`. `...` stands for all of them. */
+  /** A function body that uses the operands `a` to `d`. `...` expands to all of them. */
   readonly code: string;
   /** The lists of operand types that cause no type error. */
   readonly signatures: readonly (readonly LuaType[])[];
