@@ -7,7 +7,7 @@ import { search } from "./search.ts";
 
 const USAGE = `npm run bench:scripts -- [options]
 
-  --seconds <n>    length of the search (default 60)
+  --seconds <n>    CPU time of the search (default 60)
   --seed <text>    seed of the generator (default 1)
   --level <n>      feature level (default ${FEATURE_LEVEL})
   --only <regex>   tests only the matching functions and commands, such as 'cjson|^ZADD'

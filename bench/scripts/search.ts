@@ -44,6 +44,8 @@ interface Candidate {
 const EMPTY_LOOP = scriptProgram("empty loop", "while true do end");
 const STALL_MS = 3_000;
 const SLOWEST_SHOWN = 25;
+/** A program this much slower than the empty loop is printed as soon as it is found. */
+const NOTEWORTHY_RATIO = 2.5;
 const COMPARED_ONE_IN = 8;
 
 /** The CPU time of this thread, which is what other requests would wait for on an otherwise idle machine. */
@@ -85,8 +87,9 @@ export async function search(
 
   const faults: string[] = [];
   let [programs, compared] = [0, 0];
-  const endMs = performance.now() + 1000 * seconds;
-  for (; performance.now() < endMs && candidates.length > 0; programs += 1) {
+  const noteworthyMs = NOTEWORTHY_RATIO * medianMs(EMPTY_LOOP);
+  const endMs = threadMs() + 1000 * seconds;
+  for (; threadMs() < endMs && candidates.length > 0; programs += 1) {
     const [one, other] = [random.pick(candidates), random.pick(candidates)];
     const isMutation = random.chance(1, 2);
     const candidate = isMutation && other.cpuMs > one.cpuMs ? other : one;
@@ -100,6 +103,8 @@ export async function search(
         const again = run(program);
         if (again.digest !== result.digest) throw new Error("a second run differs");
         const cpuMs = Math.min(result.cpuMs, again.cpuMs);
+        if (cpuMs > Math.max(candidate.cpuMs, noteworthyMs))
+          progress(`# ${program.subject}: ${cpuMs.toFixed(0)} ms\n${describe(program)}\n`);
         if (cpuMs > candidate.cpuMs) Object.assign(candidate, { choices, cpuMs });
       }
       if (others.length > 0 && random.chance(1, COMPARED_ONE_IN)) {
