@@ -1,4 +1,4 @@
-/** Fills the blocks between `<!-- bench: NAME -->` and `<!-- /bench -->` with results of one version on one machine. */
+/** Fills the blocks between `<!-- bench: NAME -->` and `<!-- /bench -->` with results of one machine. */
 import type { Report } from "../results.ts";
 import { CAPACITY } from "./capacity.ts";
 import { COMPARISONS } from "./comparisons.ts";
@@ -6,7 +6,7 @@ import type { Table } from "./table.ts";
 
 const BLOCK = /^<!-- bench: (\S+) -->\n[^]*?^<!-- \/bench -->$/gm;
 
-/** A block without new results stays as it is, unless the version or the machine has changed. */
+/** A block without new results stays as it is, unless the machine has changed. */
 export function withResults(page: string, reports: readonly Report[]): string {
   const [setting, other] = new Set(reports.map(settingOf));
   if (setting === undefined) throw new Error("name the files that npm run bench -- --json wrote");
@@ -20,7 +20,7 @@ export function withResults(page: string, reports: readonly Report[]): string {
     const body = name === "setting" ? setting : resultsOf(name, reports);
     if (body !== null) return `<!-- bench: ${name} -->\n\n${body}\n\n<!-- /bench -->`;
     if (page.includes(setting)) return block;
-    throw new Error(`the table "${name}" is of another version or machine; measure it too`);
+    throw new Error(`the table "${name}" is of another machine; measure it too`);
   });
 }
 
@@ -31,9 +31,9 @@ export function hasResults(page: string, reports: readonly Report[]): boolean {
   );
 }
 
-function settingOf({ versions, machine }: Report): string {
+function settingOf({ machine }: Report): string {
   const hardware = `${machine.cores} cores (${machine.processor}) and ${Math.round(machine.memoryGigabytes)} GB of memory`;
-  return `These results are of Paxlock ${versions.paxlock} on Node.js ${versions.node.slice(1)}, on one Linux machine with ${hardware}.`;
+  return `These results are from one Linux machine with ${hardware}.`;
 }
 
 /** Uses the last report that has the table. */
@@ -44,7 +44,8 @@ function resultsOf(name: string, reports: readonly Report[]): string | null {
     const table = tableOf(report);
     if (table.rows.length === 0) continue;
     const command = report.command.replace(/ --(json|svg|dir)[ =]\S+/g, "");
-    return `<!-- prettier-ignore -->\n${markdown(table)}\n\n\`${command}\`, ${report.date.slice(0, 10)}`;
+    const versions = `Paxlock ${report.versions.paxlock} on Node.js ${report.versions.node.slice(1)}`;
+    return `<!-- prettier-ignore -->\n${markdown(table)}\n\n\`${command}\`, ${versions}, ${report.date.slice(0, 10)}`;
   }
   return null;
 }

@@ -1,4 +1,4 @@
-/** The manual's benchmark tables come from reports of one version on one machine. */
+/** The manual's benchmark tables come from reports of one machine. */
 import * as assert from "uvu/assert";
 import { withResults } from "../../bench/manual/page.ts";
 import type { Report } from "../../bench/results.ts";
@@ -29,16 +29,21 @@ const tenants = [{ workload: "scans", groups: 8, rounds }];
 const filled = (): string => withResults(PAGE, [report({ memory }), report({ tenants })]);
 
 suite("bench/manual", (test) => {
-  test("a table has its values, command and date, but no path", () => {
-    assert.match(filled(), "| 120 MB |\n\n`npm run bench -- memory`, 2026-01-02");
+  test("a table has its values, command, versions and date, but no path", () => {
+    assert.match(
+      filled(),
+      "| 120 MB |\n\n`npm run bench -- memory`, Paxlock 0.9.0 on Node.js 20.1.0, 2026-01-02",
+    );
     assert.match(filled(), "| scans, 8 groups | 4 ms | 2.0 times | 90 ms | 3 | 0 | 0 |");
   });
 
-  test("a table without new results stays only if version and machine are the same", () => {
+  test("a table without new results keeps its version, and stays only if the machine is the same", () => {
     assert.is(withResults(filled(), [report({ memory })]), filled());
     const newer = report({ memory, versions: { node: "v20.1.0", paxlock: "0.10.0" } });
-    assert.throws(() => withResults(filled(), [newer]), /"tenants" is of another version/);
-    assert.throws(() => withResults(PAGE, [newer, report({ tenants })]), /files disagree/);
+    assert.is(withResults(filled(), [newer]), filled().replace("0.9.0", "0.10.0"));
+    const larger = report({ memory, machine: { processor: "CPU", cores: 4, memoryGigabytes: 8 } });
+    assert.throws(() => withResults(filled(), [larger]), /"tenants" is of another machine/);
+    assert.throws(() => withResults(PAGE, [larger, report({ tenants })]), /files disagree/);
   });
 
   test("short and failed runs are rejected", () => {
