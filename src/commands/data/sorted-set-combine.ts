@@ -29,14 +29,17 @@ type Use = "stored" | "shown" | "counted";
 
 type Scores = ReadonlyMap<string, number>;
 
+const NO_SCORES: Scores = new Map();
+
 /** Returns the members with their scores. A missing key has none. */
 function scoresOf(content: MemberSet | SortedSet | undefined): Scores {
-  if (content === undefined) return new Map();
+  if (content === undefined) return NO_SCORES;
   if (content instanceof MemberSet) return new Map([...content.members].map((one) => [one, 1]));
   return new Map(content.sorted.slice().map(({ member, score }) => [member, score]));
 }
 
 interface Options {
+  /** Empty if all weights are 1. */
   readonly weights: readonly number[];
   readonly aggregate: "sum" | "min" | "max";
   readonly withScores: boolean;
@@ -59,7 +62,7 @@ function combined(
   way: Way,
   use: Use,
 ): Combined | ErrorReply {
-  const [counted = "", ...rest] = args;
+  const [counted, rest] = [args[0] ?? "", args.slice(1)];
   const count = parseInteger(counted);
   if (count === null) return errors.NOT_AN_INTEGER;
   if (count < 1) return errors.noInputKeys(name.toLowerCase());
@@ -73,14 +76,15 @@ function combined(
     if (!(content instanceof MemberSet || content instanceof SortedSet)) return errors.WRONG_TYPE;
     known.set(key, content);
   }
+  const contents = keys.map((key) => known.get(key));
   const tooMany = combinedError(
     keyspace,
-    keys.flatMap((key) => known.get(key) ?? []),
+    contents.filter((content) => content !== undefined),
   );
   if (tooMany !== null) return tooMany;
   const options = parseOptions(rest.slice(keys.length), keys.length, way, use);
   if ("text" in options) return options;
-  const sources = keys.map((key) => scoresOf(known.get(key)));
+  const sources = contents.map(scoresOf);
   const result = way === "diff" ? difference(sources) : combine(sources, way, options);
   return { ...options, result };
 }
@@ -92,7 +96,7 @@ function parseOptions(
   use: Use,
 ): Options | ErrorReply {
   const weighs = way !== "diff" && use !== "counted";
-  let weights: readonly number[] = Array.from({ length: keys }, () => 1);
+  let weights: readonly number[] = [];
   let aggregate: Options["aggregate"] = "sum";
   let withScores = false;
   let limit = 0;
