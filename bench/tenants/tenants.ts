@@ -44,6 +44,15 @@ const MAX_CLIENTS = 1_000;
 const INTERVAL_MS = 4;
 const DURATION_MS = 5_000;
 const SHORT_DURATION_MS = 200;
+const WARM_UP_MS = 10_000;
+/** Takes and releases locks with the commands that the scripts of lock libraries use. */
+const LOCKING = `local lock, queue, latch = '{' .. KEYS[1] .. '}l', '{' .. KEYS[1] .. '}q', '{' .. KEYS[1] .. '}u'
+  for i = 1, 8 do
+    redis.call('zadd', queue, i, 'owner' .. i)
+    redis.call('hincrby', lock, 'owner', 1)
+    redis.call('set', latch, 1, 'px', 1000)
+  end
+  return redis.call('del', lock, queue, latch)`;
 /** The opening burst: the first two of five seconds. */
 const OPENING_PART = 0.4;
 /** The quiet tenant holds one lock per node, and renews it after a third of its lease. */
@@ -98,6 +107,7 @@ async function measureRound(
   const durationMs = run.short ? SHORT_DURATION_MS : DURATION_MS;
   const admin = await cluster.node(1).client();
   await addTenant(admin, "quiet");
+  if (!run.short) await warmUp(cluster);
   await command(admin, "TENANT", "SET", "quiet", "RATE", 4 * RATE);
   // Connections that have not logged in are the default user's unless it has a password.
   await command(admin, "ACL", "SETUSER", "default", ">default");
@@ -116,6 +126,22 @@ async function measureRound(
     // Closes its connections, whose buffered requests would disturb the next workload.
     await command(admin, "ACL", "DELUSER", `noisy-${index}`);
   }
+}
+
+/** A new node is slow while it compiles its code, which would raise the undisturbed latency and flatter the ratios. */
+async function warmUp(cluster: PaxlockCluster): Promise<void> {
+  const endMs = performance.now() + WARM_UP_MS;
+  await Promise.all(
+    cluster.ids.map(async (id) => {
+      const client = await logIn(cluster, id, "quiet");
+      while (performance.now() < endMs) {
+        const key = randomUUID();
+        await client.call("SET", key, "me", "NX", "PX", 50);
+        await client.call("EVAL", LOCKING, 1, key);
+      }
+      client.close();
+    }),
+  );
 }
 
 /** Starts the noisy tenant, if any, and measures what the quiet one notices. */
