@@ -28,6 +28,18 @@ const SHORT_NUMBER_LIMIT = 2 ** 52;
 /** Ranges up to this length are copied byte by byte. */
 const SHORT_RANGE = 32;
 
+/** Node copies a longer text many times faster than a loop does. */
+const SHORT_TEXT = 1024;
+
+type TextCopier = (text: string, target: Uint8Array, start: number) => void;
+
+let copyText: TextCopier | null = null;
+
+/** Gives all writers a faster way to copy long texts. It must write the low byte of each character. */
+export function useTextCopier(copier: TextCopier): void {
+  copyText = copier;
+}
+
 /** The first byte of the long `number` encoding. It is odd, whereas the short encoding starts with an even byte. */
 const LONG_NUMBER = 1;
 
@@ -152,6 +164,7 @@ export class ByteWriter {
     const length = value.length;
     this.varint(length);
     this.reserve(length);
+    if (length > SHORT_TEXT && copyText !== null) return this.#longText(value, copyText);
     const view = this.#view;
     const start = this.#length;
     let seen = 0;
@@ -171,6 +184,13 @@ export class ByteWriter {
     }
     assert(seen <= 0xff, "text takes one character per byte");
     this.#length = start + length;
+    return value;
+  }
+
+  #longText(value: string, copy: TextCopier): string {
+    assert(!/[\u0100-\uffff]/.test(value), "text takes one character per byte");
+    copy(value, this.#bytes, this.#length);
+    this.#length += value.length;
     return value;
   }
 

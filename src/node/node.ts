@@ -4,6 +4,8 @@
  */
 import { randomBytes } from "node:crypto";
 import type { Writable } from "node:stream";
+import { useTextCopier } from "../base/bytes.ts";
+import { copyLatin1 } from "../resp/latin-buffer.ts";
 import { seedKeyMaps } from "../base/key-map.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Settings } from "../config/settings.ts";
@@ -60,6 +62,7 @@ export async function startNode(
   const settings = createSettings(configuration, log);
   const memory = memoryLimits();
   seedKeyMaps(randomBytes(4).readInt32LE());
+  useTextCopier(copyLatin1);
   const server = new Server({
     clock: systemClock,
     scheduler: systemScheduler,

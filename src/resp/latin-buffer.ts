@@ -4,8 +4,6 @@
  * These methods are faster than `toString("latin1")` and `write(…, "latin1")`, which look up the encoding on
  * every call. They have existed since Node 6, but `@types/node` omits them.
  */
-import { assert } from "../base/assert.ts";
-import type { ByteWriter } from "../base/bytes.ts";
 
 export interface LatinBuffer extends Buffer {
   /** The bytes `[start, end)` as a string of one character per byte. */
@@ -21,9 +19,7 @@ export function nativeLatin1(bytes: Uint8Array, start: number, end: number): str
   return latin1Slice.call(bytes, start, end);
 }
 
-/** Like {@link ByteWriter.text}, but many times faster for long strings. */
-export function writeLongText(writer: ByteWriter, text: string): void {
-  assert(!/[\u0100-\uffff]/.test(text), "text takes one character per byte");
-  writer.varint(text.length);
-  writer.bytes(Buffer.from(text, "latin1"));
+/** For `useTextCopier` in `base/bytes.ts`. */
+export function copyLatin1(text: string, target: Uint8Array, start: number): void {
+  Buffer.from(target.buffer, target.byteOffset, target.length).write(text, start, "latin1");
 }

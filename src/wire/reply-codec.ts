@@ -29,7 +29,6 @@ import { REPLY_DEPTH_MAX } from "../base/limits.ts";
 import type { DoubleReply, Reply } from "../base/reply.ts";
 import { NIL_ARRAY, OK, status } from "../base/reply.ts";
 import { decodeError, decodeStatus } from "../machine/result-encoding.ts";
-import { writeLongText } from "../resp/latin-buffer.ts";
 
 const NIL = 0;
 const INTEGER = 1;
@@ -52,9 +51,6 @@ const NEGATIVE_INFINITE = 17;
 const NOT_A_NUMBER = 18;
 const VERBATIM = 19;
 const PAIRS = 20;
-
-/** From this length on, a native copy is worth its temporary buffer. */
-const LONG_TEXT_BYTES = 4096;
 
 /** Reused for every reply. */
 const scratch = new ByteWriter();
@@ -88,8 +84,7 @@ function write(writer: ByteWriter, reply: Reply, depth: number): void {
     writer.u8(NIL);
   } else if (typeof reply === "string") {
     writer.u8(BULK);
-    if (reply.length < LONG_TEXT_BYTES) writer.text(reply);
-    else writeLongText(writer, reply);
+    writer.text(reply);
   } else if (typeof reply === "number") {
     writer.u8(reply < 0 ? NEGATIVE : INTEGER);
     writer.varint(Math.abs(reply));

@@ -2,8 +2,9 @@
 import * as assert from "uvu/assert";
 import fc from "fast-check";
 import { BugError } from "../../src/base/assert.ts";
-import { ByteReader, ByteWriter, latin1 } from "../../src/base/bytes.ts";
+import { ByteReader, ByteWriter, latin1, useTextCopier } from "../../src/base/bytes.ts";
 import { crc32c } from "../../src/base/crc32c.ts";
+import { copyLatin1 } from "../../src/resp/latin-buffer.ts";
 import { suite } from "../support/suite.ts";
 
 function written(write: (writer: ByteWriter) => void): Uint8Array {
@@ -33,6 +34,14 @@ suite("base/bytes", (test) => {
         assert.is(bytes.length, Math.max(1, Math.ceil(value.toString(2).length / 7)));
       }
     }
+  });
+
+  test("the native copy of a long text writes the same bytes, and rejects wide characters", () => {
+    const codes = Array.from({ length: 5_000 }, (_, index) => index % 256);
+    const text = String.fromCharCode(...codes);
+    useTextCopier(copyLatin1);
+    assert.equal([...written((writer) => writer.text(text))], [0x88, 0x27, ...codes]);
+    assert.throws(() => written((writer) => writer.text(`${text}€`)), /one character per byte/);
   });
 
   test("a varint that is overlong or above 2^53 - 1 is refused", () => {
