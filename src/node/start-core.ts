@@ -28,6 +28,7 @@ import type { Logger } from "./log.ts";
 import type { GroupParts, MachineParts } from "./recovery.ts";
 import { newGroup, newMachine, recoverGroups } from "./recovery.ts";
 import { folderRefusesWrites } from "./start-error.ts";
+import { warmScriptsForTenants } from "./warm-scripts.ts";
 
 interface CoreParts {
   readonly configuration: Configuration;
@@ -187,6 +188,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
     const startGroups = (): Promise<void> => startGroupsOf(core, configuration.directory);
     if (transport === null) await startGroups();
     else await startPeers(bootstrap, { transport, core, startGroups });
+    warmScriptsForTenants(core, scripts, systemScheduler);
     return { core, transport, bootstrap, tenantRates, changesUsers };
   } catch (thrown) {
     await transport?.close();
