@@ -198,8 +198,27 @@ export class ReplicaLoop {
     this.#parts.checkpoints.changed(group);
   }
 
+  /**
+   * Sends the commit index before the leader applies a script that may be slow. The followers then run the script at the
+   * same time. Otherwise, clients would wait for the leader's run and then for the followers'.
+   */
+  #announceIfSlow({ group, index }: Chosen): void {
+    const batch = group.isClosed || !group.paxos.isLeader ? null : group.proposals.at(index);
+    if (batch === null || group.alone) return;
+    const isSuspect = batch.changesScripts || this.#parts.budgets.entries.expectsSlowOperations;
+    if (
+      !isSuspect ||
+      !batch.operations.some(({ kind }) => kind === "eval" || kind === "transaction")
+    )
+      return;
+    for (const { id } of group.members) group.paxos.tell(id);
+    this.#collect(group);
+    this.#context.outbound.flush();
+  }
+
   #applyChosen(): void {
     const chosen = this.#chosen;
+    for (const decided of chosen) this.#announceIfSlow(decided);
     for (let index = 0; index < chosen.length; index += 1) {
       const decided = present(chosen[index], "within bounds");
       const { group } = decided;

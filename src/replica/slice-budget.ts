@@ -6,7 +6,7 @@ import type { Millis } from "../base/ids.ts";
 import { REPLY_BYTES_MAX, TENANT_FREE_CPU_MS } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
-import { isError } from "../base/reply.ts";
+import { isError, isLimitError } from "../base/reply.ts";
 import type { TenantMeter } from "../group/tenant-meter.ts";
 import type { Budget } from "../machine/machine.ts";
 import { tenantOf } from "../machine/namespace.ts";
@@ -14,6 +14,10 @@ import type { Operation } from "../machine/operation.ts";
 import { databaseOf } from "../machine/operations/table.ts";
 import { payerOf } from "../machine/tenant-work.ts";
 import { replyBytes } from "../resp/reply-size.ts";
+
+/** After one operation has taken this long and reached a limit, more of its kind are expected for {@link EXPECTED_MS}. */
+const SLOW_MS: Millis = 10;
+const EXPECTED_MS: Millis = 30_000;
 
 export interface SliceLimits {
   /** With Infinity, the clock is never read. */
@@ -33,6 +37,7 @@ export class SliceBudget implements Budget {
   #startedMs = 0;
   #ms = 0;
   #bytes = 0;
+  #slowAtMs = -Infinity;
 
   constructor(clock: Clock, limits: SliceLimits, meter: TenantMeter) {
     this.#meter = meter;
@@ -42,6 +47,10 @@ export class SliceBudget implements Budget {
 
   get isHalfSpent(): boolean {
     return 2 * this.#ms >= this.#limits.ms || 2 * this.#bytes >= this.#limits.bytes;
+  }
+
+  get expectsSlowOperations(): boolean {
+    return this.#startedMs - this.#slowAtMs < EXPECTED_MS;
   }
 
   /** Starts a new turn. If `isWithheld`, no heavy operation may run in it. */
@@ -68,7 +77,11 @@ export class SliceBudget implements Budget {
         isError(reply) ? 0 : TENANT_FREE_CPU_MS,
         this.#sha,
       );
-    if (this.#clock !== null) this.#ms += this.#clock.monotonicMs() - this.#startedMs;
+    if (this.#clock !== null) {
+      const tookMs = this.#clock.monotonicMs() - this.#startedMs;
+      if (tookMs >= SLOW_MS && isLimitError(reply)) this.#slowAtMs = this.#startedMs;
+      this.#ms += tookMs;
+    }
     this.#bytes += replyBytes(reply, REPLY_BYTES_MAX);
     this.isSpent ||= this.#ms >= this.#limits.ms || this.#bytes >= this.#limits.bytes;
   }
