@@ -46,6 +46,12 @@ interface Reading {
   isCached: boolean;
 }
 
+/** The messages that have been encoded for the current entry. */
+interface Pushes {
+  readonly byKey: NameMap<Invalidation>;
+  broadcast?: Invalidation;
+}
+
 type KeyEvent = EventOf<(typeof TRACKED_KINDS)[number]>;
 
 /** The part of the table for one tenant, or for all clients without one. */
@@ -191,7 +197,7 @@ export class Tracking implements TrackingTable {
   /** Sends the invalidations that were collected for the current entry. */
   sendPending(): void {
     if (this.#pending.size === 0) return;
-    const pushes = new NameMap<Invalidation>();
+    const pushes: Pushes = { byKey: new NameMap() };
     for (const tracker of this.#pending) {
       this.#sendKeys(tracker, tracker.changes, pushes);
       tracker.changes.clear();
@@ -270,7 +276,7 @@ export class Tracking implements TrackingTable {
   invalidate(tracker: Tracker, keys: Iterable<string> | typeof ALL_KEYS): void {
     if (!this.#trackers.has(tracker)) return;
     if (keys === ALL_KEYS) this.#send(tracker, new Invalidation(ALL_KEYS));
-    else this.#sendKeys(tracker, keys, new NameMap());
+    else this.#sendKeys(tracker, keys, { byKey: new NameMap() });
   }
 
   #remember(key: string, command: TrackedCommand): void {
@@ -369,14 +375,17 @@ export class Tracking implements TrackingTable {
   }
 
   /** As in Redis, sends one message per key, or a single message in broadcast mode. */
-  #sendKeys(tracker: Tracker, keys: Iterable<string>, pushes: NameMap<Invalidation>): void {
+  #sendKeys(tracker: Tracker, keys: Iterable<string>, pushes: Pushes): void {
     if (tracker.broadcast) {
-      this.#send(tracker, new Invalidation([...keys].map(bareName)));
+      // Clients with the same prefixes get the same keys, so they can share a message.
+      const names = [...keys];
+      if (pushes.broadcast?.isFor(names) !== true) pushes.broadcast = new Invalidation(names);
+      this.#send(tracker, pushes.broadcast);
       return;
     }
     for (const key of keys) {
-      const push = pushes.get(key) ?? new Invalidation([bareName(key)]);
-      pushes.set(key, push);
+      const push = pushes.byKey.get(key) ?? new Invalidation([key]);
+      pushes.byKey.set(key, push);
       this.#send(tracker, push);
     }
   }
@@ -427,11 +436,20 @@ class Invalidation {
     this.#keys = keys;
   }
 
+  isFor(names: readonly string[]): boolean {
+    const keys = this.#keys;
+    return keys?.length === names.length && keys.every((key, index) => key === names[index]);
+  }
+
+  get #bareKeys(): readonly string[] | typeof ALL_KEYS {
+    return this.#keys === ALL_KEYS ? ALL_KEYS : this.#keys.map(bareName);
+  }
+
   get push(): Frame {
-    return (this.#push ??= new Frame(["invalidate", this.#keys]));
+    return (this.#push ??= new Frame(["invalidate", this.#bareKeys]));
   }
 
   get message(): Frame {
-    return (this.#message ??= new Frame(["message", CHANNEL, this.#keys]));
+    return (this.#message ??= new Frame(["message", CHANNEL, this.#bareKeys]));
   }
 }
