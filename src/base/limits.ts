@@ -488,7 +488,7 @@ export const TENANT_LOCK_DELAY_MS_MAX = 500;
 export const TENANT_SLICE_MS = 1;
 
 /** Scripts and transactions that a tenant may start on a node before the cost of the first ones is known. */
-export const TENANT_WINDOW_START = 2;
+export const TENANT_WINDOW_START = 1;
 
 /**
  * A request with more steps than {@link TENANT_BURST_STEPS} throttles its tenant as if RATE were at most this value.

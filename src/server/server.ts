@@ -105,7 +105,6 @@ export class Server {
   /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
   #tenants: TenantTraffic | null = null;
-  #flushRound = 0;
   #nextId = 1;
   #flushScheduled = false;
   #stopping = false;
@@ -349,12 +348,11 @@ export class Server {
     const dirty = this.#dirty;
     // A connection that cannot write everything now adds itself to the list again, for a later event loop iteration.
     const count = dirty.length;
-    this.#flushRound += 1;
     for (let index = 0; index < count; index += 1) {
       const connection = dirty[index];
       if (connection?.hasPushes !== true || this.#tenants?.limits(connection) !== true)
         connection?.flush();
-      else if (!this.#tenants.flush(connection, this.#flushRound)) this.#wantsFlush(connection);
+      else this.#tenants.flush(connection);
     }
     if (dirty.length === count) dirty.length = 0;
     else dirty.splice(0, count);

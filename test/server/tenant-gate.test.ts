@@ -22,6 +22,8 @@ const SCRIPT = ["EVAL", "return 1", "0"];
 class Stage extends VirtualNode {
   delayMs = 0;
   weight = 1;
+  isResting = false;
+  random = 0;
   /** The requests that RATE still allows. */
   tokens = Infinity;
   /** The name of each command that has started, or `QUOTA`. */
@@ -35,7 +37,12 @@ class Stage extends VirtualNode {
   readonly #gate = new TenantGate(34, {
     clock: this.clock,
     scheduler: this.scheduler,
-    time: { delayMs: () => this.delayMs, weightOf: () => this.weight },
+    time: {
+      delayMs: () => this.delayMs,
+      weightOf: () => this.weight,
+      isResting: () => this.isResting,
+    },
+    random: () => this.random,
     pacer: new TenantPacer(this.clock, this.scheduler, () => Infinity),
     port: fakeServer({ nodes: () => 1, tenants: this.#tenants }),
     dispatch: (args, { session: { admission }, input }) => {
@@ -110,11 +117,14 @@ suite("server/tenant-gate", (test) => {
   });
 
   test("many slow scripts leave the reserve of LOCK.RENEW, and rest after each run", () => {
-    const reserve = new LockReserve({ script: () => "", sha1: (body) => body }, (sha) =>
+    const reserve = new LockReserve({ script: () => "" }, (sha) =>
       sha.startsWith("slow") ? 20 : 1,
     );
     const take = (nowMs: number, ...args: [string, string]): boolean =>
-      reserve.take({ name: args[0], args }, { nowMs, rate: 160, isRationed: true });
+      reserve.take(
+        { name: args[0], args, sha: args[0] === "evalsha" ? args[1] : null },
+        { nowMs, rate: 160, isDelayed: true, isRationed: true },
+      );
     for (let index = 0; index < 20; index += 1) take(0, "evalsha", `slow ${index}`);
 
     assert.ok(take(0, "lock.renew", "key"));
@@ -128,6 +138,38 @@ suite("server/tenant-gate", (test) => {
     const stage = Object.assign(new Stage(), { delayMs: 100, weight: 10 * RATE });
     for (const command of [RENEW, RENEW, ["DEL", "k"]]) stage.send(command);
     assert.equal(stage.started, ["EVAL", "DEL"]);
+  });
+
+  test("a slow lock script is spread out while its tenant is delayed, but not while it is only above RATE", () => {
+    for (const [delayMs, started] of [
+      [100, 2],
+      [0, 5],
+    ]) {
+      const stage = Object.assign(new Stage(), { delayMs, tokens: 0, weight: 4 });
+      for (let n = 0; n < 5; n += 1) stage.send(RENEW);
+      stage.wait(200);
+      assert.equal(stage.started, Array(started).fill("EVAL"));
+    }
+  });
+
+  test("a script that ran away waits, unless it may renew a lock", () => {
+    const stage = Object.assign(new Stage(), { isResting: true });
+    for (const command of [SCRIPT, RENEW.with(0, "eval"), PUBLISH]) stage.send(command);
+    stage.wait(1_000);
+    stage.isResting = false;
+    stage.wait(10);
+    assert.equal(stage.started, ["eval", "PUBLISH", "EVAL"]);
+  });
+
+  test("nodes resume at different times after a delay, but renewals do not wait for that", () => {
+    const stage = Object.assign(new Stage(), { delayMs: 2_000, random: 0.5 });
+    stage.send(PUBLISH);
+    stage.delayMs = 0;
+    stage.send(RENEW);
+    stage.wait(90);
+    assert.equal(stage.started, ["EVAL"]);
+    stage.wait(20);
+    assert.equal(stage.started, ["EVAL", "PUBLISH"]);
   });
 
   test("above RATE, a small command is rejected and a large one waits", () => {
@@ -169,7 +211,7 @@ suite("server/tenant-gate", (test) => {
     stage.delayMs = 0;
     stage.wait(50);
     assert.is(stage.started.length, 5 * TENANT_WINDOW_START);
-    stage.wait(300);
+    stage.wait(400);
     assert.is(stage.started.length, 100);
   });
 

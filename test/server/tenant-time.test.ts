@@ -7,6 +7,7 @@ import { matchesGlob, requiredText } from "../../src/machine/keyspace/glob.ts";
 import { nameIn } from "../../src/machine/namespace.ts";
 import { PubSub } from "../../src/server/pubsub.ts";
 import type { Frame } from "../../src/server/subscriber.ts";
+import { PushWriter } from "../../src/server/tenants/push-writer.ts";
 import { TenantTime } from "../../src/server/tenants/tenant-time.ts";
 import { suite } from "../support/suite.ts";
 import { VirtualNode } from "./virtual-node.ts";
@@ -69,6 +70,40 @@ suite("server/tenant-time", (test) => {
     for (; stage.clock.monotonicMs() < 60_000; stage.wait(stage.time.delayMs(LOUD)))
       stage.workFor(LOUD, 5);
     assert.ok(stage.cpuMs() > 300 && stage.cpuMs() < 600, `${stage.cpuMs()} ms`);
+  });
+
+  test("the first runaway script delays its tenant, and rests for longer", () => {
+    const stage = new Stage();
+    const { time } = stage;
+    const mark = time.start();
+    stage.work(20);
+    time.stop(LOUD, mark, 0, "endless");
+    assert.is(time.delayMs(LOUD), TENANT_CPU_DEBT_MS_MAX);
+    stage.wait(3_000);
+    assert.equal(
+      [time.delayMs(LOUD), time.isResting(LOUD, "endless"), time.isResting(LOUD, "other")],
+      [0, true, false],
+    );
+    stage.wait(1_001);
+    assert.not(time.isResting(LOUD, "endless"));
+  });
+
+  test("one large request delays its tenant, and the same bytes in small requests do not", () => {
+    const { time } = new Stage();
+    time.chargeBytes(LOUD, 1024 * 1024);
+    for (let n = 0; n < 16; n += 1) time.chargeBytes(QUIET, 64 * 1024);
+    assert.equal([time.delayMs(LOUD) > 1_000, time.delayMs(QUIET)], [true, 0]);
+  });
+
+  test("writes to the subscribers of a delayed tenant leave pauses, and reach each subscriber", () => {
+    const stage = new Stage();
+    stage.time.chargeBytes(LOUD, 1024 * 1024);
+    const writer = new PushWriter(LOUD, stage.time, stage.scheduler);
+    for (let n = 0; n < 80; n += 1) writer.write({ flush: () => stage.work(0.25) });
+    stage.wait(50);
+    assert.ok(stage.cpuMs() <= 6, `${stage.cpuMs()} ms`);
+    stage.wait(200);
+    assert.is(stage.cpuMs(), 20);
   });
 
   test("a process pause, another tenant's nested work and a single long measurement cause no delay", () => {

@@ -12,7 +12,7 @@ import { isLockScript } from "../../machine/locks/libraries/lock-scripts.ts";
 /** `upkeep` is a renewal or a release. */
 export type LockUse = "upkeep" | "acquire" | null;
 
-type Scripts = Pick<ServerPort, "script" | "sha1">;
+type Scripts = Pick<ServerPort, "script">;
 
 const PERIOD_MS: Millis = 1_000;
 
@@ -22,9 +22,12 @@ const REQUESTS_LEAST = 8;
 /** A rationed request uses at least one in this many parts of the reserve. */
 const RATIONS = 16;
 
-/** While the reserve is rationed, a script of this weight, about 2 ms, rests after each run. */
-const SLOW_WEIGHT = 8;
-const REST_MS: Millis = 3_000;
+/** A delayed tenant's script above this weight rests after each run, so that it cannot use its share in one burst. */
+const SLOW_WEIGHT = 2;
+const REST_MS_MAX: Millis = 3_000;
+
+/** The part of the reserve that such a script can use. */
+const SLOW_SHARE = 1 / 4;
 
 /** Redisson renews 100 locks with one script, whose arguments cost less than this many requests. */
 const ARGUMENTS_COST_MAX = 16;
@@ -82,8 +85,17 @@ export class LockReserve {
 
   /** Returns false if the command has used up its share. `rate` is the size of the reserve, in requests per second. */
   take(
-    { name, args }: { readonly name: string; readonly args: readonly string[] },
-    terms: { readonly nowMs: Millis; readonly rate: number; readonly isRationed: boolean },
+    {
+      name,
+      args,
+      sha,
+    }: { readonly name: string; readonly args: readonly string[]; readonly sha: string | null },
+    terms: {
+      readonly nowMs: Millis;
+      readonly rate: number;
+      readonly isDelayed: boolean;
+      readonly isRationed: boolean;
+    },
   ): boolean {
     const extra = argumentsCost(args);
     if (extra > ARGUMENTS_COST_MAX) return false;
@@ -92,30 +104,27 @@ export class LockReserve {
       this.#taken.clear();
       this.#total = 0;
       this.#scriptsTotal = 0;
-      for (const [sha, untilMs] of this.#restsUntilMs)
-        if (untilMs <= terms.nowMs) this.#restsUntilMs.delete(sha);
+      for (const [resting, untilMs] of this.#restsUntilMs)
+        if (untilMs <= terms.nowMs) this.#restsUntilMs.delete(resting);
     }
     const size = Math.max(REQUESTS_LEAST, terms.rate);
-    const kind = this.#cachedSha(name, args[1] ?? "") ?? name;
+    // New scripts share one part of the reserve, because a client may generate a different script for each call.
+    const kind = sha === null || this.#scripts.script(sha) === null ? name : sha;
     const taken = this.#taken.get(kind) ?? 0;
     const isScript = kind !== name;
     const free = size - this.#total + (isScript ? 0 : this.#scriptsTotal);
-    if (!isWithinShare(taken, free) || this.#restsUntilMs.has(kind)) return false;
+    if (!isWithinShare(taken, free)) return false;
+    if (terms.isDelayed && terms.nowMs < (this.#restsUntilMs.get(kind) ?? 0)) return false;
     const weight = this.#weightOf(kind);
-    if (terms.isRationed && weight >= SLOW_WEIGHT)
-      this.#restsUntilMs.set(kind, terms.nowMs + REST_MS);
     const price = weight * Math.max(1 + extra, terms.isRationed ? size / RATIONS : 0);
+    if (terms.isDelayed && weight > SLOW_WEIGHT) {
+      const restMs = (PERIOD_MS * price) / (size * SLOW_SHARE);
+      this.#restsUntilMs.set(kind, terms.nowMs + Math.min(restMs, REST_MS_MAX));
+    }
     const cost = Math.min(price, Math.ceil((free - taken) / 2));
     this.#taken.set(kind, taken + cost);
     this.#total += cost;
     if (isScript) this.#scriptsTotal += cost;
     return true;
-  }
-
-  /** New scripts share one part of the reserve, because a client may generate a different script for each call. */
-  #cachedSha(name: string, script: string): string | null {
-    if (name !== "eval" && name !== "evalsha") return null;
-    const sha = name === "eval" ? this.#scripts.sha1(script) : script.toLowerCase();
-    return this.#scripts.script(sha) === null ? null : sha;
   }
 }

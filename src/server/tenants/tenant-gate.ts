@@ -30,6 +30,9 @@ const CHECK_MS: Millis = 10;
 const RAMP_STEP_MS: Millis = 100;
 const RAMP_MS: Millis = 1_000;
 
+/** Each node prolongs a delay by up to this part, so that the nodes do not all start an expensive command at once. */
+const JITTER = 0.1;
+
 /** A tenant with this delay keeps causing work through the reserve, which is therefore rationed. */
 const RATIONED_DELAY_MS: Millis = 0.75 * TENANT_CPU_DEBT_MS_MAX;
 
@@ -44,10 +47,12 @@ const WINDOWED = new Set(["eval", "evalsha", "eval_ro", "evalsha_ro", "exec"]);
 export interface GateHost {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Pick<Scheduler, "after" | "defer">;
-  readonly time: Pick<TenantTime, "delayMs" | "weightOf">;
+  readonly time: Pick<TenantTime, "delayMs" | "weightOf" | "isResting">;
   readonly pacer: TenantPacer;
   readonly port: Pick<ServerPort, "tenants" | "script" | "sha1" | "nodes">;
   dispatch(args: readonly string[], connection: Connection): void;
+  /** Returns a number from 0 to 1. */
+  random(): number;
 }
 
 interface Request {
@@ -55,6 +60,8 @@ interface Request {
   readonly args: readonly string[];
   readonly connection: Connection;
   readonly use: LockUse;
+  /** Null unless the command runs a script. */
+  readonly sha: string | null;
   readonly isLarge: boolean;
   isReserved: boolean;
 }
@@ -73,6 +80,7 @@ export class TenantGate {
   /** When the tenant was last found to be delayed. */
   #delayedAtMs = -Infinity;
   #startsSinceCheck = 0;
+  #jitterMs = 0;
   /** True if RATE has stopped a delayed command since the last check. */
   #isAtRate = false;
   #hasTimer = false;
@@ -97,7 +105,10 @@ export class TenantGate {
     }
     const use = lockUseOf(name, args, host.port);
     const isLarge = argumentsCost(args) > LARGE_COST;
-    const request = { name, args, connection, use, isLarge, isReserved: false };
+    const script = name.startsWith("eval") ? (args[1] ?? null) : null;
+    const sha =
+      script && (name.startsWith("evalsha") ? script.toLowerCase() : host.port.sha1(script));
+    const request = { name, args, connection, use, sha, isLarge, isReserved: false };
     if (use !== null) this.#lockUsers.add(connection);
     this.#updateDelay();
     input.window.shareWith(this.#window);
@@ -123,9 +134,12 @@ export class TenantGate {
   }
 
   #admit(request: Request): Admission | "wait" {
-    const { name, use, connection } = request;
+    const { name, use, sha, connection } = request;
+    if (use === null && sha !== null && this.#host.time.isResting(this.#db, sha))
+      return this.#waitOrReject(request);
     const isRamped = use !== "upkeep" || WINDOWED.has(name);
-    const hasRoom = !(this.#window.isFull && WINDOWED.has(name)) && (!isRamped || this.#fitsRamp());
+    const hasRoom =
+      !(this.#window.isFull && WINDOWED.has(name)) && (!isRamped || this.#fitsRamp(use));
     // A script draws on the reserve only when it can start, because its weight may still rise.
     if (use === "upkeep" && !hasRoom) return "wait";
     if (this.#delayMs > 0 && !this.#draw(request)) return this.#waitOrReject(request);
@@ -148,11 +162,15 @@ export class TenantGate {
   }
 
   /** Without a ramp, all delayed commands would start before the first of them has been charged. */
-  #fitsRamp(): boolean {
-    const sinceMs = this.#host.clock.monotonicMs() - this.#delayedAtMs;
+  #fitsRamp(use: LockUse): boolean {
+    const startMs = this.#delayedAtMs + (use === null ? this.#jitterMs : 0);
+    const sinceMs = this.#host.clock.monotonicMs() - startMs;
     if (sinceMs >= RAMP_MS) return true;
     this.#checkLater();
-    return this.#startsSinceCheck < TENANT_WINDOW_START + Math.floor(sinceMs / RAMP_STEP_MS);
+    return (
+      sinceMs >= 0 &&
+      this.#startsSinceCheck < TENANT_WINDOW_START + Math.floor(sinceMs / RAMP_STEP_MS)
+    );
   }
 
   /** Commands run in order, so a command is rejected if a renewal may have waited behind it for too long. */
@@ -175,6 +193,7 @@ export class TenantGate {
     request.isReserved ||= this.#reserve.take(request, {
       nowMs: clock.monotonicMs(),
       rate: port.tenants.rate(this.#db) / port.nodes(),
+      isDelayed: this.#delayMs > 0,
       isRationed: request.use === "acquire" || this.#delayMs > RATIONED_DELAY_MS,
     });
     return request.isReserved;
@@ -183,6 +202,7 @@ export class TenantGate {
   #updateDelay(): void {
     const delayMs = this.#host.time.delayMs(this.#db);
     if (delayMs > 0 && this.#delayMs === 0) this.#window.restart();
+    if (delayMs > this.#delayMs + CHECK_MS) this.#jitterMs = JITTER * delayMs * this.#host.random();
     this.#delayMs = delayMs;
     if (delayMs > 0) this.#delayedAtMs = this.#host.clock.monotonicMs();
   }

@@ -37,6 +37,16 @@ const STALL_SURCHARGE = 8;
 const STALL_MS: Millis = 1.5 * TENANT_SLICE_MS;
 const PROBATION_MS: Millis = 5_000;
 
+/** A script that fails after this long pays the surcharge without an earlier debt. */
+const RUNAWAY_MS: Millis = 15;
+
+/** Such a script will probably fail again. It rests for this multiple of its time, which can outlast any debt. */
+const REST_FACTOR = 200;
+const REST_MS_MAX: Millis = 6_000;
+
+/** The size of a request that a group takes a millisecond to copy, send and store. */
+const BYTES_PER_MS = 64 * 1024;
+
 /** The deliveries of a tenant in debt still get a slice this often. */
 const SLICE_INTERVAL_MS_MAX: Millis = 100;
 
@@ -61,6 +71,8 @@ interface Account {
   indebtedAtMs: Millis;
   /** See {@link TenantTime.weightOf}. */
   readonly slowScripts: Map<string, number>;
+  /** The last script that ran away. */
+  resting?: { readonly sha: string; readonly untilMs: Millis };
 }
 
 export class TenantTime implements TenantMeter {
@@ -98,14 +110,31 @@ export class TenantTime implements TenantMeter {
     const elapsedMs = this.#stopwatch.stop(mark);
     // A slow script that has failed, and therefore has no free time, has probably run into its step limit.
     const isCertain = sha !== undefined && freeMs === 0;
-    this.#charge(db, elapsedMs - freeMs, isCertain);
+    const isRunaway = isCertain && elapsedMs > RUNAWAY_MS;
+    this.#charge(db, elapsedMs - freeMs, isRunaway);
+    const account = isRunaway ? this.#accounts.get(db) : undefined;
+    if (isRunaway && account !== undefined) {
+      const restMs = Math.min(REST_FACTOR * elapsedMs, REST_MS_MAX);
+      account.resting = { sha, untilMs: this.#clock.monotonicMs() + restMs };
+    }
     if (sha !== undefined) this.#scriptRan(db, sha, elapsedMs / TENANT_FREE_CPU_MS, isCertain);
     return elapsedMs;
+  }
+
+  /** Charges for a large request in advance. Most of its cost is in log and checkpoint writes, which tenants share. */
+  chargeBytes(db: number, bytes: number): void {
+    const ms = bytes / BYTES_PER_MS;
+    this.#charge(db, ms, ms > STALL_MS);
   }
 
   /** Returns how many ordinary requests take as long as the recent runs of a tenant's script, and at least 1. */
   weightOf(db: number, sha: string): number {
     return this.#accounts.get(db)?.slowScripts.get(sha) ?? 1;
+  }
+
+  isResting(db: number, sha: string): boolean {
+    const resting = this.#accounts.get(db)?.resting;
+    return resting?.sha === sha && this.#clock.monotonicMs() < resting.untilMs;
   }
 
   deliver(db: number, delivery: Delivery): void {
@@ -157,7 +186,8 @@ export class TenantTime implements TenantMeter {
     return Math.max(TENANT_CPU_MS_LEAST, this.rateOf(db) * TENANT_REQUEST_CPU_MS) / 1000;
   }
 
-  #charge(db: number, ms: Millis, isCertain = false): void {
+  /** `isStall` is true if the work has certainly delayed others. */
+  #charge(db: number, ms: Millis, isStall = false): void {
     if (ms <= 0 || db === 0) return;
     const share = this.#shareOf(db);
     if (share === Infinity) return;
@@ -174,11 +204,12 @@ export class TenantTime implements TenantMeter {
       this.#accounts.set(db, account);
     }
     const isOutlier =
-      !isCertain && ms > OUTLIER_MS && nowMs - account.outlierAtMs > OUTLIER_INTERVAL_MS;
+      !isStall && ms > OUTLIER_MS && nowMs - account.outlierAtMs > OUTLIER_INTERVAL_MS;
     if (ms > OUTLIER_MS) account.outlierAtMs = nowMs;
     const earnedMs = share * (nowMs - account.filledMs);
     const savedMs = Math.min(account.balanceMs + earnedMs, share * SAVED_MS);
-    const stallMs = nowMs - account.indebtedAtMs < PROBATION_MS ? Math.max(0, ms - STALL_MS) : 0;
+    const isSuspect = nowMs - account.indebtedAtMs < PROBATION_MS || isStall;
+    const stallMs = isSuspect ? Math.max(0, ms - STALL_MS) : 0;
     const chargedMs = isOutlier ? OUTLIER_MS : ms + STALL_SURCHARGE * stallMs;
     account.balanceMs = Math.max(savedMs - chargedMs, -share * TENANT_CPU_DEBT_MS_MAX);
     account.filledMs = nowMs;

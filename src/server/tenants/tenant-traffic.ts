@@ -1,8 +1,9 @@
 /** Passes the input and output of tenants' connections through the pacer, the gates and the accounts of CPU time. */
 import type { Millis } from "../../base/ids.ts";
-import { TENANT_FREE_CPU_MS, TENANT_REQUEST_BYTES, TENANT_SLICE_MS } from "../../base/limits.ts";
+import { TENANT_FREE_CPU_MS, TENANT_REQUEST_BYTES } from "../../base/limits.ts";
 import { isTenantDatabase } from "../../machine/namespace.ts";
 import type { Connection } from "../connection.ts";
+import { PushWriter } from "./push-writer.ts";
 import type { GateHost } from "./tenant-gate.ts";
 import { TenantGate } from "./tenant-gate.ts";
 import { TenantPacer } from "./tenant-pacer.ts";
@@ -12,22 +13,23 @@ export class TenantTraffic {
   readonly #host: GateHost;
   readonly #time: TenantTime;
   readonly #gates = new Map<number, TenantGate>();
-  /** The time that each tenant's subscribers have taken in the current round of socket writes. */
-  readonly #flushedMs = new Map<number, Millis>();
-  #round = 0;
+  readonly #writers = new Map<number, PushWriter>();
 
-  constructor(parts: Omit<GateHost, "pacer"> & { readonly time: TenantTime }) {
+  constructor(parts: Omit<GateHost, "pacer" | "random"> & { readonly time: TenantTime }) {
     const { clock, scheduler, port, time } = parts;
     time.rateOf = (db) => port.tenants.rate(db);
     this.#time = time;
     this.#host = {
       ...parts,
+      random: Math.random,
       pacer: new TenantPacer(clock, scheduler, time.rateOf),
       dispatch: (args, connection) => {
         const { db } = connection.session;
+        const commandBytes = args.reduce((sum, { length }) => sum + length, 0);
         const mark = time.start();
         parts.dispatch(args, connection);
         time.stop(db, mark, TENANT_FREE_CPU_MS);
+        if (commandBytes > TENANT_REQUEST_BYTES) time.chargeBytes(db, commandBytes);
       },
     };
   }
@@ -58,19 +60,14 @@ export class TenantTraffic {
     return this.#gates.get(connection.session.db)?.waitedMs(connection) ?? 0;
   }
 
-  /**
-   * Writes output that contains push messages. RATE covers replies, but one message can cause thousands of writes, so those are
-   * charged. Returns false if the write must wait for the next `round`.
-   */
-  flush(connection: Connection, round: number): boolean {
-    if (round !== this.#round) this.#flushedMs.clear();
-    this.#round = round;
+  /** Writes output that contains push messages, now or in a later slice. */
+  flush(connection: Connection): void {
     const { db } = connection.session;
-    const usedMs = this.#flushedMs.get(db) ?? 0;
-    if (usedMs >= TENANT_SLICE_MS) return false;
-    const mark = this.#time.start();
-    connection.flush();
-    this.#flushedMs.set(db, usedMs + this.#time.stop(db, mark));
-    return true;
+    let writer = this.#writers.get(db);
+    if (writer === undefined) {
+      writer = new PushWriter(db, this.#time, this.#host.scheduler);
+      this.#writers.set(db, writer);
+    }
+    writer.write(connection);
   }
 }
