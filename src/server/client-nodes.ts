@@ -15,8 +15,6 @@ import type { NodeCore } from "../core/node-core.ts";
 
 /** How long to wait for other nodes. A healthy node replies much sooner. */
 const STATUS_TIMEOUT_MS: Millis = 500;
-/** How long the node list is cached. Clients request it often, and all at once after a node fails. */
-const CACHE_MS: Millis = 250;
 /** How often the node list is refreshed in the background, to detect nodes that no longer reply. */
 const WATCH_MS: Millis = 1_000;
 
@@ -41,6 +39,8 @@ export function preferReady(nodes: readonly ClientNode[]): readonly ClientNode[]
 export class ClientNodes {
   readonly #node: NodeCore;
   #cached: { readonly atMs: Millis; readonly statuses: readonly NodeStatus[] } | null = null;
+  /** The nodes that the Cluster port reports. */
+  #advertised: readonly NodeStatus[] | null = null;
   /** The callbacks that wait for the refresh in progress, or null if there is none. */
   #waiting: (() => void)[] | null = null;
   #onRefresh: NodesListener | null = null;
@@ -57,26 +57,20 @@ export class ClientNodes {
     this.#node = node;
   }
 
-  /** Passes the reachable nodes, sorted by id, to `done`. `own` is the address that the client connected to. */
+  /**
+   * Passes the nodes for the Cluster port, sorted by id, to `done`. `own` is the address that the client connected to.
+   * Only the first list is waited for: clients ask when a node has failed, and waiting for that node's status would use
+   * up their timeout at every other node.
+   */
   ask(own: string, done: NodesListener): void {
-    const cached = this.#cached;
-    if (cached !== null && this.#node.clock.monotonicMs() - cached.atMs < CACHE_MS) {
-      done(this.#nodes(cached.statuses, own));
-      return;
-    }
-    const notify = (): void => {
-      done(this.#nodes(this.#cached?.statuses ?? [], own));
-    };
-    if (this.#waiting !== null) this.#waiting.push(notify);
-    else {
-      this.#waiting = [notify];
-      run(this.#refresh());
-    }
+    this.#watch();
+    const notify = (): void => done(this.#nodes(this.#advertised ?? [], own));
+    if (this.#advertised === null) this.#waiting?.push(notify);
+    else notify();
   }
 
   /**
-   * Like {@link ask}, but uses the list that {@link watchMaster} maintains. Sentinel clients ask when a node has failed,
-   * and waiting for that node's status would use up their timeout. The lookup does wait briefly for a new master,
+   * Like {@link ask}, for the Sentinel port. The lookup waits briefly for a new master,
    * because clients back off after they have tried the old one.
    */
   lookUp(own: string, done: NodesListener): void {
@@ -101,7 +95,7 @@ export class ClientNodes {
   /** Keeps the list of nodes current, and calls `listener` with each new list. Commands report the same list. */
   watchNodes(listener: NodesListener): void {
     this.#onRefresh = listener;
-    if (this.#cached !== null) listener(this.#nodes(this.#cached.statuses, ""));
+    if (this.#advertised !== null) listener(this.#nodes(this.#advertised, ""));
     this.#watch();
   }
 
@@ -163,8 +157,19 @@ export class ClientNodes {
     this.#cached = { atMs: clock.monotonicMs(), statuses };
     for (const status of statuses) this.#known.set(status.node, status);
     this.#followMaster();
-    this.#onRefresh?.(this.#nodes(statuses, ""));
+    if (this.#advertised === null || !this.#isMinority(statuses)) this.#advertised = statuses;
+    this.#onRefresh?.(this.#nodes(this.#advertised, ""));
     for (const notify of waiting) notify();
+  }
+
+  /**
+   * True if these nodes may be cut off from a working cluster. They must not divide the hash slots among themselves,
+   * because Cluster clients forget every node that has no slots, and would never ask the majority again.
+   */
+  #isMinority(statuses: readonly NodeStatus[]): boolean {
+    const voters = this.#node.members.filter(({ voter }) => voter);
+    const heard = voters.filter(({ id }) => statuses.some(({ node }) => node === id));
+    return 2 * heard.length <= voters.length && !this.#node.outages.failedGroups().has(0);
   }
 
   #nodes(statuses: readonly NodeStatus[], own: string): ClientNode[] {

@@ -9,7 +9,34 @@ import { SentinelScene } from "./sentinel-scene.ts";
 const ALL = [1, 2, 3];
 const OTHERS = [1, 3];
 
+/** Returns the nodes that the Cluster port reports without waiting. */
+function advertised(scene: SentinelScene, id: number): number[] {
+  const ids: number[] = [];
+  scene.at(id).nodes.ask("", (nodes) => ids.push(...nodes.map(({ node }) => node)));
+  return ids;
+}
+
 suite("server/client-nodes", (test) => {
+  test("the Cluster port never waits for a frozen node, and soon omits it", () => {
+    const scene = new SentinelScene(1);
+    scene.world.node(2).freeze();
+    for (let ms = 0; ms < 1_600; ms += 100) {
+      assert.ok(advertised(scene, 1).includes(3));
+      scene.world.pass(100);
+    }
+    assert.equal(advertised(scene, 1), OTHERS);
+  });
+
+  test("a node that is cut off never claims all hash slots", () => {
+    const scene = new SentinelScene(1);
+    scene.world.cut(2);
+    for (let ms = 0; ms < 6_000; ms += 50) {
+      if (ms === 4_000) scene.world.heal();
+      scene.world.pass(50);
+      assert.ok(advertised(scene, 2).length > 1, `after ${ms} ms`);
+    }
+  });
+
   test("handovers do not change the master, even while the feature level is held", () => {
     const held = FEATURES.stableMaster - 1;
     for (const heldLevels of [{}, { 1: held, 2: held, 3: held }]) {
