@@ -2,7 +2,7 @@
 import { cpSync, mkdtempSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { javaProgram, output } from "../../test/languages/projects.ts";
-import { otherRecipes } from "../../test/recipes/programs.ts";
+import { both, goClusterRecipe, otherRecipes } from "../../test/recipes/programs.ts";
 import { withTemporaryDirectory } from "../../test/support/temporary-directory.ts";
 
 const GO_MODULES = ["test/clients/go", "bench/deployments/go"];
@@ -13,7 +13,11 @@ const JAVA_PROGRAMS = [
 ];
 
 await withTemporaryDirectory(async (scratch) => {
-  await otherRecipes(scratch, { main: [1, 2, 3], sentinel: [4, 5, 6] });
+  await both(otherRecipes, goClusterRecipe)(scratch, {
+    main: [1, 2, 3],
+    sentinel: [4, 5, 6],
+    cluster: [7, 8, 9],
+  });
   for (const cwd of GO_MODULES)
     await output({ command: "go", args: ["build", "-o", scratch, "./..."], cwd });
   for (const path of JAVA_PROGRAMS) {

@@ -19,7 +19,7 @@ import { output } from "./projects.ts";
 /** Replaces the page's 10.0.0.x, so that every machine has its own address and certificate. */
 const SUBNET = "127.0.10.";
 export const BALANCER_HOST = `${SUBNET}10`;
-const PRINTED_PORTS = [6300, 6379, 8443, 16379, 26379] as const;
+const PRINTED_PORTS = [6300, 6379, 7379, 8443, 16379, 26379] as const;
 const until = untilWith({ everyMs: 250 });
 
 export interface Machine {
@@ -50,6 +50,7 @@ export class DeployedCluster {
       hosts: this.machines.map(({ host }) => host),
       main: this.machines.map(() => this.port(6379)),
       sentinel: this.machines.map(() => this.port(26379)),
+      cluster: this.machines.map(() => this.port(7379)),
     };
   }
 

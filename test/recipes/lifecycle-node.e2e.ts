@@ -2,13 +2,13 @@
 // runner: timed (measures recovery times under load)
 import { suite } from "../support/suite.ts";
 import { playLifecycle } from "./lifecycle.ts";
-import { nodeRecipes } from "./programs.ts";
+import { both, nodeClusterRecipe, nodeRecipes } from "./programs.ts";
 
 suite(
   "recipes/lifecycle-node",
   (test) => {
     test("maintenance disturbs no lock, and a kill and a freeze have only the documented effects", async () => {
-      await playLifecycle(nodeRecipes, { isBalanced: true });
+      await playLifecycle(both(nodeRecipes, nodeClusterRecipe), { isBalanced: true });
     });
   },
   { timeoutMs: 600_000, needs: ["haproxy", "openssl", "redis-cli"] },

@@ -16,7 +16,13 @@ import { withPrograms, type Driver } from "../languages/driver.ts";
 import { measured } from "../support/bystander.ts";
 import { until } from "../support/until.ts";
 import { longestWait } from "./node-faults.ts";
-import { acquire, balancedRecipes, withVariables, type Build } from "./programs.ts";
+import {
+  acquire,
+  acquireAtEachNode,
+  balancedRecipes,
+  withVariables,
+  type Build,
+} from "./programs.ts";
 import { printedRecoveryMs, report } from "./recovery-table.ts";
 import { Workload } from "./workload.ts";
 
@@ -54,7 +60,7 @@ const PLANNED_WORK: Readonly<Record<string, (cluster: DeployedCluster) => Promis
       const [ca, cert, key] = ["ca.pem", "node.pem", "node.key"].map((name) =>
         readFileSync(join(cluster.cwd, host, name)),
       );
-      for (const port of [6379, 26379, 8443, 16379] as const) {
+      for (const port of [6379, 7379, 26379, 8443, 16379] as const) {
         await until(`port ${port} of ${host} has the new certificate`, async () => {
           const socket = connect({ host, port: cluster.port(port), ca, cert, key });
           await once(socket, "secureConnect");
@@ -126,7 +132,7 @@ async function live(
 ): Promise<void> {
   // Starting programs can starve the nodes, so the checks begin once all of them work.
   await Promise.all(drivers.map(async (driver) => (await acquire(driver)).job.end()));
-  const holders = await Promise.all(drivers.map(acquire));
+  const holders = await acquireAtEachNode(drivers);
   const tokens = async () =>
     Promise.all(holders.map(async ({ key }) => observer.call("LOCK.TOKEN", key)));
   const before = await tokens();

@@ -95,10 +95,17 @@ async function outcomeOf(driver: Driver, node: Paxlock, relay: MutingRelay): Pro
 }
 
 /** Returns the outcomes by recipe. Every recipe must survive the lost reply to a renewal. */
-export async function loseReplies(build: Build): Promise<Record<string, Outcome>> {
-  const [port, sentinel] = [await freePort(), await freePort()];
+export async function loseReplies(
+  build: Build,
+  relayed: "port" | "cluster-port" = "port",
+): Promise<Record<string, Outcome>> {
+  const [port, sentinel, cluster] = [await freePort(), await freePort(), await freePort()];
   const play = async (programs: Programs, relay: MutingRelay) => {
-    const args = ["--sentinel-port", String(sentinel), "--announce-port", String(relay.port)];
+    const args = [
+      `--sentinel-port=${sentinel}`,
+      `--cluster-port=${cluster}`,
+      `--announce-${relayed}=${relay.port}`,
+    ];
     return withPaxlock({ port, args }, async (node) =>
       withPrograms(programs, async (drivers) => {
         const outcomes = drivers.map(
@@ -111,9 +118,10 @@ export async function loseReplies(build: Build): Promise<Record<string, Outcome>
   // Two more relays give the single node the three Sentinel addresses that the recipes list.
   return withMutingRelay(sentinel, async (second) =>
     withMutingRelay(sentinel, async (third) =>
-      withMutingRelay(port, async (relay) => {
+      withMutingRelay(relayed === "port" ? port : cluster, async (relay) => {
         const ports = {
           main: [relay.port, relay.port, relay.port],
+          cluster: [relay.port, relay.port, relay.port],
           sentinel: [sentinel, second.port, third.port],
         };
         return withTemporaryDirectory(async (scratch) => play(await build(scratch, ports), relay));

@@ -8,7 +8,7 @@ import { taken } from "../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { until } from "../support/until.ts";
-import { acquire, LEASE_MS, type Ports, type Programs } from "./programs.ts";
+import { acquire, acquireAtEachNode, LEASE_MS, type Ports, type Programs } from "./programs.ts";
 
 export const FAULTS = ["killed", "frozen", "cut off", "restarted"] as const;
 export type Fault = (typeof FAULTS)[number];
@@ -49,13 +49,17 @@ export interface Recovery {
 
 export async function withTestbed(body: (testbed: Testbed) => Promise<void>): Promise<void> {
   const network = new FlakyNetwork();
-  await withPaxlockCluster({ network, doors: ["sentinel", "http"] }, async (cluster, scratch) => {
-    const ports = {
-      main: cluster.ids.map((id) => cluster.clientPort(id)),
-      sentinel: cluster.ids.map((id) => cluster.doorPort(id, "sentinel")),
-    };
-    await body({ cluster, network, scratch, ports });
-  });
+  await withPaxlockCluster(
+    { network, doors: ["sentinel", "cluster", "http"] },
+    async (cluster, scratch) => {
+      const ports = {
+        main: cluster.ids.map((id) => cluster.clientPort(id)),
+        sentinel: cluster.ids.map((id) => cluster.doorPort(id, "sentinel")),
+        cluster: cluster.ids.map((id) => cluster.doorPort(id, "cluster")),
+      };
+      await body({ cluster, network, scratch, ports });
+    },
+  );
 }
 
 async function makeLeader(cluster: PaxlockCluster, id: number): Promise<void> {
@@ -87,14 +91,13 @@ export async function longestWait(driver: Driver): Promise<number> {
   const waits = Array.from({ length: LEASE_MS / ACQUIRE_EVERY_MS }, async (_, index) => {
     await sleep(index * ACQUIRE_EVERY_MS);
     const startMs = performance.now();
-    const { job } = await acquire(driver);
-    driver.send(`release ${job.name}`);
+    for (const { job } of await acquireAtEachNode([driver])) driver.send(`release ${job.name}`);
     return performance.now() - startMs;
   });
   return Math.max(...(await Promise.all(waits)));
 }
 
-/** The victim is the Sentinel master in both roles, so the programs are connected to it. */
+/** The victim is the Sentinel master in both roles, so the programs are connected to it. Cluster clients use every node. */
 export async function survive(
   { cluster, network }: Testbed,
   programs: Programs,
@@ -108,7 +111,7 @@ export async function survive(
   return withPrograms(programs, async (drivers) => {
     await Promise.all(drivers.map(async (driver) => (await acquire(driver)).job.end()));
     if (role === "follower") await makeLeader(cluster, survivor);
-    const holders = await Promise.all(drivers.map(acquire));
+    const holders = await acquireAtEachNode(drivers);
     const tokens = async () => {
       const found: Record<string, unknown> = {};
       for (const { key } of holders) found[key] = await taken(observer, "LOCK.TOKEN", key);

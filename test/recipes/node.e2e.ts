@@ -5,7 +5,7 @@ import { overlapping } from "../languages/overlap.ts";
 import { suite } from "../support/suite.ts";
 import { loseReplies } from "./lost-replies.ts";
 import { FAULTS, ROLES, survive, TARGET_MS, withTestbed } from "./node-faults.ts";
-import { nodeRecipes } from "./programs.ts";
+import { both, nodeClusterRecipe, nodeRecipes } from "./programs.ts";
 
 suite(
   "recipes/node",
@@ -20,7 +20,10 @@ suite(
         `holders keep their locks and acquisitions resume when their node is ${fault}`,
         async () => {
           await withTestbed(async (testbed) => {
-            const programs = await nodeRecipes(testbed.scratch, testbed.ports);
+            const programs = await both(nodeRecipes, nodeClusterRecipe)(
+              testbed.scratch,
+              testbed.ports,
+            );
             for (const role of ROLES) {
               for (const { recipe, waitMs, heldUpMs } of await survive(testbed, programs, {
                 fault,

@@ -37,11 +37,17 @@ async function play(node: Paxlock, drivers: readonly Driver[]): Promise<void> {
 
 /** Every recipe must stop renewing a lock whose unlock has failed, and work again afterwards. */
 export async function surviveOutage(build: Build): Promise<void> {
-  const [port, sentinel] = [await freePort(), await freePort()];
+  const [port, sentinel, cluster] = [await freePort(), await freePort(), await freePort()];
   const hosts = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
-  const ports = { hosts, main: hosts.map(() => port), sentinel: hosts.map(() => sentinel) };
+  const ports = {
+    hosts,
+    main: hosts.map(() => port),
+    sentinel: hosts.map(() => sentinel),
+    cluster: hosts.map(() => cluster),
+  };
   const args = [
     `--sentinel-port=${sentinel}`,
+    `--cluster-port=${cluster}`,
     `--bind=${hosts.join()}`,
     "--announce-host=127.0.0.1",
   ];

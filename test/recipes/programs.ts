@@ -2,7 +2,9 @@
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { HASH_SLOTS, hashSlot } from "../../src/base/hash-slot.ts";
 import type { Driver, Job } from "../languages/driver.ts";
+import { printed } from "../languages/printed.ts";
 import { goProgram, javaProgram, pythonProgram } from "../languages/projects.ts";
 import { compile } from "../support/bundle.ts";
 import type { SpawnOptions } from "../support/managed-process.ts";
@@ -14,6 +16,7 @@ export type Programs = Readonly<Record<string, SpawnOptions>>;
 export interface Ports {
   readonly main: readonly number[];
   readonly sentinel: readonly number[];
+  readonly cluster?: readonly number[];
   readonly hosts?: readonly string[];
 }
 /** Builds programs below `scratch`. */
@@ -41,20 +44,21 @@ export function linkPackages(cwd: string, redlock: "redlock4" | "redlock5"): voi
   }
 }
 
+/** Replaces the addresses of `npm start`. */
+function withAddresses(code: string, ports: Ports): string {
+  const moved = (_: string, between: string, thousands: string, rest: string): string => {
+    const index = Number(rest) - 379;
+    const own = { 6: ports.main, 7: ports.cluster, 26: ports.sentinel }[thousands];
+    return `${ports.hosts?.[index] ?? "127.0.0.1"}${between}${own?.[index]}`;
+  };
+  return code.replace(/127\.0\.0\.1(\D+)(6|7|26)(379|380|381)\b/g, moved);
+}
+
 /** Creates a directory with the drivers and some of the printed files. */
 export function project(scratch: string, ports: Ports, files: readonly string[]): string {
   const cwd = mkdtempSync(join(scratch, "project-"));
   cpSync(drivers, cwd, { recursive: true });
-  const moved = (_: string, between: string, prefix: string, port: string): string => {
-    const index = Number(port) - 6379;
-    return `${ports.hosts?.[index] ?? "127.0.0.1"}${between}${ports[prefix === "" ? "main" : "sentinel"][index]}`;
-  };
-  for (const name of files) {
-    writeFileSync(
-      join(cwd, name),
-      printedFile(name).replace(/127\.0\.0\.1(\D+)(2?)(6379|6380|6381)\b/g, moved),
-    );
-  }
+  for (const name of files) writeFileSync(join(cwd, name), withAddresses(printedFile(name), ports));
   return cwd;
 }
 
@@ -98,6 +102,27 @@ export const otherRecipes: Build = async (scratch, ports) => {
     ShedLock: jvm("ShedLock"),
   };
 };
+
+export const nodeClusterRecipe: Build = async (scratch, ports) => {
+  const cwd = project(scratch, ports, ["redlock5.mjs"]);
+  writeFileSync(join(cwd, "connection.mjs"), withAddresses(printedFile("cluster.mjs"), ports));
+  return { "redlock5-cluster": await nodeProgram(cwd, "redlock5.mjs") };
+};
+
+export const goClusterRecipe: Build = async (scratch, ports) => {
+  const cwd = project(scratch, ports, []);
+  const [locks = ""] = printed("failover.md", /^var locks .*NewClusterClient[^`]+/gm);
+  const code = printedFile("locks.go").replace(/^var locks .*?^\}\)+\n/ms, locks);
+  writeFileSync(join(cwd, "locks.go"), withAddresses(code, ports));
+  return { "redsync-cluster": await goProgram(cwd, join(root, "test/clients/go"), ".") };
+};
+
+export function both(first: Build, second: Build): Build {
+  return async (scratch, ports) => ({
+    ...(await first(scratch, ports)),
+    ...(await second(scratch, ports)),
+  });
+}
 
 export function withVariables(programs: Programs, variables: NodeJS.ProcessEnv): Programs {
   return Object.fromEntries(
@@ -149,6 +174,17 @@ export function newName({ language }: Driver): string {
   return `billing:${(locks += 1)}-of-${language}`;
 }
 
+/** Returns an unused name for each node that a program uses. Each of the `nodes` advertises an equal range of slots. */
+export function nameAtEachNode(driver: Driver, nodes = 3): string[] {
+  const length = driver.language.endsWith("-cluster") ? nodes : 1;
+  return Array.from({ length }, (_, index) => {
+    for (;;) {
+      const name = newName(driver);
+      if (Math.floor((hashSlot(name) * length) / HASH_SLOTS) === index) return name;
+    }
+  });
+}
+
 /** Starts to acquire a lock, by default one that has never been used. */
 export function attempt(driver: Driver, kind: Kind = "mutex", name = newName(driver)): Attempt {
   const prefix = KEY_PREFIXES.get(driver.language)?.replace("mutex", kind) ?? "";
@@ -170,8 +206,23 @@ export async function isGranted(driver: Driver, { name }: Job): Promise<boolean>
 
 /** Repeats {@link attempt} until the library grants a lock. */
 export async function acquire(driver: Driver): Promise<Attempt> {
+  return acquireNamed(driver, () => newName(driver));
+}
+
+/** Like {@link acquire}, with one lock for each node that each program uses. */
+export async function acquireAtEachNode(drivers: readonly Driver[], nodes = 3): Promise<Attempt[]> {
+  return Promise.all(
+    drivers.flatMap((driver) =>
+      nameAtEachNode(driver, nodes).map(async (_, index) =>
+        acquireNamed(driver, () => nameAtEachNode(driver, nodes)[index]),
+      ),
+    ),
+  );
+}
+
+async function acquireNamed(driver: Driver, name: () => string | undefined): Promise<Attempt> {
   return retry(`${driver.language} acquires a lock`, async () => {
-    const started = attempt(driver);
+    const started = attempt(driver, "mutex", name());
     return (await isGranted(driver, started.job)) && started;
   });
 }

@@ -6,6 +6,8 @@ const PAGE = new URL("../../docs/failover.md", import.meta.url);
 const LABELS = new Map([
   ["redlock5", "redlock 5"],
   ["redlock4", "redlock 4"],
+  ["redlock5-cluster", "redlock 5, Cluster port"],
+  ["redsync-cluster", "redsync, Cluster port"],
   ["Spring", "Spring Integration"],
   ["HAProxy", "redlock 5 through HAProxy"],
 ]);

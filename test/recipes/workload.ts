@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Redis } from "ioredis";
 import type { Driver } from "../languages/driver.ts";
 import { until } from "../support/until.ts";
-import { attempt, LEASE_MS, newName, type Kind } from "./programs.ts";
+import { attempt, LEASE_MS, nameAtEachNode, newName, type Kind } from "./programs.ts";
 
 /** The jobs that compete for one key in each round. */
 type Round = readonly Kind[];
@@ -16,7 +16,7 @@ const ROUNDS: Readonly<Record<string, readonly Round[]>> = {
   Spring: [["reentrant", "reentrant"]],
 };
 /** One recipe for each connection that accepts arbitrary commands. */
-const COUNTING = /^(redlock5|HAProxy#\d|redis-py|Redisson)$/;
+const COUNTING = /^(redlock5(-cluster)?|HAProxy#\d|redis-py|Redisson)$/;
 /** Leaves CPU time for the nodes. The counters make sure that a request is always in flight. */
 const PAUSE_MS = 100;
 
@@ -59,7 +59,9 @@ export class Workload {
   async duringPlannedWork(work: () => Promise<unknown>): Promise<string[]> {
     const counters = this.#drivers
       .filter(({ language }) => COUNTING.test(language))
-      .map((driver) => attempt(driver, "counter").job);
+      .flatMap((driver) =>
+        nameAtEachNode(driver).map((name) => attempt(driver, "counter", name).job),
+      );
     for (const job of counters) await job.until("granted");
     await this.#during(work, this.#lanes, async (lane) => this.#playStrictly(lane));
     for (const job of counters) {

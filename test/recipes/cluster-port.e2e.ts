@@ -1,0 +1,58 @@
+/** Runs both recipes for the Cluster port through every scene. `REWRITE=1` stores their recovery times. */
+// runner: release
+// runner: timed (measures recovery times)
+// runner: online
+import * as assert from "uvu/assert";
+import { suite } from "../support/suite.ts";
+import { surviveGrowth } from "./growth.ts";
+import { playLifecycle } from "./lifecycle.ts";
+import { loseReplies } from "./lost-replies.ts";
+import { FAULTS, ROLES, survive, TARGET_MS, withTestbed } from "./node-faults.ts";
+import { surviveOutage } from "./outage.ts";
+import { both, goClusterRecipe, nodeClusterRecipe } from "./programs.ts";
+import { report, type Result } from "./recovery-table.ts";
+
+const recipes = both(nodeClusterRecipe, goClusterRecipe);
+
+suite(
+  "recipes/cluster-port",
+  (test) => {
+    for (const fault of FAULTS) {
+      test(`holders keep their locks and acquisitions resume when a node is ${fault}`, async () => {
+        await withTestbed(async (testbed) => {
+          const programs = await recipes(testbed.scratch, testbed.ports);
+          const results: Result[] = [];
+          for (const role of ROLES) {
+            const recoveries = await survive(testbed, programs, { fault, role, victim: 1 });
+            results.push(...recoveries.map((recovery) => ({ ...recovery, fault })));
+          }
+          report(results);
+          const late = results.filter(
+            ({ waitMs, heldUpMs }) => waitMs - heldUpMs > TARGET_MS[fault],
+          );
+          assert.equal(late, []);
+        });
+      });
+    }
+
+    test("the secure deployment's maintenance and faults disturb no lock", async () => {
+      await playLifecycle(recipes);
+    });
+
+    test("the clients follow their slots to new nodes, also with redirects", async () => {
+      await surviveGrowth(recipes, "--cluster-redirect", "yes");
+    });
+
+    test("a long outage leaves no lock taken", async () => {
+      await surviveOutage(recipes);
+    });
+
+    test("lost replies and late requests have the documented effects", async () => {
+      assert.equal(await loseReplies(recipes, "cluster-port"), {
+        "redlock5-cluster": { acquire: "fails", unlock: "fails" },
+        "redsync-cluster": { acquire: "succeeds", unlock: "succeeds" },
+      });
+    });
+  },
+  { timeoutMs: 600_000, needs: ["go", "haproxy", "openssl", "redis-cli"] },
+);
