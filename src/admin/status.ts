@@ -33,6 +33,7 @@ export type DivergenceStatus = ValueOf<typeof DIVERGENCE>;
 export type RestoreStatus = ValueOf<typeof RESTORE>;
 export type HistoryHealth = ValueOf<typeof HISTORY>;
 export type HistoryLoss = ValueOf<typeof HISTORY_LOSS>;
+export type Saturation = ValueOf<typeof SATURATION>;
 export type SinkError = ValueOf<typeof SINK_ERROR>;
 
 /** Details about a member that cannot be reached. Only the node that runs the balancer knows about its replacement. */
@@ -165,6 +166,13 @@ const HISTORY = record({
   losses: list(HISTORY_LOSS),
 });
 
+const SATURATION = record({
+  /** The utilisation of the node's event loop. */
+  busyPercent: integer,
+  /** The node's share of the client commands of all nodes. */
+  commandsPercent: integer,
+});
+
 const STATUS = record({
   /** The reporting node. */
   node: required(integer),
@@ -209,6 +217,8 @@ const STATUS = record({
   sinkErrors: optional(list(SINK_ERROR)),
   /** Absent while history is off, and in replies of versions before 0.7.0. */
   history: optional(HISTORY),
+  /** Absent unless the node is saturated and receives nearly all client commands. */
+  saturation: optional(SATURATION),
 });
 
 export function statusReply(status: NodeStatus): Reply {

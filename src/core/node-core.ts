@@ -25,6 +25,7 @@ import { AbandonCommand } from "../cluster/abandon/abandon-command.ts";
 import type { AskNode } from "../cluster/admin-request.ts";
 import { Policies } from "../cluster/policies.ts";
 import { ActivityMeter } from "../cluster/status/activity.ts";
+import { SaturationWatch } from "../cluster/status/saturation.ts";
 import { Admin } from "../cluster/admin.ts";
 import { ClientService } from "../cluster/clients/client-service.ts";
 import { SentinelMaster } from "../cluster/clients/sentinel-master.ts";
@@ -129,6 +130,7 @@ export class NodeCore implements NodeContext {
   readonly scripts: Scripts;
   readonly admin: Admin;
   readonly activity: ActivityMeter = new ActivityMeter(this);
+  readonly saturation: SaturationWatch = new SaturationWatch(this);
   readonly policies: Policies = new Policies(this, (args) => this.admin.ask(args));
   readonly balancer = this.policies.balancer;
   readonly deadlocks: Deadlocks;
@@ -536,6 +538,7 @@ export class NodeCore implements NodeContext {
     this.master.update();
     this.admin.tick();
     this.activity.tick();
+    this.saturation.tick();
     this.subscriptions.expire();
     this.router.tick();
     if (!this.isStopping) this.#mover.tick();

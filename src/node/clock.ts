@@ -17,6 +17,11 @@ export function processCpuMs(): number {
   return (user + system) / 1000;
 }
 
+/** Returns the time in which the event loop has not been idle. Unlike CPU time, it includes waits for a CPU quota. */
+export function eventLoopBusyMs(): number {
+  return performance.eventLoopUtilization().active;
+}
+
 /** The longest delay of a Node timer, 24.8 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 

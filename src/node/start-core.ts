@@ -18,7 +18,7 @@ import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { TlsIdentity } from "../transport/tls.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 import { prepareBootstrap, startPeers } from "./bootstrap.ts";
-import { processCpuMs, systemClock, systemScheduler } from "./clock.ts";
+import { eventLoopBusyMs, processCpuMs, systemClock, systemScheduler } from "./clock.ts";
 import { otherPorts } from "./client-ports.ts";
 import { createTransport, foundingMembers, loadPeerIdentity, logEvent } from "./cluster.ts";
 import type { DataFolder } from "./data-folder.ts";
@@ -127,6 +127,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       startedEmpty: bootstrap.isEmpty,
       rescuesDefaultUser: configuration.rescueDefaultUser,
       diskDamage: () => folder.storage.damage?.reason ?? "",
+      busyMs: eventLoopBusyMs,
       clientsFull: () => server.excessClients >= 0,
       certificates: () =>
         [parts.clientTls, tls].flatMap(

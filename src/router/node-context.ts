@@ -1,5 +1,5 @@
 /** The view of a node that `router/` and `cluster/` have. `NodeCore` implements it. */
-import type { GroupId, NodeId } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import type { Degradation } from "../admin/health.ts";
 import type { ClientPorts, NodeStatus } from "../admin/status.ts";
@@ -53,8 +53,16 @@ export interface RouterOptions {
   readonly diskDamage?: () => string;
   /** Returns true while the node has `maxclients` connections. */
   readonly clientsFull?: () => boolean;
+  /** Returns the total time in which the event loop has not been idle. */
+  readonly busyMs?: () => Millis;
   readonly certificates?: () => readonly CertificateStatus[];
 }
+
+/** The number of client commands that each node has received. `atMs` is that node's own time. */
+export type CommandTotals = ReadonlyMap<
+  NodeId,
+  { readonly boot: number; readonly atMs: Millis; readonly commands: number }
+>;
 
 export interface NodeContext extends PeerContext {
   readonly options: RouterOptions;
@@ -66,6 +74,8 @@ export interface NodeContext extends PeerContext {
   readonly routes: Routes;
   /** See `NodeHealth`. */
   readonly health: { readonly degradation: Degradation | null; readonly repeatedOutages: number };
+  /** See `ActivityMeter`. */
+  readonly activity: { ofMembers(): CommandTotals };
   /** See `ClientService`. */
   readonly clients: { prepareRemoval(node: NodeId): boolean };
   /** Sends an operation to the group that owns its keys, even if they are being moved: see `Router`. */

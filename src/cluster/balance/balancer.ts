@@ -24,12 +24,15 @@ import {
 import { isSplitEdit, splitOperation } from "../../machine/split/steps.ts";
 import { databaseOf } from "../../machine/tenants.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import { CommandRates } from "../status/command-rates.ts";
 import type { Task } from "../task.ts";
 import { all, run, wait, write } from "../task.ts";
 import type { ClusterState, NodeState } from "./cluster-state.ts";
 import { bytesAt, rateOf, totalAt, usableNodes } from "./cluster-state.ts";
+import type { DesiredNodes } from "./desired-nodes.ts";
+import { desiredNodes } from "./desired-nodes.ts";
 import type { Plan } from "./plan.ts";
-import { desiredNodes, planNext } from "./plan.ts";
+import { planNext } from "./plan.ts";
 import { replacementOutlook } from "./repairs.ts";
 
 /** The number of plans per balancing interval. */
@@ -48,7 +51,8 @@ class Term {
   plan: Plan | null = null;
   /** The placement version that {@link plan} is based on. */
   plannedVersion = 0;
-  desiredNodes: number | null = null;
+  readonly commandRates = new CommandRates();
+  desiredNodes: DesiredNodes | null = null;
   roundTick = -Infinity;
   isInRound = false;
 }
@@ -64,7 +68,7 @@ export class Balancer {
 
   /** Null on other nodes than the leader of group 0, and until the load has been measured. */
   get desiredNodes(): number | null {
-    return this.#term?.desiredNodes ?? null;
+    return this.#term?.desiredNodes?.count ?? null;
   }
 
   /** Call this periodically. */
@@ -94,9 +98,10 @@ export class Balancer {
     const cluster = this.#clusterState(term);
     const { map, wallMs } = cluster;
     return {
-      ...{ state: plan.state, detail: plan.detail, warnings: plan.warnings },
+      ...{ state: plan.state, detail: plan.detail },
+      warnings: [...plan.warnings, ...(term.desiredNodes?.warnings ?? [])],
       enabled: isBalancing(map),
-      desiredNodes: term.desiredNodes,
+      desiredNodes: this.desiredNodes,
       nodes: cluster.nodes.map(({ id }) => ({
         node: id,
         draining: isDraining(map, id),
@@ -147,12 +152,13 @@ export class Balancer {
   }
 
   *#round(term: Term): Task {
-    const { tick, groups, routes, timings } = this.#context;
+    const { tick, groups, routes, timings, activity, clock } = this.#context;
     term.isInRound = true;
     term.roundTick = tick;
     const { lastMove } = routes.map;
     // Requests from before a move would be counted at the wrong group.
     const windowMs = Math.min(WINDOW_INTERVALS * timings.balanceMs, this.#msSince(term.moves.tick));
+    term.commandRates.add(activity.ofMembers(), clock.monotonicMs(), windowMs);
     const loads = new Map<GroupId, LoadReport>();
     function* measure(group: Group): Task {
       const report = yield* wait<LoadReport | null | undefined>((done) =>
@@ -174,7 +180,8 @@ export class Balancer {
     const expected = placementVersion(cluster.map);
     term.plan = plan;
     term.plannedVersion = expected;
-    term.desiredNodes = desiredNodes(cluster) ?? term.desiredNodes;
+    term.desiredNodes =
+      desiredNodes(cluster, term.commandRates.dominantNode()) ?? term.desiredNodes;
     if (plan.step === null || this.#context.isStopping) return;
     const { edit, action, reason } = plan.step;
     const note = { action, reason };

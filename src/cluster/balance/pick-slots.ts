@@ -104,7 +104,19 @@ export function weightOf(
   return total;
 }
 
-function lumpsOf(source: Source): Lump[] {
+/** Returns the hot slots and the slots that are used together. A hot tenant is not among them, because it can be divided. */
+export function indivisibleParts(
+  owned: KeySlots,
+  weights: Source["weights"],
+  { links, tangled }: Pick<Source, "links" | "tangled">,
+): Pick<Lump, "name" | "weight">[] {
+  return lumpsOf({
+    ...{ owned, weights, links, tangled, slotWeight: 0, inUse: KeySlots.NONE },
+    ...{ tenants: new Map(), tenantWeightMax: 0 },
+  });
+}
+
+function lumpsOf(source: Omit<Source, "cooling">): Lump[] {
   const { owned, weights, slotWeight, tangled, tenants } = source;
   const total = weightOf(source, owned);
   const byNamespace = new Map(tangled.map((namespace) => [namespace, 0]));

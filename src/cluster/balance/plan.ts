@@ -14,12 +14,11 @@ import type { BalanceState } from "../../admin/replies.ts";
 import { foundedGroups, openMoves } from "../../machine/cluster-map.ts";
 import { hostsOf, isBalancing } from "../../machine/placement.ts";
 import { ownGroups, ownSlots } from "../../machine/split/sides.ts";
-import { MEMBERS_MAX } from "../../base/limits.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
-import { nodesText, rateOf, replicaCount, sum, usableNodes } from "./cluster-state.ts";
+import { nodesText, replicaCount, sum, usableNodes } from "./cluster-state.ts";
 import { fillLayout, planLayout, sharesOf } from "./layout.ts";
 import { drain, hasItsHosts, repairZones, replaceLost } from "./repairs.ts";
-import { MEMORY_HIGH, moveSlots } from "./slot-moves.ts";
+import { moveSlots } from "./slot-moves.ts";
 import { planSplit } from "./split-plan.ts";
 
 export interface Plan {
@@ -37,22 +36,6 @@ export function planNext(state: ClusterState): Plan {
   if (next === null) return { ...plan, state: isBalancing(state.map) ? "balanced" : "off" };
   if (typeof next === "string") return { ...plan, state: "working", detail: next };
   return { ...plan, state: "working", step: next, detail: `${next.action}: ${next.reason}` };
-}
-
-/**
- * Returns the number of nodes that would keep each node within its capacity and below 70% of its memory limit. It is a
- * multiple of the replica count, because disjoint groups are the most efficient. Null while a group's load is unknown.
- */
-export function desiredNodes(state: ClusterState): number | null {
-  const { groups, nodeCapacity, bytesMax, timings } = state;
-  const isMeasured = ({ slots, load }: GroupState): boolean =>
-    slots.size === 0 || (load?.measuredMs ?? 0) >= timings.balanceMs;
-  if (!groups.every(isMeasured)) return null;
-  const byRequests = sum(groups.map(rateOf)) / nodeCapacity;
-  const byMemory = sum(groups.map(({ bytes }) => bytes)) / (MEMORY_HIGH * bytesMax);
-  const replicas = replicaCount(state);
-  const sets = Math.ceil(Math.max(1, byRequests, byMemory));
-  return replicas * Math.min(sets, Math.floor(MEMBERS_MAX / replicas));
 }
 
 /** Returns a step, the reason for waiting, or null if there is nothing to do. */

@@ -16,13 +16,18 @@ import type { Balancer } from "../balance/balancer.ts";
 import { marksOf } from "../history/marks.ts";
 import type { Outages } from "./outages.ts";
 import { restoreStatus } from "./restore-status.ts";
+import type { SaturationWatch } from "./saturation.ts";
 
 /** A split changes the id of the leaving nodes while they run. */
 export function clusterIdOf({ routes, options }: NodeContext): string {
   return routes.map.origin?.cluster ?? options.cluster ?? "";
 }
 
-type StatusContext = NodeContext & { readonly outages: Outages; readonly balancer: Balancer };
+type StatusContext = NodeContext & {
+  readonly outages: Outages;
+  readonly balancer: Balancer;
+  readonly saturation: SaturationWatch;
+};
 
 export function nodeStatus(
   context: StatusContext,
@@ -46,6 +51,7 @@ export function nodeStatus(
   const certificates = options.certificates?.() ?? [];
   const diskDamage = ascii(options.diskDamage?.() ?? "");
   const { degradation, repeatedOutages } = context.health;
+  const saturation = context.saturation.current;
   const recovery = restoreStatus(context);
   const [{ sinks }, history] = [exporter.status(), exporter.health()];
   const sinkErrors = sinks.flatMap(({ name, error }) =>
@@ -62,6 +68,7 @@ export function nodeStatus(
     ...(repeatedOutages === 0 ? {} : { outages: repeatedOutages }),
     ...(diskDamage === "" ? {} : { diskDamage }),
     ...(options.clientsFull?.() === true ? { clientsFull: true } : {}),
+    ...(saturation === null ? {} : { saturation }),
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),
     ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),

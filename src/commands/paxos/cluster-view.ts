@@ -177,6 +177,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
           ({ node }) =>
             `node ${node} has reached maxclients; look for leaked connections, or raise --maxclients and the open-file limit`,
         ),
+      ...statuses.flatMap(saturationWarnings),
       ...certificateWarnings(nodes),
       ...(asked.isSplitOff === true && lastBackupMs === 0 ? [NO_BACKUP_SINCE_SPLIT] : []),
       ...restoreWarnings(statuses),
@@ -196,6 +197,15 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...lostGroupProblems(nodes, groups),
     ],
   };
+}
+
+function saturationWarnings({ node, saturation }: NodeStatus): string[] {
+  if (saturation === undefined) return [];
+  return [
+    `node ${node} is saturated (${saturation.busyPercent}% busy) and receives ${saturation.commandsPercent}% of all client commands, ` +
+      "so more nodes would not help; route clients by hash slot (--cluster-port) or spread them with a load balancer, " +
+      "and look for a hot key if they already route by slot",
+  ];
 }
 
 type PendingUpgrade = NonNullable<ClusterView["upgrade"]>;

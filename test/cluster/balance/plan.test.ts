@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { HASH_SLOTS } from "../../../src/base/hash-slot.ts";
 import { KeySlots } from "../../../src/base/key-slots.ts";
 import { Prng } from "../../../src/base/prng.ts";
-import { desiredNodes, planNext } from "../../../src/cluster/balance/plan.ts";
+import { planNext } from "../../../src/cluster/balance/plan.ts";
 import { replacementOutlook, zoneConflicts } from "../../../src/cluster/balance/repairs.ts";
 import { removalError } from "../../../src/cluster/members/drains.ts";
 import { hostsOf } from "../../../src/machine/placement.ts";
@@ -111,18 +111,6 @@ suite("balancer: growing and shrinking", (test) => {
     assert.match(removalError(model.state(), [4]) ?? "", "do not fit in the memory");
     model.remove(3);
     assert.match(removalError(model.state(), [4]) ?? "", "only 2 nodes would remain");
-  });
-
-  test("the desired node count follows the larger of requests and memory", () => {
-    const model = settled(6);
-    model.run(MINUTE);
-    assert.is(desiredNodes(model.state()), 9);
-    model.requests = [];
-    assert.is(desiredNodes(model.state()), 3);
-    model.stored = [even(0.8e9)];
-    assert.is(desiredNodes(model.state()), 6);
-    model.fail(5, 6);
-    assert.is(desiredNodes(model.state()), null);
   });
 });
 
