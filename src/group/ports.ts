@@ -65,7 +65,10 @@ export interface ForwardPort {
   proposeNoOp(): void;
   /** Returns a boot time before the request was first sent, or null if it has had its reply. */
   sentMsOf(sequence: number): Millis | null;
-  /** Replies to a write, unless it has had its reply. Returns false, with no effect, while an earlier request has none. */
+  /**
+   * Replies to a write, unless it has had its reply. Returns false, without replying, while an earlier request has none.
+   * Reads of other client connections do not count.
+   */
   answerInOrder(sequence: number, reply: Reply): boolean;
   /** True while the leader's own reply to a request of {@link answerInOrder} is awaited. */
   readonly hasUnconfirmedAnswers: boolean;

@@ -1,6 +1,9 @@
 /** A distant follower answers after one round trip, and nobody can then read an older state. */
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
+import { NO_OP } from "../../src/group/no-op.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import { NEAR_FOR_MS } from "../../src/paxos/shared-votes.ts";
 import { Lane } from "../../src/router/lane.ts";
 import { pttl } from "../machine/machine-fixture.ts";
@@ -9,8 +12,7 @@ import type { ClusterOptions } from "./cluster-world.ts";
 import { ClusterWorld, textOf } from "./cluster-world.ts";
 import { plant, skipsTokens } from "./determinism-bugs.ts";
 import { acquire, LockClient } from "./lock-world.ts";
-import type { Answer } from "./world.ts";
-import { get, setNx } from "./world.ts";
+import { Answer, get, setNx } from "./world.ts";
 
 const ROUND_TRIP_MS = 30;
 
@@ -27,6 +29,19 @@ function start(options: ClusterOptions = {}, roundTripMs = ROUND_TRIP_MS) {
     return Math.floor((world.clock.monotonicMs() - sinceMs) / ROUND_TRIP_MS);
   };
   return { world, trips, leader: world.node(1), two: world.node(2), three: world.node(3) };
+}
+
+/** Returns a function that sends requests as one client connection. */
+function connect({ core }: ClusterWorld["nodes"][number]): (operation: Operation) => Answer {
+  const context = { lane: new Lane() };
+  return (operation) => {
+    const answer = new Answer();
+    core.router.send(0, operation, isWrite(operation) ? "write" : "readBehindWrites", {
+      context,
+      resolve: (reply) => answer.resolve(reply),
+    });
+    return answer;
+  };
 }
 
 suite("replica/early-answers", (test) => {
@@ -198,6 +213,55 @@ suite("replica/early-answers", (test) => {
     const write = two.write(0, setNx("k", "owner"));
     world.until("a reply", () => read.replies.length + write.replies.length > 0);
     assert.equal([read.replies, write.replies], [[null], [OK]]);
+  });
+
+  test("an early answer passes the reads of other connections", () => {
+    const { world, trips, two } = start();
+    const [one, other] = [connect(two), connect(two)];
+    for (const [key, reader, writer] of [
+      ["a", one, other],
+      ["b", other, one],
+    ] as const) {
+      const reads = [reader(get(key)), reader(get(key))];
+      assert.is(trips(writer(setNx(key, "owner"))), 1);
+      assert.equal(
+        reads.flatMap(({ replies }) => replies),
+        [],
+      );
+      reads.push(reader(get(key)));
+      assert.equal(
+        reads.map((read) => world.answered(read)),
+        [null, null, "owner"],
+      );
+    }
+  });
+
+  test("an early answer passes no read of its own connection, even if another answer has", () => {
+    const { trips, two } = start();
+    const own = connect(two);
+    const read = own(get("k"));
+    const [other, write] = [connect(two)(setNx("other", "owner")), own(setNx("k", "owner"))];
+    assert.is(trips(other), 1);
+    assert.equal(write.replies, []);
+    trips(write);
+    assert.equal([read.replies, write.replies], [[null], [OK]]);
+  });
+
+  test("an early answer passes no write, and no read of the node itself", () => {
+    const { trips, two } = start();
+    two.read(0, get("a"));
+    assert.is(trips(connect(two)(setNx("a", "owner"))), 2);
+    // Only the leader answers a write without keys.
+    connect(two)(NO_OP);
+    assert.is(trips(connect(two)(setNx("b", "owner"))), 2);
+  });
+
+  test("a read that an early answer has passed is repeated at the next leader", () => {
+    const { world, trips, leader, two } = start();
+    const read = connect(two)(get("k"));
+    assert.is(trips(connect(two)(setNx("k", "owner"))), 1);
+    leader.kill();
+    assert.is(world.answered(read), "owner");
   });
 
   test("an early answer is unconfirmed until the leader has replied, or its reply is overdue", () => {

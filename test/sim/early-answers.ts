@@ -17,6 +17,8 @@ export function countEarlyAnswers(
       const wasOpen = forwards.sentMsOf(sequence) !== null;
       const isDone = answerInOrder(sequence, reply);
       if (wasOpen) tally.add(isDone ? "early answers" : "early answers held");
+      if (wasOpen && isDone && forwards.sentMsOf(sequence - 1) !== null)
+        tally.add("early answers before a read");
       if (wasOpen && isDone) answered(recovered.id);
       return isDone;
     };

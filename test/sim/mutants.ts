@@ -318,6 +318,20 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "replica/early-answers.test.ts", title: "deposed leader" },
   },
   {
+    title: "an answer after a shared vote passes a read of its own connection",
+    file: "router/forwarding.ts",
+    find: " && (this.#passedReads.get(writer) ?? 0) === 0;",
+    replace: ";",
+    scenario: { file: "replica/early-answers.test.ts", title: "of its own connection" },
+  },
+  {
+    title: "an answer after a shared vote passes a write",
+    file: "router/forwarding.ts",
+    find: "!earlier.read || ",
+    replace: "",
+    scenario: { file: "replica/early-answers.test.ts", title: "passes no write" },
+  },
+  {
     title: "a grant after a shared vote ignores its age",
     file: "router/lock-request-tracker.ts",
     find: "grantAfter(end.reply, ageMs);",

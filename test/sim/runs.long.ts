@@ -52,6 +52,12 @@ suite(
         assert.match(output, new RegExp(`^ +${kind} +[1-9]`, "m"));
     });
 
+    test("runs pass in which early answers overtake the reads of other clients", async () => {
+      const crowded = ["--nodes=3", "--groups=1", "--clients=16", "--reads=quorum"];
+      const output = await passed("--early", "--short", ...crowded, "--seed=ci", "--runs=15");
+      assert.match(output, /^ +early answers before a read +[1-9]/m);
+    });
+
     test(`${PACED_RUNS} runs with pacing pass, and waits complete, time out and meet faults`, async () => {
       const output = await passed("--paced", "--seed=ci", `--runs=${PACED_RUNS}`);
       // Interrupted waits are too rare for a series of this length.

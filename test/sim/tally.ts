@@ -154,6 +154,7 @@ const KINDS = [
   ...OF_PACING,
   ...OF_SLICES,
   ...OF_EARLY_ANSWERS,
+  "early answers before a read",
   // From here to "remote gaps": only with placement.
   "replica moves",
   "replica moves back",
@@ -267,6 +268,7 @@ const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_PACING,
   ...OF_SLICES,
   ...OF_EARLY_ANSWERS,
+  "early answers before a read",
   "complete turnovers",
   "address changes",
   "state scans",

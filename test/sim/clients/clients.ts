@@ -10,6 +10,7 @@ import { sha1Hex } from "../../../src/base/sha1.ts";
 import { groupOfHashSlot, hashSlot } from "../../../src/base/hash-slot.ts";
 import { NOBODY } from "../../../src/commands/lock/lock-acquire-options.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
+import { Lane, type RoutedSink } from "../../../src/router/lane.ts";
 import type { ReplySink } from "../../../src/group/request.ts";
 import { identityOfClient } from "../checkers/holder-clients.ts";
 import type { Event, EventQueue } from "../event-queue.ts";
@@ -174,8 +175,12 @@ export class Clients {
     const key = "keys" in action ? (action.keys[0] ?? "") : action.key;
     const group = groupOfHashSlot(hashSlot(key), groups);
     const call = this.record(client, { node, group, action });
-    const sink: ReplySink = {
-      context: this.#swarm.identities ? { client: identityOfClient(client) } : undefined,
+    const sink: RoutedSink = {
+      context: {
+        client: this.#swarm.identities ? identityOfClient(client) : undefined,
+        // Early answers pass only the reads that belong to a connection.
+        lane: this.#swarm.early ? new Lane() : undefined,
+      },
       resolve: (reply) => {
         if (call.outcome !== "pending") return;
         this.#events.cancel(timeout);
