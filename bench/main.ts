@@ -17,11 +17,14 @@ import { measureDeployments } from "./deployments/deployments.ts";
 import { deploymentsText } from "./deployments/results.ts";
 import { fairnessText, measureFairness } from "./fairness/fairness.ts";
 import { faultsTable, measureFaults } from "./faults/faults.ts";
+import { measureFollowerReads, measureFollowerWrites } from "./followers/followers.ts";
+import { followersTable } from "./followers/table.ts";
 import { measureEmbedded } from "./history/embedded.ts";
 import { measureHistoryQueries } from "./history/queries.ts";
 import { measureHistoryRecording } from "./history/recording.ts";
 import { buildPaxlock, paxlockSystem, redisSystem } from "./lock-server.ts";
 import { describeMachine } from "./machine.ts";
+import { tableText } from "./manual/table.ts";
 import { measureMemory } from "./memory.ts";
 import { microNames, runMicro } from "./microbenchmarks.ts";
 import { measureMoves } from "./moves/moves.ts";
@@ -38,6 +41,7 @@ import { measureScale, scaleTable } from "./scale.ts";
 import { measureSoak, soakTable } from "./soak/soak.ts";
 import { tenantsTable } from "./tenants/table.ts";
 import { measureTenants } from "./tenants/tenants.ts";
+import { trafficTable } from "./traffic/tables.ts";
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
@@ -72,7 +76,7 @@ async function run(options: BenchOptions): Promise<void> {
   const { sections } = options;
   const missing = missingPrograms(programsFor(sections));
   if (missing.length > 0) throw new Error(missing.join("\n"));
-  if (sections.some((section) => section !== "micro")) buildPaxlock();
+  if (sections.some((section) => section !== "micro" && section !== "traffic")) buildPaxlock();
   // Without this, the test helpers would start nodes from the TypeScript sources, which run more slowly.
   process.env["PAXLOCK_TEST_BUILT"] = "1";
 
@@ -107,6 +111,9 @@ async function run(options: BenchOptions): Promise<void> {
     fairness: null,
     peers: null,
     deployments: null,
+    followerReads: null,
+    followerWrites: null,
+    traffic: null,
     faults: null,
     soak: null,
     queries: null,
@@ -211,6 +218,22 @@ async function runSection(
       console.log(`${deploymentsText(report.deployments, report.machine.diskSyncMs.median)}\n`);
       if (report.deployments.failures.length > 0) process.exitCode = EXIT_FAILED;
       break;
+    case "follower-reads":
+      report.followerReads = await measureFollowerReads({ directory, rounds, short, progress });
+      console.log(`## Writes during reads\n\n${tableText(followersTable(report.followerReads))}\n`);
+      break;
+    case "follower-writes":
+      report.followerWrites = await measureFollowerWrites({ directory, rounds, short, progress });
+      console.log(`## Early answers\n\n${tableText(followersTable(report.followerWrites))}\n`);
+      break;
+    case "traffic":
+      // Only this suite needs the simulator, which is slow to load.
+      report.traffic = (await import("./traffic/traffic.ts")).measureTraffic({ short, progress });
+      console.log(
+        `## Per idle node and second\n\n${tableText(trafficTable(report.traffic, "idle"))}\n`,
+      );
+      console.log(`## Per pair\n\n${tableText(trafficTable(report.traffic, "pairs"))}\n`);
+      break;
     case "faults":
       report.faults = await measureFaults({ ...options, directory, progress });
       console.log(`## Faults, compared with ${etcdService().title()}\n`);
@@ -244,6 +267,8 @@ function programsFor(sections: readonly Section[]): Program[] {
     profile: ["redis-benchmark"],
     fairness: ["redis-server"],
     deployments: ["go", "cc"],
+    "follower-reads": ["go", "cc"],
+    "follower-writes": ["go", "cc"],
     faults: ["go", "cc", "prlimit"],
   };
   return [...new Set(sections.flatMap((section) => needs[section] ?? []))];

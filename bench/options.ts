@@ -17,6 +17,9 @@ const NAMED_SECTIONS = [
   "fairness",
   "peers",
   "deployments",
+  "follower-reads",
+  "follower-writes",
+  "traffic",
   "faults",
   "soak",
   "profile",
@@ -76,6 +79,10 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|sca
   deployments [commit]
                  Paxlock, a current etcd, ZooKeeper and a commit with Go clients, on one machine,
                  in three zones and in three regions; about 30 minutes, and needs Go
+  follower-reads how reads delay writes through distant followers; 40 seconds, and needs Go
+  follower-writes
+                 early answers on and off, on short links; about 2 minutes, and needs Go
+  traffic        peer messages and bytes of 3 to 30 simulated nodes; about a minute
   faults         Paxlock and etcd with one slow or broken node; about 40 minutes
   soak           heap, leadership and readiness under saturating and light load; 45 minutes
   queries        who held a lock at a given time, on ten million events in PostgreSQL;

@@ -3,6 +3,7 @@ import type { CostRow } from "./cost/cost.ts";
 import type { DeploymentsReport } from "./deployments/results.ts";
 import type { FairnessRow } from "./fairness/fairness.ts";
 import type { FaultRow } from "./faults/faults.ts";
+import type { FollowerResult } from "./followers/followers.ts";
 import type { Machine } from "./machine.ts";
 import type { MicroResult } from "./microbenchmarks.ts";
 import type { PeersReport } from "./peers/results.ts";
@@ -10,6 +11,7 @@ import type { ComparisonRow, FigureRow, LoadRow } from "./report.ts";
 import type { ScaleRow } from "./scale.ts";
 import type { SoakRow } from "./soak/soak.ts";
 import type { TenantRow } from "./tenants/results.ts";
+import type { TrafficRow } from "./traffic/traffic.ts";
 
 export interface Report {
   readonly date: string;
@@ -28,6 +30,9 @@ export interface Report {
   fairness: readonly FairnessRow[] | null;
   peers: PeersReport | null;
   deployments: DeploymentsReport | null;
+  followerReads: readonly FollowerResult[] | null;
+  followerWrites: readonly FollowerResult[] | null;
+  traffic: readonly TrafficRow[] | null;
   faults: readonly FaultRow[] | null;
   soak: readonly SoakRow[] | null;
   queries: readonly LoadRow[] | null;

@@ -46,12 +46,13 @@ export class Testbed<S extends Servers = System> {
     execFileSync("cc", ["-O2", "-pthread", "-o", this.#launcher, source]);
   }
 
-  async startAll(): Promise<void> {
+  /** Without `linkProxy`, `proxyOf` may start another proxy in front of each peer port. */
+  async startAll(proxyOf?: (peerPort: number) => Promise<number>): Promise<void> {
     for (const id of [1, 2, 3]) {
       const [clientPort, peerPort] = [await freePort(), await freePort()];
       const proxyPort = this.#instruments.linkProxy
         ? await this.network.add(id, { host: "127.0.0.1", port: peerPort })
-        : peerPort;
+        : ((await proxyOf?.(peerPort)) ?? peerPort);
       const directory = join(this.#directory, `${id}`);
       this.members.push({ id, directory, clientPort, peerPort, proxyPort });
     }

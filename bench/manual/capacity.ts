@@ -1,4 +1,6 @@
 /** The manual's tables of Paxlock alone. */
+import { followersTable } from "../followers/table.ts";
+import { trafficTable } from "../traffic/tables.ts";
 import type { FigureRow, LoadRow } from "../report.ts";
 import { tenantsInManual } from "../tenants/table.ts";
 import { pivot, rounded, type Table, type Tables } from "./table.ts";
@@ -28,6 +30,10 @@ function byCase(rows: readonly Row[] | null, names: RegExp): [string, string, st
 }
 
 export const CAPACITY: Tables = {
+  "follower-reads": ({ followerReads }) => followersTable(followerReads ?? []),
+  "follower-writes": ({ followerWrites }) => followersTable(followerWrites ?? []),
+  "idle-traffic": ({ traffic }) => trafficTable(traffic ?? [], "idle"),
+  "pair-traffic": ({ traffic }) => trafficTable(traffic ?? [], "pairs"),
   memory: ({ memory }) => listed(memory, /empty node|each held lock|first reply/),
   growth: ({ peers }) => ({
     head: ["change", "CPU time per pair"],

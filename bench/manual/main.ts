@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import type { Report } from "../results.ts";
 import { hasResults, withResults } from "./page.ts";
 
-const PAGES = ["benchmarks", "isolation-benchmarks"].map(
+const PAGES = ["benchmarks", "capacity-benchmarks", "isolation-benchmarks"].map(
   (name) => new URL(`../../docs/${name}.md`, import.meta.url),
 );
 

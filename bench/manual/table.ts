@@ -1,5 +1,5 @@
 /** Builds the compact tables of the manual. */
-import { thousands } from "../report.ts";
+import { table, thousands } from "../report.ts";
 import type { Report } from "../results.ts";
 
 export interface Table {
@@ -9,6 +9,11 @@ export interface Table {
 }
 
 export type Tables = Readonly<Record<string, (report: Report) => Table>>;
+
+/** Formats a table for the terminal. */
+export function tableText({ head, rows }: Table): string {
+  return table(head, rows);
+}
 
 /** Shows at least three significant digits of a value from 1 up. */
 export function rounded(value: number): string {

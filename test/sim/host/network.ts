@@ -101,6 +101,8 @@ export class Network {
   readonly dismissed = new Set<NodeId>();
   /** The node of a restored cluster that has taken over the address of this network's node with the same ID. */
   successor: { readonly network: Network; readonly id: NodeId } | null = null;
+  /** Observes every body that a node sends. */
+  onSend: ((from: NodeId, body: Uint8Array) => void) | null = null;
   readonly #events: EventQueue;
   readonly #random: Prng;
   #options: NetworkOptions;
@@ -388,6 +390,7 @@ export class Network {
     from.process.called();
     const link = from.links.get(to);
     this.#tally.add("bodies sent");
+    this.onSend?.(from.id, body);
     if (link === undefined) return this.#dropped(from.id, to, body);
     if (link.broken) {
       this.#dropped(from.id, to, body);
