@@ -146,6 +146,7 @@ function kindOf(message: PeerMessage): string {
   }
   if (message.kind === "admin" && message.args[0] === "PAXOS.REPORT") return "node reports";
   if (message.kind.startsWith("admin")) return COMMANDS;
+  if (message.kind.startsWith("query")) return "queries";
   if (message.kind.startsWith("feed")) return "event feed";
   if (message.kind.startsWith("summary")) return "group summaries";
   return message.kind.startsWith("forward") ? "forwarded requests" : "other";

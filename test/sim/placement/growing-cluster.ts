@@ -72,7 +72,7 @@ export class GrowingCluster implements World {
     const timings = {
       ...DEFAULT_TIMINGS,
       tickMs: options.leaseMs / 12,
-      sessionTimeoutMs: 5 * options.leaseMs,
+      sessionTimeoutMs: Math.max(DEFAULT_TIMINGS.sessionTimeoutMs, 5 * options.leaseMs),
       adminPatienceMs: 0,
     };
     this.cluster = { swarm, founders: [1, 2, 3], timings };
