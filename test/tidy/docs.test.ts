@@ -369,7 +369,8 @@ suite("tidy/docs: references", (test) => {
 
       assert.ok(sources.length > 0);
       assert.match(page, /<!-- bench: setting -->\n\n.* cores/);
-      for (const source of sources) assert.match(source, /^`npm run bench .*`, 20\d\d-\d\d-\d\d$/);
+      for (const source of sources)
+        assert.match(source, /^`npm run bench .*`, Paxlock \S+ on Node\.js \S+, 20\d\d-\d\d-\d\d$/);
       assert.not.match(page, "--short");
     }
   });
