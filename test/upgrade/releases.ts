@@ -23,4 +23,5 @@ export const RELEASES: readonly Release[] = [
   { version: "0.8.0", featureLevel: 11, directoryFormat: 5 },
   { version: "0.9.0", featureLevel: 12, directoryFormat: 5 },
   { version: "0.10.0", featureLevel: 13, directoryFormat: 5 },
+  { version: "0.10.1", featureLevel: 13, directoryFormat: 5 },
 ];
