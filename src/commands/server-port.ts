@@ -284,4 +284,6 @@ export interface ClientRoutesPort {
   ownSlots(db: number): readonly SlotRange[] | null;
   /** Returns the node that a MOVED reply should name, or null if this node should serve the slot. */
   redirectTarget(db: number, slot: number): ClientNode | null;
+  /** False if {@link redirectTarget} always returns null. */
+  readonly redirects: boolean;
 }

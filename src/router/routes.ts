@@ -15,7 +15,7 @@ import { decodeMap } from "../machine/cluster-map.ts";
 import { foreignParts } from "../machine/split/sides.ts";
 import { wrongCluster } from "../machine/error-replies.ts";
 import { withTlsAddresses } from "../machine/result-encoding.ts";
-import { databaseOf, slotsOf } from "../machine/operations/table.ts";
+import { databaseOf, slotsOf, soleSlotOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 
 /** Returned instead of a group if the keys belong to several groups or are being moved. */
@@ -155,6 +155,7 @@ export class Routes {
 
   groupOfKeys(db: number, keys: readonly string[]): GroupId {
     if (!this.hasMoved && this.#foundingGroups === 1) return 0;
+    if (keys.length === 1) return this.groupOfSlot(keySlot(db, keys[0] as string));
     return this.groupOfSlots(
       keys.map((key) => keySlot(db, key)),
       db,
@@ -163,6 +164,8 @@ export class Routes {
 
   groupOfOperation(operation: Operation): GroupId {
     if (!this.hasMoved && this.#foundingGroups === 1) return 0;
+    const sole = soleSlotOf(operation);
+    if (sole >= 0) return this.groupOfSlot(sole);
     return this.groupOfSlots(slotsOf(operation), databaseOf(operation));
   }
 

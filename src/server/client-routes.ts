@@ -32,7 +32,7 @@ interface Table {
 
 export class ClientRoutes implements ClientRoutesPort {
   readonly #context: NodeContext;
-  readonly #redirects: boolean;
+  readonly redirects: boolean;
   /** The ready nodes that have a Cluster port. */
   #nodes: readonly ClientNode[] = [];
   #refreshes = 0;
@@ -41,7 +41,7 @@ export class ClientRoutes implements ClientRoutesPort {
 
   constructor(context: NodeContext, { redirects }: { readonly redirects: boolean }) {
     this.#context = context;
-    this.#redirects = redirects;
+    this.redirects = redirects;
   }
 
   /** Call this regularly with the reachable nodes, sorted by id, if this node has a Cluster port. */
@@ -84,7 +84,7 @@ export class ClientRoutes implements ClientRoutesPort {
    * and only to a node that has a replica.
    */
   redirectTarget(db: number, slot: HashSlot): ClientNode | null {
-    if (!this.#redirects) return null;
+    if (!this.redirects) return null;
     const { routes, groups, clock, self } = this.#context;
     const group = findGroup(groups, routes.groupOfSlot(namespaceOf(db) * HASH_SLOTS + slot));
     if (group === undefined || group.hosted !== null) return null;

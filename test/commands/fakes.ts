@@ -115,6 +115,7 @@ export function fakeServer(
       table: () => [],
       ownSlots: () => null,
       redirectTarget: () => null,
+      redirects: true,
     },
     sessions: () => sessions,
     pubsub: {

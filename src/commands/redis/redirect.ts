@@ -14,6 +14,7 @@ export function redirection(
   session: Session,
   server: ServerPort,
 ): ErrorReply | null {
+  if (!server.routes.redirects) return null;
   // A transaction must stay on its connection, and a command without a reply would be lost silently.
   const isTransaction = session.transaction !== null || session.watched !== null;
   if (isTransaction || spec.name === "watch" || session.replyMode !== "on") return null;

@@ -8,7 +8,7 @@
  * operation runs only in a group whose slots have never moved.
  */
 import type { Expectation, GuardOperation, Operation } from "../operation.ts";
-import { needsGuard, slotsOf } from "../operations/table.ts";
+import { needsGuard, slotsOf, soleSlotOf } from "../operations/table.ts";
 import type { Ownership } from "./ownership.ts";
 
 export function guarded(operation: Operation, expected: Expectation): GuardOperation {
@@ -21,5 +21,7 @@ export function isAsExpected({ slots, facts }: Ownership, expected: Expectation)
 
 /** True if the group must reject an operation because its slots have moved away. */
 export function isMisrouted({ slots }: Ownership, operation: Operation): boolean {
+  const sole = soleSlotOf(operation);
+  if (sole >= 0) return !slots.has(sole);
   return needsGuard(operation) || !slotsOf(operation).every((slot) => slots.has(slot));
 }

@@ -260,6 +260,15 @@ export function slotsOf(operation: Operation): KeySlot[] {
   return slots;
 }
 
+/** A shortcut for {@link slotsOf}: returns the only slot of the most common lock requests, and otherwise -1. */
+export function soleSlotOf(operation: Operation): KeySlot {
+  const { kind } = operation;
+  if (kind === "set" || kind === "lock-acquire" || kind === "lock-release")
+    return operation.db === USERS_DATABASE ? -1 : keySlot(operation.db, operation.key);
+  if (kind !== "eval" || operation.keys.length !== 1 || operation.db === USERS_DATABASE) return -1;
+  return keySlot(operation.db, operation.keys[0] as string);
+}
+
 /** Returns the operation's keys, each qualified by its tenant, see `namespace.ts`. */
 export function keyNames(operation: Operation): readonly string[] {
   if (operation.kind !== "transaction")
