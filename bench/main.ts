@@ -24,7 +24,7 @@ import { measureHistoryQueries } from "./history/queries.ts";
 import { measureHistoryRecording } from "./history/recording.ts";
 import { buildPaxlock, paxlockSystem, redisSystem } from "./lock-server.ts";
 import { describeMachine } from "./machine.ts";
-import { tableText } from "./manual/table.ts";
+import { tableText, type Table } from "./manual/table.ts";
 import { measureMemory } from "./memory.ts";
 import { microNames, runMicro } from "./microbenchmarks.ts";
 import { measureMoves } from "./moves/moves.ts";
@@ -37,7 +37,10 @@ import { profile } from "./profile.ts";
 import { compare } from "./redis/comparison.ts";
 import { comparisonTable, figureTable, loadTable } from "./report.ts";
 import type { Report } from "./results.ts";
-import { measureScale, scaleTable } from "./scale.ts";
+import { growthSvg, growthTable } from "./scale/growth-results.ts";
+import { measureGrowth } from "./scale/growth.ts";
+import { measurePeak, peakTable } from "./scale/peak.ts";
+import { measureScale, scaleTable } from "./scale/scale.ts";
 import { measureSoak, soakTable } from "./soak/soak.ts";
 import { tenantsTable } from "./tenants/table.ts";
 import { measureTenants } from "./tenants/tenants.ts";
@@ -107,6 +110,8 @@ async function run(options: BenchOptions): Promise<void> {
     moves: null,
     backup: null,
     scale: null,
+    growth: null,
+    peak: null,
     tenants: null,
     fairness: null,
     peers: null,
@@ -162,7 +167,16 @@ async function runSection(
       break;
     case "scale":
       report.scale = await measureScale({ directory, rounds, short, progress });
-      console.log(`## Scale-out\n\n${scaleTable(report.scale)}\n`);
+      show("Throughput relative to three nodes", scaleTable(report.scale));
+      break;
+    case "growth":
+      report.growth = await measureGrowth({ directory, rounds, short, progress });
+      show("Growth without a failed request or a lost lock", growthTable(report.growth.phases));
+      if (options.svg !== null) writeFileSync(options.svg, growthSvg(report.growth));
+      break;
+    case "peak":
+      report.peak = await measurePeak({ directory, rounds, short, progress });
+      show("Peak load", peakTable(report.peak));
       break;
     case "history":
       report.history = await measureHistoryRecording({ rounds, short, progress });
@@ -257,6 +271,10 @@ async function runSection(
       }
       break;
   }
+}
+
+function show(title: string, table: Table): void {
+  console.log(`## ${title}\n\n${tableText(table)}\n`);
 }
 
 function programsFor(sections: readonly Section[]): Program[] {

@@ -13,6 +13,8 @@ const NAMED_SECTIONS = [
   "moves",
   "backup",
   "scale",
+  "growth",
+  "peak",
   "tenants",
   "fairness",
   "peers",
@@ -36,7 +38,7 @@ export interface BenchOptions {
   readonly rounds: number;
   /** Where to write all results, or null. */
   readonly json: string | null;
-  /** Where to draw the comparison with peers, or null. */
+  /** Where to draw the chart, or null. */
   readonly svg: string | null;
   /** The parts of the `peers` suite to run. */
   readonly parts: readonly Part[];
@@ -60,7 +62,7 @@ const ROUNDS_MAX = 99;
 /** A p99 over three seconds varies too much for fewer rounds. */
 const TENANT_ROUNDS = 5;
 
-export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|scale|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
+export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|scale|growth|peak|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
 
   redis          Paxlock compared with redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
@@ -69,9 +71,11 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|sca
                  compared with a commit (default: the last release); about 5 minutes
   moves          what 2,000 workers notice while half of all hash slots move, and back
   backup         backup and restore of a million locks, and the latency that a backup adds
-  scale          CPU time per lock/unlock pair at the busiest of three and of six nodes
+  scale          throughput of six and nine nodes relative to three; about 7 minutes
+  growth         two tenants while an overloaded cluster grows to six nodes; about 3 minutes
+  peak           CPU time and memory at up to 10,000 locks per second from 5,000 connections
   tenants        one tenant's latency while another one misbehaves in several ways;
-                 ${TENANT_ROUNDS} rounds by default, about 13 minutes
+                 ${TENANT_ROUNDS} rounds by default, about 16 minutes
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
                  about 9 minutes, and needs Python, Go, Ruby, Java and Maven
   peers          Paxlock compared with etcd, ZooKeeper, redlock over five Redis, and one Redis;
@@ -95,7 +99,7 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|sca
   --short        a smoke run of a few seconds, without targets
   --rounds <n>   rounds of comparisons, ${ROUNDS_MIN} to ${ROUNDS_MAX} (default ${ROUNDS_MIN}; with --short 1)
   --json <file>  writes all figures there as well
-  --svg <file>   draws the comparison with peers there
+  --svg <file>   draws the chart of peers or growth there
   --part <name>  runs only this part of peers; may be repeated (default: all but locks):
                  ${PARTS.join(", ")}
   --fault <name> runs only this fault, such as leader-fsync-1s; may be repeated
@@ -162,8 +166,8 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
   ) {
     return { kind: "wrong", message: `--rounds must be ${ROUNDS_MIN} to ${ROUNDS_MAX}` };
   }
-  if (values.svg !== undefined && !sections.includes("peers")) {
-    return { kind: "wrong", message: "--svg draws what the benchmark of peers measures" };
+  if (values.svg !== undefined && sections.includes("peers") === sections.includes("growth")) {
+    return { kind: "wrong", message: "--svg needs either peers or growth" };
   }
   const named = values.part;
   if (named !== undefined && !sections.includes("peers")) {

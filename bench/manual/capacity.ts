@@ -2,7 +2,11 @@
 import { followersTable } from "../followers/table.ts";
 import { trafficTable } from "../traffic/tables.ts";
 import type { FigureRow, LoadRow } from "../report.ts";
+import { growthTable } from "../scale/growth-results.ts";
+import { peakTable } from "../scale/peak.ts";
+import { scaleTable } from "../scale/scale.ts";
 import { tenantsInManual } from "../tenants/table.ts";
+import type { Report } from "../results.ts";
 import { pivot, rounded, type Table, type Tables } from "./table.ts";
 
 type Row = FigureRow | LoadRow;
@@ -29,7 +33,7 @@ function byCase(rows: readonly Row[] | null, names: RegExp): [string, string, st
   });
 }
 
-export const CAPACITY: Tables = {
+export const CAPACITY: Tables<Report> = {
   "follower-reads": ({ followerReads }) => followersTable(followerReads ?? []),
   "follower-writes": ({ followerWrites }) => followersTable(followerWrites ?? []),
   "idle-traffic": ({ traffic }) => trafficTable(traffic ?? [], "idle"),
@@ -42,10 +46,9 @@ export const CAPACITY: Tables = {
       `${rounded(factor.median)} times`,
     ]),
   }),
-  placement: ({ scale }) => ({
-    head: ["cluster", "estimated relative throughput"],
-    rows: (scale ?? []).map(({ name, speedup }) => [name, rounded(speedup.median)]),
-  }),
+  placement: ({ scale }) => scaleTable(scale ?? []),
+  "six-nodes": ({ growth }) => growthTable(growth?.phases ?? []),
+  peak: ({ peak }) => peakTable(peak ?? []),
   tenants: ({ tenants }) => tenantsInManual(tenants ?? []),
   moves: ({ moves }) => pivot("load", byCase(moves, /failed requests|^p99.9 |^time/)),
   backup: ({ backup }) =>

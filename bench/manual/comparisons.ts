@@ -39,7 +39,7 @@ function peerRows({ peers }: Report, kind: Workload["kind"]): (PeerRow & { size:
     .flatMap(({ id, rows }) => rows.map((row) => ({ ...row, size: Number(id.split("-")[1]) })));
 }
 
-export const COMPARISONS: Tables = {
+export const COMPARISONS: Tables<Report> = {
   "closed-loop": (report) =>
     pivot(
       "load",

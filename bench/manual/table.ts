@@ -1,6 +1,5 @@
 /** Builds the compact tables of the manual. */
 import { table, thousands } from "../report.ts";
-import type { Report } from "../results.ts";
 
 export interface Table {
   readonly head: readonly string[];
@@ -8,7 +7,7 @@ export interface Table {
   readonly rows: readonly (readonly string[])[];
 }
 
-export type Tables = Readonly<Record<string, (report: Report) => Table>>;
+export type Tables<Results> = Readonly<Record<string, (results: Results) => Table>>;
 
 /** Formats a table for the terminal. */
 export function tableText({ head, rows }: Table): string {

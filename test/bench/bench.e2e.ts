@@ -146,17 +146,25 @@ suite(
       });
     });
 
-    test("three and six nodes are compared, and each of six nodes stores half of the keys", async () => {
+    test("the capacity suites compare, grow and load clusters without a failed request", async () => {
       await withTemporaryDirectory(async (directory) => {
-        const found = rows(await output(["scale", "--short", "--dir", directory])).slice(1);
-
-        assert.equal(
-          found.map(([name]) => name),
-          ["3 nodes", "6 nodes, routing clients", "6 nodes, non-routing clients"],
+        const chart = `${directory}/growth.svg`;
+        const found = rows(
+          await output(["scale", "growth", "peak", "--short", "--dir", directory, "--svg", chart]),
         );
-        for (const [name, micros = ""] of found) assert.match(micros, /^\d+\.\d \(/, name);
-        assert.match(found[1]?.at(-1) ?? "", /^((4[5-9]|5[0-5]) ?){6}$/);
-        assert.equal(readdirSync(directory), []);
+
+        const valueOf = (name: string): string =>
+          found.find(([first]) => first === name)?.at(-1) ?? "";
+        for (const name of [
+          "route by slot",
+          "spread evenly",
+          "all on one node",
+          "adding nodes",
+          "six nodes",
+          "500",
+        ])
+          assert.match(valueOf(name), /^\d/, name);
+        assert.equal(readdirSync(directory), ["growth.svg"]);
       });
     });
 

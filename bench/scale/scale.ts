@@ -1,0 +1,196 @@
+/**
+ * Scale-out: the throughput of six and nine nodes relative to three, if every node has the same share of a core.
+ *
+ * The speed of a shared machine varies from second to second, and falls with the number of busy processes. The
+ * three-node cluster therefore runs at the same time as the larger one, and only their ratio counts.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { HASH_SLOTS, hashSlot } from "../../src/base/hash-slot.ts";
+import type { PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
+import { RespClient } from "../../test/support/resp-client.ts";
+import { mainThreadMicros } from "../machine.ts";
+import type { Table } from "../manual/table.ts";
+import { pivot } from "../manual/table.ts";
+import { summarize, type Summary } from "../statistics.ts";
+import { untilBalanced } from "./balanced.ts";
+import { inTurn, Load, UNLOCK, type Demand, type Line, type Route } from "./load.ts";
+import { ask, pidsOf, Testbed, timersFor, type CapacityRun } from "./testbed.ts";
+
+export interface ScaleRow {
+  readonly clients: string;
+  readonly nodes: number;
+  /** The throughput relative to three nodes, round by round. */
+  readonly gain: Summary;
+}
+
+const CLIENTS = ["route by slot", "spread evenly", "all on one node"] as const;
+type Clients = (typeof CLIENTS)[number];
+
+interface Setup {
+  readonly pids: readonly number[];
+  readonly routes: Readonly<Record<Clients, Route>>;
+}
+
+const CONTROL = "control: independent clusters";
+
+/** Twelve nodes, their other threads and the clients must fit on two cores. */
+const SHARE = 0.08;
+const WARM_UP_MS_PER_NODE = 5_000;
+const WORKERS_PER_NODE = 400;
+const FULL = { sizes: [6, 9], settleMs: 1_500, roundMs: 8_000, share: SHARE };
+const SHORT = { sizes: [6], settleMs: 0, roundMs: 300, share: 1 };
+
+export async function measureScale(run: CapacityRun): Promise<ScaleRow[]> {
+  const { sizes } = run.short ? SHORT : FULL;
+  return Testbed.with(run.directory, async (outer) => {
+    const reference = await prepare(outer, 3, run);
+    const rows: ScaleRow[] = [];
+    for (const nodes of sizes) {
+      await Testbed.with(run.directory, async (testbed) => {
+        const setups = [reference, await prepare(testbed, nodes, run)];
+        await limit(testbed, setups, run);
+        for (const clients of CLIENTS)
+          rows.push({ clients, nodes, gain: gainOf(await measure(setups, clients, run), 1) });
+      });
+    }
+    if (run.short) return rows;
+    const setups = [reference];
+    while (setups.length < 4) setups.push(await prepare(outer, 3, run));
+    await limit(outer, setups, run);
+    const rounds = await measure(setups, "route by slot", run);
+    return [
+      ...rows,
+      ...sizes.map((nodes) => ({ clients: CONTROL, nodes, gain: gainOf(rounds, nodes / 3) })),
+    ];
+  });
+}
+
+export function scaleTable(rows: readonly ScaleRow[]): Table {
+  return pivot(
+    "clients",
+    rows.map(({ clients, nodes, gain: { median, min, max } }) => [
+      clients,
+      `${nodes} nodes`,
+      `${median.toFixed(2)} (${min.toFixed(2)} to ${max.toFixed(2)})`,
+    ]),
+  );
+}
+
+/** Each round has the reference's throughput first. The next `clusters` values are added up. */
+function gainOf(rounds: readonly (readonly number[])[], clusters: number): Summary {
+  return summarize(
+    rounds.map(
+      ([reference = NaN, ...others]) =>
+        others.slice(0, clusters).reduce((sum, one) => sum + one) / reference,
+    ),
+  );
+}
+
+/** Starts a cluster, and lets the balancer arrange it. */
+async function prepare(testbed: Testbed, nodes: number, run: CapacityRun): Promise<Setup> {
+  const { share } = run.short ? SHORT : FULL;
+  const cluster = await testbed.cluster(nodes, [
+    "--replicas",
+    "3",
+    "--balance-interval",
+    "2000",
+    ...timersFor(share),
+  ]);
+  await untilBalanced(cluster);
+  await ask(cluster, "PAXOS.BALANCE", "OFF");
+  await ask(cluster, "SCRIPT", "LOAD", UNLOCK);
+  const lines = await Promise.all(
+    cluster.ids.map(async (id) => testbed.line(cluster.clientPort(id))),
+  );
+  const routes = {
+    "route by slot": await bySlot(testbed, cluster),
+    "spread evenly": inTurn(lines),
+    "all on one node": inTurn(lines.slice(0, 1)),
+  };
+  const setup = { pids: pidsOf(cluster), routes };
+  if (!run.short) await warmUp(setup);
+  // In three nodes, the first one becomes the leader.
+  if (nodes === 3) await ask(cluster, "PAXOS.HANDOVER", 0, 1);
+  return setup;
+}
+
+async function bySlot(testbed: Testbed, cluster: PaxlockCluster): Promise<Route> {
+  const client = await RespClient.connect({ port: cluster.doorPort(1, "cluster") });
+  const ranges = (await client.call("CLUSTER", "SLOTS")) as [number, number, [string, number]][];
+  client.close();
+  const lines = new Map<number, Line>();
+  const table = Array.from<Line | undefined>({ length: HASH_SLOTS });
+  for (const [first, last, [, port]] of ranges) {
+    if (!lines.has(port)) lines.set(port, await testbed.line(port));
+    table.fill(lines.get(port), first, last + 1);
+  }
+  if (lines.size !== cluster.ids.length) throw new Error(`only ${lines.size} nodes have slots`);
+  return (key) => table[hashSlot(key)];
+}
+
+/** Few workers exercise the code that runs once per log entry, and many the code that runs once per request. */
+async function warmUp({ pids, routes }: Setup): Promise<void> {
+  const demands = [400, 20, 20, 400].flatMap((workers) =>
+    CLIENTS.toReversed().map((clients) => ({
+      route: routes[clients],
+      workers: workers * pids.length,
+    })),
+  );
+  for (const demand of demands)
+    await underLoad([demand], async () =>
+      sleep((WARM_UP_MS_PER_NODE * pids.length) / demands.length),
+    );
+}
+
+async function limit(testbed: Testbed, setups: readonly Setup[], run: CapacityRun): Promise<void> {
+  await testbed.limit(
+    setups.flatMap(({ pids }) => pids),
+    (run.short ? SHORT : FULL).share,
+  );
+}
+
+/** Returns the pairs per second of each setup in each round. */
+async function measure(
+  setups: readonly Setup[],
+  clients: Clients,
+  run: CapacityRun,
+): Promise<number[][]> {
+  const { settleMs, roundMs, share } = run.short ? SHORT : FULL;
+  const pids = setups.flatMap((setup) => setup.pids);
+  const rounds: number[][] = [];
+  const demands = setups.map((setup) => ({
+    route: setup.routes[clients],
+    // One node cannot serve more workers because the cluster is larger.
+    workers: WORKERS_PER_NODE * (clients === "all on one node" ? 3 : setup.pids.length),
+  }));
+  await underLoad(demands, async (loads) => {
+    await sleep(settleMs);
+    for (const load of loads) load.take();
+    while (rounds.length < run.rounds) {
+      const before = pids.map(mainThreadMicros);
+      await sleep(roundMs);
+      // A short round may end before its first replies.
+      if (run.short) await Promise.all(loads.map(async (load) => load.stop()));
+      const rates = loads.map((load) => load.take()).map(({ pairs, seconds }) => pairs / seconds);
+      const used = pids.map(
+        (pid, at) => (mainThreadMicros(pid) - (before[at] ?? 0)) / (10 * roundMs * share),
+      );
+      run.progress(
+        `${clients}: ${rates.map(Math.round).join(", ")} pairs/s; % of each share: ${used.map(Math.round).join(" ")}`,
+      );
+      rounds.push(rates);
+    }
+  });
+  return rounds;
+}
+
+async function underLoad(
+  demands: readonly Demand[],
+  body: (loads: readonly Load[]) => Promise<void>,
+): Promise<void> {
+  const loads = demands.map((demand) => new Load(demand));
+  await body(loads);
+  await Promise.all(loads.map(async (load) => load.stop()));
+  const [failure] = loads.flatMap(({ failures }) => failures);
+  if (failure !== undefined) throw new Error(`a request failed: ${failure}`);
+}
