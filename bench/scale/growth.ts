@@ -1,6 +1,6 @@
 /**
  * Growth under load: one tenant outgrows three nodes, the operator adds three, and the balancer moves the keys. Both
- * tenants spread their requests over all nodes, and hold locks throughout. Every node has the same share of a core.
+ * tenants route by slot, and hold locks throughout. Every node has the same share of a core.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
@@ -8,7 +8,8 @@ import { quantile } from "../statistics.ts";
 import { untilBalanced } from "./balanced.ts";
 import type { GrowthReport, Period } from "./growth-results.ts";
 import { TENANTS } from "./growth-results.ts";
-import { inTurn, Load, UNLOCK, type Counts, type Line } from "./load.ts";
+import { Load, UNLOCK, type Counts, type Line } from "./load.ts";
+import { SlotRouter } from "./slot-router.ts";
 import { ask, pidsOf, Testbed, timersFor, type CapacityRun } from "./testbed.ts";
 
 const FULL = { share: 0.15, phaseMs: 16_000, heldLocks: 10_000 };
@@ -19,7 +20,7 @@ const STEADY_RATE = 100;
 const WORKERS = 2_400;
 
 /** The growing tenant's demand, relative to the capacity of three nodes. */
-const DEMAND = { first: 0.5, later: 1.4 };
+const DEMAND = { first: 0.5, later: 1.3 };
 
 export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
   const { share, phaseMs, heldLocks } = run.short ? SHORT : FULL;
@@ -28,17 +29,19 @@ export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
       ...["--replicas", "3", "--balance-interval", "2000", ...timersFor(share)],
       ...["--node-capacity", String(share * 20_000)],
     ]);
-    const lines = await Promise.all(TENANTS.map(async (name) => addTenant(testbed, cluster, name)));
-    const [growingLines = [], steadyLines = []] = lines;
+    const routers = [
+      await addTenant(testbed, cluster, TENANTS[0]),
+      await addTenant(testbed, cluster, TENANTS[1]),
+    ] as const;
     const withHeldLocks = async (command: string, ...options: string[]): Promise<string[]> =>
       Promise.all(
         Array.from({ length: heldLocks }, async (_, n) =>
-          (lines[n % 2]?.[0] as Line).call(command, `held:${n}`, ...options),
+          (routers[n % 2]?.route(`held:${n}`, n) as Line).call(command, `held:${n}`, ...options),
         ),
       );
     await withHeldLocks("SET", "me", "NX", "PX", "3600000");
-    const growing = new Load({ route: inTurn(growingLines), workers: WORKERS });
-    const steady = new Load({ route: inTurn(steadyLines), workers: WORKERS, rate: STEADY_RATE });
+    const growing = new Load({ route: routers[0].route, workers: WORKERS });
+    const steady = new Load({ route: routers[1].route, workers: WORKERS, rate: STEADY_RATE });
     const loads = [growing, steady];
     await sleep(phaseMs);
     await testbed.limit(pidsOf(cluster), share);
@@ -62,7 +65,10 @@ export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
       const end = (): boolean => (state.isDone = true);
       work.then(end, end);
       while (!state.isDone) {
-        await sleep(phaseMs / SAMPLES_PER_PHASE);
+        await Promise.all([
+          sleep(phaseMs / SAMPLES_PER_PHASE),
+          ...routers.map(async (one) => one.refresh()),
+        ]);
         taken.push(loads.map((load) => load.take()));
         samples.push(periodOf(name, taken.slice(-1)));
       }
@@ -73,7 +79,8 @@ export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
     await record("three nodes", sleep(phaseMs));
     demand(DEMAND.later);
     await record("overload", sleep(phaseMs));
-    await record("adding nodes", grow(testbed, cluster, { lines, share }));
+    await record("adding nodes", grow(testbed, cluster, share));
+    await record("warm-up", sleep(2 * phaseMs));
     await record("six nodes", sleep(2 * phaseMs));
     await Promise.all(loads.map(async (load) => load.stop()));
     const lostLocks = (await withHeldLocks("DELEX", "IFEQ", "me")).filter(
@@ -88,22 +95,21 @@ export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
   });
 }
 
-async function addTenant(testbed: Testbed, cluster: PaxlockCluster, name: string): Promise<Line[]> {
+async function addTenant(
+  testbed: Testbed,
+  cluster: PaxlockCluster,
+  name: string,
+): Promise<SlotRouter> {
   await ask(cluster, "TENANT", "SET", name, "RATE", 1_000_000);
   await ask(cluster, "ACL", "SETUSER", name, "on", `>${name}`, "~*", "+@all", `tenant=${name}`);
   const client = await cluster.node(1).client();
   await client.call("AUTH", name, name);
   await client.call("SCRIPT", "LOAD", UNLOCK);
   client.close();
-  return Promise.all(cluster.ids.map(async (id) => testbed.line(cluster.clientPort(id), name)));
+  return new SlotRouter(testbed, cluster.doorPort(1, "cluster"), name).refresh();
 }
 
-/** Adds the nodes, and then a connection of each tenant to each of them. */
-async function grow(
-  testbed: Testbed,
-  cluster: PaxlockCluster,
-  { lines, share }: { readonly lines: readonly Line[][]; readonly share: number },
-): Promise<void> {
+async function grow(testbed: Testbed, cluster: PaxlockCluster, share: number): Promise<void> {
   const known = cluster.ids;
   for (const id of NEW_NODES) await cluster.startJoining(id, known);
   await testbed.limit(
@@ -112,10 +118,6 @@ async function grow(
   );
   for (const id of NEW_NODES) await ask(cluster, "PAXOS.ADDNODE", id, cluster.peerAddress(id));
   await untilBalanced(cluster);
-  for (const id of NEW_NODES) {
-    for (const [index, name] of TENANTS.entries())
-      lines[index]?.push(await testbed.line(cluster.clientPort(id), name));
-  }
 }
 
 function periodOf(phase: string, taken: readonly (readonly Counts[])[]): Period {

@@ -5,15 +5,14 @@
  * three-node cluster therefore runs at the same time as the larger one, and only their ratio counts.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { HASH_SLOTS, hashSlot } from "../../src/base/hash-slot.ts";
-import type { PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
-import { RespClient } from "../../test/support/resp-client.ts";
+import { until } from "../../test/support/until.ts";
 import { mainThreadMicros } from "../machine.ts";
 import type { Table } from "../manual/table.ts";
 import { pivot } from "../manual/table.ts";
 import { summarize, type Summary } from "../statistics.ts";
 import { untilBalanced } from "./balanced.ts";
-import { inTurn, Load, UNLOCK, type Demand, type Line, type Route } from "./load.ts";
+import { inTurn, Load, UNLOCK, type Demand, type Route } from "./load.ts";
+import { SlotRouter } from "./slot-router.ts";
 import { ask, pidsOf, Testbed, timersFor, type CapacityRun } from "./testbed.ts";
 
 export interface ScaleRow {
@@ -102,30 +101,22 @@ async function prepare(testbed: Testbed, nodes: number, run: CapacityRun): Promi
   const lines = await Promise.all(
     cluster.ids.map(async (id) => testbed.line(cluster.clientPort(id))),
   );
+  const router = new SlotRouter(testbed, cluster.doorPort(1, "cluster"));
+  await until(
+    "every node advertises slots",
+    async () => (await router.refresh()).lines.size === nodes,
+  );
   const routes = {
-    "route by slot": await bySlot(testbed, cluster),
+    "route by slot": router.route,
     "spread evenly": inTurn(lines),
     "all on one node": inTurn(lines.slice(0, 1)),
   };
   const setup = { pids: pidsOf(cluster), routes };
   if (!run.short) await warmUp(setup);
-  // In three nodes, the first one becomes the leader.
+  await router.refresh();
+  // Sentinel clients start on the leader, and stay on that node when the cluster grows.
   if (nodes === 3) await ask(cluster, "PAXOS.HANDOVER", 0, 1);
   return setup;
-}
-
-async function bySlot(testbed: Testbed, cluster: PaxlockCluster): Promise<Route> {
-  const client = await RespClient.connect({ port: cluster.doorPort(1, "cluster") });
-  const ranges = (await client.call("CLUSTER", "SLOTS")) as [number, number, [string, number]][];
-  client.close();
-  const lines = new Map<number, Line>();
-  const table = Array.from<Line | undefined>({ length: HASH_SLOTS });
-  for (const [first, last, [, port]] of ranges) {
-    if (!lines.has(port)) lines.set(port, await testbed.line(port));
-    table.fill(lines.get(port), first, last + 1);
-  }
-  if (lines.size !== cluster.ids.length) throw new Error(`only ${lines.size} nodes have slots`);
-  return (key) => table[hashSlot(key)];
 }
 
 /** Few workers exercise the code that runs once per log entry, and many the code that runs once per request. */
