@@ -71,7 +71,7 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|sca
                  compared with a commit (default: the last release); about 5 minutes
   moves          what 2,000 workers notice while half of all hash slots move, and back
   backup         backup and restore of a million locks, and the latency that a backup adds
-  scale          throughput of six and nine nodes relative to three; about 7 minutes
+  scale          throughput of six and nine nodes relative to three; about 9 minutes
   growth         two tenants while an overloaded cluster grows to six nodes; about 3 minutes
   peak           CPU time and memory at up to 10,000 locks per second from 5,000 connections
   tenants        one tenant's latency while another one misbehaves in several ways;

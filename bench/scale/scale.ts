@@ -41,26 +41,36 @@ const SHORT = { sizes: [6], settleMs: 0, roundMs: 300, share: 1 };
 
 export async function measureScale(run: CapacityRun): Promise<ScaleRow[]> {
   const { sizes } = run.short ? SHORT : FULL;
-  return Testbed.with(run.directory, async (outer) => {
-    const reference = await prepare(outer, 3, run);
-    const rows: ScaleRow[] = [];
-    for (const nodes of sizes) {
-      await Testbed.with(run.directory, async (testbed) => {
-        const setups = [reference, await prepare(testbed, nodes, run)];
-        await limit(testbed, setups, run);
-        for (const clients of CLIENTS)
-          rows.push({ clients, nodes, gain: gainOf(await measure(setups, clients, run), 1) });
-      });
-    }
-    if (run.short) return rows;
-    const setups = [reference];
-    while (setups.length < 4) setups.push(await prepare(outer, 3, run));
-    await limit(outer, setups, run);
+  const rows: ScaleRow[] = [];
+  for (const nodes of sizes) {
+    await withSetups([3, nodes], run, async (setups) => {
+      for (const clients of CLIENTS)
+        rows.push({ clients, nodes, gain: gainOf(await measure(setups, clients, run), 1) });
+    });
+  }
+  if (run.short) return rows;
+  await withSetups([3, 3, 3, 3], run, async (setups) => {
     const rounds = await measure(setups, "route by slot", run);
-    return [
-      ...rows,
-      ...sizes.map((nodes) => ({ clients: CONTROL, nodes, gain: gainOf(rounds, nodes / 3) })),
-    ];
+    for (const nodes of sizes)
+      rows.push({ clients: CONTROL, nodes, gain: gainOf(rounds, nodes / 3) });
+  });
+  return rows;
+}
+
+/** Each comparison has new clusters, because one that has run for minutes is about a tenth faster. */
+async function withSetups(
+  sizes: readonly number[],
+  run: CapacityRun,
+  body: (setups: readonly Setup[]) => Promise<void>,
+): Promise<void> {
+  await Testbed.with(run.directory, async (testbed) => {
+    const setups: Setup[] = [];
+    for (const nodes of sizes) setups.push(await prepare(testbed, nodes, run));
+    await testbed.limit(
+      setups.flatMap(({ pids }) => pids),
+      (run.short ? SHORT : FULL).share,
+    );
+    await body(setups);
   });
 }
 
@@ -131,13 +141,6 @@ async function warmUp({ pids, routes }: Setup): Promise<void> {
     await underLoad([demand], async () =>
       sleep((WARM_UP_MS_PER_NODE * pids.length) / demands.length),
     );
-}
-
-async function limit(testbed: Testbed, setups: readonly Setup[], run: CapacityRun): Promise<void> {
-  await testbed.limit(
-    setups.flatMap(({ pids }) => pids),
-    (run.short ? SHORT : FULL).share,
-  );
 }
 
 /** Returns the pairs per second of each setup in each round. */
