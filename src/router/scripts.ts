@@ -5,14 +5,12 @@
  * commands, although neither has been applied yet.
  */
 import type { GroupId } from "../base/ids.ts";
-import { isError } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Operation } from "../machine/operation.ts";
 import { queryAll } from "../group/group.ts";
 import type { ReplySink } from "../group/request.ts";
 import { wrapSink } from "../group/request.ts";
 import type { NodeContext } from "./node-context.ts";
-import { RemoteScripts } from "./remote-scripts.ts";
 import { ScriptCopies } from "./script-copies.ts";
 
 /** A script that a write in flight will cache. */
@@ -29,7 +27,6 @@ export class Scripts {
   /** The number of flushes in flight. Until they are applied, the caches of the replicas must be ignored. */
   #flushes = 0;
   readonly #copies: ScriptCopies;
-  readonly #remote = new RemoteScripts();
 
   constructor(context: NodeContext) {
     this.#context = context;
@@ -54,9 +51,11 @@ export class Scripts {
    */
   leaderHas(group: GroupId, sha: string): boolean {
     const { hosted, summary } = this.#context.group(group);
-    if (hosted?.isLeader === true || summary.level < FEATURES.keptNoScript) return false;
-    if (hosted !== null) return this.groupHas(group, sha);
-    return this.#remote.mayOmitBody(group, sha, this.#context.tick);
+    return (
+      hosted?.isLeader !== true &&
+      summary.level >= FEATURES.keptNoScript &&
+      this.groupHas(group, sha)
+    );
   }
 
   /**
@@ -96,7 +95,6 @@ export class Scripts {
       this.#flushes += 1;
       this.#loading.clear();
       this.#copies.clear();
-      this.#remote.clear();
       return wrapSink(sink, (reply) => {
         this.#flushes -= 1;
         for (const sha of this.#loading.keys()) this.#forgetIfApplied(sha);
@@ -105,17 +103,7 @@ export class Scripts {
     }
     if (operation.kind !== "script-load" && operation.kind !== "eval") return sink;
     const { sha, body } = operation;
-    if (body === null || this.groupHas(group, sha)) return sink;
-    const tracked = this.#trackLoading(sha, body, sink);
-    if (this.#context.group(group).hosted !== null) return tracked;
-    return wrapSink(tracked, (reply) => {
-      if (this.#flushes === 0 && !isError(reply)) this.#remote.ran(group, sha, this.#context.tick);
-      tracked.resolve(reply);
-    });
-  }
-
-  #trackLoading(sha: string, body: string, sink: ReplySink): ReplySink {
-    if (this.#copies.body(sha) !== null) return sink;
+    if (body === null || this.groupHas(group, sha) || this.#copies.body(sha) !== null) return sink;
     if (!this.#context.options.compiles(sha, body)) return sink;
     const loading = this.#loading.get(sha) ?? { body, writes: 0 };
     loading.writes += 1;
