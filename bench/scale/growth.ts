@@ -20,13 +20,19 @@ const STEADY_RATE = 100;
 const WORKERS = 2_400;
 
 /** The growing tenant's demand, relative to the capacity of three nodes. */
-const DEMAND = { first: 0.5, later: 1.3 };
+const DEMAND = { first: 0.5, later: Infinity };
 
 export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
   const { share, phaseMs, heldLocks } = run.short ? SHORT : FULL;
   return Testbed.with(run.directory, async (testbed) => {
     const cluster = await testbed.cluster(3, [
-      ...["--replicas", "3", "--balance-interval", "2000", ...timersFor(share)],
+      ...[
+        "--replicas",
+        "3",
+        "--balance-interval",
+        "2000",
+        ...timersFor(share, { "request-timeout": 5_000 }),
+      ],
       ...["--node-capacity", String(share * 20_000)],
     ]);
     const routers = [
@@ -51,7 +57,7 @@ export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
     const demand = (factor: number): void => {
       growing.demand = {
         ...growing.demand,
-        rate: Math.max(STEADY_RATE, (factor * saturated.pairs) / saturated.seconds),
+        rate: Math.max(STEADY_RATE, (factor * Math.max(1, saturated.pairs)) / saturated.seconds),
       };
     };
     demand(DEMAND.first);

@@ -9,7 +9,7 @@ import { ask, pidsOf, Testbed, type CapacityRun } from "./testbed.ts";
 interface Round {
   readonly rate: number;
   readonly p99Ms: number;
-  /** The leader comes first. */
+  /** The first node leads a settled cluster. */
   readonly nodes: readonly {
     readonly mainCores: number;
     readonly cores: number;

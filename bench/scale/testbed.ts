@@ -19,7 +19,7 @@ export interface CapacityRun {
 const LIMITER = fileURLToPath(new URL("limiter.ts", import.meta.url));
 
 /** Slows the timers down as much as a share slows a node, so that periodic work keeps its usual weight. */
-export function timersFor(share: number): string[] {
+export function timersFor(share: number, fixed: Readonly<Record<string, number>> = {}): string[] {
   const defaults = {
     "heartbeat-interval": 100,
     "election-timeout": 600,
@@ -28,7 +28,7 @@ export function timersFor(share: number): string[] {
   };
   return Object.entries(defaults).flatMap(([name, ms]) => [
     `--${name}`,
-    String(Math.round(ms / share)),
+    String(fixed[name] ?? Math.round(ms / share)),
   ]);
 }
 
