@@ -16,7 +16,7 @@ export interface TenantMeter {
   /** Starts a measurement, and returns the mark for {@link stop}. */
   start(): Millis;
   /** Charges the time since `mark`, except for `freeMs` and for the measurements nested in it. `sha` names a script. */
-  stop(db: number, mark: Millis, freeMs?: Millis, sha?: string): void;
+  stop(db: number, mark: Millis, freeMs?: Millis, sha?: string, isAtLimit?: boolean): void;
   /** Runs a delivery after the tenant's earlier ones. Usually it is finished when this returns. */
   deliver(db: number, delivery: Delivery): void;
 }

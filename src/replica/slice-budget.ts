@@ -76,6 +76,7 @@ export class SliceBudget implements Budget {
         this.#mark,
         isError(reply) ? 0 : TENANT_FREE_CPU_MS,
         this.#sha,
+        isLimitError(reply),
       );
     if (this.#clock !== null) {
       const tookMs = this.#clock.monotonicMs() - this.#startedMs;

@@ -22,7 +22,8 @@ const SCRIPT = ["EVAL", "return 1", "0"];
 class Stage extends VirtualNode {
   delayMs = 0;
   weight = 1;
-  isResting = false;
+  restMs = 0;
+  largeDelayMs = 0;
   random = 0;
   /** The requests that RATE still allows. */
   tokens = Infinity;
@@ -40,7 +41,8 @@ class Stage extends VirtualNode {
     time: {
       delayMs: () => this.delayMs,
       weightOf: () => this.weight,
-      isResting: () => this.isResting,
+      restMs: () => this.restMs,
+      largeDelayMs: () => this.largeDelayMs,
     },
     random: () => this.random,
     pacer: new TenantPacer(this.clock, this.scheduler, () => Infinity),
@@ -152,13 +154,21 @@ suite("server/tenant-gate", (test) => {
     }
   });
 
-  test("a script that ran away waits, unless it may renew a lock", () => {
-    const stage = Object.assign(new Stage(), { isResting: true });
-    for (const command of [SCRIPT, RENEW.with(0, "eval"), PUBLISH]) stage.send(command);
-    stage.wait(1_000);
-    stage.isResting = false;
-    stage.wait(10);
-    assert.equal(stage.started, ["eval", "PUBLISH", "EVAL"]);
+  test("a resting script holds up a renewal only briefly, also on a new connection", () => {
+    const stage = Object.assign(new Stage(), { restMs: 6_000 });
+    stage.send(["EVAL", "while true do end", "0"], RENEW);
+    stage.wait(TENANT_LOCK_DELAY_MS_MAX);
+    assert.equal(stage.started, []);
+    stage.wait(20);
+    assert.equal(stage.started, ["QUOTA", "EVAL"]);
+  });
+
+  test("the debt of large requests delays only large requests", () => {
+    const stage = Object.assign(new Stage(), { largeDelayMs: 100 });
+    for (const command of [["SET", "k", "x".repeat(100_000)], PUBLISH]) stage.send(command);
+    stage.largeDelayMs = 0;
+    stage.wait(110);
+    assert.equal(stage.started, ["PUBLISH", "SET"]);
   });
 
   test("nodes resume at different times after a delay, but renewals do not wait for that", () => {

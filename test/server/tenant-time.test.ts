@@ -72,38 +72,45 @@ suite("server/tenant-time", (test) => {
     assert.ok(stage.cpuMs() > 300 && stage.cpuMs() < 600, `${stage.cpuMs()} ms`);
   });
 
-  test("the first runaway script delays its tenant, and rests for longer", () => {
+  test("a runaway script delays its tenant, and rests for longer if it keeps failing", () => {
     const stage = new Stage();
     const { time } = stage;
-    const mark = time.start();
-    stage.work(20);
-    time.stop(LOUD, mark, 0, "endless");
-    assert.is(time.delayMs(LOUD), TENANT_CPU_DEBT_MS_MAX);
+    const run = (ms: number, hasFailed: boolean): void => {
+      const mark = time.start();
+      stage.work(ms);
+      time.stop(LOUD, mark, hasFailed ? 0 : 1, "endless", hasFailed);
+    };
+    run(20, true);
+    assert.equal([time.delayMs(LOUD), time.restMs(LOUD, "endless")], [TENANT_CPU_DEBT_MS_MAX, 0]);
+    run(0, true);
     stage.wait(3_000);
     assert.equal(
-      [time.delayMs(LOUD), time.isResting(LOUD, "endless"), time.isResting(LOUD, "other")],
-      [0, true, false],
+      [time.delayMs(LOUD), time.restMs(LOUD, "endless"), time.restMs(LOUD, "other")],
+      [0, 1_000, 0],
     );
-    stage.wait(1_001);
-    assert.not(time.isResting(LOUD, "endless"));
+    run(0, false);
+    assert.is(time.restMs(LOUD, "endless"), 0);
   });
 
-  test("one large request delays its tenant, and the same bytes in small requests do not", () => {
+  test("one large request delays the next one, and the same bytes in small requests do not", () => {
     const { time } = new Stage();
     time.chargeBytes(LOUD, 1024 * 1024);
     for (let n = 0; n < 16; n += 1) time.chargeBytes(QUIET, 64 * 1024);
-    assert.equal([time.delayMs(LOUD) > 1_000, time.delayMs(QUIET)], [true, 0]);
+    assert.equal(
+      [time.largeDelayMs(LOUD) > 1_000, time.delayMs(LOUD), time.largeDelayMs(QUIET)],
+      [true, 0, 0],
+    );
   });
 
   test("writes to the subscribers of a delayed tenant leave pauses, and reach each subscriber", () => {
     const stage = new Stage();
-    stage.time.chargeBytes(LOUD, 1024 * 1024);
+    for (let n = 0; n < 100; n += 1) stage.workFor(LOUD, 1);
     const writer = new PushWriter(LOUD, stage.time, stage.scheduler);
     for (let n = 0; n < 80; n += 1) writer.write({ flush: () => stage.work(0.25) });
     stage.wait(50);
-    assert.ok(stage.cpuMs() <= 6, `${stage.cpuMs()} ms`);
+    assert.ok(stage.cpuMs() <= 106, `${stage.cpuMs()} ms`);
     stage.wait(200);
-    assert.is(stage.cpuMs(), 20);
+    assert.is(stage.cpuMs(), 120);
   });
 
   test("a process pause, another tenant's nested work and a single long measurement cause no delay", () => {

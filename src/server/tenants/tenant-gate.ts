@@ -29,6 +29,7 @@ const CHECK_MS: Millis = 10;
 /** After a delay, the commands that may start per check rise by one this often, until the ramp ends. */
 const RAMP_STEP_MS: Millis = 100;
 const RAMP_MS: Millis = 1_000;
+const UPKEEP_RAMP_START = 2;
 
 /** Each node prolongs a delay by up to this part, so that the nodes do not all start an expensive command at once. */
 const JITTER = 0.1;
@@ -47,7 +48,7 @@ const WINDOWED = new Set(["eval", "evalsha", "eval_ro", "evalsha_ro", "exec"]);
 export interface GateHost {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Pick<Scheduler, "after" | "defer">;
-  readonly time: Pick<TenantTime, "delayMs" | "weightOf" | "isResting">;
+  readonly time: Pick<TenantTime, "delayMs" | "weightOf" | "restMs" | "largeDelayMs">;
   readonly pacer: TenantPacer;
   readonly port: Pick<ServerPort, "tenants" | "script" | "sha1" | "nodes">;
   dispatch(args: readonly string[], connection: Connection): void;
@@ -63,6 +64,7 @@ interface Request {
   /** Null unless the command runs a script. */
   readonly sha: string | null;
   readonly isLarge: boolean;
+  readonly sinceMs: Millis;
   isReserved: boolean;
 }
 
@@ -81,6 +83,8 @@ export class TenantGate {
   #delayedAtMs = -Infinity;
   #startsSinceCheck = 0;
   #jitterMs = 0;
+  /** When the next large request may start. */
+  #largeAtMs = -Infinity;
   /** True if RATE has stopped a delayed command since the last check. */
   #isAtRate = false;
   #hasTimer = false;
@@ -108,7 +112,8 @@ export class TenantGate {
     const script = name.startsWith("eval") ? (args[1] ?? null) : null;
     const sha =
       script && (name.startsWith("evalsha") ? script.toLowerCase() : host.port.sha1(script));
-    const request = { name, args, connection, use, sha, isLarge, isReserved: false };
+    const sinceMs = host.clock.monotonicMs();
+    const request = { name, args, connection, use, sha, sinceMs, isLarge, isReserved: false };
     if (use !== null) this.#lockUsers.add(connection);
     this.#updateDelay();
     input.window.shareWith(this.#window);
@@ -135,8 +140,16 @@ export class TenantGate {
 
   #admit(request: Request): Admission | "wait" {
     const { name, use, sha, connection } = request;
-    if (use === null && sha !== null && this.#host.time.isResting(this.#db, sha))
-      return this.#waitOrReject(request);
+    const restMs = use === null && sha !== null ? this.#host.time.restMs(this.#db, sha) : 0;
+    if (restMs > 0) {
+      // A rest outlasts the timeouts of clients, and must not occupy their connections.
+      const waitedMs = this.#host.clock.monotonicMs() - request.sinceMs;
+      return waitedMs > TENANT_LOCK_DELAY_MS_MAX
+        ? tenantOutOfTime(Math.ceil(restMs))
+        : this.#waitOrReject(request, restMs);
+    }
+    const largeMs = request.isLarge ? this.#largeDelayMs() : 0;
+    if (largeMs > 0) return this.#waitOrReject(request, largeMs);
     const isRamped = use !== "upkeep" || WINDOWED.has(name);
     const hasRoom =
       !(this.#window.isFull && WINDOWED.has(name)) && (!isRamped || this.#fitsRamp(use));
@@ -161,6 +174,14 @@ export class TenantGate {
     return this.#waitOrReject(request);
   }
 
+  #largeDelayMs(): Millis {
+    const nowMs = this.#host.clock.monotonicMs();
+    const delayMs = this.#host.time.largeDelayMs(this.#db);
+    if (nowMs + delayMs > this.#largeAtMs)
+      this.#largeAtMs = nowMs + delayMs * (1 + JITTER * this.#host.random());
+    return this.#largeAtMs - nowMs;
+  }
+
   /** Without a ramp, all delayed commands would start before the first of them has been charged. */
   #fitsRamp(use: LockUse): boolean {
     const startMs = this.#delayedAtMs + (use === null ? this.#jitterMs : 0);
@@ -169,15 +190,17 @@ export class TenantGate {
     this.#checkLater();
     return (
       sinceMs >= 0 &&
-      this.#startsSinceCheck < TENANT_WINDOW_START + Math.floor(sinceMs / RAMP_STEP_MS)
+      this.#startsSinceCheck <
+        (use === "upkeep" ? UPKEEP_RAMP_START : TENANT_WINDOW_START) +
+          Math.floor(sinceMs / RAMP_STEP_MS)
     );
   }
 
   /** Commands run in order, so a command is rejected if a renewal may have waited behind it for too long. */
-  #waitOrReject({ connection }: Request): Admission | "wait" {
+  #waitOrReject({ connection }: Request, delayMs = this.#delayMs): Admission | "wait" {
     const mayBlockRenewal = this.#lockUsers.has(connection) && connection.input.hasUnparsed;
     return mayBlockRenewal && this.#behindMs(connection) > TENANT_LOCK_DELAY_MS_MAX
-      ? tenantOutOfTime(Math.ceil(Math.max(this.#delayMs, CHECK_MS)))
+      ? tenantOutOfTime(Math.ceil(Math.max(delayMs, CHECK_MS)))
       : "wait";
   }
 

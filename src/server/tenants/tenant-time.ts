@@ -19,6 +19,7 @@ import {
 import type { Clock, Scheduler } from "../../base/ports.ts";
 import type { Delivery, TenantMeter } from "../../group/tenant-meter.ts";
 import { DeliveryQueue } from "./delivery-queue.ts";
+import { RunawayScript } from "./runaway-script.ts";
 import { Stopwatch } from "./stopwatch.ts";
 import type { RatePeers } from "./tenant-rates.ts";
 
@@ -37,15 +38,18 @@ const STALL_SURCHARGE = 8;
 const STALL_MS: Millis = 1.5 * TENANT_SLICE_MS;
 const PROBATION_MS: Millis = 5_000;
 
-/** A script that fails after this long pays the surcharge without an earlier debt. */
+/** A script that reaches a limit after this long pays the surcharge without an earlier debt. */
 const RUNAWAY_MS: Millis = 15;
 
-/** Such a script will probably fail again. It rests for this multiple of its time, which can outlast any debt. */
+/** If it keeps failing, it rests for this multiple of its time, which can outlast any debt. */
 const REST_FACTOR = 200;
 const REST_MS_MAX: Millis = 6_000;
 
 /** The size of a request that a group takes a millisecond to copy, send and store. */
 const BYTES_PER_MS = 64 * 1024;
+
+/** Large requests have an account of their own. Its number is this plus the tenant's database. */
+const LARGE_ACCOUNTS = 1_000;
 
 /** The deliveries of a tenant in debt still get a slice this often. */
 const SLICE_INTERVAL_MS_MAX: Millis = 100;
@@ -71,8 +75,7 @@ interface Account {
   indebtedAtMs: Millis;
   /** See {@link TenantTime.weightOf}. */
   readonly slowScripts: Map<string, number>;
-  /** The last script that ran away. */
-  resting?: { readonly sha: string; readonly untilMs: Millis };
+  readonly runaway: RunawayScript;
 }
 
 export class TenantTime implements TenantMeter {
@@ -106,16 +109,17 @@ export class TenantTime implements TenantMeter {
   }
 
   /** Also returns the measured time. */
-  stop(db: number, mark: Millis, freeMs: Millis = 0, sha?: string): Millis {
+  stop(db: number, mark: Millis, freeMs: Millis = 0, sha?: string, isAtLimit = false): Millis {
     const elapsedMs = this.#stopwatch.stop(mark);
     // A slow script that has failed, and therefore has no free time, has probably run into its step limit.
     const isCertain = sha !== undefined && freeMs === 0;
-    const isRunaway = isCertain && elapsedMs > RUNAWAY_MS;
+    const isRunaway = isCertain && isAtLimit && elapsedMs > RUNAWAY_MS;
     this.#charge(db, elapsedMs - freeMs, isRunaway);
-    const account = isRunaway ? this.#accounts.get(db) : undefined;
-    if (isRunaway && account !== undefined) {
-      const restMs = Math.min(REST_FACTOR * elapsedMs, REST_MS_MAX);
-      account.resting = { sha, untilMs: this.#clock.monotonicMs() + restMs };
+    const account = sha === undefined ? undefined : this.#accounts.get(db);
+    if (account !== undefined && sha !== undefined) {
+      const restMs = isRunaway ? Math.min(REST_FACTOR * elapsedMs, REST_MS_MAX) : 0;
+      if (isCertain) account.runaway.failed(sha, this.#clock.monotonicMs(), restMs);
+      else account.runaway.succeeded(sha);
     }
     if (sha !== undefined) this.#scriptRan(db, sha, elapsedMs / TENANT_FREE_CPU_MS, isCertain);
     return elapsedMs;
@@ -124,7 +128,7 @@ export class TenantTime implements TenantMeter {
   /** Charges for a large request in advance. Most of its cost is in log and checkpoint writes, which tenants share. */
   chargeBytes(db: number, bytes: number): void {
     const ms = bytes / BYTES_PER_MS;
-    this.#charge(db, ms, ms > STALL_MS);
+    this.#charge(LARGE_ACCOUNTS + db, ms, true);
   }
 
   /** Returns how many ordinary requests take as long as the recent runs of a tenant's script, and at least 1. */
@@ -132,9 +136,14 @@ export class TenantTime implements TenantMeter {
     return this.#accounts.get(db)?.slowScripts.get(sha) ?? 1;
   }
 
-  isResting(db: number, sha: string): boolean {
-    const resting = this.#accounts.get(db)?.resting;
-    return resting?.sha === sha && this.#clock.monotonicMs() < resting.untilMs;
+  /** Returns how long calls of a script must still wait because it keeps running away, or 0. */
+  restMs(db: number, sha: string): Millis {
+    return this.#accounts.get(db)?.runaway.restMs(sha, this.#clock.monotonicMs()) ?? 0;
+  }
+
+  /** Like {@link delayMs}, for the debt of {@link chargeBytes}, which delays only large requests. */
+  largeDelayMs(db: number): Millis {
+    return this.delayMs(LARGE_ACCOUNTS + db);
   }
 
   deliver(db: number, delivery: Delivery): void {
@@ -143,7 +152,7 @@ export class TenantTime implements TenantMeter {
 
   /** Returns how long the tenant's commands must still wait because of its work on any node, or 0. */
   delayMs(db: number): Millis {
-    if (this.rateOf(db) === Infinity) return 0;
+    if (this.#shareOf(db) === Infinity) return 0;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#readAtMs >= READ_MS) this.#readReports(nowMs);
     return Math.max(this.#localDelayMs(db), (this.#delayedUntilMs.get(db) ?? nowMs) - nowMs);
@@ -183,7 +192,9 @@ export class TenantTime implements TenantMeter {
 
   /** Returns the fraction of this node's time that the tenant may use. */
   #shareOf(db: number): number {
-    return Math.max(TENANT_CPU_MS_LEAST, this.rateOf(db) * TENANT_REQUEST_CPU_MS) / 1000;
+    return (
+      Math.max(TENANT_CPU_MS_LEAST, this.rateOf(db % LARGE_ACCOUNTS) * TENANT_REQUEST_CPU_MS) / 1000
+    );
   }
 
   /** `isStall` is true if the work has certainly delayed others. */
@@ -200,6 +211,7 @@ export class TenantTime implements TenantMeter {
         outlierAtMs: -Infinity,
         indebtedAtMs: -Infinity,
         slowScripts: new Map(),
+        runaway: new RunawayScript(),
       };
       this.#accounts.set(db, account);
     }
