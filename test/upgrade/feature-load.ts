@@ -1,5 +1,7 @@
-/** A load that uses the additions of feature levels 2 to 5, and the queries that show what it has left. */
+/** A load that uses the additions of feature levels 2 to 5 and 13, and the queries that show what it has left. */
 import { setTimeout as sleep } from "node:timers/promises";
+import * as assert from "uvu/assert";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Words } from "../support/moves.ts";
 import { beginMove, followMove, openGroups, taken, textOf } from "../support/moves.ts";
 import { RespClient } from "../support/resp-client.ts";
@@ -60,6 +62,8 @@ export class FeatureLoad {
     if (level >= 3) await this.#moves(client, name);
     await this.#sharedWhileAway(client, name);
     if (level >= 5) await this.#level5(client, name);
+    if (level >= FEATURES.fieldExpiry) await this.#fieldExpiry(client, name);
+    if (level >= FEATURES.scriptFuel) await this.#meteredScripts(client, name);
   }
 
   async #usersAndTenants(client: RespClient, name: string): Promise<void> {
@@ -92,11 +96,7 @@ export class FeatureLoad {
     );
     await taken(client, "TENANT", "SET", `${name}-gone`);
     await taken(client, "TENANT", "DEL", `${name}-gone`);
-    const own = await this.connect();
-    await until(
-      "the user can log in",
-      async () => (await own.call("AUTH", user, PASSWORD)) === "OK",
-    );
+    const own = await this.#logIn(user);
     await taken(own, "LOCK.ACQUIRE", `${name}:lock`, "tenant", LEASE_MS);
     const script =
       "return redis.call('set', KEYS[1], #cmsgpack.pack({1, 2}) .. #struct.pack('>I2', 7))";
@@ -198,6 +198,74 @@ export class FeatureLoad {
       { words: ["LRANGE", list, 0, -1] },
       { words: ["EVALSHA", sha, 0], user },
     );
+  }
+
+  /** Sets, renews and removes the TTLs of hash fields, lets one field expire, and moves the hash. */
+  async #fieldExpiry(client: RespClient, name: string): Promise<void> {
+    const key = `${name}:fields`;
+    await taken(client, "HSETEX", key, "FNX", "PX", LEASE_MS, "FIELDS", 1, "held", "a");
+    await taken(client, "HSETEX", key, "PX", LEASE_MS, "FIELDS", 2, "renewed", "b", "kept", "c");
+    await taken(client, "HSETEX", key, "PX", 20, "FIELDS", 1, "expired", "d");
+    await taken(client, "HPEXPIRE", key, 2 * LEASE_MS, "FIELDS", 1, "renewed");
+    await taken(client, "HPERSIST", key, "FIELDS", 1, "kept");
+    await until(
+      "the field expires",
+      async () => (await taken(client, "HEXISTS", key, "expired")) === 0,
+    );
+    await followMove(client, await beginMove(client, "KEY", key, "TO", 2));
+    const fields = ["held", "renewed", "kept", "expired"];
+    // Rounding to whole leases makes the reply independent of the time.
+    const leases = `local ttls = redis.call('hpttl', KEYS[1], 'fields', #ARGV, unpack(ARGV))
+      for i, ms in ipairs(ttls) do if ms > 0 then ttls[i] = math.floor(ms / ${LEASE_MS} + 0.5) end end
+      return ttls`;
+    this.queries.push(
+      { words: ["HMGET", key, ...fields] },
+      { words: ["EVAL_RO", leases, 1, key, ...fields] },
+    );
+  }
+
+  /** Runs a script that finishes and one that is rolled back. Their steps become debts, which are part of the digest. */
+  async #meteredScripts(client: RespClient, name: string): Promise<void> {
+    const [key, user] = [`${name}:metered`, `${name}-metered`];
+    const sorting = `local words = {}
+      for i = 1, 500 do words[i] = tostring(i * 7919 % 1009) end
+      table.sort(words)
+      return redis.call('set', KEYS[1], redis.sha1hex(table.concat(words)))`;
+    await taken(await this.#rateLimitedTenant(client, user), "EVAL", sorting, 1, key);
+    this.queries.push({ words: ["GET", key], user });
+
+    const endless = "redis.call('set', KEYS[1], 'undone') while true do end";
+    const runaway = await this.#rateLimitedTenant(client, `${name}-runaway`);
+    assert.match(
+      await taken(runaway, "EVAL", endless, 1, key).then(textOf, String),
+      /steps|more work/,
+    );
+  }
+
+  /** Creates a tenant and a user called `name`, and returns a connection of that user. */
+  async #rateLimitedTenant(client: RespClient, name: string): Promise<RespClient> {
+    await taken(client, "TENANT", "SET", name, "RATE", 1_000);
+    await taken(
+      client,
+      "ACL",
+      "SETUSER",
+      name,
+      "on",
+      `>${PASSWORD}`,
+      "~*",
+      "+@all",
+      `tenant=${name}`,
+    );
+    return this.#logIn(name);
+  }
+
+  async #logIn(user: string): Promise<RespClient> {
+    const client = await this.connect();
+    await until(
+      "the user can log in",
+      async () => (await client.call("AUTH", user, PASSWORD)) === "OK",
+    );
+    return client;
   }
 
   /** Sends a blocking command, by default on a new connection. Returns the id of the connection once it waits. */
