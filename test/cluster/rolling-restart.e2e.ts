@@ -1,7 +1,7 @@
 /**
- * Upgrades nodes of the last release one at a time, while clients take and release locks in every group through
+ * Upgrades nodes of a recent release one at a time, while clients take and release locks in every group through
  * every node. Checks two guarantees: a request needs at most one retry, on another node, and no group pauses
- * for more than 200 ms. A checkout without that release upgrades to a copy of itself with one more feature.
+ * for more than 200 ms. A checkout without those releases upgrades to a copy of itself with one more feature.
  *
  * Each worker locks and unlocks in a loop, using one node and one group. After a disconnect or a retryable
  * error, it sends the same request to the next node. A group's pause is the longest time in which none of its
@@ -30,7 +30,7 @@ import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { LAST_RELEASE, releasedBuild, unavailable } from "../upgrade/released-build.ts";
+import { RECENT_RELEASES, releasedBuild, unavailable } from "../upgrade/released-build.ts";
 
 const GROUPS = 8;
 const NODES = [1, 2, 3] as const;
@@ -271,17 +271,16 @@ async function upgradeUnderLoad(older: URL | undefined, newer: URL): Promise<voi
 }
 
 const PROMISE = "loses no request beyond a retry and pauses no group for over 200 ms";
-const noHistory = unavailable(LAST_RELEASE.commit);
+const noHistory = RECENT_RELEASES.map(({ commit }) => unavailable(commit)).find(Boolean) ?? null;
 
 suite(
   "cluster/rolling-restart",
   (test) => {
-    test(`a rolling upgrade from the last release ${PROMISE}`, async () => {
-      await upgradeUnderLoad(
-        await releasedBuild(LAST_RELEASE.commit),
-        new URL("../../", import.meta.url),
-      );
-    });
+    for (const { commit, version } of RECENT_RELEASES) {
+      test(`a rolling upgrade from ${version} ${PROMISE}`, async () => {
+        await upgradeUnderLoad(await releasedBuild(commit), new URL("../../", import.meta.url));
+      });
+    }
   },
   { timeoutMs: 240_000, unavailable: noHistory },
 );

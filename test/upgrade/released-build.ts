@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { present } from "../../src/base/assert.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { commitId } from "../support/checkout.ts";
 
 const run = promisify(execFile);
@@ -36,10 +37,16 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "fd6d500bdef7caf784de1439901059008ef253b1", version: "0.7.3", featureLevel: 10 },
   { commit: "375d7029cb765658f2d4acf4013009bfa0d9a3a6", version: "0.8.0", featureLevel: 11 },
   { commit: "269f421131deaf53038bb8c138c62d1829a5e481", version: "0.9.0", featureLevel: 12 },
+  { commit: "d77ffec654116adfce13d208682f4e06c51bfecd", version: "0.10.0", featureLevel: 13 },
 ];
 
-/** The only release that CI builds, and the baseline of the cost benchmark. */
+/** The baseline of the cost benchmark. It may have the same feature level as this build. */
 export const LAST_RELEASE = present(UPGRADED_RELEASES.at(-1), "there is an earlier release");
+
+/** The releases that CI builds. One has the previous feature level, so CI always tests an upgrade that raises the level. */
+export const RECENT_RELEASES = UPGRADED_RELEASES.filter(
+  ({ featureLevel }) => featureLevel >= FEATURE_LEVEL - 1,
+);
 
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */
 export function unavailable(commit: string): string | null {

@@ -6,6 +6,7 @@ import { VERSION } from "../../src/config/version.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { FOLDER_FORMAT } from "../../src/storage/format.ts";
 import { suite } from "../support/suite.ts";
+import { RECENT_RELEASES } from "./released-build.ts";
 import { RELEASES } from "./releases.ts";
 
 const ADVICE = "raise the version in package.json and add a row to test/upgrade/releases.ts";
@@ -27,6 +28,10 @@ suite("upgrade/releases", (test) => {
     // The version is raised before the first feature of its level is added.
     assert.ok(FEATURE_LEVEL <= current.featureLevel, `feature level ${FEATURE_LEVEL}: ${ADVICE}`);
     assert.ok(FEATURE_LEVEL >= previous.featureLevel, "a released feature level was removed");
+  });
+
+  test("CI upgrades from a release of the previous feature level", () => {
+    assert.is(RECENT_RELEASES[0]?.featureLevel, FEATURE_LEVEL - 1, "add it to UPGRADED_RELEASES");
   });
 
   test("another directory format needs a new package version", () => {

@@ -1,8 +1,11 @@
-/** Rolling upgrades from the releases before the previous one. */
+/** Rolling upgrades from the releases that `rolling.e2e.ts` omits. */
 // runner: release
 // runner: timed (needs both cores)
 // runner: online (installs the packages of an earlier release)
-import { UPGRADED_RELEASES } from "./released-build.ts";
+import { RECENT_RELEASES, UPGRADED_RELEASES } from "./released-build.ts";
 import { rollingUpgradeSuite } from "./rolling-upgrade.ts";
 
-rollingUpgradeSuite("upgrade/rolling-older", UPGRADED_RELEASES.slice(0, -1));
+rollingUpgradeSuite(
+  "upgrade/rolling-older",
+  UPGRADED_RELEASES.filter((release) => !RECENT_RELEASES.includes(release)),
+);
