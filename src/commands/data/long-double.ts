@@ -75,11 +75,41 @@ export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble | "infi
 
 /** Formats with 17 decimal places and removes trailing zeros. */
 export function formatLongDouble({ digits, exponent }: LongDouble): string {
+  if (exponent >= POWER_BITS && digits !== 0n)
+    return digits < 0n ? `-${formatHuge(-digits, exponent)}` : formatHuge(digits, exponent);
   const scaled = digits * 10n ** 17n;
   const places = exponent >= 0 ? scaled << BigInt(exponent) : halfEven(scaled, -exponent);
   const text = String(places < 0n ? -places : places).padStart(18, "0");
   const shown = `${text.slice(0, -17)}.${text.slice(-17)}`.replace(/\.?0+$/, "");
   return places < 0n ? `-${shown}` : shown;
+}
+
+const POWER_BITS = 128;
+const LIMB_DIGITS = 100;
+const LIMB = 10n ** BigInt(LIMB_DIGITS);
+
+/** The powers of 2^{@link POWER_BITS} that have been needed, as decimal limbs from the lowest up. */
+const powers: (readonly bigint[])[] = [[1n]];
+
+/** Multiplies in decimal, because converting thousands of digits from binary takes longer than their steps allow. */
+function formatHuge(digits: bigint, exponent: number): string {
+  const index = Math.floor(exponent / POWER_BITS);
+  while (powers.length <= index) powers.push(times(powers.at(-1) ?? [], 1n << BigInt(POWER_BITS)));
+  return times(powers[index] ?? [], digits << BigInt(exponent % POWER_BITS))
+    .reverse()
+    .map((limb, at) => String(limb).padStart(at === 0 ? 0 : LIMB_DIGITS, "0"))
+    .join("");
+}
+
+/** `factor` must be below {@link LIMB}. */
+function times(limbs: readonly bigint[], factor: bigint): bigint[] {
+  let carry = 0n;
+  const product = limbs.map((limb) => {
+    const sum = limb * factor + carry;
+    carry = sum / LIMB;
+    return sum - carry * LIMB;
+  });
+  return carry > 0n ? [...product, carry] : product;
 }
 
 function timesTen(digits: bigint, power: number): LongDouble | "infinite" {
