@@ -16,7 +16,6 @@ import type { Configuration } from "../config/configuration.ts";
 import { needsLauncher } from "../config/history-targets.ts";
 import { ApplyError } from "../machine/apply-error.ts";
 import type { AutoJoin } from "../node/auto-join.ts";
-import { tuneCompiler } from "../node/compiler.ts";
 import type { LogSink } from "../node/log.ts";
 import { tuneGarbageCollector } from "../node/memory.ts";
 import { createLog, isPretty, streamSink } from "../node/log.ts";
@@ -93,7 +92,6 @@ async function run(
   // Imported late, so that an invalid option is reported without delay.
   const { startNode } = await import("../node/node.ts");
   tuneGarbageCollector();
-  tuneCompiler();
   try {
     const starting = startNode(configuration, log, process.stdout, autoJoin);
     // Nothing has been acknowledged yet, so a signal can simply abandon a slow or stuck startup.
