@@ -154,6 +154,16 @@ suite("server/tenant-gate", (test) => {
     }
   });
 
+  test("a slow lock script is still spread out for a second after a delay", () => {
+    const stage = Object.assign(new Stage(), { delayMs: 100, weight: 4 });
+    for (let n = 0; n < 20; n += 1) stage.send(RENEW);
+    stage.delayMs = 0;
+    stage.wait(200);
+    assert.is(stage.started.length, 2);
+    stage.wait(900);
+    assert.is(stage.started.length, 20);
+  });
+
   test("a resting script holds up a renewal only briefly, also on a new connection", () => {
     const stage = Object.assign(new Stage(), { restMs: 6_000 });
     stage.send(["EVAL", "while true do end", "0"], RENEW);

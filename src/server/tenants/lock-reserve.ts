@@ -23,7 +23,7 @@ const REQUESTS_LEAST = 8;
 const RATIONS = 16;
 
 /** A delayed tenant's script above this weight rests after each run, so that it cannot use its share in one burst. */
-const SLOW_WEIGHT = 2;
+export const SLOW_WEIGHT = 2;
 const REST_MS_MAX: Millis = 3_000;
 
 /** The part of the reserve that such a script can use. */

@@ -18,7 +18,7 @@ import { lookup } from "../../commands/table.ts";
 import type { Connection } from "../connection.ts";
 import { tenantOutOfTime } from "../error-replies.ts";
 import type { LockUse } from "./lock-reserve.ts";
-import { LockReserve, lockUseOf } from "./lock-reserve.ts";
+import { LockReserve, lockUseOf, SLOW_WEIGHT } from "./lock-reserve.ts";
 import type { TenantPacer } from "./tenant-pacer.ts";
 import type { TenantTime } from "./tenant-time.ts";
 import { TenantWindow } from "./tenant-window.ts";
@@ -155,7 +155,7 @@ export class TenantGate {
       !(this.#window.isFull && WINDOWED.has(name)) && (!isRamped || this.#fitsRamp(use));
     // A script draws on the reserve only when it can start, because its weight may still rise.
     if (use === "upkeep" && !hasRoom) return "wait";
-    if (this.#delayMs > 0 && !this.#draw(request)) return this.#waitOrReject(request);
+    if (this.#isDelayed(request) && !this.#draw(request)) return this.#waitOrReject(request);
     if (!hasRoom) return "wait";
     if (isRamped) this.#startsSinceCheck += 1;
     // A delay may itself have caused the burst after it. Such a burst is spread out and not rejected.
@@ -172,6 +172,14 @@ export class TenantGate {
     this.#isAtRate = true;
     this.#checkLater();
     return this.#waitOrReject(request);
+  }
+
+  /** A slow lock script stays in the reserve during the ramp, or its waiting calls would cause the next delay at once. */
+  #isDelayed({ use, sha }: Request): boolean {
+    if (this.#delayMs > 0) return true;
+    const { clock, time } = this.#host;
+    if (use === null || sha === null || time.weightOf(this.#db, sha) <= SLOW_WEIGHT) return false;
+    return clock.monotonicMs() - this.#delayedAtMs < RAMP_MS;
   }
 
   #largeDelayMs(): Millis {
@@ -216,7 +224,7 @@ export class TenantGate {
     request.isReserved ||= this.#reserve.take(request, {
       nowMs: clock.monotonicMs(),
       rate: port.tenants.rate(this.#db) / port.nodes(),
-      isDelayed: this.#delayMs > 0,
+      isDelayed: this.#isDelayed(request),
       isRationed: request.use === "acquire" || this.#delayMs > RATIONED_DELAY_MS,
     });
     return request.isReserved;
