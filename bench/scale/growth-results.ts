@@ -67,7 +67,7 @@ export function growthSvg({ phases, samples }: GrowthReport): string {
     return [text(LEFT + 4, top - 8, title, 'font-weight="bold"'), ...grid, ...curves];
   });
   return [
-    '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 760 425" font-family="sans-serif" font-size="12">',
+    '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 760 425" font-family="sans-serif" font-size="11">',
     '<rect width="760" height="425" fill="#fff"/>',
     ...marks,
     ...panels,
