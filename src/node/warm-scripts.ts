@@ -1,6 +1,6 @@
 /**
  * Lets V8 optimise the Lua interpreter before a tenant uses it. V8 cannot replace WebAssembly code while it runs, so the
- * first long script would otherwise take five times as long as later ones, and other tenants would wait for it.
+ * first long script would otherwise take about twice as long as later ones, and other tenants would wait for it.
  */
 import { createHash } from "node:crypto";
 import type { Scheduler } from "../base/ports.ts";
