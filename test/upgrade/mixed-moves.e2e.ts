@@ -130,6 +130,8 @@ suite(
   (test) => {
     test(`replicas of ${LAST_RELEASE.version} and of this build stay identical while slots move under load, whichever leads`, async () => {
       const root = await releasedBuild(LAST_RELEASE.commit);
+      // tsImport adds a query to each URL, so the release takes its sources for a build, and seeks its interpreter there.
+      cpSync(new URL("dist/cli/lua.wasm", root), new URL("src/node/lua/lua.wasm", root));
       // The runner starts this file as a bundle, without a loader for TypeScript.
       const old = (await tsImport("./test/upgrade/replay.ts", root.href)) as {
         replay: typeof replay;
