@@ -12,8 +12,9 @@ import { Load, UNLOCK, type Counts, type Line } from "./load.ts";
 import { SlotRouter } from "./slot-router.ts";
 import { ask, pidsOf, Testbed, timersFor, type CapacityRun } from "./testbed.ts";
 
-const FULL = { share: 0.15, phaseMs: 16_000, heldLocks: 10_000 };
-const SHORT = { share: 1, phaseMs: 200, heldLocks: 100 };
+const FULL = { share: 0.15, phaseMs: 16_000, heldLocks: 10_000, rateMax: Infinity };
+/** Without shares, a saturating load would leave the new nodes no CPU time. */
+const SHORT = { share: 1, phaseMs: 1_000, heldLocks: 100, rateMax: 200 };
 const SAMPLES_PER_PHASE = 8;
 const NEW_NODES = [4, 5, 6];
 const STEADY_RATE = 100;
@@ -23,7 +24,7 @@ const WORKERS = 2_400;
 const DEMAND = { first: 0.5, later: Infinity };
 
 export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
-  const { share, phaseMs, heldLocks } = run.short ? SHORT : FULL;
+  const { share, phaseMs, heldLocks, rateMax } = run.short ? SHORT : FULL;
   return Testbed.with(run.directory, async (testbed) => {
     const cluster = await testbed.cluster(3, [
       ...[
@@ -57,7 +58,7 @@ export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
     const demand = (factor: number): void => {
       growing.demand = {
         ...growing.demand,
-        rate: Math.max(STEADY_RATE, (factor * Math.max(1, saturated.pairs)) / saturated.seconds),
+        rate: Math.min(rateMax, (factor * Math.max(1, saturated.pairs)) / saturated.seconds),
       };
     };
     demand(DEMAND.first);
