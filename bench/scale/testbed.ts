@@ -1,4 +1,4 @@
-/** Owns the processes of a capacity benchmark, and lets a small machine stand in for many slow ones. */
+/** Starts and stops the processes of a capacity benchmark, and limits their CPU time to emulate separate machines. */
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
