@@ -303,8 +303,10 @@ suite("cli/cluster-view", (test) => {
     assert.equal([view.mixed, view.featureLevel, view.problems], [true, 4, []]);
     assert.match(
       statusText(view),
-      "\n~ mixed cluster: 0.1.0 (feature level 4) on nodes 1, 3; 0.2.0 (feature level 5) on node 2. ",
+      "\n~ mixed cluster: 0.1.0 (feature level 4) on nodes 1, 3; 0.2.0 (feature level 5) on node 2. New features stay off",
     );
+    const patched = viewCluster(old(1), [withLevels(upgraded, [4, 4, 4]), old(3)]);
+    assert.match(statusText(patched), "0.2.0 (feature level 4) on node 2.\n");
     const before = viewCluster(old(1), [old(2), old(3)]);
     assert.equal(
       [before.mixed, before.featureLevel, before.nodes[0]?.featureLevel],

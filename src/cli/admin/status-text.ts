@@ -149,8 +149,8 @@ function nodeRow(
 /** Lists the nodes of each release. */
 function mixedText(nodes: readonly ViewNode[]): string {
   const byRelease = new Map<string, number[]>();
-  for (const { node, version, featureLevel } of nodes) {
-    if (version === null && featureLevel === null) continue;
+  const known = nodes.filter((node) => node.version !== null || node.featureLevel !== null);
+  for (const { node, version, featureLevel } of known) {
     const level = featureLevel === null ? "" : ` (feature level ${featureLevel})`;
     const release = `${version ?? "an unknown version"}${level}`;
     byRelease.set(release, [...(byRelease.get(release) ?? []), node]);
@@ -158,7 +158,9 @@ function mixedText(nodes: readonly ViewNode[]): string {
   const parts = [...byRelease].map(
     ([release, ids]) => `${release} on ${ids.length === 1 ? "node" : "nodes"} ${ids.join(", ")}`,
   );
-  return `~ mixed cluster: ${parts.join("; ")}. New features stay off until every node supports them.`;
+  const levels = new Set(known.map(({ featureLevel }) => featureLevel));
+  const effect = levels.size > 1 ? " New features stay off until every node supports them." : "";
+  return `~ mixed cluster: ${parts.join("; ")}.${effect}`;
 }
 
 function groupRow(group: ViewGroup): string[] {
