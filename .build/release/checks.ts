@@ -8,6 +8,8 @@ export interface Candidate {
   readonly released: readonly string[];
   readonly uncommitted: readonly string[];
   readonly isShallow: boolean;
+  /** A message for each program that is not installed. */
+  readonly missingPrograms: readonly string[];
 }
 
 export function releaseProblems(candidate: Candidate): string[] {
@@ -23,5 +25,6 @@ export function releaseProblems(candidate: Candidate): string[] {
       `docs/changelog.md must begin with the notes of ${version}`,
     uncommitted.length > 0 && `commit or remove these changes: ${uncommitted.join(", ")}`,
     isShallow && "the upgrade tests need the full history; run git fetch --unshallow",
+    ...candidate.missingPrograms,
   ].filter((problem) => problem !== false);
 }

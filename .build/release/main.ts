@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
+import { missingPrograms } from "../../test/support/programs.ts";
 import { RECORDED } from "../../test/support/runner/inputs.ts";
 import { UPGRADED_RELEASES } from "../../test/upgrade/released-build.ts";
 import { releaseProblems } from "./checks.ts";
@@ -10,6 +11,9 @@ import { run, runStages } from "./stages.ts";
 import { buildTarballs, tryTarballs } from "./tarballs.ts";
 
 const STAGES = { ci: ".ci/run", release: "npm run test:release", clients: "npm run test:clients" };
+
+/** The last stage needs these programs, which `.ci/run` does not install. */
+const TOOLCHAINS = ["cargo", "php"] as const;
 
 const SOURCES = [".", ...RECORDED.map((path) => `:!${path}`)];
 
@@ -41,11 +45,12 @@ async function release(): Promise<void> {
     released: [...tags, ...UPGRADED_RELEASES.map((earlier) => earlier.version)],
     uncommitted: changed(SOURCES),
     isShallow: git("rev-parse", "--is-shallow-repository")[0] === "true",
+    missingPrograms: missingPrograms(TOOLCHAINS),
   });
   if (problems.length > 0) throw new Error(problems.join("\n"));
 
-  // The later stages need the Go that .ci/run installs if the system has none.
-  process.env["PATH"] += `${delimiter}${resolve(".tmp/go/bin")}`;
+  // The later stages need the programs that .ci/run installs if the system lacks them.
+  for (const path of [".tmp/bin", ".tmp/go/bin"]) process.env["PATH"] += delimiter + resolve(path);
   // They also use its Node for servers and simulations. The planted bugs would otherwise take twice as long.
   const newestNode = resolve(`.tmp/node-26/node_modules/node-linux-${process.arch}/bin/node`);
   Object.assign(process.env, { SERVER_NODE: newestNode, SIMULATOR_NODE: newestNode });

@@ -14,6 +14,7 @@ const READY = {
   released: ["0.9.0"],
   uncommitted: [],
   isShallow: false,
+  missingPrograms: [],
 };
 
 suite("release", (test) => {
@@ -28,6 +29,7 @@ suite("release", (test) => {
       [{ changelog: "## 0.10.0\n\n## 0.9.0\n\n- Old.\n" }, "changelog"],
       [{ uncommitted: ["src/a.ts"] }, "src/a.ts"],
       [{ isShallow: true }, "full history"],
+      [{ missingPrograms: ["php is not installed"] }, "php is not installed"],
     ] as const) {
       assert.match(releaseProblems({ ...READY, ...change }).join(), expected);
     }
