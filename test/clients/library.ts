@@ -112,12 +112,12 @@ export function withMinoritiesDown(run: LibraryRun): LibraryRun[] {
 
 /** Runs an `*.e2e.ts` file of this directory as one row of the results. */
 export function endToEnd(library: string, version: string, file: string): LibraryRun {
-  const path = fileURLToPath(new URL(`${file}.e2e.ts`, import.meta.url));
+  const path = fileURLToPath(new URL(file, import.meta.url));
   // The runner counts the whole file as one test, and `ONLY` must not filter the tests inside it.
   const env = { ...process.env, PAXLOCK_TEST_RESULTS: undefined, ONLY: undefined };
   return {
     ...{ library, version, mode: "one address", nodes: 0 },
-    what: `\`${file}.e2e.ts\``,
+    what: `\`${file}\``,
     command: () => ({ command: process.execPath, args: ["--import", "tsx", path], env }),
     passed: sumOf(/^ *Passed: +(\d+)/gm),
   };

@@ -103,10 +103,10 @@ language({
   runs: [
     ownTests("redlock", "4.2.0"),
     ownTests("redis-lock", REDIS_LOCK),
-    endToEnd("ioredis", versionOf("ioredis"), "ioredis"),
-    endToEnd("node-redis", versionOf("redis"), "node-redis"),
-    endToEnd("redlock", versionOf("redlock5"), "redlock5"),
-    endToEnd("redis-semaphore", versionOf("redis-semaphore"), "redis-semaphore"),
+    endToEnd("ioredis", versionOf("ioredis"), "ioredis.e2e.ts"),
+    endToEnd("node-redis", versionOf("redis"), "node-redis.e2e.ts"),
+    endToEnd("redlock", versionOf("redlock5"), "redlock5.e2e.ts"),
+    endToEnd("redis-semaphore", versionOf("redis-semaphore"), "redis-semaphore.e2e.ts"),
     ...(["one address", "Sentinel", "cluster"] as const).flatMap((mode) => [
       walk("ioredis", "ioredis", mode),
       contention("ioredis", "ioredis", mode),

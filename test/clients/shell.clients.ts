@@ -13,8 +13,8 @@ language({
   name: "shell",
   needs: ["redis-cli", "redis-benchmark"],
   runs: [
-    endToEnd("redis-cli", versionOf("redis-cli"), "redis-cli"),
-    endToEnd("redis-benchmark", versionOf("redis-benchmark"), "redis-benchmark"),
+    endToEnd("redis-cli", versionOf("redis-cli"), "redis-cli.e2e.ts"),
+    endToEnd("redis-benchmark", versionOf("redis-benchmark"), "redis-benchmark.e2e.ts"),
     {
       library: "redis-benchmark",
       version: versionOf("redis-benchmark"),

@@ -11,34 +11,51 @@ export const RECORDED = ["test/clients/results.tsv", "docs/reference/libraries.m
 
 const digest = (text: string): string => createHash("sha256").update(text).digest("hex");
 
+const RUNNER = "test/support/run.ts";
+/** A test that uses this module may read every page and run its commands. */
+const PAGE_LIST = "test/tidy/pages.ts";
+
+const isPage = (path: string): boolean => path.endsWith(".md") && !path.startsWith(".build/");
+const isTest = (path: string): boolean => /\.(test|long|e2e|clients)\.ts$/.test(path);
+const isTestCode = (path: string): boolean => /^(test|bench)\/.*\.ts$/.test(path);
+
 /**
  * Returns a function that computes the digest of a test file's inputs. Every file of the project is an input, with two
- * exceptions for the slow kinds of tests: other test files, and Markdown pages if the test's code names none.
+ * exceptions for the slow kinds of tests: code that only other tests use, and pages that the test does not read.
  */
 export function inputDigests(sources: Sources): (file: Pick<TestFile, "name" | "kind">) => string {
   const all = [...sources]
     .filter(([path]) => !RECORDED.includes(path))
     .map(([path, text]) => [path, digest(text)] as const);
+  const code = [...sources.keys()].filter(isTestCode);
+  // The programs that npm scripts and the examples of the manual start.
+  const commands = [...sources]
+    .filter(([path]) => path === "package.json" || isPage(path))
+    .flatMap(([, text]) => text.match(/(?<=--import tsx )[\w./-]+\.ts/g) ?? []);
+  const scripts = codeOf(commands, sources);
+  const named = codeOf([...code.filter(isTest), ...scripts], sources);
+  // If nothing names a program, any test may compute its path.
+  const shared = codeOf([RUNNER, ...code.filter((path) => !named.has(path))], sources);
   return ({ name, kind }) => {
-    const own = testCodeOf(name, sources);
-    const readsPages = [...own].some((path) => /\.md("|`[,);])/.test(sources.get(path) ?? ""));
+    const own = codeOf([name], sources);
+    const text = [...own].map((path) => sources.get(path)).join("\n");
+    const runsManual = own.has(PAGE_LIST);
     const isInput = (path: string): boolean => {
-      if (kind === "test" || own.has(path)) return true;
-      if (path.endsWith(".md")) return readsPages;
-      // The planted bugs run unit tests and other long tests.
-      if (/\.(test|long)\.ts$/.test(path)) return kind === "long";
-      return !/\.(e2e|clients)\.ts$/.test(path);
+      if (kind === "test" || own.has(path) || shared.has(path)) return true;
+      if (isPage(path)) return runsManual || text.includes(`${posix.basename(path)}"`);
+      return !isTestCode(path) || (runsManual && scripts.has(path));
     };
     return digest([process.version, ...all.filter(([path]) => isInput(path))].join("\n"));
   };
 }
 
-/** Returns a file and the files outside `src` that it imports or starts, directly or not. */
-function testCodeOf(entry: string, sources: Sources): Set<string> {
-  const found = new Set([entry]);
+/** Returns the entries and the files outside `src` that they import or start, directly or not. */
+function codeOf(entries: readonly string[], sources: Sources): Set<string> {
+  const found = new Set(entries);
   for (const file of found) {
     for (const [, named = ""] of (sources.get(file) ?? "").matchAll(/"([\w./-]+\.ts)"/g)) {
-      for (const path of [named, posix.join(posix.dirname(file), named)]) {
+      for (const base of [".", "test", posix.dirname(file)]) {
+        const path = posix.join(base, named);
         if (sources.has(path) && !path.startsWith("src/")) found.add(path);
       }
     }
