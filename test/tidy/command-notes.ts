@@ -74,7 +74,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["cluster", "asking", "readonly", "readwrite"],
-    note: "Work only on `--cluster-port`. `CLUSTER` supports `INFO`, `KEYSLOT`, `MYID`, `NODES`, `SHARDS` and `SLOTS`.",
+    note: "Work only on `--cluster-port`. `CLUSTER` supports `INFO`, `KEYSLOT`, `LINKS`, `MYID`, `NODES`, `REPLICAS`, `SHARDS` and `SLOTS`.",
   },
   {
     commands: ["sentinel"],

@@ -13,7 +13,7 @@ function planNewId(request: string, server: ServerPort): Plan {
   if (!REQUEST.test(request)) return answer(errors.NOT_A_REQUEST_ID);
   return {
     kind: "steps",
-    // An idle group raises its feature level only with its next entry.
+    // Raise the feature level now, instead of waiting for the periodic check.
     first: { kind: "group", group: 0, operation: { kind: "delete", db: 0, keys: [] } },
     next: (reply) => {
       if (isError(reply)) return answer(reply);
