@@ -3,7 +3,7 @@
  *
  * The Redlock port opens at one feature level, but its votes are protected against membership changes only from a
  * higher level (`redlock-votes.ts`). A membership change does not raise a group's level, so an idle group needs an
- * ordinary log entry first.
+ * ordinary log entry first. `FeatureLevels` proposes one only on a leader, once all peers have announced their release.
  */
 import { FEATURES } from "../machine/feature-level.ts";
 import type { NodeContext } from "../router/node-context.ts";

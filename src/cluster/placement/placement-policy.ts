@@ -53,7 +53,7 @@ export class PlacementPolicy {
   prepare(): boolean {
     const { groups, members, routes } = this.#context;
     const { map } = routes;
-    // An idle group reaches a new feature level only with its next entry.
+    // Raise the feature level now, instead of waiting for the periodic check.
     const behind = groups.filter(({ summary }) => summary.level < FEATURES.placement);
     for (const group of behind) this.#guard.writeIfIdle(group, NO_OP);
     if (behind.length > 0 || groups.length < ownGroups(map).length) return false;

@@ -2,9 +2,8 @@
 import type { WallMillis } from "../../base/ids.ts";
 
 /**
- * How fast a restore's first token grows with the date: about four times the highest measured write rate. It need only
- * exceed a group's average rate since the last restore. A higher rate would use up the range sooner: at this one, the
- * clock floor reaches `FLOOR_MAX` in 2045.
+ * How fast a restore's first token grows with the date. The rate need only exceed a group's average write rate since the
+ * last restore. A higher rate would use up the range sooner: at this one, the clock floor reaches `FLOOR_MAX` in 2045.
  */
 export const TOKENS_PER_MS = 200;
 
