@@ -153,10 +153,16 @@ suite(
           assert.ok(indexes.length < 300);
         });
       }));
+  },
+  { timeoutMs: 180_000 },
+);
 
+suite(
+  "storage on a full disk",
+  (test) => {
     test("on a full disk, each checkpoint either succeeds or fails without a trace, and no data is lost", () =>
       withFolder(async (directory) => {
-        if (!mountSmallDisk(directory, "60m")) return;
+        mountSmallDisk(directory, "60m");
         const source = fileURLToPath(new URL("checkpointing-process.ts", import.meta.url));
         const checkpointing = await compile(source);
         try {
@@ -188,7 +194,7 @@ suite(
 
     test("a full disk fails the commit with the reason, and the same commit works once there is room", () =>
       withFolder(async (directory) => {
-        if (!mountSmallDisk(directory, "24m")) return;
+        mountSmallDisk(directory, "24m");
         try {
           const child = committing(directory, 0, 20_000);
           await child.until(() =>
@@ -213,7 +219,7 @@ suite(
 
     test("a stopped or killed node restarts repeatedly on a completely full disk", () =>
       withFolder(async (directory) => {
-        if (!mountSmallDisk(directory, "24m")) return;
+        mountSmallDisk(directory, "24m");
         try {
           let index = 1;
           /** Writes smaller and smaller checkpoints until none fits. */
@@ -254,31 +260,35 @@ suite(
           spawnSync("umount", ["-l", dirname(directory)]);
         }
       }));
-
-    if (spawnSync("strace", ["-V"]).status === 0) {
-      test("a commit is acknowledged only after one log write and one fsync", () =>
-        withFolder(async (directory) => {
-          const trace = join(dirname(directory), "trace");
-          const calls = "trace=write,writev,pwrite64,pwritev,pwritev2,fdatasync,fsync";
-          const child = new ManagedProcess({
-            command: "strace",
-            args: ["-f", "--seccomp-bpf", "-y", "-s", "24", "-e", calls, "-o", trace].concat([
-              process.execPath,
-              script,
-              directory,
-              "20",
-            ]),
-          });
-          await child.waitForExit(60_000);
-
-          const commits = tracedCommits(readFileSync(trace, "utf8"));
-
-          assert.is(commits.length, 20);
-          for (const events of commits) assert.is(events.join(" "), "log flush");
-        }));
-    } else console.log("summary: skipped the trace of a commit (apt-get install strace)");
   },
-  { timeoutMs: 180_000 },
+  { timeoutMs: 180_000, needs: ["mount", "umount", "root", "namespaces"] },
+);
+
+suite(
+  "storage with traced system calls",
+  (test) => {
+    test("a commit is acknowledged only after one log write and one fsync", () =>
+      withFolder(async (directory) => {
+        const trace = join(dirname(directory), "trace");
+        const calls = "trace=write,writev,pwrite64,pwritev,pwritev2,fdatasync,fsync";
+        const child = new ManagedProcess({
+          command: "strace",
+          args: ["-f", "--seccomp-bpf", "-y", "-s", "24", "-e", calls, "-o", trace].concat([
+            process.execPath,
+            script,
+            directory,
+            "20",
+          ]),
+        });
+        await child.waitForExit(60_000);
+
+        const commits = tracedCommits(readFileSync(trace, "utf8"));
+
+        assert.is(commits.length, 20);
+        for (const events of commits) assert.is(events.join(" "), "log flush");
+      }));
+  },
+  { timeoutMs: 180_000, needs: "strace" },
 );
 
 function bytesIn(directory: string): number {
@@ -301,14 +311,13 @@ function fillDisk(directory: string): void {
   closeSync(ballast);
 }
 
-/** Mounts a file system of the given size for the data directory. Returns false if mounting is not permitted. */
-function mountSmallDisk(directory: string, size: string): boolean {
+/** Mounts a file system of the given size for the data directory. */
+function mountSmallDisk(directory: string, size: string): void {
   const place = dirname(directory);
   mkdirSync(place, { recursive: true });
   const options = ["-t", "tmpfs", "-o", `size=${size}`, "tmpfs", place];
-  if (spawnSync("mount", options).status === 0) return true;
-  console.log("not shown: a full disk (mounting a small one needs root)");
-  return false;
+  const { status, stderr } = spawnSync("mount", options, { encoding: "utf8" });
+  assert.is(status, 0, stderr);
 }
 
 /**
