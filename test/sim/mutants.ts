@@ -85,7 +85,7 @@ export const MUTANTS: readonly Mutant[] = [
       "  const record = keyspace.locks.sequences.find({ db, key, owner, id: sequence.id });\n" +
       '  if (mode === "shared" && !reentrant && record?.token && record.number > sequence.number)\n' +
       "    return acquire(keyspace, { ...operation, sequence: undefined, token: undefined });\n",
-    known: "mutant-10",
+    known: "mutant-127",
     runs: 400,
     flags: CLIENTS,
   },
@@ -110,7 +110,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/renewal.ts",
     find: "acquisition.command([key], args);",
     replace: "args;",
-    known: "mutant-97",
+    known: "mutant-52",
     runs: 400,
     flags: CLIENTS,
   },
@@ -145,7 +145,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/session-keeper.ts",
     find: '    if (replies.includes(0)) this.#lose("not-holder");\n',
     replace: "",
-    known: "mutant-3",
+    known: "mutant-31",
     runs: 400,
     flags: CLIENTS,
   },
@@ -303,7 +303,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a read misses a write that a shared vote has committed",
-    known: "mutant-55",
+    known: "mutant-22",
     file: "replica/leader-reads.ts",
     find: "if (mayRead && paxos.mayBeOvertaken) {",
     replace: "if (false) {",
@@ -492,7 +492,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "    this.#writeAgain();\n    const recovery",
     replace: "    const recovery",
     flags: ["--faults=disk,crash"],
-    known: "mutant-43",
+    known: "mutant-9",
   },
   {
     title: "a flush that failed is tried again without writing",
@@ -589,7 +589,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (!this.#isLease && nodeOf(this.#ballot) === leader)",
     replace: "if (nodeOf(this.#ballot) === leader)",
     flags: ["--reads=mixed", "--faults=network", "--nodes=3", "--groups=4", "--clients=2"],
-    known: "mutant-16",
+    known: "mutant-18",
   },
   {
     title: "a read is answered before a majority has confirmed its round",
