@@ -3,7 +3,6 @@ import * as assert from "uvu/assert";
 import * as errors from "../../src/admin/errors.ts";
 import { ADMIN_REQUESTS_MAX } from "../../src/base/limits.ts";
 import { OK } from "../../src/base/reply.ts";
-import { NO_OP } from "../../src/group/no-op.ts";
 import type { Timings } from "../../src/group/timings.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { deliver } from "../cluster/placement/placed-world.ts";
@@ -18,8 +17,6 @@ function threeNodes(timings: Partial<Timings> = {}): {
   other: TestNode;
 } {
   const world = ClusterWorld.ready({ groups: 1, timings });
-  // An idle group reaches the current feature level only with its next entry.
-  world.answered(world.node(1).write(0, NO_OP));
   world.pass(1_000);
   const [asked, other] = world.up.filter((node) => !node.leads(0)) as [TestNode, TestNode];
   return { world, leader: world.leader(0), asked, other };

@@ -30,7 +30,7 @@ suite("admin/phrases", (test) => {
       "unknown-command",
       "never",
     );
-    // An idle group reaches the current feature level only with its next entry.
+    // Raise the feature level now, instead of waiting for the periodic check.
     world.answered(world.node(1).write(0, NO_OP));
     ask(world, 1, "paxos.addnode", "4", "host:4");
     assertPhrase(error("paxos.removenode 2"), /still in progress/, "change-pending", "later");

@@ -180,9 +180,6 @@ suite(
 
     test("one script that publishes to thousands of slow patterns causes no election", async () => {
       await withPaxlockCluster(OPTIONS, async (cluster) => {
-        await cluster.until("the preferred node leads", ({ groups }) =>
-          groups[0]?.leader === 1 ? null : "not yet",
-        );
         const before = await ballots(cluster);
         const patterns = [...Array.from({ length: 4_000 }, (_, n) => `*[b]${n}`), "*"];
         const subscribers = await Promise.all(

@@ -235,7 +235,7 @@ suite(
         const client = await paxlock.client();
         const append = "return redis.call('append', ARGV[1], 'x')";
         const length = "return redis.call('strlen', KEYS[1])";
-        // An entry raises the feature level of its group.
+        // Raise the feature level now, instead of waiting for the periodic check.
         await client.pipeline([..."abcd"].map((key) => ["DEL", key]));
         // The node learns that this script uses undeclared keys, and runs it alone from now on.
         await client.call("EVAL", append, 1, "a", "b");

@@ -28,7 +28,7 @@ function contend(
   const waits = new NxWaits({
     locks: core.locks,
     settings: { values: { nxWaitMs: 5_000, nxWaitKeys: "" } },
-    // An idle group keeps the cluster's lowest feature level down after an upgrade, until its next write.
+    // Another group can still be at a lower feature level just after an upgrade.
     port: fakeServer({ featureLevel: () => FEATURES.nxWait - 1 }),
     lockLog: null,
     warn: (text: string) => warnings.push(text),
