@@ -9,6 +9,7 @@ const until = untilWith({ everyMs: 500, slowestMs: 500, limitMs: 300_000 });
 
 /** Waits until every node hosts a group with slots, and the balancer has nothing to do. */
 export async function untilBalanced(cluster: PaxlockCluster): Promise<void> {
+  await until("placement is on", async () => (await ask(cluster, "PAXOS.REPLICAS")) === 3);
   if (cluster.ids.length === 3) return;
   await until("the balancer has used all nodes", async () => {
     const { routes } = readRoutes((await ask(cluster, "LOCK.ROUTES")) as RawReply);
