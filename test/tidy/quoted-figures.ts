@@ -12,14 +12,14 @@ const LIMITS = "src/base/limits.ts";
 const BENCHMARKS = "docs/benchmarks.md";
 
 const THROUGHPUT = "pairs per second | 17,357 | see below | see below | 2,881 | 3,104 |";
-const REDIS = "14,079, one Redis server 29,050 and Redlock on five servers 4,499";
-const FAILOVER = "65 ms | not measured | none needed | 1,752 ms | 1,305 ms |";
+const REDIS = "10,613, one Redis server 27,708 and Redlock on five servers 3,395";
+const FAILOVER = "69 ms | not measured | none needed | 1,574 ms | 1,199 ms |";
 
 export const QUOTED_FIGURES: readonly QuotedFigure[] = [
   ...[
-    "| Paxlock, SET NX PX | 521 | 3,251 | 14,079 |",
-    "| SET NX PX, 1 Redis, fsync always | 1,538 | 8,810 | 29,050 |",
-    "| redlock, 5 Redis, fsync always | 680 | 2,328 | 4,499 |",
+    "| Paxlock, SET NX PX | 478 | 2,427 | 10,613 |",
+    "| SET NX PX, 1 Redis, fsync always | 1,367 | 7,191 | 27,708 |",
+    "| redlock, 5 Redis, fsync always | 506 | 1,869 | 3,395 |",
   ].map((source) => ({ quoted: REDIS, file: BENCHMARKS, source })),
   {
     quoted: THROUGHPUT,
@@ -27,7 +27,7 @@ export const QUOTED_FIGURES: readonly QuotedFigure[] = [
     source:
       "100 workers | 17,357 (67 µs, 472 MB) | 2,881 (455 µs, 294 MB) | 3,104 (452 µs, 1,003 MB) |",
   },
-  ...["| Paxlock | 65 |", "| etcd | 1,752 |", "| ZooKeeper | 1,305 |"].map((source) => ({
+  ...["| Paxlock | 69 |", "| etcd | 1,574 |", "| ZooKeeper | 1,199 |"].map((source) => ({
     quoted: FAILOVER,
     file: BENCHMARKS,
     source,
