@@ -41,16 +41,11 @@ export function planOf(mode: Mode, patterns: readonly string[]): Plan {
   const files = findTests(patterns, ["test", "long", "e2e"]);
   switch (mode) {
     case "quick":
-      return { ...byKind(files.filter(isQuick)), checks: STATIC_CHECKS };
+      return withChecks(files.filter(isQuick));
     case "long":
       return byKind(files.filter((file) => !isQuick(file) && !isRelease(file)));
-    case "all": {
-      const plan = byKind(files.filter((file) => !isRelease(file)));
-      // Like the long tests, these only compute, so they can use the CPU time that the other files leave.
-      const unit = plan.unit.filter((file) => !isPure(file));
-      const background = [...plan.unit.filter(isPure), ...plan.background];
-      return { ...plan, unit, background, checks: STATIC_CHECKS };
-    }
+    case "all":
+      return withChecks(files.filter((file) => !isRelease(file)));
     case "release":
       return byKind(files.filter(isRelease));
     case "verify":
@@ -84,6 +79,14 @@ function byKind(files: readonly TestFile[]): Plan {
     endToEnd: files.filter(isEndToEnd),
     background: files.filter(isLong),
   };
+}
+
+function withChecks(files: readonly TestFile[]): Plan {
+  const plan = byKind(files);
+  // Like the long tests, tests of pure code only compute, so they can use the CPU time that the other files leave.
+  const unit = plan.unit.filter((file) => !isPure(file));
+  const background = [...plan.unit.filter(isPure), ...plan.background];
+  return { ...plan, unit, background, checks: STATIC_CHECKS };
 }
 
 function inWorkers(unit: readonly TestFile[]): Plan {
