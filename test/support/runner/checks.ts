@@ -16,6 +16,8 @@ async function step(title: string, args: readonly string[]): Promise<boolean> {
   const { code, killed, computedMs } = await runNode({
     args,
     ...files,
+    // The compiler and the linter are Go programs. Fewer collections save 15% of their CPU time, for 200 MB at most.
+    env: { GOGC: "400" },
     watch: (pid) => (ownClockMs(pid) - startedMs > stepLimitMs ? "killed: took too long" : null),
   });
   if (killed !== null) tally.fail(killed);

@@ -13,11 +13,16 @@ import { bundles, scratch, scratchFiles } from "./workspace.ts";
 
 export const UNIT_WORKER = fileURLToPath(new URL("unit-worker.ts", import.meta.url));
 
-/** Tests of pure code allocate much and have no hot loop. A larger heap and less inlining save a tenth of their CPU time. */
-const PURE_FLAGS = [
+/** Tests allocate much, so a larger heap saves CPU time. */
+const HEAP_FLAGS = [
   "--min-semi-space-size=32",
   "--max-semi-space-size=32",
   "--initial-old-space-size=256",
+];
+
+/** Tests of pure code have no hot loop, so inlining costs more time than it saves. */
+const PURE_FLAGS = [
+  ...HEAP_FLAGS,
   "--max-inlined-bytecode-size=100",
   "--max-inlined-bytecode-size-cumulative=200",
   // Keeps compiled code through the garbage collections between two tests that need it.
@@ -85,7 +90,7 @@ async function unitWorker(
   // Some long tests load sources that they have changed.
   const loader = files.every(isLong) ? ["--import", "tsx"] : [];
   const onlyComputes = files.every(isPure) || files.every(isLong);
-  const flags = onlyComputes ? PURE_FLAGS : [];
+  const flags = onlyComputes ? PURE_FLAGS : HEAP_FLAGS;
   const paths = files.map(({ path }) => path);
   const args = [...flags, ...loader, ...program(UNIT_WORKER), claims, bundles, ...paths];
   const node = onlyComputes ? SIMULATOR_NODE : process.execPath;
