@@ -42,16 +42,13 @@ async function main(): Promise<void> {
   progress.plan(checks.length + paths.length);
   await bundleAll([UNIT_WORKER, ...paths], bundles);
 
-  const unitLane = workerLane(unit);
-  const lanes = Math.min(8, availableParallelism(), checks.length + unit.length);
-  await Promise.all(
-    Array.from({ length: lanes }, async () => {
-      for (let next = checks.shift(); next !== undefined; next = checks.shift()) await next();
-      await unitLane();
-    }),
-  );
+  await inLanes(checks.length, async () => {
+    for (let next = checks.shift(); next !== undefined; next = checks.shift()) await next();
+  });
+  const unitTests = inLanes(unit.length, workerLane(unit));
 
   if (endToEnd.length > 0 && !process.env["PAXLOCK_TEST_BUILT"]) {
+    await unitTests;
     console.log("end-to-end tests not run: the build failed");
     return;
   }
@@ -60,7 +57,13 @@ async function main(): Promise<void> {
     runInOwnProcess,
     workerLane(background, { isBackground: true }),
     CORE_PAIRS,
+    unitTests,
   );
+}
+
+/** Runs one lane per core, but no more lanes than there are tasks. */
+function inLanes(tasks: number, lane: () => Promise<void>): Promise<unknown> {
+  return Promise.all(Array.from({ length: Math.min(8, availableParallelism(), tasks) }, lane));
 }
 
 function finish(): void {

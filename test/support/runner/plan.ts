@@ -11,7 +11,7 @@ export interface Plan {
   /** Run first, in shared worker processes. */
   readonly unit: readonly TestFile[];
   readonly endToEnd: readonly TestFile[];
-  /** Run at the lowest priority, during the end-to-end tests. */
+  /** Run at the lowest priority, during the other tests. */
   readonly background: readonly TestFile[];
 }
 

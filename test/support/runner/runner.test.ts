@@ -102,6 +102,14 @@ suite("support/runner", (test) => {
       assert.throws(() => shardOf(plan, shard), /--shard must be/);
   });
 
+  test("only one background worker starts before the unit tests have finished", async () => {
+    const seen: string[] = [];
+    const note = (event: string) => async (): Promise<void> => void seen.push(event);
+    const unitTests = nextTurn().then(note("unit"));
+    await schedule([file("t", "timed")], note("timed"), note("background"), 1, unitTests);
+    assert.equal(seen, ["background", "unit", "timed", "background"]);
+  });
+
   test("without timed files, two background workers run at once", async () => {
     const seen: string[] = [];
     const backgroundLane = async (): Promise<void> => {

@@ -2,7 +2,7 @@
 import type { Tag, TestFile } from "./test-files.ts";
 
 /**
- * Runs the files in three phases:
+ * Runs one background lane during `unitTests`, which often wait for disks and sockets. Three phases follow:
  *
  * 1. `timed` files run one at a time, with one background lane.
  * 2. `timed-light` files run two at a time. A second background lane starts.
@@ -15,6 +15,7 @@ export async function schedule(
   run: (file: TestFile) => Promise<void>,
   backgroundLane: () => Promise<void>,
   corePairs = 1,
+  unitTests: Promise<unknown> = Promise.resolve(),
 ): Promise<void> {
   const order: readonly Tag[] = ["timed", "timed-light", "slow"];
   const tagged = (tag?: Tag): TestFile[] =>
@@ -28,7 +29,7 @@ export async function schedule(
   const light = tagged("timed-light");
   const untimed = [...tagged("slow"), ...tagged()];
 
-  const timed = lane(tagged("timed"));
+  const timed = unitTests.then(() => lane(tagged("timed")));
   const background = Promise.all([
     perPair(1, backgroundLane),
     timed.then(() => perPair(1, backgroundLane)),
