@@ -1,0 +1,45 @@
+/** Tests which waits for a CPU stop the clock of the timeouts. */
+import { availableParallelism, constants, setPriority } from "node:os";
+import * as assert from "uvu/assert";
+import { ManagedProcess } from "./managed-process.ts";
+import { ownClockMs, waitedMs } from "./own-clock.ts";
+import { suite } from "./suite.ts";
+
+/** An idle parent of more busy children than there are cores. It prints their IDs, and ends them on SIGUSR1. */
+const PARENT = `
+for i in $(seq ${2 * availableParallelism()}); do while :; do :; done & children="$children $!"; done
+trap 'kill $children; wait; echo ended; exec sleep 600' USR1
+echo $children
+wait`;
+
+const WAIT_MS = 300;
+
+suite(
+  "support/own-clock",
+  (_, linuxTest) => {
+    linuxTest(
+      "the waits of children stop the clock only at the lowest priority, and still count after their exit",
+      async () => {
+        const parent = new ManagedProcess({ command: "sh", args: ["-c", PARENT] });
+        // The order of the terms makes each bound hold even if this process stalls between them.
+        const atLeastMs = () => performance.now() - ownClockMs(parent.pid) - waitedMs([parent.pid]);
+        const atMostMs = () => -waitedMs([parent.pid]) - ownClockMs(parent.pid) + performance.now();
+        try {
+          await parent.until(() => parent.stdout.includes("\n"));
+          const children = parent.stdout.trim().split(" ").map(Number);
+          await parent.until(() => children.some((child) => waitedMs([child]) > WAIT_MS));
+          assert.ok(atLeastMs() < 1);
+
+          setPriority(parent.pid, constants.priority.PRIORITY_LOW);
+          assert.ok(atMostMs() >= WAIT_MS);
+        } finally {
+          parent.signal("SIGUSR1");
+          await parent.until(() => parent.stdout.includes("ended"));
+          await parent.end("SIGKILL");
+        }
+        assert.ok(atMostMs() >= WAIT_MS);
+      },
+    );
+  },
+  { timeoutMs: 60_000 },
+);
