@@ -5,6 +5,7 @@ import { fileURLToPath } from "node:url";
 import { SIMULATOR_NODE } from "../../sim/simulator-node.ts";
 import { bundled } from "../bundle.ts";
 import type { Tally } from "../results.ts";
+import { restorePriorities } from "./priority.ts";
 import { failureOf, runNode } from "./process-group.ts";
 import { progress } from "./progress.ts";
 import { isPure, nameOf, type TestFile } from "./test-files.ts";
@@ -31,6 +32,8 @@ const PURE_FLAGS = [
 ];
 
 const isLong = ({ kind }: TestFile): boolean => kind === "long";
+const isTimed = ({ tags }: TestFile): boolean =>
+  tags.includes("timed") || tags.includes("timed-light");
 const keepsNode = ({ tags }: TestFile): boolean =>
   tags.includes("smoke") || tags.includes("same-node");
 
@@ -117,6 +120,8 @@ async function unitWorker(
 }
 
 export async function runInOwnProcess(file: TestFile): Promise<void> {
+  // The timed files run first, so none is left for the background workers to disturb.
+  if (!isTimed(file)) restorePriorities();
   const { output, results } = scratchFiles();
   const title = file.name;
   const tally = progress.begin(title);

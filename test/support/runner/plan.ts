@@ -11,7 +11,7 @@ export interface Plan {
   /** Run first, in shared worker processes. */
   readonly unit: readonly TestFile[];
   readonly endToEnd: readonly TestFile[];
-  /** Run at the lowest priority, during the other tests. */
+  /** Run during the other tests, at the lowest priority until the timed ones have finished. */
   readonly background: readonly TestFile[];
 }
 

@@ -1,7 +1,7 @@
 /** Runs Node in its own process group, and ensures that no member of the group outlives it. */
 import { spawn } from "node:child_process";
-import { closeSync, openSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { constants, setPriority } from "node:os";
+import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
+import { forgetSession, lowerPriority } from "./priority.ts";
 import { root } from "./test-files.ts";
 
 const pollMs = 100;
@@ -78,6 +78,7 @@ export async function runNode(command: Command): Promise<Ended> {
     }, pollMs);
     child.once("exit", (code, signal) => {
       clearInterval(poll);
+      forgetSession(group);
       resolveEnded({ code, signal, killed, computedMs: computedSinceLastMs() });
     });
   });
@@ -101,20 +102,6 @@ function computedSinceLastMs(): number {
     return 0;
   }
   return computedBeforeMs - beforeMs;
-}
-
-/**
- * Lowers the priority of a process and of the threads and processes that it starts later. Linux autogroups
- * divide CPU time among sessions first, so the session's priority must be lowered too.
- */
-function lowerPriority(session: number): void {
-  const nice = constants.priority.PRIORITY_LOW;
-  setPriority(session, nice);
-  try {
-    writeFileSync(`/proc/${session}/autogroup`, String(nice));
-  } catch {
-    // Autogroups are not available on this system.
-  }
 }
 
 function killGroup(group: number): void {
