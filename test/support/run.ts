@@ -42,10 +42,13 @@ async function main(): Promise<void> {
   progress.plan(checks.length + paths.length);
   await bundleAll([UNIT_WORKER, ...paths], bundles);
 
-  await inLanes(checks.length, async () => {
+  const unitLane = workerLane(unit);
+  const lanes = Math.min(8, availableParallelism(), checks.length + unit.length);
+  const checkLanes = Array.from({ length: lanes }, async () => {
     for (let next = checks.shift(); next !== undefined; next = checks.shift()) await next();
   });
-  const unitTests = inLanes(unit.length, workerLane(unit));
+  const unitTests = Promise.all(checkLanes.map((lane) => lane.then(unitLane)));
+  await Promise.all(checkLanes);
 
   if (endToEnd.length > 0 && !process.env["PAXLOCK_TEST_BUILT"]) {
     await unitTests;
@@ -59,11 +62,6 @@ async function main(): Promise<void> {
     CORE_PAIRS,
     unitTests,
   );
-}
-
-/** Runs one lane per core, but no more lanes than there are tasks. */
-function inLanes(tasks: number, lane: () => Promise<void>): Promise<unknown> {
-  return Promise.all(Array.from({ length: Math.min(8, availableParallelism(), tasks) }, lane));
 }
 
 function finish(): void {
