@@ -1,5 +1,5 @@
 /** Tests which waits for a CPU stop the clock of the timeouts. */
-import { availableParallelism, constants, setPriority } from "node:os";
+import { availableParallelism, constants, getPriority, setPriority } from "node:os";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "./managed-process.ts";
 import { ownClockMs, waitedMs } from "./own-clock.ts";
@@ -13,33 +13,36 @@ echo $children
 wait`;
 
 const WAIT_MS = 300;
+const { PRIORITY_LOW } = constants.priority;
 
 suite(
   "support/own-clock",
   (_, linuxTest) => {
-    linuxTest(
-      "the waits of children stop the clock only at the lowest priority, and still count after their exit",
-      async () => {
-        const parent = new ManagedProcess({ command: "sh", args: ["-c", PARENT] });
-        // The order of the terms makes each bound hold even if this process stalls between them.
-        const atLeastMs = () => performance.now() - ownClockMs(parent.pid) - waitedMs([parent.pid]);
-        const atMostMs = () => -waitedMs([parent.pid]) - ownClockMs(parent.pid) + performance.now();
-        try {
-          await parent.until(() => parent.stdout.includes("\n"));
-          const children = parent.stdout.trim().split(" ").map(Number);
-          await parent.until(() => children.some((child) => waitedMs([child]) > WAIT_MS));
-          assert.ok(atLeastMs() < 1);
+    linuxTest("the waits of children stop the clock only at the lowest priority", async () => {
+      const parent = new ManagedProcess({ command: "sh", args: ["-c", PARENT] });
+      // Bounds of the time subtracted for the children. The order of the terms makes them hold during a stall.
+      const lowerBoundMs = () =>
+        performance.now() - ownClockMs(parent.pid) - waitedMs([parent.pid]);
+      const upperBoundMs = () =>
+        -waitedMs([parent.pid]) - ownClockMs(parent.pid) + performance.now();
+      try {
+        await parent.until(() => parent.stdout.includes("\n"));
+        const children = parent.stdout.trim().split(" ").map(Number);
+        await parent.until(() => children.some((child) => waitedMs([child]) > WAIT_MS));
+        assert.ok(lowerBoundMs() < 1);
 
-          setPriority(parent.pid, constants.priority.PRIORITY_LOW);
-          assert.ok(atMostMs() >= WAIT_MS);
-        } finally {
-          parent.signal("SIGUSR1");
-          await parent.until(() => parent.stdout.includes("ended"));
-          await parent.end("SIGKILL");
-        }
-        assert.ok(atMostMs() >= WAIT_MS);
-      },
-    );
+        setPriority(parent.pid, PRIORITY_LOW);
+        assert.ok(upperBoundMs() >= WAIT_MS);
+      } finally {
+        parent.signal("SIGUSR1");
+        await parent.until(() => parent.stdout.includes("ended"));
+        await parent.end("SIGKILL");
+      }
+      assert.ok(upperBoundMs() >= WAIT_MS);
+    });
   },
-  { timeoutMs: 60_000 },
+  {
+    timeoutMs: 60_000,
+    unavailable: getPriority() === PRIORITY_LOW ? "the tests run at the lowest priority" : null,
+  },
 );

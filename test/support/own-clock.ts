@@ -4,7 +4,8 @@ import { constants, getPriority } from "node:os";
 
 /**
  * A clock that stops while a process (by default, this one) waits for a CPU. At the lowest priority, it also stops
- * while a child process waits, because the child inherits that priority and may get no CPU for minutes.
+ * while a child process waits, because the child inherits that priority and may get no CPU for minutes. Time in which
+ * both wait is subtracted twice, so a hang of both may be detected only when a core becomes free.
  */
 export function ownClockMs(pid = process.pid): number {
   return performance.now() - waitedMs([pid]) - childrenWaitedMs(pid);
