@@ -16,7 +16,7 @@ async function step(title: string, args: readonly string[]): Promise<boolean> {
   const { code, killed, computedMs } = await runNode({
     args,
     ...files,
-    // The compiler and the linter are Go programs. Fewer collections save 15% of their CPU time, for 200 MB at most.
+    // The type checkers are Go programs. Fewer collections save 15% of their CPU time, and use 200 MB more memory.
     env: { GOGC: "400" },
     watch: (pid) => (ownClockMs(pid) - startedMs > stepLimitMs ? "killed: took too long" : null),
   });

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { SIMULATOR_NODE } from "../../sim/simulator-node.ts";
 import { bundled } from "../bundle.ts";
 import type { Tally } from "../results.ts";
-import { restorePriorities } from "./priority.ts";
+import { endLowPriority } from "./priority.ts";
 import { failureOf, runNode } from "./process-group.ts";
 import { progress } from "./progress.ts";
 import { isPure, nameOf, type TestFile } from "./test-files.ts";
@@ -14,7 +14,7 @@ import { bundles, scratch, scratchFiles } from "./workspace.ts";
 
 export const UNIT_WORKER = fileURLToPath(new URL("unit-worker.ts", import.meta.url));
 
-/** Tests allocate much, so a larger heap saves CPU time. */
+/** Tests allocate heavily, so a larger heap saves CPU time. */
 const HEAP_FLAGS = [
   "--min-semi-space-size=32",
   "--max-semi-space-size=32",
@@ -121,7 +121,7 @@ async function unitWorker(
 
 export async function runInOwnProcess(file: TestFile): Promise<void> {
   // The timed files run first, so none is left for the background workers to disturb.
-  if (!isTimed(file)) restorePriorities();
+  if (!isTimed(file)) endLowPriority();
   const { output, results } = scratchFiles();
   const title = file.name;
   const tally = progress.begin(title);

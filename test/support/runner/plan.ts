@@ -8,10 +8,10 @@ const STATIC_CHECKS = ["lint", "typecheck"] as const;
 export interface Plan {
   readonly checks: readonly (typeof STATIC_CHECKS)[number][];
   readonly needsBuild: boolean;
-  /** Run first, in shared worker processes. */
+  /** Run before the end-to-end files, in shared worker processes. */
   readonly unit: readonly TestFile[];
   readonly endToEnd: readonly TestFile[];
-  /** Run during the other tests, at the lowest priority until the timed ones have finished. */
+  /** Run during the other tests, at the lowest priority until the untimed end-to-end files start. */
   readonly background: readonly TestFile[];
 }
 

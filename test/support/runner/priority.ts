@@ -7,24 +7,26 @@ import { constants, setPriority } from "node:os";
 
 const { PRIORITY_LOW, PRIORITY_NORMAL } = constants.priority;
 
-const lowered = new Set<number>();
+let areTimedFilesDone = false;
 
-/** Lowers the priority of a process and of the threads and processes that it starts later. */
-export function lowerPriority(session: number): void {
-  setPriority(session, PRIORITY_LOW);
-  if (setSessionPriority(session, PRIORITY_LOW)) lowered.add(session);
+/** From now on, background workers get a normal share of the CPU. A busy machine would leave them almost none. */
+export function endLowPriority(): void {
+  areTimedFilesDone = true;
 }
 
-/** Call this when the process has exited, because its ID may be reused. */
-export function forgetSession(session: number): void {
-  lowered.delete(session);
-}
-
-/** Gives the running background workers a normal share of the CPU. A busy machine would leave them almost none. */
-export function restorePriorities(): void {
-  for (const session of lowered) {
-    if (setSessionPriority(session, PRIORITY_NORMAL)) lowered.delete(session);
-  }
+/**
+ * Lowers the priority of a process and of the threads and processes that it starts later. Poll the returned function
+ * while the process runs: it updates the priority of the session, and retries after a failure.
+ */
+export function lowerPriority(session: number): () => void {
+  if (!areTimedFilesDone) setPriority(session, PRIORITY_LOW);
+  let current: number = PRIORITY_NORMAL;
+  const update = (): void => {
+    const wanted = areTimedFilesDone ? PRIORITY_NORMAL : PRIORITY_LOW;
+    if (wanted !== current && setSessionPriority(session, wanted)) current = wanted;
+  };
+  update();
+  return update;
 }
 
 function setSessionPriority(session: number, nice: number): boolean {

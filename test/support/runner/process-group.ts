@@ -1,7 +1,7 @@
 /** Runs Node in its own process group, and ensures that no member of the group outlives it. */
 import { spawn } from "node:child_process";
 import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
-import { forgetSession, lowerPriority } from "./priority.ts";
+import { lowerPriority } from "./priority.ts";
 import { root } from "./test-files.ts";
 
 const pollMs = 100;
@@ -34,7 +34,7 @@ interface Command {
   readonly results: string;
   /** Polled. Returns the reason to kill the process group, or null. */
   readonly watch: (pid: number) => string | null;
-  /** Runs the process at the lowest priority. */
+  /** Runs the process at the lowest priority until the untimed files start. */
   readonly isBackground?: boolean;
   /** The Node binary, if it is not the runner's. */
   readonly node?: string;
@@ -69,16 +69,16 @@ export async function runNode(command: Command): Promise<Ended> {
   const group = child.pid;
   if (group === undefined) throw new Error("no process could be started");
   groups.add(group);
-  if (command.isBackground === true) lowerPriority(group);
+  const updatePriority = command.isBackground === true ? lowerPriority(group) : null;
   const ended = await new Promise<Ended>((resolveEnded) => {
     let killed: string | null = null;
     const poll = setInterval(() => {
+      updatePriority?.();
       killed ??= watch(group);
       if (killed !== null) killGroup(group);
     }, pollMs);
     child.once("exit", (code, signal) => {
       clearInterval(poll);
-      forgetSession(group);
       resolveEnded({ code, signal, killed, computedMs: computedSinceLastMs() });
     });
   });
