@@ -12,6 +12,7 @@ import { ManagedProcess, type Exit } from "../support/managed-process.ts";
 import { paxlockCommand, type LogLine } from "../support/paxlock-process.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { untilWith } from "../support/until.ts";
 import { address, type Lab } from "./lab.ts";
 import { fakeClock, shiftClock } from "./shifted-clock.ts";
 
@@ -140,6 +141,13 @@ export class Cluster {
       SETTLE_MS_MAX,
     );
     return leaders;
+  }
+
+  /** Waits until a restarted node has caught up and got a group back. */
+  async untilLeads(node: ChaosNode): Promise<void> {
+    await untilWith({ everyMs: 200 })(`node ${node.id} leads again`, async () =>
+      (await node.status()).groups.some(({ leader }) => leader === node.id),
+    );
   }
 
   async destroy(): Promise<void> {

@@ -1,5 +1,4 @@
 /** The faults of the chaos test. Each is an object that can be started and healed. */
-import { setTimeout as sleep } from "node:timers/promises";
 import { LOG_SEGMENT_BYTES } from "../../src/base/limits.ts";
 import { Application } from "./application.ts";
 import type { Cluster } from "./cluster.ts";
@@ -123,8 +122,7 @@ export function rollingRestart(cluster: Cluster): Fault {
       for (const node of cluster.nodes) {
         await node.stop();
         await node.start();
-        // Give the node time to catch up, as an operator would.
-        await sleep(1_000);
+        await cluster.untilLeads(node);
       }
     },
     heal: () => Promise.resolve(),
