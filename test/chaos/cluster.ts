@@ -143,7 +143,7 @@ export class Cluster {
     return leaders;
   }
 
-  /** Waits until a restarted node has caught up and got a group back. */
+  /** Waits until a restarted node leads a group again. */
   async untilLeads(node: ChaosNode): Promise<void> {
     await untilWith({ everyMs: 200 })(`node ${node.id} leads again`, async () =>
       (await node.status()).groups.some(({ leader }) => leader === node.id),

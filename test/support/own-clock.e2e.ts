@@ -1,4 +1,4 @@
-/** Tests which waits for a CPU stop the clock of the timeouts. */
+/** Tests when a timeout excludes the time that child processes wait for a CPU. */
 import { availableParallelism, constants, getPriority, setPriority } from "node:os";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "./managed-process.ts";

@@ -11,7 +11,7 @@ export function ownClockMs(pid = process.pid): number {
   return performance.now() - waitedMs([pid]) - childrenWaitedMs(pid);
 }
 
-/** The last sample of each parent. The total includes children that have exited, so that their exit moves no clock. */
+/** The last sample of each parent. The total keeps the waits of exited children, or the clock would jump forward. */
 const samples = new Map<number, { totalMs: number; byChild: ReadonlyMap<number, number> }>();
 
 function childrenWaitedMs(pid: number): number {
