@@ -17,6 +17,7 @@ import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 const ROUNDS = Number(process.env["CRASH_ROUNDS"] ?? 50);
 const WORKERS = 24;
@@ -75,8 +76,11 @@ suite(
 
       await withPaxlock({}, async (paxlock) => {
         for (let round = 0; round < ROUNDS; round += 1) {
+          const required = totals.acknowledged + WORKERS;
           const workers = keys.map((own) => work(paxlock, own, { random, totals, round }));
           await sleep(40 + random.below(200));
+          // On a busy machine, the node may not have acknowledged anything that it could lose.
+          await until(`writes in round ${round}`, () => totals.acknowledged > required);
           await paxlock.kill("SIGKILL");
           await Promise.all(workers);
           await paxlock.restart();
