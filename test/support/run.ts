@@ -72,7 +72,8 @@ function finish(): void {
 }
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
-  process.once(signal, () => {
+  // Both `timeout` and npm may send the signal. With `once`, the second would end the runner before its tests.
+  process.on(signal, () => {
     progress.total.fail(`stopped by ${signal}`);
     finish();
     process.exit(1);

@@ -185,6 +185,13 @@ suite(
       assert.ok(hasEnded(pid));
     });
 
+    test("repeated signals do not interrupt the runner while it stops its tests", async () => {
+      const { lastLine, output } = await unit("stops-runner");
+
+      assert.match(output, "stopped by SIGTERM");
+      assert.is(lastLine, "0 passed, 1 failed", output);
+    });
+
     test("no tests at all is a failure", async () => {
       const { code, lastLine } = await node([runner, "unit", "no/such/path"]);
 
