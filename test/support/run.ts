@@ -72,7 +72,7 @@ function finish(): void {
 }
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
-  // Both `timeout` and npm may send the signal. With `once`, the second would end the runner before its tests.
+  // Both `timeout` and npm may send the signal. With `once`, the second one would interrupt the clean-up.
   process.on(signal, () => {
     progress.total.fail(`stopped by ${signal}`);
     finish();

@@ -3,9 +3,9 @@
  * test run can go wrong, and is run directly, as a unit test and as an end-to-end test.
  */
 // runner: slow
-import { spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { setTimeout as sleep } from "node:timers/promises";
+import { type ChildProcess, spawn } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { compile } from "./bundle.ts";
@@ -28,6 +28,7 @@ interface Outcome {
 async function node(
   args: readonly string[],
   changes: Readonly<Record<string, string | undefined>> = {},
+  onFirstOutput?: (child: ChildProcess) => Promise<void>,
 ): Promise<Outcome> {
   const env: NodeJS.ProcessEnv = { ...process.env, PAXLOCK_TEST_GRACE_MS: "8000", CI: "" };
   delete env["PAXLOCK_TEST_RESULTS"];
@@ -38,6 +39,7 @@ async function node(
   let output = "";
   child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
   child.stderr.setEncoding("utf8").on("data", (text: string) => (output += text));
+  child.stdout.once("data", () => void onFirstOutput?.(child));
   const code = await new Promise<number | null>((resolve) => child.once("close", resolve));
   return { code, output, lastLine: output.trimEnd().split("\n").at(-1) ?? "" };
 }
@@ -185,12 +187,18 @@ suite(
       assert.ok(hasEnded(pid));
     });
 
-    test("repeated signals do not interrupt the runner while it stops its tests", async () => {
-      const { lastLine, output } = await unit("stops-runner");
+    test("repeated signals do not interrupt the runner while it stops its tests", () =>
+      withTemporaryDirectory(async (directory) => {
+        const args = [runner, "unit", fixture("passes"), fixture("spins")];
+        const env = { TMPDIR: directory, PAXLOCK_TEST_GRACE_MS: "60000" };
+        const { lastLine, output } = await node(args, env, async (child) => {
+          while (child.kill("SIGTERM")) await nextTurn();
+        });
 
-      assert.match(output, "stopped by SIGTERM");
-      assert.is(lastLine, "0 passed, 1 failed", output);
-    });
+        assert.match(output, "stopped by SIGTERM");
+        assert.match(lastLine, /^\d passed, 1 failed$/, output);
+        assert.not.match(readdirSync(directory).join(), "paxlock-run-");
+      }));
 
     test("no tests at all is a failure", async () => {
       const { code, lastLine } = await node([runner, "unit", "no/such/path"]);
