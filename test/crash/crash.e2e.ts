@@ -79,8 +79,11 @@ suite(
           const required = totals.acknowledged + WORKERS;
           const workers = keys.map((own) => work(paxlock, own, { random, totals, round }));
           await sleep(40 + random.below(200));
-          // On a busy machine, the node may not have acknowledged anything that it could lose.
-          await until(`writes in round ${round}`, () => totals.acknowledged > required);
+          // On a busy machine, the node may not have acknowledged enough writes yet.
+          await until(
+            `writes in round ${round}, seed ${seed}`,
+            () => totals.acknowledged > required,
+          );
           await paxlock.kill("SIGKILL");
           await Promise.all(workers);
           await paxlock.restart();
