@@ -1,21 +1,15 @@
 /** CLIENT PAUSE: the same scenarios run against a real Redis and Paxlock, and must have the same outcome. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { untilBlocked } from "../support/lock-queue.ts";
 import { textOf } from "../support/moves.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
-import { until } from "../support/until.ts";
 import { withBothServers } from "./both-servers.ts";
 
 type Connect = () => Promise<RespClient>;
 
 const NO_WRITES = "#!lua flags=no-writes\nreturn 1";
-
-async function untilBlocked(admin: RespClient, count: number): Promise<void> {
-  await until(`${count} blocked clients`, async () =>
-    textOf(await admin.call("INFO", "clients")).includes(`blocked_clients:${count}\r`),
-  );
-}
 
 async function invalidArguments(connect: Connect): Promise<unknown> {
   const lines = ["", " x", " -1", " 1.5", " x y", " 1 write x", " 0 WrItE"];

@@ -4,6 +4,7 @@ import { connect } from "node:net";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { KEY_BYTES_MAX } from "../../src/base/limits.ts";
+import { untilQueued } from "../support/lock-queue.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -316,7 +317,9 @@ suite(
           ({ status }) => status,
           () => 0,
         );
-        await sleep(300);
+        const observer = await paxlock.client();
+        await untilQueued(observer, "k", 1);
+        observer.close();
         const beganMs = performance.now();
         await paxlock.stop();
         assert.ok(performance.now() - beganMs < 5_000, "it waited for its own clients");

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { sha1Hex } from "../../src/base/sha1.ts";
-import { untilQueued } from "../support/lock-queue.ts";
+import { untilBlocked, untilQueued } from "../support/lock-queue.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { encodeCommand } from "../support/resp-client.ts";
@@ -88,7 +88,7 @@ suite(
 
         assert.is(await one.call("LOCK.WATCH", "k", version, "WAIT", "50"), null);
         const watch = one.call("LOCK.WATCH", "k", version, "WAIT", MINUTE);
-        await sleep(50);
+        await untilBlocked(two, 1);
         await two.call("LOCK.ACQUIRE", "other", "o", MINUTE);
         await two.call("LOCK.ACQUIRE", "k", "me", MINUTE);
         const second = await watch;
@@ -116,7 +116,7 @@ suite(
         const pending = asker.call("LOCK.TICKET", ticket, "WAIT", "100");
         assert.match(JSON.stringify(await pending), /"pending"/);
         const granted = asker.call("LOCK.TICKET", ticket, "WAIT", MINUTE);
-        await sleep(50);
+        await untilBlocked(holder, 1);
         await holder.call("LOCK.RELEASE", "k", "holder");
 
         assert.match(JSON.stringify(await granted), /"(claimed|granted)"/);
@@ -224,7 +224,7 @@ suite(
         assert.is(await two.call("LOCK.ACQUIREALL", "2", "x", "c", "you", MINUTE), null);
         assert.is(await two.call("EXISTS", "x"), 0);
         const later = two.call("LOCK.ACQUIREALL", "2", "x", "c", "you", MINUTE, "WAIT", MINUTE);
-        await sleep(50);
+        await untilBlocked(one, 1);
         for (const key of keys) assert.is(await one.call("LOCK.RELEASE", key, "me"), 1);
         assert.ok(Array.isArray(await later));
       });
