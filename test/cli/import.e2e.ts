@@ -6,12 +6,12 @@ import { createConnection, createServer, type AddressInfo } from "node:net";
 import { join } from "node:path";
 import { pipeline } from "node:stream";
 import * as assert from "uvu/assert";
+import { untilBlocked } from "../support/lock-queue.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { taken, textOf } from "../support/moves.ts";
 import { paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { withRedisServer } from "../support/redis-server.ts";
-import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
@@ -207,14 +207,10 @@ suite(
         const args = [`${url}/3`, ...login, "--db", "0"];
         await redis.call("CLIENT", "PAUSE", 60_000, "WRITE");
         const child = new ManagedProcess(paxlockCommand(["import", ...args]));
-        const untilBlocked = (client: RespClient): Promise<true> =>
-          until("a paused import", async () =>
-            textOf(await client.call("INFO", "clients")).includes("blocked_clients:1"),
-          );
-        await untilBlocked(redis);
+        await untilBlocked(redis, 1);
         await paxlock.call("CLIENT", "PAUSE", 60_000, "WRITE");
         await redis.call("CLIENT", "UNPAUSE");
-        await untilBlocked(paxlock);
+        await untilBlocked(paxlock, 1);
         child.signal("SIGINT");
         await paxlock.call("CLIENT", "UNPAUSE");
         const exit = await child.waitForExit(30_000);

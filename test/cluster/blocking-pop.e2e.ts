@@ -1,12 +1,12 @@
 /** Blocking pops on three real nodes: order, leader failure and cancelled waits. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { untilBlocked } from "../support/lock-queue.ts";
 import { textOf } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
-import { until } from "../support/until.ts";
 
 const NODES = { args: ["--session-timeout", "8s"] } as const;
 
@@ -45,9 +45,7 @@ async function disconnectAt(
 ): Promise<void> {
   for (const each of waiting) if (each.node === node) each.client.close();
   const observer = await client(cluster, node);
-  await until(`no client waits at node ${node}`, async () =>
-    String(await observer.call("INFO", "clients")).includes("blocked_clients:0\r"),
-  );
+  await untilBlocked(observer, 0);
   // This write follows the node's cancellations in the log.
   assert.is(await observer.call("DEL", "nothing"), 0);
   observer.close();
