@@ -224,7 +224,7 @@ suite(
         assert.is(await two.call("LOCK.ACQUIREALL", "2", "x", "c", "you", MINUTE), null);
         assert.is(await two.call("EXISTS", "x"), 0);
         const later = two.call("LOCK.ACQUIREALL", "2", "x", "c", "you", MINUTE, "WAIT", MINUTE);
-        await untilBlocked(one, 1);
+        await untilQueued(one, "c", 1);
         for (const key of keys) assert.is(await one.call("LOCK.RELEASE", key, "me"), 1);
         assert.ok(Array.isArray(await later));
       });
