@@ -101,24 +101,28 @@ suite(
       assert.equal(found, []);
     });
 
-    for (const layer of layers) {
-      test(`src/${layer.folder} cannot import a folder of its own rank or above`, async () => {
-        const forbidden = layers.filter(
-          ({ folder, rank }) => folder !== layer.folder && rank >= layer.rank,
+    test("no layer can import a folder of its own rank or above", async () => {
+      const files: Record<string, string> = {};
+      const expected: string[] = [];
+      for (const layer of layers) {
+        const offender = `src/${layer.folder}/offender.ts`;
+        const forbidden = layers
+          .filter(({ folder, rank }) => folder !== layer.folder && rank >= layer.rank)
+          .map(({ folder }) => `${folder}/a.ts`);
+        files[`src/${layer.folder}/a.ts`] = constant;
+        files[offender] = forbidden.map((path) => `import "../${path}";\n`).join("") + constant;
+        expected.push(
+          ...forbidden.map((path) => `layer-${layer.folder}: ${offender} -> src/${path}`),
         );
-        const files: Record<string, string> = {};
-        for (const { folder } of forbidden) files[`src/${folder}/a.ts`] = constant;
-        const lines = forbidden.map(({ folder }) => `import "../${folder}/a.ts";\n`);
-        files[`src/${layer.folder}/offender.ts`] = lines.join("") + constant;
+      }
 
-        const found = await offences(files);
+      const found = await offences(files);
 
-        for (const { folder } of forbidden) {
-          const offence = `layer-${layer.folder}: src/${layer.folder}/offender.ts -> src/${folder}/a.ts`;
-          assert.ok(found.includes(offence), `${offence} not in\n${found.join("\n")}`);
-        }
-      });
-    }
+      assert.equal(
+        expected.filter((offence) => !found.includes(offence)),
+        [],
+      );
+    });
 
     test("a layer with an allowlist cannot import other lower layers", async () => {
       const files: Record<string, string> = {};
@@ -171,18 +175,22 @@ suite(
       assert.equal(found, ["layer-base: src/base/offender.ts -> src/machine/a.ts"]);
     });
 
-    for (const folder of nodelessFolders) {
-      test(`src/${folder} cannot import Node's own modules`, async () => {
-        const found = await offences({
-          [`src/${folder}/offender.ts`]: 'import "node:fs";\nimport "timers";\n',
-        });
+    test("no pure folder can import Node's own modules", async () => {
+      const offenders = nodelessFolders.map((folder) => `src/${folder}/offender.ts`);
 
-        assert.equal(found.sort(), [
-          `no-core-in-pure: src/${folder}/offender.ts -> fs`,
-          `no-core-in-pure: src/${folder}/offender.ts -> timers`,
-        ]);
-      });
-    }
+      const found = await offences(
+        Object.fromEntries(
+          offenders.map((path) => [path, 'import "node:fs";\nimport "timers";\n']),
+        ),
+      );
+
+      assert.equal(
+        found.sort(),
+        offenders
+          .flatMap((path) => ["fs", "timers"].map((name) => `no-core-in-pure: ${path} -> ${name}`))
+          .sort(),
+      );
+    });
 
     test("nobody imports cli or test, and a bench may import src", async () => {
       const found = await offences({
