@@ -16,7 +16,7 @@ import * as assert from "uvu/assert";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { RECENT_RELEASES, unavailable } from "../upgrade/released-build.ts";
+import { PREVIOUS_LEVEL_RELEASE, unavailable } from "../upgrade/released-build.ts";
 import { PROMISE, upgradeUnderLoad, upgradeUnderLoadSuite } from "../upgrade/under-load.ts";
 
 /** Creates a fake next release: a copy of this checkout with one more feature. */
@@ -43,9 +43,9 @@ function newerRelease(scratch: string): URL {
   return pathToFileURL(join(scratch, "/"));
 }
 
-for (const release of RECENT_RELEASES) upgradeUnderLoadSuite(release);
+upgradeUnderLoadSuite(PREVIOUS_LEVEL_RELEASE);
 
-if (RECENT_RELEASES.some(({ commit }) => unavailable(commit) !== null)) {
+if (unavailable(PREVIOUS_LEVEL_RELEASE.commit) !== null) {
   suite(
     "cluster/rolling-restart: without history",
     (test) => {

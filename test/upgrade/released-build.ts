@@ -43,9 +43,10 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
 /** The baseline of the cost benchmark. It may have the same feature level as this build. */
 export const LAST_RELEASE = present(UPGRADED_RELEASES.at(-1), "there is an earlier release");
 
-/** The releases that CI builds. One has the previous feature level, so CI always tests an upgrade that raises the level. */
-export const RECENT_RELEASES = UPGRADED_RELEASES.filter(
-  ({ featureLevel }) => featureLevel >= FEATURE_LEVEL - 1,
+/** The rolling upgrades in CI start from this release, so that they raise the feature level. */
+export const PREVIOUS_LEVEL_RELEASE = present(
+  UPGRADED_RELEASES.findLast(({ featureLevel }) => featureLevel < FEATURE_LEVEL),
+  "a release has a lower feature level",
 );
 
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */

@@ -6,7 +6,7 @@ import { VERSION } from "../../src/config/version.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { FOLDER_FORMAT } from "../../src/storage/format.ts";
 import { suite } from "../support/suite.ts";
-import { RECENT_RELEASES } from "./released-build.ts";
+import { PREVIOUS_LEVEL_RELEASE } from "./released-build.ts";
 import { RELEASES } from "./releases.ts";
 
 const ADVICE = "raise the version in package.json and add a row to test/upgrade/releases.ts";
@@ -31,7 +31,11 @@ suite("upgrade/releases", (test) => {
   });
 
   test("CI upgrades from a release of the previous feature level", () => {
-    assert.is(RECENT_RELEASES[0]?.featureLevel, FEATURE_LEVEL - 1, "add it to UPGRADED_RELEASES");
+    assert.is(
+      PREVIOUS_LEVEL_RELEASE.featureLevel,
+      FEATURE_LEVEL - 1,
+      "add it to UPGRADED_RELEASES",
+    );
   });
 
   test("another directory format needs a new package version", () => {

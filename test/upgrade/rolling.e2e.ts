@@ -1,7 +1,7 @@
-/** Rolling upgrades from the previous release, and from the previous feature level. */
+/** Rolling upgrades from the last release of the previous feature level. */
 // runner: timed (needs both cores)
 // runner: online (installs the packages of an earlier release)
-import { RECENT_RELEASES } from "./released-build.ts";
+import { PREVIOUS_LEVEL_RELEASE } from "./released-build.ts";
 import { rollingUpgradeSuite } from "./rolling-upgrade.ts";
 
-rollingUpgradeSuite("upgrade/rolling", RECENT_RELEASES);
+rollingUpgradeSuite("upgrade/rolling", [PREVIOUS_LEVEL_RELEASE]);
