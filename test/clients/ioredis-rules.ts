@@ -6,7 +6,8 @@ import { createHash } from "node:crypto";
 import { once } from "node:events";
 import type { Redis, RedisOptions } from "ioredis";
 import * as assert from "uvu/assert";
-import { withPaxlock, type Paxlock, type PaxlockOptions } from "../support/paxlock-process.ts";
+import type { Paxlock, PaxlockOptions } from "../support/paxlock-process.ts";
+import { withReusedPaxlock } from "../support/reused-paxlock.ts";
 import { suite } from "../support/suite.ts";
 import { EXTEND, RECONNECT_MS, rejection, SEVERAL_GROUPS, TAG, UNLOCK, until } from "./support.ts";
 
@@ -36,7 +37,7 @@ export function withIoredis(
   options: PaxlockOptions,
   body: (connections: Connections) => Promise<void>,
 ): Promise<void> {
-  return withPaxlock(options, async (paxlock) => {
+  return withReusedPaxlock(options, async (paxlock) => {
     const clients: Redis[] = [];
     const connect = (clientOptions: RedisOptions = {}): Redis => {
       const client = new Client({ port: paxlock.port, ...clientOptions });

@@ -11,7 +11,8 @@ import {
   WatchError,
 } from "redis";
 import * as assert from "uvu/assert";
-import { withPaxlock, type Paxlock, type PaxlockOptions } from "../support/paxlock-process.ts";
+import type { Paxlock, PaxlockOptions } from "../support/paxlock-process.ts";
+import { withReusedPaxlock } from "../support/reused-paxlock.ts";
 import { suite } from "../support/suite.ts";
 import { EXTEND, RECONNECT_MS, rejection, SEVERAL_GROUPS, TAG, UNLOCK, until } from "./support.ts";
 
@@ -84,7 +85,7 @@ function session(
   body: (connections: Connections) => Promise<void>,
   options: PaxlockOptions = {},
 ): Promise<void> {
-  return withPaxlock(options, async (paxlock) => {
+  return withReusedPaxlock(options, async (paxlock) => {
     const clients: Ended[] = [];
     const connect = async (clientOptions: ClientOptions = {}): Promise<Client> => {
       const client = newClient(paxlock.port, clientOptions);

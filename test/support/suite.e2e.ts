@@ -71,6 +71,11 @@ const failing: readonly Expectation[] = [
   { name: "fails", lastLine: "1 passed, 1 failed", says: "colour" },
   { name: "throws-text", lastLine: "0 passed, 1 failed", says: "just text" },
   { name: "never-settles", lastLine: "0 passed, 1 failed", says: "timed out after 100 ms" },
+  {
+    name: "clean-up-fails",
+    lastLine: "1 passed, 1 failed",
+    says: "cleaned up after the last test and an error",
+  },
   { name: "exits", lastLine: "1 passed, 3 failed", says: "2 of 3 tests had not settled" },
   { name: "empty-suite", lastLine: "0 passed, 1 failed", says: "declares no test" },
   { name: "breaks-on-load", lastLine: "0 passed, 1 failed", says: "broken file" },

@@ -38,6 +38,13 @@ const ledger: LedgerEntry[] = [];
 const only = process.env["ONLY"] ? new RegExp(process.env["ONLY"]) : undefined;
 if (only && process.env["CI"]) throw new Error("ONLY is for local use, not for CI");
 
+const cleanUps: Body[] = [];
+
+/** Runs `cleanUp` as a part of the running suite's last test, so that its failure is counted. The newest runs first. */
+export function afterSuite(cleanUp: Body): void {
+  cleanUps.push(cleanUp);
+}
+
 /** Declares and runs one suite. A `linuxTest` is skipped on other systems. */
 export function suite(
   name: string,
@@ -66,7 +73,8 @@ export function suite(
       let outcome: "passed" | "failed" = "failed";
       try {
         if (missing.length > 0) throw new Error(missing.join(", "));
-        await withDeadline(body, timeoutMs);
+        const isLast = entry.settled + 1 === entry.declared;
+        await (isLast ? withCleanUps : withDeadline)(body, timeoutMs);
         outcome = "passed";
       } catch (thrown) {
         entry.errors.push(thrown);
@@ -86,6 +94,15 @@ export function suite(
   if (skipAll) console.log(`suite "${name}" skipped: ${unavailable ?? missing.join(", ")}`);
   record({ kind: "suite", suite: name, declared: entry.declared + skipped, timeoutMs });
   inner.run();
+}
+
+/** Runs `body` and every clean-up, and throws the first error. */
+async function withCleanUps(body: Body, timeoutMs: number): Promise<void> {
+  const errors: unknown[] = [];
+  for (let step: Body | undefined = body; step !== undefined; step = cleanUps.pop()) {
+    await withDeadline(step, timeoutMs).catch((thrown: unknown) => errors.push(thrown));
+  }
+  if (errors.length > 0) throw errors[0];
 }
 
 async function withDeadline(body: Body, timeoutMs: number): Promise<void> {
