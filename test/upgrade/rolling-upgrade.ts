@@ -254,8 +254,11 @@ async function forEachRelease(
   if (failures[0] !== undefined) throw failures[0];
 }
 
-export function rollingUpgradeSuite(name: string, releases: readonly ReleasedCommit[]): void {
-  const reversible = releases.filter(({ featureLevel }) => featureLevel >= ROLLBACK_LEVEL_MIN);
+export function rollingUpgradeSuite(
+  name: string,
+  releases: readonly ReleasedCommit[],
+  reversible = releases.filter(({ featureLevel }) => featureLevel >= ROLLBACK_LEVEL_MIN),
+): void {
   suite(
     name,
     (test) => {
@@ -267,7 +270,8 @@ export function rollingUpgradeSuite(name: string, releases: readonly ReleasedCom
     },
     {
       timeoutMs: 240_000 * Math.ceil(releases.length / 2),
-      unavailable: releases.map(({ commit }) => unavailable(commit)).find(Boolean) ?? null,
+      unavailable:
+        [...releases, ...reversible].map(({ commit }) => unavailable(commit)).find(Boolean) ?? null,
     },
   );
 }
