@@ -17,7 +17,11 @@ import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { PREVIOUS_LEVEL_RELEASE, unavailable } from "../upgrade/released-build.ts";
-import { PROMISE, upgradeUnderLoad, upgradeUnderLoadSuite } from "../upgrade/under-load.ts";
+import {
+  UPGRADE_GUARANTEE,
+  upgradeUnderLoad,
+  upgradeUnderLoadSuite,
+} from "../upgrade/under-load.ts";
 
 /** Creates a fake next release: a copy of this checkout with one more feature. */
 function newerRelease(scratch: string): URL {
@@ -49,7 +53,7 @@ if (unavailable(PREVIOUS_LEVEL_RELEASE.commit) !== null) {
   suite(
     "cluster/rolling-restart: without history",
     (test) => {
-      test(`a rolling upgrade to a build with one more feature ${PROMISE}`, async () => {
+      test(`a rolling upgrade to a build with one more feature ${UPGRADE_GUARANTEE}`, async () => {
         await withTemporaryDirectory(async (scratch) =>
           upgradeUnderLoad(undefined, newerRelease(scratch)),
         );

@@ -231,13 +231,14 @@ export async function upgradeUnderLoad(older: URL | undefined, newer: URL): Prom
   });
 }
 
-export const PROMISE = "loses no request beyond a retry and pauses no group for over 200 ms";
+export const UPGRADE_GUARANTEE =
+  "loses no request beyond a retry and pauses no group for over 200 ms";
 
 export function upgradeUnderLoadSuite({ commit, version }: ReleasedCommit): void {
   suite(
     `upgrade/under-load from ${version}`,
     (test) => {
-      test(`a rolling upgrade ${PROMISE}`, async () => {
+      test(`a rolling upgrade ${UPGRADE_GUARANTEE}`, async () => {
         await upgradeUnderLoad(await releasedBuild(commit), new URL("../../", import.meta.url));
       });
     },
