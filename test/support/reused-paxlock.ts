@@ -9,11 +9,11 @@ import { untilWith } from "./until.ts";
 
 const until = untilWith({ limitMs: 15_000 });
 
-/** The node that the last test left empty. A node is never reused after a failure. */
+/** The node that the last test left empty. */
 let idle: Paxlock | null = null;
 
 /**
- * Like `withPaxlock`, but without options `body` may get the node of an earlier test, with no keys, scripts or
+ * Like `withPaxlock`, but if `options` is empty, `body` may get the node of an earlier test, with no keys, scripts or
  * connections. `body` must close its connections, and must not change settings, users or per-lock options.
  */
 export async function withReusedPaxlock(
@@ -23,8 +23,13 @@ export async function withReusedPaxlock(
   if (Object.keys(options).length > 0) return withPaxlock(options, body);
   const paxlock = idle ?? (await start());
   idle = null;
-  await body(paxlock);
-  await empty(paxlock);
+  try {
+    await body(paxlock);
+    await empty(paxlock);
+  } catch (thrown) {
+    await paxlock.destroy();
+    throw thrown;
+  }
   idle = paxlock;
 }
 
@@ -34,7 +39,9 @@ async function start(): Promise<Paxlock> {
   const paxlock = await Paxlock.start({}, scratch);
   afterSuite(() => paxlock.destroy());
   afterSuite(async () => {
+    if (idle !== paxlock) return;
     idle = null;
+    assert.is(paxlock.exit, null, `the node exited between tests\n${paxlock.stderr}`);
     await paxlock.stop();
   });
   return paxlock;
