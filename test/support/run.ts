@@ -9,7 +9,7 @@ import { parseArgs } from "node:util";
 import { bundleAll } from "./bundle.ts";
 import { CORE_PAIRS } from "./cores.ts";
 import { checksFor } from "./runner/checks.ts";
-import { runInOwnProcess, UNIT_WORKER, workerLane } from "./runner/execute.ts";
+import { isTimed, runInOwnProcess, UNIT_WORKER, workerLane } from "./runner/execute.ts";
 import { MODES, planOf } from "./runner/plan.ts";
 import { missingPrerequisite } from "./runner/prerequisites.ts";
 import { killAllGroups } from "./runner/process-group.ts";
@@ -47,7 +47,10 @@ async function main(): Promise<void> {
   const checkLanes = Array.from({ length: lanes }, async () => {
     for (let next = checks.shift(); next !== undefined; next = checks.shift()) await next();
   });
-  const unitTests = Promise.all(checkLanes.map((lane) => lane.then(unitLane)));
+  const isBackground = endToEnd.some(isTimed);
+  // Each worker compiles the product again, so more workers of normal priority than cores only waste CPU time.
+  const unitLanes = isBackground || background.length === 0 ? lanes : CORE_PAIRS;
+  const unitTests = Promise.all(checkLanes.slice(0, unitLanes).map((lane) => lane.then(unitLane)));
   await Promise.all(checkLanes);
 
   if (endToEnd.length > 0 && !process.env["PAXLOCK_TEST_BUILT"]) {
@@ -58,7 +61,7 @@ async function main(): Promise<void> {
   await schedule(
     endToEnd,
     runInOwnProcess,
-    workerLane(background, { isBackground: true }),
+    workerLane(background, { isBackground }),
     CORE_PAIRS,
     unitTests,
   );

@@ -32,7 +32,7 @@ const PURE_FLAGS = [
 ];
 
 const isLong = ({ kind }: TestFile): boolean => kind === "long";
-const isTimed = ({ tags }: TestFile): boolean =>
+export const isTimed = ({ tags }: TestFile): boolean =>
   tags.includes("timed") || tags.includes("timed-light");
 const keepsNode = ({ tags }: TestFile): boolean =>
   tags.includes("smoke") || tags.includes("same-node");

@@ -11,7 +11,7 @@ export interface Plan {
   /** Run before the end-to-end files, in shared worker processes. */
   readonly unit: readonly TestFile[];
   readonly endToEnd: readonly TestFile[];
-  /** Run during the other tests, at the lowest priority until the untimed end-to-end files start. */
+  /** Run during the other tests, at the lowest priority while timed files remain. */
   readonly background: readonly TestFile[];
 }
 
@@ -41,11 +41,16 @@ export function planOf(mode: Mode, patterns: readonly string[]): Plan {
   const files = findTests(patterns, ["test", "long", "e2e"]);
   switch (mode) {
     case "quick":
-      return withChecks(files.filter(isQuick));
+      // Unit tests with I/O take longer than those of pure code, so they continue during the smoke files.
+      return withChecks(files.filter(isQuick), (file) => !isPure(file));
     case "long":
       return byKind(files.filter((file) => !isQuick(file) && !isRelease(file)));
     case "all":
-      return withChecks(files.filter((file) => !isRelease(file)));
+      // Like the long tests, tests of pure code only compute, so they can use the CPU time that timed files leave.
+      return withChecks(
+        files.filter((file) => !isRelease(file)),
+        isPure,
+      );
     case "release":
       return byKind(files.filter(isRelease));
     case "verify":
@@ -81,11 +86,13 @@ function byKind(files: readonly TestFile[]): Plan {
   };
 }
 
-function withChecks(files: readonly TestFile[]): Plan {
+function withChecks(
+  files: readonly TestFile[],
+  isBackground: (unitFile: TestFile) => boolean,
+): Plan {
   const plan = byKind(files);
-  // Like the long tests, tests of pure code only compute, so they can use the CPU time that the other files leave.
-  const unit = plan.unit.filter((file) => !isPure(file));
-  const background = [...plan.unit.filter(isPure), ...plan.background];
+  const unit = plan.unit.filter((file) => !isBackground(file));
+  const background = [...plan.unit.filter(isBackground), ...plan.background];
   return { ...plan, unit, background, checks: STATIC_CHECKS };
 }
 

@@ -2,7 +2,7 @@
 import type { Tag, TestFile } from "./test-files.ts";
 
 /**
- * Runs one background lane during `unitTests`, which often wait for disks and sockets. Three phases follow:
+ * Runs one background lane during `unitTests`. Three phases follow:
  *
  * 1. `timed` files run one at a time, with one background lane.
  * 2. `timed-light` files run two at a time. A second background lane starts.
