@@ -1,5 +1,5 @@
 /** The CLI's connection to a node: it accepts arbitrarily fragmented replies, and rejects other protocols. */
-import { createServer, type AddressInfo, type Socket } from "node:net";
+import { createServer, type Socket } from "node:net";
 import * as assert from "uvu/assert";
 import { move } from "../../src/cli/admin/move.ts";
 import { clusterConnector } from "../../src/cli/connection/auto-join.ts";
@@ -7,6 +7,7 @@ import { NodeClient, NodeUnreachable } from "../../src/cli/connection/node-clien
 import { Unavailable } from "../../src/cli/output/complain.ts";
 import { ClusterPort } from "../../src/cli/restore/cluster-port.ts";
 import { parseReply } from "../../src/resp/reply-parser.ts";
+import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 
 /** Runs `body` with the port of a server that calls `answer` for each chunk of input. */
@@ -21,9 +22,10 @@ async function withServer(
       answer(chunk.toString("latin1"), socket);
     });
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const port = await freePort();
+  await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
   try {
-    await body((server.address() as AddressInfo).port);
+    await body(port);
   } finally {
     for (const socket of sockets) socket.destroy();
     server.close();

@@ -9,6 +9,7 @@
 import type { AddressInfo, Server, Socket } from "node:net";
 import { createServer } from "node:net";
 import RedisParser from "redis-parser";
+import { freePort } from "../support/ports.ts";
 
 /** How the fake cluster handles one request. */
 export type Fate =
@@ -106,7 +107,8 @@ export class FakeCluster {
       this.#accept(node, socket);
     });
     this.#servers.push(server);
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    const port = await freePort();
+    await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
   }
 
   /** How many connections are open. */

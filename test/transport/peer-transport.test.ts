@@ -4,6 +4,7 @@ import { connect, createServer } from "node:net";
 import * as assert from "uvu/assert";
 import { crc32c } from "../../src/base/crc32c.ts";
 import { frameHeader } from "../../src/transport/frame.ts";
+import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { allLinked, bytesOf, linkAll, pause, TestNode, withNodes, until } from "./support.ts";
 
@@ -244,10 +245,10 @@ suite("transport/peer-transport", (test) => {
         near.on("error", () => undefined).on("data", (chunk) => far.write(chunk));
         far.on("error", () => undefined).on("data", (chunk) => near.write(chunk));
       });
+      const port = await freePort();
       await new Promise<void>((resolve) => {
-        hole.listen(0, "127.0.0.1", resolve);
+        hole.listen(port, "127.0.0.1", resolve);
       });
-      const port = (hole.address() as { port: number }).port;
       try {
         one.start([{ id: 2, address: `127.0.0.1:${port}` }]);
         two.start([one.address]);

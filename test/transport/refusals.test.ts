@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { encodeHandshake, HandshakeReader } from "../../src/transport/handshake.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
 import { released } from "../support/golden.ts";
+import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import type { FolderStart } from "../../src/transport/admission.ts";
 import type { NodeOptions } from "./support.ts";
@@ -446,10 +447,11 @@ suite("transport/refusals", (test) => {
         far.on("error", () => undefined).pipe(near);
         spoil = () => void near.write(Uint8Array.of(3, 0, 0, 0, 1, 9, 9, 9, 9, 65, 66, 67));
       });
+      const port = await freePort();
       await new Promise<void>((resolve) => {
-        proxy.listen(0, "127.0.0.1", resolve);
+        proxy.listen(port, "127.0.0.1", resolve);
       });
-      one.start([{ id: 2, address: `127.0.0.1:${(proxy.address() as { port: number }).port}` }]);
+      one.start([{ id: 2, address: `127.0.0.1:${port}` }]);
       two.start([one.address]);
       await until("linked", () => allLinked(nodes));
       spoil();

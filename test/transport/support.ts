@@ -9,6 +9,7 @@ import type { FolderStart } from "../../src/transport/admission.ts";
 import { PeerTransport } from "../../src/transport/peer-transport.ts";
 import type { TransportTiming } from "../../src/transport/timing.ts";
 import type { TlsIdentity } from "../../src/transport/tls.ts";
+import { freePort } from "../support/ports.ts";
 import { untilWith } from "../support/until.ts";
 
 /**
@@ -105,7 +106,7 @@ export class TestNode {
   }
 
   static async create(id: NodeId, options: NodeOptions = {}): Promise<TestNode> {
-    const endpoint = { host: "127.0.0.1", port: options.port ?? 0 };
+    const endpoint = { host: "127.0.0.1", port: options.port ?? (await freePort()) };
     const listener = await listenForPeers(endpoint, () => undefined);
     return new TestNode(id, listener, options);
   }
