@@ -54,8 +54,8 @@ async function main(): Promise<void> {
   await Promise.all(checkLanes);
 
   if (endToEnd.length > 0 && !process.env["PAXLOCK_TEST_BUILT"]) {
-    await unitTests;
-    console.log("end-to-end tests not run: the build failed");
+    await Promise.all([unitTests, workerLane(background.filter(({ kind }) => kind === "test"))()]);
+    console.log("end-to-end and long tests not run: the build failed");
     return;
   }
   await schedule(
