@@ -204,7 +204,8 @@ function cruiserRules(statefulMachineFiles) {
       to: {
         dependencyTypes: ["unknown", "undetermined", "npm-no-pkg", "npm-unknown"],
         // dependency-cruiser also labels a package in `peerDependenciesMeta` as "npm-no-pkg".
-        dependencyTypesNot: ["npm-peer"],
+        // `npm install --save-prod` moves such a package to `dependencies` and keeps that entry.
+        dependencyTypesNot: ["npm-peer", "npm"],
       },
     },
     {

@@ -49,13 +49,14 @@ async function violations(
 /** Returns the violations in a temporary project with these files and this checkout's npm packages. */
 async function offences(files: Readonly<Record<string, string>>): Promise<string[]> {
   return withTemporaryDirectory(async (directory) => {
+    writeFileSync(join(directory, "package.json"), readFileSync(join(root, "package.json")));
     for (const [path, text] of Object.entries(files)) {
       mkdirSync(dirname(join(directory, path)), { recursive: true });
       writeFileSync(join(directory, path), text);
     }
     symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
-    writeFileSync(join(directory, "package.json"), readFileSync(join(root, "package.json")));
-    const folders = [...new Set(Object.keys(files).map((path) => path.split("/")[0] ?? ""))];
+    const sources = Object.keys(files).filter((path) => path !== "package.json");
+    const folders = [...new Set(sources.map((path) => path.split("/")[0] ?? ""))];
     return violations(directory, folders);
   });
 }
@@ -225,6 +226,18 @@ suite(
         "packages-server: fast-check",
         "packages-server: fastify",
       ]);
+    });
+
+    test("an optional package counts as declared after npm install --save-prod", async () => {
+      const found = await offences({
+        "package.json": JSON.stringify({
+          dependencies: { mongodb: "6" },
+          peerDependenciesMeta: { mongodb: { optional: true } },
+        }),
+        "src/history/a.ts": 'await import("mongodb");\n',
+      });
+
+      assert.equal(found, []);
     });
 
     test("circular imports and unused files are detected", async () => {
