@@ -47,9 +47,9 @@ async function main(): Promise<void> {
   const checkLanes = Array.from({ length: lanes }, async () => {
     for (let next = checks.shift(); next !== undefined; next = checks.shift()) await next();
   });
-  const isBackground = endToEnd.some(isTimed);
+  const isLowPriority = endToEnd.some(isTimed);
   // Each worker compiles the product again, so more workers of normal priority than cores only waste CPU time.
-  const unitLanes = isBackground || background.length === 0 ? lanes : CORE_PAIRS;
+  const unitLanes = isLowPriority || background.length === 0 ? lanes : CORE_PAIRS;
   const unitTests = Promise.all(checkLanes.slice(0, unitLanes).map((lane) => lane.then(unitLane)));
   await Promise.all(checkLanes);
 
@@ -61,7 +61,7 @@ async function main(): Promise<void> {
   await schedule(
     endToEnd,
     runInOwnProcess,
-    workerLane(background, { isBackground }),
+    workerLane(background, { isLowPriority }),
     CORE_PAIRS,
     unitTests,
   );

@@ -43,7 +43,7 @@ const keepsNode = ({ tags }: TestFile): boolean =>
  */
 export function workerLane(
   files: readonly TestFile[],
-  { isBackground = false } = {},
+  { isLowPriority = false } = {},
 ): () => Promise<void> {
   // Each batch needs its own Node options.
   const others = files.filter((file) => !isPure(file) && !isLong(file));
@@ -54,7 +54,7 @@ export function workerLane(
   return async () => {
     for (const { batch, claims } of batches) {
       while (readdirSync(claims).length < batch.length)
-        await unitWorker(claims, batch, isBackground);
+        await unitWorker(claims, batch, isLowPriority);
     }
   };
 }
@@ -69,7 +69,7 @@ interface OpenFile {
 async function unitWorker(
   claims: string,
   files: readonly TestFile[],
-  isBackground: boolean,
+  isLowPriority: boolean,
 ): Promise<void> {
   const { output, results } = scratchFiles();
   const outputBetween = (from: number, to?: number): string =>
@@ -102,7 +102,7 @@ async function unitWorker(
     output,
     results,
     watch: (pid) => watch.check(pid),
-    isBackground,
+    isLowPriority,
     node,
   });
   watch.take();

@@ -35,7 +35,7 @@ interface Command {
   /** Polled. Returns the reason to kill the process group, or null. */
   readonly watch: (pid: number) => string | null;
   /** Runs the process at the lowest priority until the untimed files start. */
-  readonly isBackground?: boolean;
+  readonly isLowPriority?: boolean;
   /** The Node binary, if it is not the runner's. */
   readonly node?: string;
   /** True if the process connects to a package registry. */
@@ -69,7 +69,7 @@ export async function runNode(command: Command): Promise<Ended> {
   const group = child.pid;
   if (group === undefined) throw new Error("no process could be started");
   groups.add(group);
-  const updatePriority = command.isBackground === true ? lowerPriority(group) : null;
+  const updatePriority = command.isLowPriority === true ? lowerPriority(group) : null;
   const ended = await new Promise<Ended>((resolveEnded) => {
     let killed: string | null = null;
     const poll = setInterval(() => {
