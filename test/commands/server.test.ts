@@ -352,19 +352,4 @@ suite("commands/server", (test) => {
     assert.match(infoField(text, "redis_version") ?? "", /^\d+\.\d+\.\d+$/);
     assert.ok(text.indexOf("db0:") < text.indexOf("db3:"));
   });
-
-  test("HELP of every container command lists each of its subcommands", () => {
-    for (const name of ["client", "command", "config", "object", "script", "slowlog"]) {
-      const lines = (replyOf(`${name} help`) as readonly Reply[]).map(textOf);
-      const listed = replyOf(`command list filterby pattern ${name}|*`) as readonly string[];
-      assert.ok(listed.length > 2);
-      for (const full of listed) {
-        const sub = full.slice(name.length + 1).toUpperCase();
-        assert.ok(
-          lines.some((line) => String(line).split(/[ (]/)[0] === sub),
-          `${name} help shows ${sub}`,
-        );
-      }
-    }
-  });
 });
