@@ -5,6 +5,7 @@
  * the context, so a new field of the context reaches the group without a change to any wrapper.
  */
 import type { ClientIdentity } from "../base/client-identity.ts";
+import type { CommandName } from "../base/command-name.ts";
 import type { Reply } from "../base/reply.ts";
 import type { KeyWitness } from "./key-witness.ts";
 import type { RequestTrace } from "./request-trace.ts";
@@ -13,6 +14,8 @@ import type { RequestTrace } from "./request-trace.ts";
 export interface RequestContext {
   /** The client that sent the request, as it was when the command was read. A write is logged with it. */
   readonly client?: ClientIdentity | undefined;
+  /** Present if the request came through an agent, which may send it to another node too. */
+  readonly name?: CommandName | null;
   /** Receives the keys that the operation reads and changes, when this node applies it. */
   readonly witness?: KeyWitness | null;
   /** Receives the progress of the operation, if tracing is enabled. */

@@ -216,6 +216,10 @@ export const FEATURES = {
   fieldExpiry: 13,
   /** A throttled tenant pays for rejected scripts and may run longer lock scripts. Tenants share an entry's messages. */
   tenantShares: 13,
+
+  // Level 14.
+  /** A write from an agent's stream has a name, and its stored reply (a receipt) keeps it from running twice. */
+  receipts: 14,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -24,4 +24,5 @@ export const RELEASES: readonly Release[] = [
   { version: "0.9.0", featureLevel: 12, directoryFormat: 5 },
   { version: "0.10.0", featureLevel: 13, directoryFormat: 5 },
   { version: "0.10.1", featureLevel: 13, directoryFormat: 5 },
+  { version: "0.11.0", featureLevel: 14, directoryFormat: 5 },
 ];
