@@ -37,7 +37,7 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "fd6d500bdef7caf784de1439901059008ef253b1", version: "0.7.3", featureLevel: 10 },
   { commit: "375d7029cb765658f2d4acf4013009bfa0d9a3a6", version: "0.8.0", featureLevel: 11 },
   { commit: "269f421131deaf53038bb8c138c62d1829a5e481", version: "0.9.0", featureLevel: 12 },
-  { commit: "d77ffec654116adfce13d208682f4e06c51bfecd", version: "0.10.0", featureLevel: 13 },
+  { commit: "b2a201a4a6308c1323faae1a807e92abfe944e7f", version: "0.10.1", featureLevel: 13 },
 ];
 
 /** The baseline of the cost benchmark. It may have the same feature level as this build. */
