@@ -5,6 +5,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { formatPeers } from "../base/address.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Member } from "../paxos/members.ts";
@@ -63,6 +64,12 @@ export function prepareBootstrap(
       "the data directory is empty: checking for an existing cluster before bootstrapping",
     );
   }
+  const listed = formatPeers(configuration.peers);
+  if (!isEmpty && !joins && recovery.promise(0) === 0 && listed !== meta.initialMembers) {
+    log.warn(
+      `this node keeps the initial members ${meta.initialMembers}, because it has already connected to one of them. If that list is wrong and the cluster has never served, stop all nodes, delete their data directories and start them again`,
+    );
+  }
   let onPassed = (): void => undefined;
   let onVerdict = (_: StartError): void => undefined;
   const passed = new Promise<void>((resolve) => (onPassed = resolve));
@@ -80,7 +87,7 @@ export function prepareBootstrap(
     },
     onBlocked: (peer, reason) => {
       log.error(
-        `not bootstrapping, because node ${peer} already has data and refuses this node: ${reason}. If node ${peer} is left over from another cluster, stop it and restart this node. If this node has lost its data, ${replacement(configuration)}`,
+        `not bootstrapping, because node ${peer} already has data and refuses this node: ${reason}. If an option of this node is wrong, correct it and restart the node. If node ${peer} is left over from another cluster, stop it and restart this node. If this node has lost its data, ${replacement(configuration)}`,
       );
     },
   });

@@ -10,6 +10,7 @@ import { VERSION } from "../config/version.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { Member } from "../paxos/members.ts";
 import type { NodeEvent } from "../group/node-event.ts";
+import { isEmptyDirectory } from "../transport/bootstrap-check.ts";
 import type { PeerListener } from "../transport/listener.ts";
 import { listenForPeers } from "../transport/listener.ts";
 import { PeerTransport } from "../transport/peer-transport.ts";
@@ -130,6 +131,13 @@ export function foundingMembers(
     return meta.initialMembers.split(",").map(foundingMember);
   }
   if (join || isClusters) return [];
+  if (isEmptyDirectory(recovery, folder.storage.peerStarts().size)) {
+    throw new StartError(
+      "bad-option",
+      `the data directory ${directory} was not created to bootstrap a cluster, and holds no data; ` +
+        `use --join yes to join a running cluster, or delete the directory to bootstrap ${formatPeers(peers)}`,
+    );
+  }
   throw new StartError(
     "bad-option",
     `the data directory ${directory} belongs to a single node; start it without --peers, ` +

@@ -4,7 +4,7 @@ import { formatPeers } from "../base/address.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { VERSION } from "../config/version.ts";
 import type { StorageOptions } from "../storage/folder.ts";
-import type { OpenedStorage, StorageOpenCode } from "../storage/folder-storage.ts";
+import type { FolderMeta, OpenedStorage, StorageOpenCode } from "../storage/folder-storage.ts";
 import { openStorage, StorageOpenError } from "../storage/folder-storage.ts";
 import type { StartErrorCode } from "./start-error.ts";
 import { folderError, StartError } from "./start-error.ts";
@@ -51,11 +51,22 @@ export async function openDataFolder(
         ...(given.has("node-id") ? { nodeId } : {}),
         ...(given.has("groups") ? { groups } : {}),
       },
+      initialMembersIfUnused: (stored) => correctedMembers(configuration, stored),
       ...told,
     });
   } catch (thrown) {
     throw folderError(storageError(thrown), directory);
   }
+}
+
+/**
+ * An unused directory takes the current options, as a new one would, and the bootstrap check runs again [D7]. A node that
+ * was started to join never becomes an initial member, because `--join` may be dropped from its options at any time.
+ */
+function correctedMembers({ peers, join }: Configuration, stored: FolderMeta): string {
+  const isListed = peers.some(({ id }) => id === stored.nodeId);
+  if (stored.initialMembers === "" || !isListed) return stored.initialMembers;
+  return join ? "" : formatPeers(peers);
 }
 
 /** Converts a storage error into a {@link StartError}. Returns other errors unchanged. */

@@ -96,13 +96,15 @@ export interface StorageStatistics {
  */
 export async function openStorage(options: StorageOptions): Promise<OpenedStorage> {
   const { segmentBytes = LOG_SEGMENT_BYTES } = options;
-  const folder = await openFolder(options);
-  const { directory, meta } = folder;
+  const opened = await openFolder(options);
   try {
-    const read = scan(folder);
+    const read = scan(opened);
+    const corrected = isUnused(read) ? options.initialMembersIfUnused?.(opened.meta) : undefined;
+    const meta = { ...opened.meta, initialMembers: corrected ?? opened.meta.initialMembers };
+    const folder = { ...opened, meta };
     const stored = storedState(folder, read);
     const boot = takeOver(folder, read);
-    const files = new SegmentFiles(directory, segmentBytes, read.logEnd);
+    const files = new SegmentFiles(folder.directory, segmentBytes, read.logEnd);
     files.deleteBelow(read.logHead.firstSegment);
     files.prepareNext();
     // Wait until a new log's first segment is preallocated, so that the first commits are fast too.
@@ -110,9 +112,15 @@ export async function openStorage(options: StorageOptions): Promise<OpenedStorag
     const storage = new FolderStorage(folder, read, files, options);
     return { storage, recovery: read.recovery, meta, boot, stored };
   } catch (thrown) {
-    folder.close();
+    opened.close();
     throw thrown;
   }
+}
+
+/** True if the directory has only an identity: no log write of any group, no checkpoint and no record of a peer. */
+function isUnused({ logEnd, peers, hasDropMarks, recovery }: Scan): boolean {
+  if (logEnd.lastSequence > 0 || peers.size > 0 || hasDropMarks) return false;
+  return Array.from({ length: recovery.groups }).every((_, id) => recovery.checkpoint(id) === null);
 }
 
 /** Returns the row count that the checkpoints record, and estimates the bytes from the average row size. */

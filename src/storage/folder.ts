@@ -59,6 +59,11 @@ export interface StorageOptions {
     readonly nodeId?: NodeId;
     readonly groups?: number;
   };
+  /**
+   * Returns the initial members for an existing directory that has never stored a vote or met a peer. Nothing depends on
+   * its old list yet. Not called for any other directory.
+   */
+  readonly initialMembersIfUnused?: (stored: FolderMeta) => string;
   /** The size of a log segment. Defaults to {@link LOG_SEGMENT_BYTES}. */
   readonly segmentBytes?: number;
   /** Defaults to {@link VERIFY_PAUSE_MS}. */

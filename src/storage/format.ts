@@ -55,7 +55,7 @@ export const JOIN_FILE = "join-request";
 export const LMDB_FILE = "data.mdb";
 export const LMDB_LOCK_FILE = "lock.mdb";
 
-/** The identity of a data directory, fixed when it is created. */
+/** The identity of a data directory. Only the initial members can change, and only until the directory is used. */
 export interface FolderMeta {
   /** Lower-case hex digits, drawn at random when the cluster is created. */
   readonly clusterId: string;

@@ -451,8 +451,8 @@ function refuseSettings(self: Identity, other: Identity): Refusal | null {
       code: "peers",
       reason:
         `node ${other.node} was bootstrapped with --peers ${other.initialMembers}, node ` +
-        `${self.node} with ${self.initialMembers}; start the misconfigured node with an empty ` +
-        "data directory and either the correct list or --join yes",
+        `${self.node} with ${self.initialMembers}; restart the misconfigured node with the ` +
+        "correct list or --join yes, and empty its data directory if it has connected to a node",
     };
   }
   return null;

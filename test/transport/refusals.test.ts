@@ -51,8 +51,8 @@ suite("transport/refusals", (test) => {
     test,
     "a node founded with another list of peers",
     { identity: { initialMembers: "1=a:1,2=b:2" } },
-    "node 2 was bootstrapped with --peers 1=a:1,2=b:2, node 1 with founded; start the misconfigured node with an empty data directory and either the correct list or --join yes",
-    "node 1 was bootstrapped with --peers founded, node 2 with 1=a:1,2=b:2; start the misconfigured node with an empty data directory and either the correct list or --join yes",
+    "node 2 was bootstrapped with --peers 1=a:1,2=b:2, node 1 with founded; restart the misconfigured node with the correct list or --join yes, and empty its data directory if it has connected to a node",
+    "node 1 was bootstrapped with --peers founded, node 2 with 1=a:1,2=b:2; restart the misconfigured node with the correct list or --join yes, and empty its data directory if it has connected to a node",
   );
   refused(
     test,
