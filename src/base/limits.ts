@@ -1059,9 +1059,9 @@ export const SUBSCRIPTION_QUERIES_BYTES_MAX = 4 * 1024 * 1024;
 /**
  * Messages published by a script. Every node keeps them in memory until they are delivered.
  *
- * A script that releases a lock publishes one.
+ * A script that releases a lock publishes one, and Bull's script for delayed jobs up to 1,000.
  */
-export const SCRIPT_MESSAGES_MAX = 256;
+export const SCRIPT_MESSAGES_MAX = 1_024;
 
 /** Total size of a script's messages and their channel names. The largest message fits, with room for others. */
 export const SCRIPT_MESSAGES_BYTES_MAX = 2 * 1024 * 1024;

@@ -6,7 +6,6 @@ import {
   LIST_SCANNED_MAX,
   NODE_ID_MAX,
   SCRIPT_MESSAGES_BYTES_MAX,
-  SCRIPT_MESSAGES_MAX,
   SCRIPT_REPLACED_BYTES_MAX,
   TRANSACTION_REPLY_BYTES_MAX,
   OPERATION_STEPS_MAX,
@@ -125,10 +124,12 @@ export const SCRIPT_REPLACES_TOO_MUCH = limitReply(
   `LIMIT a script replaces values of ${SCRIPT_REPLACED_BYTES_MAX} bytes together at most`,
 );
 
-export const TOO_MANY_MESSAGES = limitReply(
-  `LIMIT a script publishes ${SCRIPT_MESSAGES_MAX} messages of ${SCRIPT_MESSAGES_BYTES_MAX} bytes together ` +
-    "at most; all its effects were undone",
-);
+export function tooManyMessages(messagesMax: number): ErrorReply {
+  return limitReply(
+    `LIMIT a script publishes ${messagesMax} messages of ${SCRIPT_MESSAGES_BYTES_MAX} bytes together ` +
+      "at most; all its effects were undone",
+  );
+}
 
 export const TOO_MUCH_AT_A_TIME = limitReply(
   "TRYAGAIN scripts publish too much at the same time; all effects of this one were undone",

@@ -234,7 +234,7 @@ export class Executor implements OperationHost {
     // Inside a transaction, an aborted script is rolled back together with the transaction.
     const ownsJournal = !reading && this.#newScripts === null;
     if (ownsJournal) this.#beginUndo(operation);
-    if (!reading) this.messages.beginScript();
+    if (!reading) this.messages.beginScript(level);
     keyspace.inScript = !reading;
     keyspace.scriptKeys = keys;
     keyspace.scriptArguments = args;

@@ -220,6 +220,8 @@ export const FEATURES = {
   // Level 14.
   /** A write from an agent's stream has a name, and its stored reply (a receipt) keeps it from running twice. */
   receipts: 14,
+  /** A script may publish 1,024 messages instead of 256. */
+  moreMessages: 14,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -12,7 +12,11 @@ import {
   SCRIPT_MESSAGES_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
-import { TOO_MANY_MESSAGES, TOO_MUCH_AT_A_TIME } from "./error-replies.ts";
+import { TOO_MUCH_AT_A_TIME, tooManyMessages } from "./error-replies.ts";
+import { FEATURES } from "./feature-level.ts";
+
+/** Replaces {@link SCRIPT_MESSAGES_MAX} below the feature `moreMessages`. */
+const LEGACY_MESSAGES_MAX = 256;
 
 /** The first message of a script may exceed its tenant's share up to this size, so that an unlock still works. */
 const UNLOCK_MESSAGE_BYTES = 512;
@@ -28,6 +32,7 @@ export class MessageBudget {
   /** The tenant of the latest message. */
   #tenant = 0;
   #scriptMessages = 0;
+  #scriptMessagesMax = 0;
   #scriptBytes = 0;
 
   beginEntry(): void {
@@ -35,7 +40,9 @@ export class MessageBudget {
     if (this.#tenantBytes.size > 0) this.#tenantBytes.clear();
   }
 
-  beginScript(): void {
+  beginScript(level: number): void {
+    this.#scriptMessagesMax =
+      level < FEATURES.moreMessages ? LEGACY_MESSAGES_MAX : SCRIPT_MESSAGES_MAX;
     this.#scriptMessages = 0;
     this.#scriptBytes = 0;
     this.error = null;
@@ -58,10 +65,10 @@ export class MessageBudget {
     this.#scriptBytes += bytes;
     this.#scriptMessages += 1;
     if (
-      this.#scriptMessages > SCRIPT_MESSAGES_MAX ||
+      this.#scriptMessages > this.#scriptMessagesMax ||
       this.#scriptBytes > SCRIPT_MESSAGES_BYTES_MAX
     ) {
-      this.error = TOO_MANY_MESSAGES;
+      this.error = tooManyMessages(this.#scriptMessagesMax);
     } else if (this.#entryBytes > ENTRY_MESSAGES_BYTES_MAX || this.#exceedsShare) {
       this.error = TOO_MUCH_AT_A_TIME;
     }

@@ -177,7 +177,7 @@ suite("commands/tenant work", (test) => {
     const budget = new MessageBudget();
     const publishes = (tenant: number, bytes: number): boolean => {
       budget.beginUndo();
-      budget.beginScript();
+      budget.beginScript(FEATURES.tenantShares);
       if (budget.charge(bytes, tenant) !== null) budget.undo();
       return budget.error === null;
     };

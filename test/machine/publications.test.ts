@@ -8,6 +8,7 @@ import {
 } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { EvalOperation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import type { Program, PublishStep, Step } from "./machine-fixture.ts";
@@ -134,13 +135,22 @@ suite("machine/publications", (test) => {
       [publish("", half), publish("", half), publish("a", ""), set("k", "v"), publish("b")],
     ]) {
       const before = rig.machine.digest();
-      assert.match(textOf(rig.apply(script(...steps))), /^LIMIT a script publishes 256 messages/);
+      assert.match(textOf(rig.apply(script(...steps))), /^LIMIT a script publishes 1024 messages/);
       assert.equal(told(rig), []);
       assert.is(rig.read(get("k")), null);
       assert.is.not(rig.machine.digest(), before, "the script is kept, as one that did nothing");
     }
     assert.equal(rig.apply(script(publish("c"))), [0]);
     assert.equal(told(rig), ["c m"]);
+  });
+
+  test("below the feature level, a script may publish 256 messages", () => {
+    const rig = new Rig({ level: FEATURES.moreMessages - 1 });
+    const many = Array.from({ length: 256 }, () => publish("a"));
+    rig.apply(script(...many));
+    assert.is(told(rig).length, 256);
+    const reply = rig.apply(script(...many, publish("a")));
+    assert.match(textOf(reply), /^LIMIT a script publishes 256 messages/);
   });
 
   test("a script that exceeds its entry's message limit gets TRYAGAIN, and smaller ones still run", () => {
