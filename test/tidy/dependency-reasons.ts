@@ -8,6 +8,7 @@ export const DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["@opentelemetry/exporter-trace-otlp-http", "exports trace spans"],
   ["@opentelemetry/resources", "names the service in traces"],
   ["@opentelemetry/sdk-trace", "batches trace spans"],
+  ["@peculiar/x509", "issues certificates for `paxlock init`; version 3 needs Node 20.19"],
   ["fastify", "HTTP server"],
   ["ioredis", "Redis connections for `paxlock/client`"],
   ["light-my-request", "used by `fastify`; pinned to 6.6 because later versions need Node 22"],
@@ -15,6 +16,7 @@ export const DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["pino", "structured logs"],
   ["pino-pretty", "formats logs for terminals"],
   ["prom-client", "Prometheus metrics"],
+  ["reflect-metadata", "required by `@peculiar/x509`"],
   ["wasmoon-lua5.1", "Lua 5.1 in WebAssembly"],
 ]);
 

@@ -82,7 +82,7 @@ const layers = [
     folder: "cli",
     rank: 11,
     pure: false,
-    packages: ["pino", "pino-pretty"],
+    packages: ["@peculiar/x509", "pino", "pino-pretty", "reflect-metadata"],
     holds: "command-line interface",
   },
   {
