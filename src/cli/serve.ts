@@ -36,17 +36,29 @@ type StopSignal = keyof typeof STOP_SIGNALS;
 /** The limit on a graceful stop after the parent process has exited, because no supervisor is left to kill the node. */
 const ORPHAN_LIMIT_MS = 20_000;
 
+/** Throws a `UsageError` if the options are invalid, or are not for a node. */
+export function loadNodeConfiguration(argv: readonly string[]): Configuration {
+  const configuration = loadProcessConfiguration(argv);
+  const { client, configFile, history } = configuration;
+  if (client.address !== "" || client.user !== "") {
+    throw new UsageError(
+      `${configFile} sets address or user, so it configures a client; give the node its own file with --config`,
+    );
+  }
+  if (history.some(needsLauncher)) {
+    throw new UsageError(
+      "--history embedded works only with paxlock local (for one node, add --nodes 1); otherwise give a postgres:// URL",
+    );
+  }
+  return configuration;
+}
+
 /** Runs a node until it is stopped, then ends the process. */
 export async function serve(
   argv: readonly string[],
   beforeExit?: () => Promise<void>,
 ): Promise<void> {
-  const configuration = loadProcessConfiguration(argv);
-  if (configuration.history.some(needsLauncher)) {
-    throw new UsageError(
-      "--history embedded works only with paxlock local (for one node, add --nodes 1); otherwise give a postgres:// URL",
-    );
-  }
+  const configuration = loadNodeConfiguration(argv);
   const output = { format: configuration.logFormat, terminal: onTerminal() };
   const sink = streamSink(process.stdout);
   const log = createLog({ ...output, level: configuration.logLevel, sink });

@@ -4,6 +4,7 @@ import { parseEndpoint, type Endpoint } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import type { TlsFiles, TlsPolicy } from "../base/tls-settings.ts";
+import type { ClientDefaults } from "./file-directives.ts";
 import type { HistoryTarget } from "./history-targets.ts";
 import { parseHistoryTarget } from "./history-targets.ts";
 import {
@@ -163,6 +164,7 @@ export interface Configuration extends RuntimeValues {
   readonly historyBufferBytes: number;
   /** Absolute path, or empty when there is no configuration file. */
   readonly configFile: string;
+  readonly client: ClientDefaults;
   /** The redis.conf directives that do not apply to Paxlock, formatted like `save (line 12)`. */
   readonly ignoredLines: readonly string[];
   /** Describes the values that are valid but probably mistakes. A node logs these at startup. */
@@ -182,6 +184,7 @@ export interface ParsedOptions {
   readonly password: string;
   /** The base directory for relative paths. */
   readonly workingDirectory: string;
+  readonly client: ClientDefaults;
   readonly ignoredLines: readonly string[];
   readonly warnings: readonly string[];
 }
@@ -281,6 +284,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     historyRenewals: boolean(values, "history-renewals"),
     historyBufferBytes: number(values, "history-buffer"),
     configFile: configFile === "" ? "" : resolve(workingDirectory, configFile),
+    client: parsed.client,
     ignoredLines,
     warnings: parsed.warnings,
     given,

@@ -5,7 +5,7 @@
  * Overridden values are validated too, so that a mistake does not stay hidden until the override is removed.
  * Each error is one line that names the source, the option and the fix.
  */
-import { resolve } from "node:path";
+import { dirname, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { formatPeers } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
@@ -16,6 +16,7 @@ import { closest } from "./closest.ts";
 import { parseConfigFile, utf8Bytes } from "./config-file.ts";
 import type { Configuration } from "./configuration.ts";
 import { buildConfiguration } from "./configuration.ts";
+import { DIRECTIVE_NAMES, NO_CLIENT_DEFAULTS, takeDirectives } from "./file-directives.ts";
 import { patternWarnings } from "./key-patterns.ts";
 import type { Option, OptionName } from "./options.ts";
 import { environmentName, EXEC_VARIABLES, findOption, OPTIONS } from "./options.ts";
@@ -71,6 +72,7 @@ const HELP = 'see "paxlock help serve"';
 class Loader {
   readonly #input: LoadInput;
   readonly #ignoredLines: string[] = [];
+  #client = NO_CLIENT_DEFAULTS;
 
   constructor(input: LoadInput) {
     this.#input = input;
@@ -105,6 +107,7 @@ class Loader {
         given: new Set(settings.keys()),
         password,
         workingDirectory: this.#input.workingDirectory,
+        client: this.#client,
         ignoredLines: this.#ignoredLines,
         warnings: [
           ...retention,
@@ -163,8 +166,10 @@ class Loader {
   #fromFile(path: string): Settings | Problem {
     const bytes = this.#read(path, "configuration file");
     if (bytes instanceof Problem) return bytes;
-    const parsed = parseConfigFile(bytes);
+    const file = parseConfigFile(bytes);
+    const parsed = file.ok ? takeDirectives(file.lines) : file;
     if (!parsed.ok) return new Problem(`line ${parsed.number} of ${path} ${parsed.problem}`);
+    this.#client = parsed.client;
     const found = new Map<OptionName, Setting>();
     const lineOf = new Map<OptionName, number>();
     const needed: string[] = [];
@@ -208,7 +213,9 @@ class Loader {
           `${needed.join(", ")}; remove them if clients do not need them`,
       );
     }
-    return parseAll(found.values());
+    const settings = parseAll(found.values());
+    if (settings instanceof Problem || !parsed.hasOwnPaths) return settings;
+    return withPathsFrom(dirname(resolve(this.#input.workingDirectory, path)), settings);
   }
 
   #password(settings: Settings): string | Problem {
@@ -254,6 +261,16 @@ function parseAll(found: Iterable<Setting>): Settings | Problem {
     settings.set(option.name, { option, text, place, value: parsed.value });
   }
   return settings;
+}
+
+function withPathsFrom(directory: string, settings: Settings): Settings {
+  return new Map(
+    [...settings].map(([name, setting]) => {
+      const { option, value } = setting;
+      const isPath = option.kind === "path" && typeof value === "string" && value !== "";
+      return [name, isPath ? { ...setting, value: resolve(directory, value) } : setting];
+    }),
+  );
 }
 
 function retentionWarnings(settings: Settings): string[] {
@@ -504,7 +521,8 @@ function flagNames(): string[] {
 }
 
 function fileNames(): string[] {
-  return OPTIONS.filter((option: Option) => option.notInFile !== true).map(({ name }) => name);
+  const options = OPTIONS.filter((option: Option) => option.notInFile !== true);
+  return [...options.map(({ name }) => name), ...DIRECTIVE_NAMES];
 }
 
 /**

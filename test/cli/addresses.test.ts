@@ -1,4 +1,6 @@
 /** Lists of addresses, and error messages that must not contain a password. No test here opens a connection. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { formatEndpoint } from "../../src/base/address.ts";
 import { clusterConnector } from "../../src/cli/connection/auto-join.ts";
@@ -8,6 +10,7 @@ import { loadProcessConfiguration, splitOptions } from "../../src/cli/own-option
 import { targetOf, type Target } from "../../src/cli/connection/target.ts";
 import { clientSettings } from "../../src/client/options.ts";
 import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
 /** The test runner's PAXLOCK_TEST_ variables would be rejected as unknown options. */
 function withoutEnvironment<Result>(parse: () => Result): Result {
@@ -52,6 +55,21 @@ const MALFORMED = [
 ];
 
 suite("cli/addresses", (test) => {
+  test("a configuration file supplies the addresses and the user, and an override keeps its TLS", async () => {
+    await withTemporaryDirectory((directory) => {
+      const file = join(directory, "client.conf");
+      writeFileSync(file, "address rediss://a:7000,rediss://b:7000\nuser billing\n");
+      const found = (...argv: string[]): string => {
+        const { endpoints, user, tls } = target("--config", file, ...argv);
+        return `${endpoints.map(formatEndpoint).join(",")} ${user} ${tls !== undefined}`;
+      };
+
+      assert.is(found(), "a:7000,b:7000 billing true");
+      assert.is(found("--host", "b"), "b:7000 billing true");
+      assert.is(found("--address", "c:1", "--user", "me"), "c:1 me true");
+    });
+  });
+
   test("a list is split at commas, but not at those in a password", () => {
     for (const secret of ["a,b", "a, b", ",", "a@b:1,c", "a?b#c"]) {
       const list = `a:1, redis://me:${secret}@b,c:3,valkey://me:${secret}@[::1]:4/0`;

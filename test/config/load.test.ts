@@ -40,6 +40,43 @@ suite("config/load", (test) => {
     assert.equal([...configuration.given].sort(), ["config", "groups", "node-id", "port"]);
   });
 
+  test("with paths-relative-to config-file, only the paths in the file start at its directory", () => {
+    const lines = "dir data\nrequirepass-file password\ntls-ca-cert-file /ca.pem\n";
+    const paths = (content: string): string[] => {
+      const { directory, password, tlsFiles } = load({
+        argv: ["--config", "etc/c", "--tls-cert-file", "cert"],
+        files: {
+          "/srv/etc/c": text(content),
+          "/srv/etc/password": text("near"),
+          "/srv/password": text("far"),
+        },
+      });
+      return [directory, password, tlsFiles.ca, tlsFiles.cert];
+    };
+
+    assert.equal(paths(lines), ["/srv/data", "far", "/ca.pem", "/srv/cert"]);
+    assert.equal(paths(`${lines}paths-relative-to config-file`), [
+      "/srv/etc/data",
+      "near",
+      "/ca.pem",
+      "/srv/cert",
+    ]);
+    assert.is(
+      complaint(withFile("paths-relative-to /etc")),
+      "line 1 of c must set paths-relative-to to config-file or working-directory",
+    );
+  });
+
+  test("a file may give client commands one address line and one user", () => {
+    assert.equal(load(withFile("address a:1 b:2,c:3\nuser billing")).client, {
+      address: "a:1,b:2,c:3",
+      user: "billing",
+    });
+    assert.is(complaint(withFile("address a:1\naddress b:2")), "line 2 of c sets address again");
+    assert.is(complaint(withFile("address")), "line 1 of c gives address no valid value");
+    assert.match(complaint(withFile("address a:1 # b:2")), "comments on their own line");
+  });
+
   test("--bootstrap takes restore, and every spelling of yes and no", () => {
     const modes = ["restore", "yes", "TRUE", "no", "false"].map((word) => {
       const { bootstrap, awaitsRestore } = load({ argv: ["--bootstrap", word] });

@@ -22,27 +22,35 @@ export interface Target {
   readonly tls: ConnectionOptions | undefined;
 }
 
-/** Throws a `UsageError` if the options are invalid. `--user` and `--requirepass` override the login in a URL. */
+/**
+ * Throws a `UsageError` if the options are invalid. `--user` and `--requirepass` override the login in a URL. `--address`
+ * and `--host` override the addresses in the configuration file, but keep their TLS.
+ */
 export function targetOf({ serve, own }: SplitOptions): Target {
   const configuration = loadProcessConfiguration(serve);
-  const port = askedPort(configuration);
+  const { client, given } = configuration;
+  const configured = parseAddressList(client.address || undefined, "address in --config");
+  const [usual] = given.has("port") || given.has("tls-port") ? [] : configured;
+  const port = usual?.endpoint.port ?? askedPort(configuration);
   const withPort = (host: string): string =>
     formatEndpoint({ host: host.replace(/^\[(.*)\]$/, "$1"), port });
-  const nodes = [
+  const named = [
     ...parseAddressList(own.get("address"), "--address"),
     ...parseAddressList(own.get("host"), "--host", withPort),
   ];
+  const nodes = named.length > 0 ? named : configured;
   const endpoints = nodes.map(({ endpoint }) => endpoint);
   const logins = nodes.flatMap(({ login }) => login ?? []);
   if (endpoints.length === 0)
     endpoints.push({ host: reachable(configuration.bind[0] ?? ""), port });
   // One rediss:// URL is enough: a password must never fall back to a connection without TLS.
-  const isSecure = configuration.tlsPort > 0 || logins.some((login) => login.tls === true);
+  const isSecure =
+    configuration.tlsPort > 0 || [...named, ...configured].some(({ login }) => login?.tls === true);
   const tls = isSecure ? clientTls(configuration, endpoints) : undefined;
   const [{ username, password = "", userMayBePassword = false } = {}] = logins;
   return {
     endpoints,
-    user: own.get("user") ?? username,
+    user: own.get("user") ?? username ?? (client.user || undefined),
     userMayBePassword: userMayBePassword && !own.has("user") && configuration.password === "",
     password: configuration.password === "" ? toBytes(password) : configuration.password,
     tls,

@@ -1,0 +1,54 @@
+/** The lines of a configuration file that are not options of a node, and so have no environment variable. */
+import type { FileLine } from "./config-file.ts";
+import { fromBytes } from "./values.ts";
+
+/** The defaults of `--address` and `--user` for client commands. Each is empty if the file has no such line. */
+export interface ClientDefaults {
+  readonly address: string;
+  readonly user: string;
+}
+
+export const NO_CLIENT_DEFAULTS: ClientDefaults = { address: "", user: "" };
+
+export type FileDirectives =
+  | {
+      readonly ok: true;
+      readonly client: ClientDefaults;
+      /** True if relative paths start at the file's directory instead of the working directory. */
+      readonly hasOwnPaths: boolean;
+      /** All other lines. */
+      readonly lines: readonly FileLine[];
+    }
+  | { readonly ok: false; readonly number: number; readonly problem: string };
+
+export const DIRECTIVE_NAMES: readonly string[] = ["address", "user", "paths-relative-to"];
+
+const PATH_BASES: readonly string[] = ["config-file", "working-directory"];
+
+/** In redis.conf, a `user` line with rules defines an ACL user. */
+function isDirective({ name, values }: FileLine): boolean {
+  return DIRECTIVE_NAMES.includes(name) && (name !== "user" || values.length === 1);
+}
+
+export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
+  const found = new Map<string, string>();
+  for (const { name, values, number } of lines.filter(isDirective)) {
+    const bad = (problem: string): FileDirectives => ({ ok: false, number, problem });
+    const value = fromBytes(values.join(",")) ?? "";
+    if (found.has(name)) return bad(`sets ${name} again`);
+    if (value === "") return bad(`gives ${name} no valid value`);
+    if (values.some((word) => word.startsWith("#"))) {
+      return bad(`has a comment after ${name}; put comments on their own line`);
+    }
+    if (name === "paths-relative-to" && !PATH_BASES.includes(value)) {
+      return bad(`must set ${name} to ${PATH_BASES.join(" or ")}`);
+    }
+    found.set(name, value);
+  }
+  return {
+    ok: true,
+    client: { address: found.get("address") ?? "", user: found.get("user") ?? "" },
+    hasOwnPaths: found.get("paths-relative-to") === "config-file",
+    lines: lines.filter((line) => !isDirective(line)),
+  };
+}
