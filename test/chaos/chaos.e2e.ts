@@ -5,7 +5,7 @@
  * `CHAOS_SEED=…` repeats a run. `CHAOS_MINUTES=…` runs for longer, half of the time with five nodes. The test
  * needs Linux and permission to create namespaces. `lab.ts` describes the environment.
  */
-// runner: timed (limits the outage after each fault)
+// runner: timed (needs both cores)
 // runner: same-node (checks safety on the oldest Node)
 import * as assert from "uvu/assert";
 import { unmetNeeds } from "../support/needs.ts";

@@ -36,7 +36,7 @@ export interface Trial {
   readonly resource: GuardedResource;
   readonly random: Prng;
   readonly felt: Felt[];
-  /** Starts the faults together, heals them after `forMs`, and waits until all groups make progress. */
+  /** Starts the faults together, and heals them after `forMs`. All groups must make progress before and after the healing. */
   suffer(faults: readonly Fault[], forMs: number): Promise<Felt>;
 }
 
@@ -47,7 +47,7 @@ export interface TrialOptions extends ClusterOptions {
   readonly load: LoadOptions;
 }
 
-/** A group counts as hung if it makes no progress for this long after all faults are healed. */
+/** A group counts as hung if it makes no progress for this long. */
 const RECOVERY_MS_MAX = 15_000;
 /** How long the measurement continues after a fault is healed. */
 const AFTER_MS = 500;
@@ -117,6 +117,9 @@ async function sufferFrom({
   const window = meter.open();
   await Promise.all(faults.map((fault) => fault.start()));
   await sleep(forMs);
+  if (!(await meter.all(RECOVERY_MS_MAX))) {
+    throw new Error(`a group hangs, although it has a majority: ${description}`);
+  }
   // Heal in order, because a later step may need a node that an earlier step restarts.
   for (const fault of faults) await fault.heal();
   if (!(await meter.all(RECOVERY_MS_MAX))) {

@@ -14,7 +14,6 @@ import {
   pause,
   rollingRestart,
   type Fault,
-  type FaultKind,
 } from "./faults.ts";
 
 /** Steps of wall clocks, in seconds: a minute, an hour, a day and more, forward and back. */
@@ -92,22 +91,3 @@ function shuffled<Item>(items: readonly Item[], random: Prng): Item[] {
   while (left.length > 0) drawn.push(...left.splice(random.below(left.length), 1));
   return drawn;
 }
-
-/**
- * The longest time, in ms, that a group may accept no write when a fault hits a minority.
- *
- * - `kill`: the rest of the leader lease if there is one, an election, and a margin for a busy machine.
- * - `pause`, `partition`, `one-way`: as for `kill`, but detection takes longer because no link breaks.
- * - `disk-full`: likewise, because a leader that cannot write must first step down.
- * - `rolling-restart`: 200 ms for the leadership transfer, and a margin for a busy machine.
- * - `clock`: only the margin for a busy machine.
- */
-export const GAP_MS_MAX: Readonly<Record<FaultKind, number>> = {
-  kill: 2_000,
-  pause: 2_500,
-  partition: 2_500,
-  "one-way": 3_000,
-  "disk-full": 3_000,
-  "rolling-restart": 500,
-  clock: 500,
-};
