@@ -14,7 +14,6 @@ import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-clus
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
-import { undisturbed } from "../support/undisturbed.ts";
 import type { RedisClass } from "./ioredis-rules.ts";
 import { RECONNECT_MS, until } from "./support.ts";
 
@@ -285,7 +284,7 @@ suite(
         }));
         const heard: (readonly [string, string, string])[] = [];
         // Both clients need the same slot map, but a node omits peers that are slow to report their status.
-        const ioredisCluster = await undisturbed(async () => {
+        const ioredisCluster = await until("ioredis knows every node", async () => {
           const client = new Cluster(places, { shardedSubscribers: true });
           await once(client, "ready");
           if (client.nodes("master").length === places.length) return client;
@@ -295,7 +294,7 @@ suite(
         ioredisCluster.on("smessage", (channel: string, message: string) => {
           heard.push(["ioredis", channel, message]);
         });
-        const nodeCluster = await undisturbed(async () => {
+        const nodeCluster = await until("node-redis knows every node", async () => {
           const client = createCluster({
             rootNodes: places.map(({ host, port }) => ({ url: `redis://${host}:${port}` })),
           });

@@ -1,5 +1,5 @@
 /** A rolling upgrade under load. A checkout without earlier releases upgrades to a copy of itself with one more feature. */
-// runner: timed (limits the pause of each handover)
+// runner: timed (a request may need only one retry)
 // runner: online (installs the packages of an earlier release)
 import {
   cpSync,

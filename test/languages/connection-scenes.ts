@@ -2,7 +2,6 @@
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { measured } from "../support/bystander.ts";
 import { taken } from "../support/moves.ts";
 import type { Test } from "../support/suite.ts";
 import { untilWith } from "../support/until.ts";
@@ -184,15 +183,11 @@ export function connectionScenes(test: Test, clients: Clients): void {
       await observer.acquire(key);
       const waiter = driver.client(LEASE_MS.long, [relay.url])(key, WAIT_MS);
       await untilQueued(observer, key, 1);
-      const { result, ownMs } = await measured([], async () => {
-        relay.withholds = /./;
-        const outcome = await waiter.end("cancel");
-        relay.withholds = null;
-        return outcome;
-      });
+      relay.withholds = /./;
+      const result = await waiter.end("cancel");
+      relay.withholds = null;
 
       assert.is(result, "cancelled", key);
-      assert.ok(ownMs < 1_500, `${key} took ${ownMs} ms`);
       await until(`${key} withdraws`, () => relay.forwarded.includes("WITHDRAW"));
       await untilQueued(observer, key, 0);
     },

@@ -27,9 +27,7 @@ suite(
             results.push(...recoveries.map((recovery) => ({ ...recovery, fault })));
           }
           report(results);
-          const late = results.filter(
-            ({ waitMs, heldUpMs }) => waitMs - heldUpMs > TARGET_MS[fault],
-          );
+          const late = results.filter(({ waitMs }) => waitMs > TARGET_MS[fault]);
           assert.equal(late, []);
         });
       });

@@ -33,8 +33,8 @@ async function playAll(testbed: Testbed, programs: Programs): Promise<void> {
   }
   report(results);
   const late = results.filter(
-    ({ recipe, fault, waitMs, heldUpMs }) =>
-      waitMs - heldUpMs > (recipe.startsWith("HAProxy") ? HAPROXY_MS : TARGET_MS[fault]),
+    ({ recipe, fault, waitMs }) =>
+      waitMs > (recipe.startsWith("HAProxy") ? HAPROXY_MS : TARGET_MS[fault]),
   );
   assert.equal(late, []);
 }

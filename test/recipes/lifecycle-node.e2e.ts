@@ -1,5 +1,5 @@
 /** Runs the Node.js and HAProxy recipes through the life of the secure deployment. */
-// runner: timed (measures recovery times under load)
+// runner: timed (nodes under load must reply within the recipes' timeouts)
 import { suite } from "../support/suite.ts";
 import { playLifecycle } from "./lifecycle.ts";
 import { both, nodeClusterRecipe, nodeRecipes } from "./programs.ts";

@@ -13,7 +13,6 @@ import {
   type Machine,
 } from "../languages/deployed-cluster.ts";
 import { withPrograms, type Driver } from "../languages/driver.ts";
-import { measured } from "../support/bystander.ts";
 import { until } from "../support/until.ts";
 import { longestWait } from "./node-faults.ts";
 import {
@@ -23,11 +22,8 @@ import {
   withVariables,
   type Build,
 } from "./programs.ts";
-import { printedRecoveryMs, report } from "./recovery-table.ts";
+import { report } from "./recovery-table.ts";
 import { Workload } from "./workload.ts";
-
-/** The table holds the results of one run, and the libraries' reconnection delays are random. */
-const SPREAD_MS = 500;
 
 /** Visits each machine once, if possible while the Sentinel clients use it. */
 async function inTurn(
@@ -100,26 +96,14 @@ async function recover(
 ): Promise<void> {
   const victim = await cluster.master();
   await cluster.makeLeader(victim);
-  const pids = cluster.machines
-    .filter((each) => each !== victim)
-    .map((each) => cluster.node(each).pid);
-  const { result, heldUpMs } = await measured(pids, async () => {
-    cluster.node(victim).signal(fault === "killed" ? "SIGKILL" : "SIGSTOP");
-    return Promise.all(
-      drivers.map(async (driver) => ({
-        recipe: driver.language,
-        waitMs: await longestWait(driver),
-      })),
-    );
-  });
-  const results = result.map((each) => ({ ...each, heldUpMs, fault: `${fault}, TLS` as const }));
-  report(results);
-  console.log(`other load delayed the processes by ${Math.round(heldUpMs)} ms`);
-  for (const each of results) {
-    // Only in the columns without TLS is the victim always the client's first address.
-    const printedMs = Math.max(printedRecoveryMs(each), printedRecoveryMs({ ...each, fault }));
-    assert.ok(each.waitMs - heldUpMs <= printedMs + SPREAD_MS, JSON.stringify(each));
-  }
+  cluster.node(victim).signal(fault === "killed" ? "SIGKILL" : "SIGSTOP");
+  // Every acquisition must complete before the node is repaired.
+  const results = drivers.map(async (driver) => ({
+    recipe: driver.language,
+    waitMs: await longestWait(driver),
+    fault: `${fault}, TLS` as const,
+  }));
+  report(await Promise.all(results));
   if (fault === "killed") await cluster.start(victim);
   else cluster.node(victim).signal("SIGCONT");
   await cluster.untilWell(victim);

@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { withPrograms, type Driver } from "../languages/driver.ts";
-import { measured } from "../support/bystander.ts";
 import { FlakyNetwork } from "../support/flaky-proxy.ts";
 import { taken } from "../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -14,6 +13,7 @@ export const FAULTS = ["killed", "frozen", "cut off", "restarted"] as const;
 export type Fault = (typeof FAULTS)[number];
 export const ROLES = ["leader", "follower"] as const;
 
+/** Only the benchmarks that produce the table of `docs/failover.md` check these times. */
 export const TARGET_MS: Readonly<Record<Fault, number>> = {
   killed: 1_000,
   frozen: 4_000,
@@ -43,8 +43,6 @@ export interface Recovery {
   readonly recipe: string;
   /** The duration of the slowest acquisition. */
   readonly waitMs: number;
-  /** The delay that other load on the machine may have caused. */
-  readonly heldUpMs: number;
 }
 
 export async function withTestbed(body: (testbed: Testbed) => Promise<void>): Promise<void> {
@@ -106,7 +104,6 @@ export async function survive(
   await makeMaster(cluster, victim);
   const node = cluster.node(victim);
   const survivor = (victim % cluster.ids.length) + 1;
-  const pids = cluster.ids.filter((id) => id !== victim).map((id) => cluster.node(id).pid);
   const observer = await cluster.node(survivor).client();
   return withPrograms(programs, async (drivers) => {
     await Promise.all(drivers.map(async (driver) => (await acquire(driver)).job.end()));
@@ -126,10 +123,7 @@ export async function survive(
       "cut off": () => network.isolate(victim),
       restarted: async () => node.restart(),
     }[fault];
-    const { result, heldUpMs } = await measured(pids, async () => {
-      const [, waits] = await Promise.all([inject(), Promise.all(drivers.map(longestWait))]);
-      return waits;
-    });
+    const [, waits] = await Promise.all([inject(), Promise.all(drivers.map(longestWait))]);
 
     // A failover extends leases, so a lock that still exists has not necessarily been renewed.
     for (const { key } of holders) {
@@ -147,8 +141,7 @@ export async function survive(
     for (const { job } of holders) assert.equal(job.seen("ended"), [], job.name);
     return drivers.map(({ language }, index) => ({
       recipe: language,
-      waitMs: result[index] ?? NaN,
-      heldUpMs,
+      waitMs: waits[index] ?? NaN,
     }));
   });
 }

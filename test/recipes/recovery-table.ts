@@ -39,8 +39,3 @@ export function report(results: readonly Result[]): void {
   console.log(/(\n\|.*)+/.exec(page)?.[0]);
   if (process.env["REWRITE"] === "1") writeFileSync(PAGE, page);
 }
-
-export function printedRecoveryMs(result: Result): number {
-  const { row, column } = locate(readFileSync(PAGE, "utf8"), result);
-  return 1_000 * Number(row[column]?.replace("s", ""));
-}

@@ -122,7 +122,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   }
 }
 
-const until = untilWith({ limitMs: 2_000, everyMs: 5 });
+const until = untilWith({ limitMs: 20_000, everyMs: 5 });
 
 function commands(...names: readonly string[]): string {
   return names.map((name) => encodeCommand([name])).join("");

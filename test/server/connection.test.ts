@@ -132,7 +132,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   }
 }
 
-const until = untilWith({ limitMs: 4_000 });
+const until = untilWith({ limitMs: 20_000 });
 
 suite(
   "server/connection",

@@ -10,7 +10,6 @@ import { withPaxlock } from "../support/paxlock-process.ts";
 import { encodeCommand, RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
-import { regularly, undisturbed } from "../support/undisturbed.ts";
 import { until } from "../support/until.ts";
 
 const DELETE_IF_EQUAL =
@@ -19,9 +18,6 @@ const DELETE_IF_EQUAL =
 function text(reply: unknown): string {
   return reply instanceof RespError ? reply.message : String(reply);
 }
-
-/** The idle time that `--timeout 1` allows. */
-const IDLE_MS = 1_000;
 
 /** Waits until no other client is connected. */
 async function untilAlone(watcher: RespClient): Promise<void> {
@@ -187,26 +183,19 @@ suite(
     });
 
     test("an idle client is closed after the timeout, one that talks is not", async () => {
-      await withPaxlock({ args: ["--timeout", "1"] }, async (paxlock) => {
-        const closed = await undisturbed(async () => {
-          const idle = await paxlock.client();
-          await idle.call("PING");
-          const busy = await paxlock.client();
-          let pings = 0;
-          const silentMs = await regularly(
-            100,
-            () => (!idle.isClosed || pings < 20) && !busy.isClosed,
-            async () => {
-              pings += 1;
-              await busy.call("PING").catch(() => undefined);
-            },
-          );
-          const found = { idle: idle.isClosed, busy: busy.isClosed };
-          busy.close();
-          return silentMs < IDLE_MS ? found : null;
-        });
+      await withPaxlock({ args: ["--timeout", "2"] }, async (paxlock) => {
+        const busy = await paxlock.client();
+        await busy.call("PING");
+        const idle = await paxlock.client();
+        await idle.call("PING");
 
-        assert.equal(closed, { idle: true, busy: false });
+        // The busy client is the older one, so it would be closed first.
+        while (!idle.isClosed) {
+          await sleep(100);
+          assert.is(await busy.call("PING"), "PONG");
+        }
+
+        assert.is(await busy.call("PING"), "PONG");
       });
     });
 

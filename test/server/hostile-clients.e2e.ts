@@ -13,12 +13,9 @@ import { encodeCommand } from "../support/resp-client.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
-import { regularly, undisturbed } from "../support/undisturbed.ts";
 import { until } from "../support/until.ts";
 
 const MB = 1024 * 1024;
-/** The idle time that `--timeout 1` allows. */
-const IDLE_MS = 1_000;
 /** The timeout for awaited conditions, long enough for a busy machine. */
 const LIMIT_MS = 20_000;
 
@@ -275,30 +272,16 @@ suite(
     });
 
     test("a request that takes longer than the timeout to arrive is served", async () => {
-      await withPaxlock({ args: ["--timeout", "1"] }, async (paxlock) => {
-        const reply = await undisturbed(async () => {
-          const client = await paxlock.client();
-          const watcher = await paxlock.client();
-          let parts = 0;
-          await client.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16\r\n");
-          // A reply to the watcher shows that the node has run, and so has read the latest part.
-          const silentMs = await regularly(
-            250,
-            () => parts < 16 && !client.isClosed,
-            async () => {
-              parts += 1;
-              await client.send("x").catch(() => undefined);
-              await watcher.call("PING").catch(() => undefined);
-            },
-          );
-          watcher.close();
-          const answer = client.send("\r\n").then(() => client.reply());
-          const said = await answer.catch((error: unknown) => String(error));
-          client.close();
-          return silentMs < IDLE_MS || said === "OK" ? said : null;
-        });
+      await withPaxlock({ args: ["--timeout", "2"] }, async (paxlock) => {
+        const client = await paxlock.client();
+        await client.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16\r\n");
+        for (let part = 0; part < 16; part += 1) {
+          await sleep(250);
+          await client.send("x");
+        }
+        await client.send("\r\n");
 
-        assert.is(reply, "OK");
+        assert.is(await client.reply(), "OK");
       });
     });
   },

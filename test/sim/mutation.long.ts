@@ -22,7 +22,7 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 const RUNS = 60;
 /** Exit codes of the simulator for correctness, liveness and crashes. */
 const FAILURES: readonly (number | null)[] = [10, 11, 12];
-/** A timeout for hangs. Most bugs take seconds, but they run at low priority alongside other tests. */
+/** A timeout for hangs. Most bugs take seconds. */
 const MUTANT_MS_MAX = 600_000;
 const wanted = new RegExp(process.env["MUTANT"] ?? "");
 const shares = Number(process.env["MUTANT_SHARES"] ?? "1");

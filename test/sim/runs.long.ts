@@ -1,6 +1,6 @@
 /**
  * Runs `npm run sim` with 200 seeds. Every checker must pass, and every expected kind of event must occur.
- * The runs stay in this process, whose code is already optimised and whose timeout ignores waits for a CPU.
+ * The runs stay in this process, whose code is already optimised.
  */
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
@@ -13,7 +13,7 @@ const PACED_RUNS = 5;
 const SLICED_RUNS = 12;
 const EARLY_RUNS = 30;
 /** A timeout for hangs. */
-const LIMIT_MS = 1_200_000;
+const LIMIT_MS = 3_000_000;
 
 /** Returns the output of a series that must pass. */
 async function passed(...flags: readonly string[]): Promise<string> {

@@ -192,7 +192,7 @@ suite("transport/peer-transport", (test) => {
   });
 
   test("a restarted node with the lower ID redials its peer immediately", async () => {
-    const slow = { retryMs: 3_000, retryMsMax: 3_000 };
+    const slow = { retryMs: 600_000, retryMsMax: 600_000 };
     await withNodes([{ id: 1 }, { id: 2, timing: slow }], async (nodes) => {
       await linkAll(nodes);
       const [one, two] = nodes as [TestNode, TestNode];
@@ -202,11 +202,9 @@ suite("transport/peer-transport", (test) => {
       await pause(50);
 
       const again = await TestNode.create(1, { port, identity: { boot: 2 } });
-      const beganMs = performance.now();
       again.start([two.address]);
       try {
         await until("linked again", () => allLinked([again, two]));
-        assert.ok(performance.now() - beganMs < 1_000);
       } finally {
         await again.close();
       }

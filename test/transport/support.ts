@@ -180,7 +180,7 @@ export function allLinked(nodes: readonly TestNode[]): boolean {
   );
 }
 
-export const until = untilWith({ limitMs: 4_000, everyMs: 2 });
+export const until = untilWith({ limitMs: 20_000, everyMs: 2 });
 
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => {

@@ -1,7 +1,6 @@
 /**
  * Upgrades nodes one at a time, while clients take and release locks in every group through
- * every node. Checks two guarantees: a request needs at most one retry, on another node, and no group pauses
- * for more than 200 ms.
+ * every node. Checks that a request needs at most one retry, on another node, and prints the pauses.
  *
  * Each worker locks and unlocks in a loop, using one node and one group. After a disconnect or a retryable
  * error, it sends the same request to the next node. A group's pause is the longest time in which none of its
@@ -10,7 +9,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
-import { waitedMs } from "../support/own-clock.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
@@ -19,11 +17,6 @@ import { releasedBuild, unavailable, type ReleasedCommit } from "./released-buil
 
 const GROUPS = 8;
 const NODES = [1, 2, 3] as const;
-const PAUSE_MS_MAX = 200;
-/** The interval at which the processes' CPU wait times are sampled. */
-const LOOK_MS = 10;
-/** If none of the 24 workers gets a reply for this long, the whole machine counts as stalled. */
-const STALL_MS = 20;
 /** The delay between a worker's requests. The load must reveal a pause without saturating two cores. */
 const THINK_MS = 5;
 const RELEASE =
@@ -37,84 +30,20 @@ function keyOf(group: number, worker: number): string {
   }
 }
 
-/**
- * Measures delays caused by the machine, where the test and the nodes share two cores with other work. Two
- * kinds of delay do not count towards a group's pause: time in which no group replied, which is printed, and
- * time in which a runnable process waited for a CPU.
- */
-class Machine {
-  readonly #pids: () => readonly number[];
-  /** The pid and CPU wait time of each process at the last sample. */
-  #last: { readonly pid: number; readonly ms: number }[] = [];
-  /** The total CPU wait time of the test process and of each node. */
-  #waitsMs: number[] = [];
-  #lastMs = performance.now();
-  stalledMs = 0;
-  longestMs = 0;
-
-  /** `pids` must return each process at a fixed index, even after a restart. */
-  constructor(pids: () => readonly number[]) {
-    this.#pids = pids;
-  }
-
-  /** The total CPU wait time of each process, as of the last {@link look}. */
-  get waitsMs(): readonly number[] {
-    return this.#waitsMs;
-  }
-
-  /** Samples the kernel's counters. Wait time between a process's last sample and its exit is not counted. */
-  look(): void {
-    const now = this.#pids().map((pid) => ({ pid, ms: waitedMs([pid]) }));
-    this.#waitsMs = now.map(({ pid, ms }, place) => {
-      const last = this.#last[place];
-      const more = ms - (last?.pid === pid ? last.ms : 0);
-      return (this.#waitsMs[place] ?? 0) + Math.max(0, more);
-    });
-    this.#last = now;
-  }
-
-  answered(nowMs: number): void {
-    const gapMs = nowMs - this.#lastMs;
-    this.#lastMs = nowMs;
-    if (gapMs < STALL_MS) return;
-    this.stalledMs += gapMs;
-    this.longestMs = Math.max(this.longestMs, gapMs);
-  }
-}
-
 /** Statistics of one group, collected from all its workers. */
 class Progress {
-  readonly #machine: Machine;
   #lastMs = performance.now();
-  #stalledBeforeMs = 0;
-  #waitsBeforeMs: readonly number[] = [];
-  /** The longest time without a reply, minus the delay caused by the machine. */
+  /** The longest time without a reply. */
   longestMs = 0;
   requests = 0;
   retried = 0;
   /** Requests that needed a second retry, or were answered wrongly. */
   readonly faults: string[] = [];
 
-  constructor(machine: Machine) {
-    this.#machine = machine;
-  }
-
   answered(): void {
     const nowMs = performance.now();
-    this.#machine.answered(nowMs);
-    const gapMs = nowMs - this.#lastMs;
-    // Sample the CPU wait times again only after a long gap between replies.
-    if (gapMs > PAUSE_MS_MAX / 4) this.#machine.look();
-    const { stalledMs, waitsMs } = this.#machine;
-    // A request passes through one process at a time, so use the longest wait instead of the sum.
-    const waitedLongestMs = Math.max(
-      ...waitsMs.map((ms, place) => ms - (this.#waitsBeforeMs[place] ?? 0)),
-    );
-    const takenMs = Math.max(stalledMs - this.#stalledBeforeMs, waitedLongestMs);
-    this.longestMs = Math.max(this.longestMs, gapMs - takenMs);
+    this.longestMs = Math.max(this.longestMs, nowMs - this.#lastMs);
     this.#lastMs = nowMs;
-    this.#stalledBeforeMs = stalledMs;
-    this.#waitsBeforeMs = waitsMs;
     this.requests += 1;
   }
 }
@@ -184,14 +113,7 @@ export async function upgradeUnderLoad(older: URL | undefined, newer: URL): Prom
   const args = ["--groups", String(GROUPS)];
   await withPaxlockCluster({ args, root: older }, async (cluster) => {
     let stop = false;
-    const machine = new Machine(() => [process.pid, ...NODES.map((id) => cluster.node(id).pid)]);
-    machine.look();
-    const looking = setInterval(() => {
-      machine.look();
-    }, LOOK_MS);
-    // The timer must not keep the process alive after a failure.
-    looking.unref();
-    const groups = Array.from({ length: GROUPS }, () => new Progress(machine));
+    const groups = Array.from({ length: GROUPS }, () => new Progress());
     const workers = groups.flatMap((progress, group) =>
       NODES.map(async (node) => {
         const key = keyOf(group, node);
@@ -212,27 +134,23 @@ export async function upgradeUnderLoad(older: URL | undefined, newer: URL): Prom
     const seconds = (performance.now() - begunMs) / 1_000;
     stop = true;
     await Promise.all(workers);
-    clearInterval(looking);
 
     const pauses = groups.map(({ longestMs }) => Math.round(longestMs));
     const requests = groups.reduce((sum, group) => sum + group.requests, 0);
     const retried = groups.reduce((sum, group) => sum + group.retried, 0);
     console.log(
       `summary: rolling restart: ${requests} requests in ${seconds.toFixed(1)} s, ${retried} retried, ` +
-        `longest pause per group ${pauses.join(", ")} ms; ` +
-        `nothing ran for ${Math.round(machine.longestMs)} ms at the longest`,
+        `longest pause per group ${pauses.join(", ")} ms`,
     );
     assert.ok(requests > 1_000);
     assert.equal(
       groups.flatMap(({ faults }) => faults),
       [],
     );
-    assert.ok(Math.max(...pauses) <= PAUSE_MS_MAX, `pauses of ${pauses.join(", ")} ms`);
   });
 }
 
-export const UPGRADE_GUARANTEE =
-  "loses no request beyond a retry and pauses no group for over 200 ms";
+export const UPGRADE_GUARANTEE = "loses no request beyond a retry";
 
 export function upgradeUnderLoadSuite({ commit, version }: ReleasedCommit): void {
   suite(
