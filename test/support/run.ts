@@ -9,7 +9,7 @@ import { parseArgs } from "node:util";
 import { bundleAll } from "./bundle.ts";
 import { CORE_PAIRS } from "./cores.ts";
 import { checksFor } from "./runner/checks.ts";
-import { isTimed, runInOwnProcess, UNIT_WORKER, workerLane } from "./runner/execute.ts";
+import { runInOwnProcess, UNIT_WORKER, workerLane } from "./runner/execute.ts";
 import { MODES, planOf } from "./runner/plan.ts";
 import { missingPrerequisite } from "./runner/prerequisites.ts";
 import { killAllGroups } from "./runner/process-group.ts";
@@ -47,9 +47,8 @@ async function main(): Promise<void> {
   const checkLanes = Array.from({ length: lanes }, async () => {
     for (let next = checks.shift(); next !== undefined; next = checks.shift()) await next();
   });
-  const isLowPriority = endToEnd.some(isTimed);
-  // Each worker compiles the product again, so more workers of normal priority than cores only waste CPU time.
-  const unitLanes = isLowPriority || background.length === 0 ? lanes : CORE_PAIRS;
+  // Each worker compiles the product again, so more workers than cores only waste CPU time.
+  const unitLanes = background.length === 0 ? lanes : CORE_PAIRS;
   const unitTests = Promise.all(checkLanes.slice(0, unitLanes).map((lane) => lane.then(unitLane)));
   await Promise.all(checkLanes);
 
@@ -58,13 +57,7 @@ async function main(): Promise<void> {
     console.log("end-to-end and long tests not run: the build failed");
     return;
   }
-  await schedule(
-    endToEnd,
-    runInOwnProcess,
-    workerLane(background, { isLowPriority }),
-    CORE_PAIRS,
-    unitTests,
-  );
+  await schedule(endToEnd, runInOwnProcess, workerLane(background), CORE_PAIRS, unitTests);
 }
 
 function finish(): void {

@@ -9,7 +9,6 @@ import { inspect } from "node:util";
 import { suite as uvuSuite } from "uvu";
 import { restoreFastStrings } from "./fast-strings.ts";
 import { unmetNeeds, type Need } from "./needs.ts";
-import { ownClockMs } from "./own-clock.ts";
 import { record } from "./results.ts";
 
 export type Body = () => void | Promise<void>;
@@ -18,7 +17,7 @@ export type Body = () => void | Promise<void>;
 export type Test = (title: string, body: Body) => void;
 
 export interface SuiteOptions {
-  /** The timeout of each test in ms, excluding time spent waiting for a CPU. @default 5000 */
+  /** The timeout of each test in ms. It only detects hangs. @default 60000 */
   readonly timeoutMs?: number;
   /** Programs and privileges without which the tests are skipped, or fail when `CI` is set. */
   readonly needs?: Need | readonly Need[];
@@ -49,7 +48,7 @@ export function afterSuite(cleanUp: Body): void {
 export function suite(
   name: string,
   declare: (test: Test, linuxTest: Test) => void,
-  { timeoutMs = 5_000, needs = [], unavailable = null }: SuiteOptions = {},
+  { timeoutMs = 60_000, needs = [], unavailable = null }: SuiteOptions = {},
 ): void {
   restoreFastStrings();
   const inner = uvuSuite(name);
@@ -107,14 +106,8 @@ async function withCleanUps(body: Body, timeoutMs: number): Promise<void> {
 
 async function withDeadline(body: Body, timeoutMs: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
-  const endMs = ownClockMs() + timeoutMs;
   const deadline = new Promise<never>((_, reject) => {
-    const look = (): void => {
-      const leftMs = endMs - ownClockMs();
-      if (leftMs > 0) timer = setTimeout(look, leftMs);
-      else reject(new Error(`timed out after ${timeoutMs} ms`));
-    };
-    look();
+    timer = setTimeout(() => reject(new Error(`timed out after ${timeoutMs} ms`)), timeoutMs);
   });
   try {
     await Promise.race([body(), deadline]);

@@ -1,6 +1,5 @@
 /** Waits for a condition in real time. `ClusterWorld.until` does the same in virtual time. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { ownClockMs } from "./own-clock.ts";
 
 type Description = string | (() => string);
 
@@ -9,7 +8,7 @@ export type Probed = NonNullable<unknown> | null;
 
 /**
  * Calls `probe` until it returns something other than `false` or `null`, and returns that value. `what` describes
- * the condition in the timeout error. Time that this process spends waiting for a CPU does not count towards the limit.
+ * the condition in the timeout error. The limit only detects hangs, so it should be generous.
  */
 export type Until = <T extends Probed>(
   what: Description,
@@ -33,9 +32,9 @@ export function untilWith({
   ) => {
     const startMs = performance.now();
     const pauseMs = () => Math.max(everyMs, Math.min(slowestMs, (performance.now() - startMs) / 4));
-    for (const endMs = ownClockMs() + limitMs; ; await sleep(pauseMs())) {
+    for (const endMs = startMs + limitMs; ; await sleep(pauseMs())) {
       // The last probe starts after the limit, so a stall during a probe cannot fail the wait.
-      const isLast = ownClockMs() > endMs;
+      const isLast = performance.now() > endMs;
       const found: unknown = await probe();
       if (found !== false && found !== null) return found as Exclude<T, false | null>;
       if (isLast) {

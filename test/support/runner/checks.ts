@@ -1,12 +1,11 @@
 /** The steps of a test run that are not test files: build, format, lint and types. */
 import { readFileSync } from "node:fs";
-import { ownClockMs } from "../own-clock.ts";
 import type { Plan } from "./plan.ts";
 import { runNode } from "./process-group.ts";
 import { progress } from "./progress.ts";
 import { scratchFiles } from "./workspace.ts";
 
-const stepLimitMs = 300_000;
+const stepLimitMs = 600_000;
 
 /** One check that is not a test file; it counts as one test. */
 async function step(title: string, args: readonly string[]): Promise<boolean> {
@@ -18,7 +17,7 @@ async function step(title: string, args: readonly string[]): Promise<boolean> {
     ...files,
     // The type checkers are Go programs. Fewer collections save 15% of their CPU time, and use 200 MB more memory.
     env: { GOGC: "400" },
-    watch: (pid) => (ownClockMs(pid) - startedMs > stepLimitMs ? "killed: took too long" : null),
+    watch: () => (performance.now() - startedMs > stepLimitMs ? "killed: took too long" : null),
   });
   if (killed !== null) tally.fail(killed);
   else if (code === 0) tally.passed += 1;

@@ -5,7 +5,6 @@ import { fileURLToPath } from "node:url";
 import { SIMULATOR_NODE } from "../../sim/simulator-node.ts";
 import { bundled } from "../bundle.ts";
 import type { Tally } from "../results.ts";
-import { endLowPriority } from "./priority.ts";
 import { failureOf, runNode } from "./process-group.ts";
 import { progress } from "./progress.ts";
 import { isPure, nameOf, type TestFile } from "./test-files.ts";
@@ -32,8 +31,6 @@ const PURE_FLAGS = [
 ];
 
 const isLong = ({ kind }: TestFile): boolean => kind === "long";
-export const isTimed = ({ tags }: TestFile): boolean =>
-  tags.includes("timed") || tags.includes("timed-light");
 const keepsNode = ({ tags }: TestFile): boolean =>
   tags.includes("smoke") || tags.includes("same-node");
 
@@ -41,10 +38,7 @@ const keepsNode = ({ tags }: TestFile): boolean =>
  * Returns a function that runs the files in a worker process until none is left, and replaces a worker that dies.
  * Concurrent calls share the files.
  */
-export function workerLane(
-  files: readonly TestFile[],
-  { isLowPriority = false } = {},
-): () => Promise<void> {
+export function workerLane(files: readonly TestFile[]): () => Promise<void> {
   // Each batch needs its own Node options.
   const others = files.filter((file) => !isPure(file) && !isLong(file));
   const batches = [others, files.filter(isPure), files.filter(isLong)].map((batch) => ({
@@ -53,8 +47,7 @@ export function workerLane(
   }));
   return async () => {
     for (const { batch, claims } of batches) {
-      while (readdirSync(claims).length < batch.length)
-        await unitWorker(claims, batch, isLowPriority);
+      while (readdirSync(claims).length < batch.length) await unitWorker(claims, batch);
     }
   };
 }
@@ -66,11 +59,7 @@ interface OpenFile {
   readonly outputFrom: number;
 }
 
-async function unitWorker(
-  claims: string,
-  files: readonly TestFile[],
-  isLowPriority: boolean,
-): Promise<void> {
+async function unitWorker(claims: string, files: readonly TestFile[]): Promise<void> {
   const { output, results } = scratchFiles();
   const outputBetween = (from: number, to?: number): string =>
     readFileSync(output).subarray(from, to).toString("utf8");
@@ -97,14 +86,7 @@ async function unitWorker(
   const paths = files.map(({ path }) => path);
   const args = [...flags, ...loader, ...program(UNIT_WORKER), claims, bundles, ...paths];
   const node = onlyComputes ? SIMULATOR_NODE : process.execPath;
-  const ended = await runNode({
-    args,
-    output,
-    results,
-    watch: (pid) => watch.check(pid),
-    isLowPriority,
-    node,
-  });
+  const ended = await runNode({ args, output, results, watch: () => watch.check(), node });
   watch.take();
   const why = failureOf(ended);
   const { open, anyFailed } = state;
@@ -120,8 +102,6 @@ async function unitWorker(
 }
 
 export async function runInOwnProcess(file: TestFile): Promise<void> {
-  // The timed files run first, so none is left for the background workers to disturb.
-  if (!isTimed(file)) endLowPriority();
   const { output, results } = scratchFiles();
   const title = file.name;
   const tally = progress.begin(title);
@@ -132,7 +112,7 @@ export async function runInOwnProcess(file: TestFile): Promise<void> {
     args: program(file.path),
     output,
     results,
-    watch: (pid) => watch.check(pid),
+    watch: () => watch.check(),
     isOnline: file.tags.includes("online"),
     env: {
       PAXLOCK_TEST_CODE_CACHE: join(scratch, "code-cache"),

@@ -11,14 +11,13 @@ export interface Plan {
   /** Run before the end-to-end files, in shared worker processes. */
   readonly unit: readonly TestFile[];
   readonly endToEnd: readonly TestFile[];
-  /** Run during the other tests, at the lowest priority while timed files remain. */
+  /** Run in shared worker processes too, but during the end-to-end files. */
   readonly background: readonly TestFile[];
 }
 
 export const MODES = [
   "quick",
   "long",
-  "all",
   "release",
   "verify",
   ...STATIC_CHECKS,
@@ -40,19 +39,19 @@ const isTidy = ({ name }: TestFile): boolean => name.startsWith(join("test", "ti
 export function planOf(mode: Mode, patterns: readonly string[]): Plan {
   const files = findTests(patterns, ["test", "long", "e2e"]);
   switch (mode) {
-    case "quick":
+    case "quick": {
+      const plan = byKind(files.filter(isQuick));
       // Unit tests with I/O take longer than those of pure code, so they continue during the smoke files.
-      return withChecks(files.filter(isQuick), (file) => !isPure(file));
+      const background = plan.unit.filter((file) => !isPure(file));
+      return { ...plan, unit: plan.unit.filter(isPure), background, checks: STATIC_CHECKS };
+    }
     case "long":
       return byKind(files.filter((file) => !isQuick(file) && !isRelease(file)));
-    case "all":
-      // Like the long tests, tests of pure code only compute, so they can use the CPU time that timed files leave.
-      return withChecks(
-        files.filter((file) => !isRelease(file)),
-        isPure,
-      );
-    case "release":
-      return byKind(files.filter(isRelease));
+    case "release": {
+      // The planted bugs use every core, so they must end before any end-to-end file starts.
+      const plan = byKind(files.filter(isRelease));
+      return { ...plan, unit: plan.background, background: [] };
+    }
     case "verify":
       return { ...inWorkers(files.filter(isUnit).filter(isTidy)), checks: STATIC_CHECKS };
     case "lint":
@@ -84,16 +83,6 @@ function byKind(files: readonly TestFile[]): Plan {
     endToEnd: files.filter(isEndToEnd),
     background: files.filter(isLong),
   };
-}
-
-function withChecks(
-  files: readonly TestFile[],
-  isBackground: (unitFile: TestFile) => boolean,
-): Plan {
-  const plan = byKind(files);
-  const unit = plan.unit.filter((file) => !isBackground(file));
-  const background = [...plan.unit.filter(isBackground), ...plan.background];
-  return { ...plan, unit, background, checks: STATIC_CHECKS };
 }
 
 function inWorkers(unit: readonly TestFile[]): Plan {

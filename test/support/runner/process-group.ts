@@ -1,7 +1,6 @@
 /** Runs Node in its own process group, and ensures that no member of the group outlives it. */
 import { spawn } from "node:child_process";
 import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
-import { lowerPriority } from "./priority.ts";
 import { root } from "./test-files.ts";
 
 const pollMs = 100;
@@ -33,9 +32,7 @@ interface Command {
   readonly output: string;
   readonly results: string;
   /** Polled. Returns the reason to kill the process group, or null. */
-  readonly watch: (pid: number) => string | null;
-  /** Runs the process at the lowest priority until the untimed files start. */
-  readonly isLowPriority?: boolean;
+  readonly watch: () => string | null;
   /** The Node binary, if it is not the runner's. */
   readonly node?: string;
   /** True if the process connects to a package registry. */
@@ -69,12 +66,10 @@ export async function runNode(command: Command): Promise<Ended> {
   const group = child.pid;
   if (group === undefined) throw new Error("no process could be started");
   groups.add(group);
-  const updatePriority = command.isLowPriority === true ? lowerPriority(group) : null;
   const ended = await new Promise<Ended>((resolveEnded) => {
     let killed: string | null = null;
     const poll = setInterval(() => {
-      updatePriority?.();
-      killed ??= watch(group);
+      killed ??= watch();
       if (killed !== null) killGroup(group);
     }, pollMs);
     child.once("exit", (code, signal) => {

@@ -1,6 +1,6 @@
 /**
  * Prints the progress of a test run, in the same form for terminals and logs: a line per finished step or
- * file, the running parts if none has finished for a while, and the final test count.
+ * file, the running parts if none has finished for a while, the cost by directory, and the final test count.
  */
 import { Tally } from "../results.ts";
 
@@ -17,6 +17,8 @@ class Progress {
   onEnd: ((title: string, tally: Tally) => void) | null = null;
   readonly #startedMs = performance.now();
   readonly #running = new Map<string, Part>();
+  /** The sum of the elapsed times of the files in each directory of `test`, and of the other steps. */
+  readonly #costMs = new Map<string, number>();
   readonly #silence: NodeJS.Timeout;
   #planned = 0;
   #ended = 0;
@@ -50,6 +52,8 @@ class Progress {
     this.#silence.refresh();
     this.#ended += 1;
     const { tally, startedMs } = part;
+    const directory = /^test\/[^/]+/.exec(title)?.[0] ?? "build and checks";
+    this.#costMs.set(directory, (this.#costMs.get(directory) ?? 0) + performance.now() - startedMs);
     const place = `${String(this.#ended).padStart(String(this.#planned).length)}/${this.#planned}`;
     const result = tally.failed === 0 ? "ok  " : "FAIL";
     // Searching the log for "failed" should find only real failures.
@@ -78,11 +82,19 @@ class Progress {
     clearInterval(this.#silence);
     const { total } = this;
     if (total.passed + total.failed + total.skipped === 0) total.fail("no test was run");
+    this.#printCosts();
     if (total.failures.length > 0) console.log("\nFailures:");
     for (const failure of total.failures) console.log(`  ${failure}`);
     console.log(`after ${secondsSince(this.#startedMs)} s:`);
     console.log(total.count);
     process.exitCode = total.failed === 0 && total.passed > 0 ? 0 : 1;
+  }
+
+  #printCosts(): void {
+    if (this.#costMs.size < 3) return;
+    console.log("\nCost by directory (files overlap, so the sum exceeds the duration of the run):");
+    for (const [directory, ms] of [...this.#costMs].sort(([, one], [, other]) => other - one))
+      console.log(`${(ms / 1000).toFixed(1).padStart(8)} s  ${directory}`);
   }
 
   #printRunning(): void {

@@ -28,10 +28,8 @@ suite("support/runner", (test) => {
   });
 
   test("every file belongs to exactly one of the quick, long and release suites", () => {
-    const all = namesIn("all");
-    assert.equal([...namesIn("quick"), ...namesIn("long")].sort(), all);
     assert.equal(
-      [...all, ...namesIn("release")].sort(),
+      [...namesIn("quick"), ...namesIn("long"), ...namesIn("release")].sort(),
       findTests([], ["test", "long", "e2e"]).map(({ name }) => name),
     );
   });
@@ -90,10 +88,10 @@ suite("support/runner", (test) => {
   });
 
   test("every file and check is in exactly one shard", () => {
-    const plan = planOf("all", []);
+    const plan = planOf("quick", []);
     const shards = ["1/3", "2/3", "3/3"].map((shard) => shardOf(plan, shard));
     const files = shards.flatMap((one) => [...one.unit, ...one.endToEnd, ...one.background]);
-    assert.equal(files.map(({ name }) => name).sort(), namesIn("all"));
+    assert.equal(files.map(({ name }) => name).sort(), namesIn("quick"));
     assert.equal(
       shards.flatMap(({ checks }) => checks),
       plan.checks,
@@ -102,12 +100,12 @@ suite("support/runner", (test) => {
       assert.throws(() => shardOf(plan, shard), /--shard must be/);
   });
 
-  test("only one background worker starts before the unit tests have finished", async () => {
+  test("no background worker starts before the timed files have finished", async () => {
     const seen: string[] = [];
     const note = (event: string) => async (): Promise<void> => void seen.push(event);
     const unitTests = nextTurn().then(note("unit"));
     await schedule([file("t", "timed")], note("timed"), note("background"), 1, unitTests);
-    assert.equal(seen, ["background", "unit", "timed", "background"]);
+    assert.equal(seen, ["unit", "timed", "background", "background"]);
   });
 
   test("without timed files, two background workers run at once", async () => {

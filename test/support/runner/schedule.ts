@@ -2,13 +2,14 @@
 import type { Tag, TestFile } from "./test-files.ts";
 
 /**
- * Runs one background lane during `unitTests`. Three phases follow:
+ * End-to-end files start after `unitTests`, in three phases:
  *
- * 1. `timed` files run one at a time, with one background lane.
- * 2. `timed-light` files run two at a time. A second background lane starts.
- * 3. The other files run two at a time, and three once the background lanes have finished. `slow` files start first.
+ * 1. `timed` files run alone.
+ * 2. `timed-light` files run two at a time, with one background lane.
+ * 3. The other files run in three lanes, of which two finish the background work first. `slow` files start first.
  *
  * These numbers are for each pair of cores. Only `timed` files always run one at a time, because they share the disk.
+ * Without such files, the first background lane starts during `unitTests`.
  */
 export async function schedule(
   files: readonly TestFile[],
@@ -29,14 +30,13 @@ export async function schedule(
   const light = tagged("timed-light");
   const untimed = [...tagged("slow"), ...tagged()];
 
-  const timed = unitTests.then(() => lane(tagged("timed")));
-  const background = Promise.all([
-    perPair(1, backgroundLane),
-    timed.then(() => perPair(1, backgroundLane)),
-  ]);
-  const allTimed = timed.then(() => perPair(2, () => lane(light)));
+  const timed = tagged("timed");
+  if (timed.length > 0) await unitTests.then(() => lane(timed));
+  const lightEnded = unitTests.then(() => perPair(2, () => lane(light)));
+  const untimedLane = async (): Promise<void> => lightEnded.then(() => lane(untimed));
   await Promise.all([
-    allTimed.then(() => perPair(2, () => lane(untimed))),
-    Promise.all([allTimed, background]).then(() => perPair(1, () => lane(untimed))),
+    perPair(1, () => backgroundLane().then(untimedLane)),
+    perPair(1, () => lightEnded.then(backgroundLane).then(untimedLane)),
+    perPair(1, untimedLane),
   ]);
 }

@@ -1,9 +1,8 @@
-/** Detects a hung test process: one that records no result within its timeout, not counting waits for a CPU. */
-import { ownClockMs } from "../own-clock.ts";
+/** Detects a hung test process: one that records no result within its timeout. */
 import { ResultsReader, Tally, type TestRecord } from "../results.ts";
 
 /** Added to a test's timeout, for loading the file and for exiting. */
-const graceMs = Number(process.env["PAXLOCK_TEST_GRACE_MS"] ?? 30_000);
+const graceMs = Number(process.env["PAXLOCK_TEST_GRACE_MS"] ?? 60_000);
 
 export class Watch {
   readonly #reader: ResultsReader;
@@ -28,8 +27,8 @@ export class Watch {
   }
 
   /** Returns the reason to kill the process, or null. */
-  check(pid: number): string | null {
-    const nowMs = ownClockMs(pid);
+  check(): string | null {
+    const nowMs = performance.now();
     if (this.take()) this.#lastMs = nowMs;
     const { unsettled, timeoutMs } = this.#tally;
     const silentMs = Math.round(nowMs - this.#lastMs);
